@@ -34,6 +34,7 @@ pub(crate) mod snapshot;
 pub mod store;
 pub(crate) mod switches;
 pub(crate) mod variables;
+mod update;
 pub mod version;
 pub mod volumes;
 

@@ -8,9 +8,8 @@ use bko_apps_core::config::Config;
 use bko_apps_core::validate;
 use bko_base::value::did_you_mean;
 use kube::ResourceExt as _;
-use kube::api::PostParams;
 
-use super::context::{ATTEMPTS, Context, Outcome, ask, because, refused, unless, until, usage, uuid};
+use super::context::{Context, Outcome, because, refused, until, usage, uuid};
 use super::follow::{Before, Goal, Request};
 use super::version;
 
@@ -159,8 +158,7 @@ fn one_of(what: &str, name: &str, known: &BTreeSet<&str>) -> Outcome {
 }
 
 pub(super) async fn write(ctx: &Context, marks: &[(&str, Option<String>)], edit: &Edit<'_>) -> Outcome<App> {
-    let (apps, params) = (ctx.api::<App>(), PostParams::default());
-    for _ in 0..ATTEMPTS {
+    ctx.update("update the App", &ctx.name, || async {
         let mut app = ctx.app().await?;
         // The update holds only if the App is still the one that was checked.
         version::check(ctx, &app)?;
@@ -171,11 +169,9 @@ pub(super) async fn write(ctx: &Context, marks: &[(&str, Option<String>)], edit:
                 None => app.annotations_mut().remove(*key),
             };
         }
-        if let Some(app) = ask("update the App", unless(409, apps.replace(&ctx.name, &params, &app))).await? {
-            return Ok(app);
-        }
-    }
-    Err(because(Reason::Refused, "cannot update the App: others keep changing it").hint("try again"))
+        Ok(app)
+    })
+    .await
 }
 
 /// The App, once its status describes this version of it or a later one.

@@ -2,16 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use bko_api::Reason;
 use bko_apps_core::api::{App, annotation, label};
 use bko_apps_core::{project, validate};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
-use kube::api::PostParams;
 
 use super::change::Change;
-use super::context::{ATTEMPTS, Context, Outcome, ask, because, outdated, unless, usage};
+use super::context::{Context, Outcome, outdated, usage};
 use super::event::Event;
 use super::follow::Goal;
 
@@ -51,8 +49,8 @@ pub async fn write(
         (annotation::RELEASE_NOTE, note),
         (annotation::SUBJECT, subject(changes)),
     ];
-    let (secrets, name, params) = (ctx.api::<Secret>(), project::config_secret(&ctx.name), PostParams::default());
-    for _ in 0..ATTEMPTS {
+    let name = project::config_secret(&ctx.name);
+    let edited = || async {
         let mut secret = ctx.get::<Secret>(&name).await?.unwrap_or_default();
         if let Some(wanted) = if_match.filter(|wanted| *wanted != version(&secret)) {
             let failure = outdated(format!("the config vars have version {}, not {wanted}", version(&secret)));
@@ -77,15 +75,10 @@ pub async fn write(
             secret.annotations_mut().remove(name);
             secret.annotations_mut().extend(value.map(|value| (name.to_owned(), value)));
         }
-        let exists = secret.metadata.name.replace(name.clone()).is_some();
-        let put = async {
-            if exists { secrets.replace(&name, &params, &secret).await } else { secrets.create(&params, &secret).await }
-        };
-        if let Some(written) = ask(format!("write Secret {name}"), unless(409, put)).await? {
-            return Ok((version(&written), Change::new(Goal::default(), |_| Ok(()))));
-        }
-    }
-    Err(because(Reason::Refused, format!("cannot write Secret {name}: others keep changing it")).hint("try again"))
+        Ok(secret)
+    };
+    let written = ctx.update(&format!("write Secret {name}"), &name, edited).await?;
+    Ok((version(&written), Change::new(Goal::default(), |_| Ok(()))))
 }
 
 /// A release keeps the config vars in one Secret with the variables of `env` that they do not hide.

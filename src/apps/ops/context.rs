@@ -29,8 +29,6 @@ use super::event::Event;
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the controller, or the API server, may stay silent.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often an update is tried that others come before.
-pub(super) const ATTEMPTS: usize = 30;
 
 /// A value, or a failure with its code and its hint.
 pub type Outcome<T = ()> = Result<T, Failure>;
@@ -262,8 +260,7 @@ pub(crate) fn instant() -> std::time::Instant {
 pub(super) fn uuid() -> Outcome<String> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes)?;
-    (bytes[6], bytes[8]) = (bytes[6] & 0x0f | 0x40, bytes[8] & 0x3f | 0x80);
-    Ok([0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex::encode(&bytes[part])).join("-"))
+    Ok(uuid::Builder::from_random_bytes(bytes).into_uuid().to_string())
 }
 
 #[cfg(test)]

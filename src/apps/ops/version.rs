@@ -1,12 +1,12 @@
 //! The version of an App or a Volume, and writes that are based on one. Shell.
 
-use bko_api::Reason;
 use bko_apps_core::api::annotation;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Preconditions};
 use sha2::{Digest as _, Sha256};
 
-use super::context::{ATTEMPTS, Context, Kind, Outcome, ask, because, outdated, unless};
+use super::context::{Context, Kind, Outcome, ask, outdated, unless};
+use super::update::retry_on_conflict;
 
 /// It changes with the spec, with each request such as a restart, and when the object is made again. It does not change
 /// with the status.
@@ -27,19 +27,18 @@ pub(super) fn check<K: Kind>(ctx: &Context, object: &K) -> Outcome {
 }
 
 /// Deletes an object if it is there, unless it has another version.
-pub(super) async fn delete<K: Kind>(ctx: &Context, what: &str, name: &str, mut params: DeleteParams) -> Outcome {
+pub(super) async fn delete<K: Kind>(ctx: &Context, what: &str, name: &str, params: DeleteParams) -> Outcome {
     let api = ctx.api::<K>();
-    for _ in 0..ATTEMPTS {
+    retry_on_conflict(what, || async {
+        let mut params = params.clone();
         if ctx.version.is_some() {
-            let Some(object) = ctx.get::<K>(name).await? else { return Ok(()) };
+            let Some(object) = ctx.get::<K>(name).await? else { return Ok(Some(())) };
             check(ctx, &object)?;
             params.preconditions = Some(Preconditions { resource_version: object.resource_version(), uid: None });
         }
-        if ask(what, unless(409, unless(404, api.delete(name, &params)))).await?.is_some() {
-            return Ok(());
-        }
-    }
-    Err(because(Reason::Refused, format!("cannot {what}: others keep changing it")).hint("try again"))
+        Ok(ask(what, unless(409, unless(404, api.delete(name, &params)))).await?.map(drop))
+    })
+    .await
 }
 
 #[cfg(test)]

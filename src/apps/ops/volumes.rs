@@ -10,7 +10,8 @@ use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::json;
 
-use super::context::{ATTEMPTS, Context, Outcome, ask, because, ready, refused, unless, until, usage};
+use super::context::{Context, Outcome, ask, because, ready, refused, unless, until, usage};
+use super::update::retry_on_conflict;
 use super::version;
 
 /// All of them.
@@ -32,8 +33,8 @@ pub async fn create(ctx: &Context, name: &str, spec: VolumeSpec, wait: bool) -> 
 /// Lets a volume grow. With `wait`, it is returned once the controller has seen that.
 pub async fn resize(ctx: &Context, name: &str, size: &str, wait: bool) -> Outcome<Volume> {
     ctx.app().await?;
-    let (volumes, params) = (ctx.api::<Volume>(), PatchParams::default());
-    for _ in 0..ATTEMPTS {
+    let (volumes, params, what) = (ctx.api::<Volume>(), PatchParams::default(), format!("resize volume {name}"));
+    let attempt = || async {
         let old = get(ctx, name).await?;
         version::check(ctx, &old)?;
         if quantity::millis(size) < quantity::millis(&old.spec.size) {
@@ -41,13 +42,10 @@ pub async fn resize(ctx: &Context, name: &str, size: &str, wait: bool) -> Outcom
         }
         let patch =
             Patch::Merge(json!({"metadata": {"resourceVersion": old.resource_version()}, "spec": {"size": size}}));
-        if let Some(volume) =
-            ask(format!("resize volume {name}"), unless(409, volumes.patch(name, &params, &patch))).await?
-        {
-            return if wait { answered(ctx, volume).await } else { Ok(volume) };
-        }
-    }
-    Err(because(Reason::Refused, format!("cannot resize volume {name}: others keep changing it")).hint("try again"))
+        ask(&what, unless(409, volumes.patch(name, &params, &patch))).await
+    };
+    let volume = retry_on_conflict(&what, attempt).await?;
+    if wait { answered(ctx, volume).await } else { Ok(volume) }
 }
 
 /// Deletes a volume that nothing mounts. Returns whether its claim is kept.

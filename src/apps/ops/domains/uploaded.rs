@@ -1,6 +1,5 @@
 //! The certificates that users bring, as Secrets of the project. Keys go in and never come out. Shell.
 
-use bko_api::Reason;
 use bko_apps_certificates::Pair;
 use bko_apps_core::api::{App, label};
 use bko_apps_core::edge;
@@ -10,9 +9,9 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
-use kube::api::{DeleteParams, PostParams};
+use kube::api::DeleteParams;
 
-use crate::ops::context::{ATTEMPTS, Context, Outcome, ask, because, unless, usage};
+use crate::ops::context::{Context, Outcome, ask, unless, usage};
 use crate::ops::event::Event;
 
 const CHAIN: &str = "tls.crt";
@@ -50,21 +49,14 @@ fn check(hosts: &[String], chain: &[u8], key: &[u8]) -> Outcome<Pair> {
 }
 
 async fn put(ctx: &Context, name: &str, chain: &str, key: &str) -> Outcome {
-    let (secrets, params) = (ctx.api::<Secret>(), PostParams::default());
-    for _ in 0..ATTEMPTS {
+    let edited = || async {
         let mut secret = ctx.get::<Secret>(name).await?.unwrap_or_default();
         secret.type_.get_or_insert_with(|| "kubernetes.io/tls".into());
         secret.data = Some([(CHAIN, chain), (KEY, key)].map(|(key, pem)| (key.into(), ByteString(pem.into()))).into());
         secret.labels_mut().insert(label::APP.into(), ctx.name.clone());
-        let exists = secret.metadata.name.replace(name.into()).is_some();
-        let put = async {
-            if exists { secrets.replace(name, &params, &secret).await } else { secrets.create(&params, &secret).await }
-        };
-        if ask(format!("write Secret {name}"), unless(409, put)).await?.is_some() {
-            return Ok(());
-        }
-    }
-    Err(because(Reason::Refused, format!("cannot write Secret {name}: others keep changing it")).hint("try again"))
+        Ok(secret)
+    };
+    ctx.update(&format!("write Secret {name}"), name, edited).await.map(drop)
 }
 
 /// Deletes the Secrets of [`store`] that the App no longer names. A developer may delete none, and so empties them.

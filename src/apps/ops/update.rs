@@ -1,0 +1,65 @@
+//! Writes that another writer may come before: read, edit, write, and again after a conflict. Shell.
+
+use bko_api::Reason;
+use kube::api::PostParams;
+use serde::Serialize;
+
+use super::context::{Context, Kind, Outcome, ask, because, unless};
+
+const ATTEMPTS: usize = 30;
+
+/// Repeats an attempt that gives `None`, which [`unless`] makes of the status 409. Each must read anew.
+pub(super) async fn retry_on_conflict<T, F>(what: &str, attempt: impl Fn() -> F) -> Outcome<T>
+where
+    F: Future<Output = Outcome<Option<T>>>,
+{
+    for _ in 0..ATTEMPTS {
+        if let Some(done) = attempt().await? {
+            return Ok(done);
+        }
+    }
+    Err(because(Reason::Refused, format!("cannot {what}: others keep changing it")).hint("try again"))
+}
+
+impl Context {
+    /// Writes the object that `edited` reads and changes, unless another write came between. One without a name was
+    /// not there, and is created.
+    pub(super) async fn update<K: Kind + Serialize, F>(&self, what: &str, name: &str, edited: impl Fn() -> F) -> Outcome<K>
+    where
+        F: Future<Output = Outcome<K>>,
+    {
+        let (api, params) = (self.api::<K>(), PostParams::default());
+        retry_on_conflict(what, || async {
+            let mut object = edited().await?;
+            if object.meta_mut().name.replace(name.into()).is_some() {
+                ask(what, unless(409, api.replace(name, &params, &object))).await
+            } else {
+                ask(what, unless(409, api.create(&params, &object))).await
+            }
+        })
+        .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_conflict_is_tried_again_but_not_for_ever() {
+        let made = Cell::new(0);
+        let wins_at = |wanted: usize| {
+            made.set(0);
+            let made = &made;
+            retry_on_conflict("write", move || async move {
+                made.set(made.get() + 1);
+                Ok((made.get() == wanted).then_some(wanted))
+            })
+        };
+        assert_eq!(wins_at(ATTEMPTS).await.unwrap(), ATTEMPTS);
+        let problem = bko_api::problem(wins_at(ATTEMPTS + 1).await.unwrap_err());
+        assert_eq!((problem.reason, &*problem.message), (Reason::Refused, "cannot write: others keep changing it"));
+    }
+}

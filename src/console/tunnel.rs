@@ -2,13 +2,13 @@
 
 use std::net::Ipv4Addr;
 
+use bko_runtime::port_forward::{self, Tunnel};
 use anyhow::{Context as _, Result, bail};
 use bko_api_store::Database;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, Secret};
-use kube::api::Portforwarder;
 use kube::{Api, Client};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::database::NAMESPACE;
@@ -41,31 +41,20 @@ pub(super) async fn reach(client: &Client, secret: &str) -> Result<Reached> {
         return Ok(Reached { database: Database::of(text)?, _tunnel: None });
     };
     let pods = Api::<Pod>::namespaced(client.clone(), NAMESPACE);
-    forward(&pods).await?.abort();
+    forward(&pods).await?.close();
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("cannot listen on 127.0.0.1")?;
     let url = url.replace(BUNDLED, &format!("@{}/", listener.local_addr()?));
     let tunnel = tokio::spawn(async move {
-        while let Ok((near, _)) = listener.accept().await {
-            tokio::spawn(relay(pods.clone(), near));
-        }
+        port_forward::serve(&listener, || async { forward(&pods).await.ok() }).await;
     });
     let database = Database::of(|key| (key == "url").then(|| url.clone()))?;
     Ok(Reached { database, _tunnel: Some(AbortOnDropHandle::new(tunnel)) })
 }
 
-async fn forward(pods: &Api<Pod>) -> Result<Portforwarder> {
-    let Ok(opened) = tokio::time::timeout(std::time::Duration::from_secs(30), pods.portforward(POD, &[PORT])).await
+async fn forward(pods: &Api<Pod>) -> Result<Tunnel> {
+    let Ok(opened) = tokio::time::timeout(std::time::Duration::from_secs(30), Tunnel::open(pods, POD, PORT)).await
     else {
         bail!("cannot forward a port to pod {NAMESPACE}/{POD}: the API server does not answer");
     };
     opened.with_context(|| format!("cannot forward a port to pod {NAMESPACE}/{POD}"))
-}
-
-/// The database's client notices a tunnel that breaks, and tells of it.
-async fn relay(pods: Api<Pod>, mut near: TcpStream) {
-    let Ok(mut tunnel) = forward(&pods).await else { return };
-    if let Some(mut far) = tunnel.take_stream(PORT) {
-        drop(tokio::io::copy_bidirectional(&mut near, &mut far).await);
-    }
-    tunnel.abort();
 }

@@ -12,6 +12,7 @@
 //! | [`requests`], [`events`], [`reason`] | what a pass reads and writes, and why that failed |
 //! | [`mod@http`], [`accept`], [`crowd`], [`listen`], [`source`], [`tls`], [`internal`] | serving connections |
 //! | [`http_client`] | making them |
+//! | [`port_forward`], [`pod_log`] | a pod's ports and its log, through the API server |
 //! | [`mod@file`] | files that a person names |
 //! | [`os`], [`descriptors`], [`telemetry`], [`duration`] | the process, its logs and its flags' durations |
 
@@ -32,6 +33,8 @@ pub mod internal;
 pub mod lease;
 pub mod listen;
 pub mod os;
+pub mod pod_log;
+pub mod port_forward;
 pub mod queue;
 pub mod reason;
 pub mod requests;

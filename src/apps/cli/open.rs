@@ -1,18 +1,16 @@
 //! `app open`: the app in a browser, by its route or through a port of this machine. Shell.
 
 use std::io::IsTerminal as _;
-use std::net::Ipv4Addr;
 
 use bko_apps_core::project;
 use bko_apps_core::validate::WEB;
 use bko_runtime::os::Stops;
+use bko_runtime::port_forward::{self, Tunnel};
 use clap::Args;
-use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
-use tokio::net::{TcpListener, TcpStream};
 
 use super::session::Cli;
-use crate::ops::{Context, Outcome, POLL_INTERVAL, ask, domains, failed, instances};
+use crate::ops::{Context, Outcome, ask, domains, failed, instances};
 
 /// It is taken if it is free, so that the address stays the same.
 const PORT: u16 = 8080;
@@ -72,43 +70,20 @@ async fn forward(cli: &Cli, port: Option<u16>) -> Outcome {
     let ctx = &cli.open_in_cluster("serving the app at a port of this machine").await?;
     ctx.may_stream("portforward").await?;
     instances::web(ctx).await?;
-    let listener = match TcpListener::bind((Ipv4Addr::LOCALHOST, port.unwrap_or(PORT))).await {
-        Err(_) if port.is_none() => TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await,
-        bound => bound,
-    };
-    let listener = listener.map_err(|error| {
-        failed(format!("cannot listen on 127.0.0.1:{}: {error}", port.unwrap_or(0))).hint("choose another with --port")
-    })?;
+    let listener = port_forward::listen(port, PORT).await?;
     let mut stops = Stops::listen()?;
     cli.say("The app is served at this address of your machine until you press Ctrl-C:");
     show(cli, &format!("http://{}", listener.local_addr()?))?;
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            _ = stops.next() => return Ok(()),
-        };
-        let Ok((client, _)) = accepted else {
-            // Such as too many open files, which passes.
-            tokio::time::sleep(POLL_INTERVAL).await;
-            continue;
-        };
-        let (cli, ctx) = (cli.clone(), ctx.clone());
-        tokio::spawn(async move {
-            if let Some(error) = serve(&ctx, client).await.err().and_then(|failure| failure.error) {
-                cli.say(&format!("warning: {error}"));
-            }
-        });
+    let warn = |error| cli.say(&format!("warning: {error}"));
+    let open = || async { tunnel(ctx).await.map_err(|failure| failure.error.map(warn)).ok() };
+    tokio::select! {
+        () = port_forward::serve(&listener, open) => Ok(()),
+        _ = stops.next() => Ok(()),
     }
 }
 
 /// Each connection looks for an instance, so that the address outlasts a deploy.
-async fn serve(ctx: &Context, mut client: TcpStream) -> Outcome {
+async fn tunnel(ctx: &Context) -> Outcome<Tunnel> {
     let (pod, port) = instances::web(ctx).await?;
-    let mut tunnel = ask(format!("reach pod {pod}"), ctx.api::<Pod>().portforward(&pod, &[port])).await?;
-    if let Some(mut server) = tunnel.take_stream(port) {
-        // Browsers cut connections all the time.
-        drop(tokio::io::copy_bidirectional(&mut client, &mut server).await);
-    }
-    tunnel.abort();
-    Ok(())
+    ask(format!("reach pod {pod}"), Tunnel::open(&ctx.api(), &pod, port)).await
 }

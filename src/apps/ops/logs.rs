@@ -7,12 +7,13 @@ mod listing;
 mod merged;
 mod search;
 
+use bko_runtime::pod_log;
 use bko_api::Reason;
 use bko_apps_core::api::label;
 use bko_apps_core::job;
 use futures::future::Either;
-use futures::stream::{BoxStream, try_unfold};
-use futures::{AsyncBufReadExt as _, AsyncReadExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _};
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use kube::api::LogParams;
@@ -24,9 +25,6 @@ use super::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, ask, beca
 use super::event::Event;
 use super::inspect::existing_build;
 use super::instances::{has_ended, state};
-
-/// A longer line comes in pieces.
-const LONGEST_LINE: u64 = 1 << 20;
 
 /// The log of a build, or its last `tail` lines. With `follow`, until the build ends.
 pub async fn of_build<F: Future<Output = Outcome>>(
@@ -86,14 +84,8 @@ pub(super) async fn newest(ctx: &Context, labels: &str) -> Outcome<Option<Pod>> 
 fn lines(ctx: &Context, pod: String, params: LogParams) -> BoxStream<'_, Outcome<String>> {
     let answer = async move {
         let log = ask(format!("read the log of {pod}"), ctx.api::<Pod>().log_stream(&pod, &params)).await?;
-        Ok(try_unfold((Box::pin(log), pod), |(mut log, pod)| async move {
-            let mut line = Vec::new();
-            let read = (&mut log).take(LONGEST_LINE).read_until(b'\n', &mut line).await;
-            let bytes =
-                read.map_err(|error| because(Reason::Unavailable, format!("the log of {pod} broke off: {error}")))?;
-            let line = String::from_utf8_lossy(&line).trim_end_matches(['\n', '\r']).to_owned();
-            Outcome::Ok((bytes > 0).then_some((line, (log, pod))))
-        }))
+        let broken = move |error| because(Reason::Unavailable, format!("the log of {pod} broke off: {error}"));
+        Outcome::Ok(pod_log::lines(log).map_err(broken))
     };
     answer.try_flatten_stream().boxed()
 }

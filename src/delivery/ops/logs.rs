@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use bko_runtime::pod_log;
 use anyhow::{Context as _, anyhow};
 use bko_delivery_core::api::{Mode, PackageDeployment, RunStatus, annotation, condition, label};
 use bko_delivery_core::overview::causes;
 use bko_delivery_core::reconcile::obstacle::POD_NOT_STARTING;
 use bko_delivery_core::reconcile::settings::CONTAINER;
 use futures::stream::{self, BoxStream};
-use futures::{AsyncBufReadExt as _, AsyncReadExt as _, StreamExt as _, TryStreamExt as _};
+use futures::{StreamExt as _, TryStreamExt as _};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, LogParams};
@@ -18,8 +19,6 @@ use super::Failure;
 use super::cluster::{POLL_INTERVAL, deployment, plain, warnings};
 
 const JOB: &str = "batch.kubernetes.io/job-name";
-/// A longer line comes in parts.
-const LONGEST_LINE: u64 = 1 << 20;
 
 /// Which logs.
 #[derive(Clone, Debug)]
@@ -202,14 +201,9 @@ impl Logs {
                         stream::iter([Ok(Event::Skipped(format!("{}: {}", unread(&pod), status.message)))]).boxed()
                     );
                 }
-                opened => Box::pin(opened.map_err(plain).with_context(|| unread(&pod))?),
+                opened => opened.map_err(plain).with_context(|| unread(&pod))?,
             };
-            let lines = stream::try_unfold((log, pod), move |(mut log, pod)| async move {
-                let mut bytes = Vec::new();
-                log.as_mut().take(LONGEST_LINE).read_until(b'\n', &mut bytes).await.with_context(|| unread(&pod))?;
-                let line = String::from_utf8_lossy(&bytes).trim_end_matches(['\r', '\n']).to_owned();
-                Ok((!bytes.is_empty()).then(|| (Event::Line { pod: pod.clone(), line, is_mixed }, (log, pod))))
-            });
+            let lines = pod_log::lines(log).map(move |line| Ok(Event::Line { line: line.with_context(|| unread(&pod))?, pod: pod.clone(), is_mixed }));
             Ok::<Events, Failure>(lines.boxed())
         };
         stream::once(opened).try_flatten().boxed()

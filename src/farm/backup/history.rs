@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_runtime::port_forward;
 use anyhow::{Context as _, Result, bail};
 use bko_backup_cluster::{Conflict, Contribution, Data, Installation, Reader, Restore, Stage, Step, api};
 use bko_farm_history::transfer::{Connect, Insight, Tunnel};
@@ -42,7 +43,7 @@ async fn reach(installation: &Installation) -> Result<Option<Insight>> {
 
 async fn forward(pods: Api<Pod>) -> Result<Box<dyn Tunnel>> {
     let failed = || format!("cannot forward a port to pod {POD}, which has the history of builds");
-    Ok(Box::new(pods.portforward(POD, &[PORT]).await.with_context(failed)?.take_stream(PORT).with_context(failed)?))
+    Ok(Box::new(port_forward::Tunnel::open(&pods, POD, PORT).await.with_context(failed)?.into_stream()))
 }
 
 /// Builds do not need insight, so one that is down does not cost the keys their backup. The backup says so.

@@ -5,6 +5,11 @@ use std::fmt;
 /// Billionths in a unit.
 const UNIT: u128 = 1_000_000_000;
 
+/// A number of bytes for people, such as `512 B` or `1.5 GiB`.
+pub fn size(bytes: u64) -> String {
+    bytesize::ByteSize(bytes).display().iec().to_string()
+}
+
 /// An amount of cores, bytes or objects that is not negative.
 ///
 /// As in Kubernetes, what is finer than a billionth is rounded up. Amounts saturate at about 3e29.

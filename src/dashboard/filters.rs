@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bko_base::elapsed;
+use bko_base::{elapsed, quantity};
 use jiff::Timestamp;
 use minijinja::value::ValueKind;
 use minijinja::{Environment, Error, ErrorKind, Output, State, Value, escape_formatter};
@@ -19,7 +19,7 @@ pub(crate) fn add_to(templates: &mut Environment<'_>) {
     templates.add_filter("sentence", sentence);
     templates.add_filter("number", |value: &Value| figure(value, number));
     templates.add_filter("duration", |value: &Value| figure(value, duration));
-    templates.add_filter("bytes", |value: &Value| figure(value, bytes));
+    templates.add_filter("bytes", |value: &Value| figure(value, quantity::size));
     templates.add_filter("millis", |value: &Value| time(value).map(Timestamp::as_millisecond));
     templates.add_filter("iso", |value: &Value| time(value).map(|time| format!("{time:.0}")));
     templates.add_filter("utc", utc);
@@ -63,13 +63,6 @@ fn duration(millis: u64) -> String {
         1..3600 => elapsed::stopwatch(Duration::from_millis(millis)),
         seconds => format!("{}h {:02}m", number(seconds / 3600), seconds % 3600 / 60),
     }
-}
-
-fn bytes(count: u64) -> String {
-    const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-    let power = count.max(1).ilog2() / 10;
-    let amount = count as f64 / (1_u64 << (10 * power)) as f64;
-    format!("{amount:.*} {}", usize::from(power > 0 && amount < 10.0), UNITS[power as usize])
 }
 
 /// From RFC 3339, or from milliseconds since 1970.

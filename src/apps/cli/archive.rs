@@ -19,7 +19,8 @@ use crate::ops::store::LARGEST_SOURCE;
 use crate::ops::{Outcome, failed};
 use git::Entry;
 pub(super) use git::{Commit, prefix};
-pub(super) use progress::{Progress, size};
+pub(super) use bko_base::quantity::size;
+pub(super) use progress::Progress;
 pub(super) use select::{Refusal, select, without_absent_submodules};
 pub(super) use tree::Tree;
 

@@ -239,7 +239,7 @@ pub fn prune(args: &PruneArgs, global: &Global) -> Result<(), Failure> {
         for key in keys {
             let pruned = ops::prune(&layout, &key).await?;
             let what = match pruned.bytes {
-                Some(bytes) => format!("freed {} MiB", bytes >> 20),
+                Some(bytes) => format!("freed {}", bko_base::quantity::size(bytes)),
                 None => "removed its cache".to_owned(),
             };
             let document = json!({"key": key.as_str(), "bytes": pruned.bytes, "removed": pruned.removed});

@@ -7,7 +7,6 @@ use bko_apps_core::bindings::AddonKind::Postgres;
 use clap::Args;
 use serde_json::json;
 
-use super::shown;
 use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::ops::addons::import::{self, Dump};
@@ -43,7 +42,7 @@ pub(super) async fn run(cli: &Cli, args: ImportArgs) -> Outcome {
     }
     let imported = import::load(ctx, &server, dump, replace).await?;
     let after = if backs_up { ask_for_backup(cli, app, &name).await } else { None };
-    let size = shown::bytes(imported.bytes.cast_signed());
+    let size = bko_base::quantity::size(imported.bytes);
     let json = json!({
         "name": name, "bytes": imported.bytes, "warnings": imported.warnings,
         "backupBefore": before, "backupRequest": after,

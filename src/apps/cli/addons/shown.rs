@@ -2,7 +2,7 @@
 
 use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::bindings::AddonKind;
-use bko_base::table;
+use bko_base::{quantity, table};
 use serde_json::Value;
 
 use crate::cli::inspect::fields;
@@ -11,12 +11,6 @@ use crate::ops::addons::{Resource, listing};
 
 fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
-}
-
-pub(super) fn bytes(count: i64) -> String {
-    let mut units = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)].into_iter();
-    let scaled = |(name, unit): (&str, i64)| format!("{:.1} {name}", count as f64 / unit as f64);
-    units.find(|(_, unit)| count >= *unit).map_or_else(|| format!("{count} B"), scaled)
 }
 
 /// What its condition `Backups` says.
@@ -63,7 +57,7 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Version", status("version").map(text)),
         ("Endpoint", addon.endpoint.clone()),
         ("Bucket", status("bucket").map(text)),
-        ("Holds", holds.map(|(size, objects)| format!("{} in {objects} objects", bytes(size)))),
+        ("Holds", holds.map(|(size, objects)| format!("{} in {objects} objects", quantity::size(size.max(0).cast_unsigned())))),
         ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
         ("Restored", origin(addon)),
         ("Backups", schedule(addon)),

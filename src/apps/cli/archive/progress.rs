@@ -32,15 +32,10 @@ impl<'a> Progress<'a> {
     }
 }
 
-pub(in crate::cli) fn size(bytes: u64) -> String {
-    match bytes {
-        ..0x10_0000 => format!("{} KiB", bytes.div_ceil(1024)),
-        _ => format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20)),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use bko_base::quantity::size;
+
     use super::*;
 
     #[test]
@@ -52,6 +47,6 @@ mod tests {
         for (second, bytes) in [(1, 1), (2, 1025), (3, 5000), (4, 3 << 19), (6, 3 << 19)] {
             progress.tell_at(start + Duration::from_secs(second), || size(bytes));
         }
-        assert_eq!(said.take(), ["2 KiB", "1.5 MiB"]);
+        assert_eq!(said.take(), ["1.0 KiB", "1.5 MiB"]);
     }
 }

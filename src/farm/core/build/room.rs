@@ -1,6 +1,7 @@
 //! What BuildKit's garbage collection may keep of a disk: floor, ceiling and
 //! margin of one cache. Pure.
 
+pub use bko_base::quantity::size;
 use bko_base::quantity::Quantity;
 
 use crate::cached::CachedClaim;
@@ -57,15 +58,6 @@ impl Room {
 
 fn part(bytes: u64, percent: u64) -> u64 {
     u64::try_from(u128::from(bytes) * u128::from(percent) / 100).unwrap_or(u64::MAX)
-}
-
-/// A size for people.
-pub fn size(bytes: u64) -> String {
-    let tenths = |shift: u32| {
-        let tenths = (u128::from(bytes) * 10) >> shift;
-        format!("{}.{}", tenths / 10, tenths % 10)
-    };
-    if bytes < 1 << 30 { format!("{} MiB", bytes >> 20) } else { format!("{} GiB", tenths(30)) }
 }
 
 /// What the volume of a claim has, in bytes; what the claim asks for while it has none.
@@ -144,7 +136,7 @@ mod tests {
 
     #[test]
     fn sizes_are_for_people() {
-        assert_eq!([0, 3 << 20, 1200 << 20, 60 << 30].map(size), ["0 MiB", "3 MiB", "1.1 GiB", "60.0 GiB"]);
+        assert_eq!([0, 3 << 20, 1200 << 20, 60 << 30].map(size), ["0 B", "3.0 MiB", "1.2 GiB", "60.0 GiB"]);
     }
 
     proptest! {

@@ -33,8 +33,8 @@ pub mod root;
 pub(crate) mod snapshot;
 pub mod store;
 pub(crate) mod switches;
-pub(crate) mod variables;
 mod update;
+pub(crate) mod variables;
 pub mod version;
 pub mod volumes;
 

@@ -152,7 +152,8 @@ impl Masker {
             hidden[found].fill(true);
         }
         hidden.drain(..before.end.len());
-        let whole = self.whole.iter().flat_map(|value| line.match_indices(value).map(|(at, value)| at..at + value.len()));
+        let whole =
+            self.whole.iter().flat_map(|value| line.match_indices(value).map(|(at, value)| at..at + value.len()));
         for found in forms(line).chain(before.pem(line)).chain(whole) {
             hidden[found].fill(true);
         }
@@ -276,7 +277,9 @@ mod tests {
     #[test]
     fn a_setting_is_hidden_only_whole_and_its_secrets_also_in_pieces() {
         let (mut masker, url) = (Masker::new([]), format!("postgres://app:{SECRET}@orders.example.org/shop"));
-        for (name, value) in [("DATABASE_URL", &*url), ("PORT", "8080"), ("USE_AUTH", "true"), ("PIN", "4711"), ("THEME", "yellow")] {
+        for (name, value) in
+            [("DATABASE_URL", &*url), ("PORT", "8080"), ("USE_AUTH", "true"), ("PIN", "4711"), ("THEME", "yellow")]
+        {
             masker.hide_variable(name, value);
         }
         for (text, want) in [

@@ -2,9 +2,9 @@
 
 use std::net::Ipv4Addr;
 
-use bko_runtime::port_forward::{self, Tunnel};
 use anyhow::{Context as _, Result, bail};
 use bko_api_store::Database;
+use bko_runtime::port_forward::{self, Tunnel};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::{Api, Client};

@@ -8,12 +8,12 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use bko_runtime::backoff::Backoff;
 use bko_identity_core::claims::Claims;
 use bko_identity_core::keys::KeySet;
 use bko_identity_core::token::Token;
 use bko_identity_core::url::Issuer;
 use bko_identity_core::{TokenRefusal, verify};
+use bko_runtime::backoff::Backoff;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_runtime::backoff::Backoff;
+use bko_runtime::backoff;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -61,7 +61,7 @@ impl Backoff {
         // Jitter parts clients that failed together.
         let jitter = Duration::from_millis(RandomState::new().hash_one(0) % 125);
         let first = FIRST_PAUSE + jitter;
-        let pause = Backoff::new(first, first * 64).pause(self.failed).max(error.retry_after().unwrap_or_default());
+        let pause = backoff::Backoff::new(first, first * 64).pause(self.failed).max(error.retry_after().unwrap_or_default());
         self.failed += 1;
         if !error.is_brief() || self.failed >= self.attempts || pause > LONGEST_PAUSE {
             return Err(error);

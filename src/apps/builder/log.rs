@@ -33,7 +33,8 @@ impl Log {
     /// Hides what the farm's history hides of the same build: the secrets among its arguments, and in its source's URL.
     pub(crate) fn hide_secrets_of(&mut self, order: &Order) {
         let of_arguments = order.variables().flat_map(|(name, value)| variables::secrets(name, value));
-        let texts = order.variables().map(|(_, value)| value).chain(order.source.git.iter().map(|git| git.url.as_str()));
+        let texts =
+            order.variables().map(|(_, value)| value).chain(order.source.git.iter().map(|git| git.url.as_str()));
         of_arguments.chain(texts.flat_map(variables::secrets_of_urls)).for_each(|secret| self.masker.hide(secret));
     }
 
@@ -53,7 +54,8 @@ impl Log {
     }
 
     fn lines(&self, text: &str) -> String {
-        let clean = match text.split_once(' ').filter(|(step, output)| step.starts_with('#') && !output.contains('\n')) {
+        let clean = match text.split_once(' ').filter(|(step, output)| step.starts_with('#') && !output.contains('\n'))
+        {
             Some((step, output)) if step[1..].parse::<usize>().is_ok() => {
                 let mut steps = lock(&self.steps);
                 let masked = self.masker.line(steps.entry(step.to_owned()).or_default(), &plain(output), usize::MAX);
@@ -90,9 +92,13 @@ mod tests {
 
     #[test]
     fn what_the_farm_hides_of_a_build_is_hidden_here() {
-        let env = [("NPM_TOKEN", "correct-horse-battery"), ("PIN", "4711"), ("PORT", "8080"), ("FLAVOUR", "production")];
+        let env =
+            [("NPM_TOKEN", "correct-horse-battery"), ("PIN", "4711"), ("PORT", "8080"), ("FLAVOUR", "production")];
         let mut order = Order::default();
-        order.settings.env = serde_json::from_value(env.map(|(name, value)| serde_json::json!({"name": name, "value": value})).into_iter().collect()).unwrap();
+        order.settings.env = serde_json::from_value(
+            env.map(|(name, value)| serde_json::json!({"name": name, "value": value})).into_iter().collect(),
+        )
+        .unwrap();
         let mut log = Log::new();
         log.hide_secrets_of(&order);
         log.hide("true\n");

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bko_runtime::backoff::Backoff;
 use bko_apps_core::api::BuildFailure;
 use bko_base::printable::clip;
+use bko_runtime::backoff::Backoff;
 
 use crate::progress::Progress;
 use crate::report::failure;

@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_runtime::backoff::Backoff;
 use bko_apps_core::edge::{self, CertificateRequest, Edge};
 use bko_base::clock::Clock;
+use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Queue};
 use jiff::Timestamp;

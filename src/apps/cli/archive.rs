@@ -17,9 +17,9 @@ use tar::{EntryType, Header};
 
 use crate::ops::store::LARGEST_SOURCE;
 use crate::ops::{Outcome, failed};
+pub(super) use bko_base::quantity::size;
 use git::Entry;
 pub(super) use git::{Commit, prefix};
-pub(super) use bko_base::quantity::size;
 pub(super) use progress::Progress;
 pub(super) use select::{Refusal, select, without_absent_submodules};
 pub(super) use tree::Tree;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use bko_runtime::backoff::Backoff;
 use bko_apps_core::api::App;
 use bko_apps_core::reconcile::{Question, Unavailable};
+use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
 use bko_runtime::queue::Key;
 use tokio::time::Instant;

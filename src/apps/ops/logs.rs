@@ -7,10 +7,10 @@ mod listing;
 mod merged;
 mod search;
 
-use bko_runtime::pod_log;
 use bko_api::Reason;
 use bko_apps_core::api::label;
 use bko_apps_core::job;
+use bko_runtime::pod_log;
 use futures::future::Either;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};

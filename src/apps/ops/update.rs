@@ -24,7 +24,12 @@ where
 impl Context {
     /// Writes the object that `edited` reads and changes, unless another write came between. One without a name was
     /// not there, and is created.
-    pub(super) async fn update<K: Kind + Serialize, F>(&self, what: &str, name: &str, edited: impl Fn() -> F) -> Outcome<K>
+    pub(super) async fn update<K: Kind + Serialize, F>(
+        &self,
+        what: &str,
+        name: &str,
+        edited: impl Fn() -> F,
+    ) -> Outcome<K>
     where
         F: Future<Output = Outcome<K>>,
     {

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use bko_base::network::ranges;
 use anyhow::{Context as _, ensure};
+use bko_base::network::ranges;
 use bko_base::printable;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use rusty_s3::{Bucket, Credentials, UrlStyle};

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use bko_runtime::backoff::Backoff;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bko_runtime::backoff::Backoff;
 use bko_runtime::http_client::{self, Proxy};
 use bytes::Bytes;
 use futures::StreamExt as _;

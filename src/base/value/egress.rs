@@ -55,5 +55,7 @@ pub(super) fn peer(item: &Value) -> Result<(), String> {
 }
 
 fn is_part_of(part: &str, whole: &str) -> bool {
-    cidr(part).zip(cidr(whole)).is_some_and(|(part, whole)| whole.contains(&part) && part.prefix_len() > whole.prefix_len())
+    cidr(part)
+        .zip(cidr(whole))
+        .is_some_and(|(part, whole)| whole.contains(&part) && part.prefix_len() > whole.prefix_len())
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use bko_runtime::pod_log;
 use anyhow::{Context as _, anyhow};
 use bko_delivery_core::api::{Mode, PackageDeployment, RunStatus, annotation, condition, label};
 use bko_delivery_core::overview::causes;
 use bko_delivery_core::reconcile::obstacle::POD_NOT_STARTING;
 use bko_delivery_core::reconcile::settings::CONTAINER;
+use bko_runtime::pod_log;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use jiff::{SignedDuration, Timestamp};
@@ -203,7 +203,9 @@ impl Logs {
                 }
                 opened => opened.map_err(plain).with_context(|| unread(&pod))?,
             };
-            let lines = pod_log::lines(log).map(move |line| Ok(Event::Line { line: line.with_context(|| unread(&pod))?, pod: pod.clone(), is_mixed }));
+            let lines = pod_log::lines(log).map(move |line| {
+                Ok(Event::Line { line: line.with_context(|| unread(&pod))?, pod: pod.clone(), is_mixed })
+            });
             Ok::<Events, Failure>(lines.boxed())
         };
         stream::once(opened).try_flatten().boxed()

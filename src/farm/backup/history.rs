@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_runtime::port_forward;
 use anyhow::{Context as _, Result, bail};
 use bko_backup_cluster::{Conflict, Contribution, Data, Installation, Reader, Restore, Stage, Step, api};
 use bko_farm_history::transfer::{Connect, Insight, Tunnel};
+use bko_runtime::port_forward;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::Api;
 use serde_json::Value;

@@ -7,7 +7,6 @@ use std::collections::hash_map::Entry;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_runtime::backoff::Backoff;
 use async_trait::async_trait;
 use bko_core::certificate::derived::ClientPair;
 use bko_farm_core::api::{BuildProject, BuildProjectSpec};
@@ -26,6 +25,7 @@ use bko_farm_core::snapshot;
 use bko_farm_core::status_ops::{Operation, Outcome};
 use bko_farm_core::tenancy::{self, OWNER_ID, REPOSITORY_ID, TenancyRefusal};
 use bko_farm_core::validate::servable;
+use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
 use kube::api::Patch;
 use kube::{Api, Client, ResourceExt};

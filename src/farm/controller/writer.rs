@@ -7,10 +7,10 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_runtime::backoff::Backoff;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{self, Operation, Outcome};
+use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
 use kube::{Api, Client};
 use tokio::sync::oneshot;

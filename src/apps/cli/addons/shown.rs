@@ -57,7 +57,11 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Version", status("version").map(text)),
         ("Endpoint", addon.endpoint.clone()),
         ("Bucket", status("bucket").map(text)),
-        ("Holds", holds.map(|(size, objects)| format!("{} in {objects} objects", quantity::size(size.max(0).cast_unsigned())))),
+        (
+            "Holds",
+            holds
+                .map(|(size, objects)| format!("{} in {objects} objects", quantity::size(size.max(0).cast_unsigned()))),
+        ),
         ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
         ("Restored", origin(addon)),
         ("Backups", schedule(addon)),

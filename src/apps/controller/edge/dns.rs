@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_runtime::backoff::Backoff;
 use bko_apps_core::api::{DnsState, DomainStatus};
 use bko_apps_core::edge::{HostRecords, proof_name};
 use bko_apps_core::project;
 use bko_apps_core::reconcile::Unavailable;
 use bko_base::clock::Clock;
+use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next, Queue};
 use futures::FutureExt as _;
@@ -64,11 +64,7 @@ impl Host {
     fn pause(&mut self, is_own: bool) -> Duration {
         let steps = if is_own { self.looks } else { self.looks / LOOKS_PER_STEP };
         self.looks = if self.is_ok { 0 } else { self.looks.saturating_add(1) };
-        if self.is_ok && self.records.is_some() {
-            WHILE_OK
-        } else {
-            WHILE_BAD.pause(steps)
-        }
+        if self.is_ok && self.records.is_some() { WHILE_OK } else { WHILE_BAD.pause(steps) }
     }
 }
 

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use bko_base::network::{IpNet, cidr};
 use bko_apps_core::config::NAMESPACE;
+use bko_base::network::{IpNet, cidr};
 use bko_core::preflight::requirements::{Listed, Observed};
 use bko_core::preflight::{Check, Finding};
 use serde_json::Value;

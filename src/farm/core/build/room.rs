@@ -1,8 +1,8 @@
 //! What BuildKit's garbage collection may keep of a disk: floor, ceiling and
 //! margin of one cache. Pure.
 
-pub use bko_base::quantity::size;
 use bko_base::quantity::Quantity;
+pub use bko_base::quantity::size;
 
 use crate::cached::CachedClaim;
 

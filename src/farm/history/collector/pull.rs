@@ -5,7 +5,6 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_runtime::backoff::Backoff;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_history_core::answer::Found;
 use bko_farm_history_core::feed::{Feed, Offer};
@@ -13,6 +12,7 @@ use bko_farm_history_core::id;
 use bko_farm_history_core::mirror::Origin;
 use bko_farm_history_core::question::Question;
 use bko_farm_history_core::report::{Report, Status};
+use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};

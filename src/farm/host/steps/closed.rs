@@ -22,7 +22,8 @@ pub struct Closed {
 pub fn close(fib_trie: &str, resolv_conf: &str) -> Closed {
     let own = addresses(fib_trie);
     let prohibited = ipv4(METADATA).chain(own.iter().copied().map(Ipv4Net::from));
-    let mut routes: Vec<_> = prohibited.map(|range| Route { to: range.addr(), length: range.prefix_len(), kind: Kind::Prohibit }).collect();
+    let mut routes: Vec<_> =
+        prohibited.map(|range| Route { to: range.addr(), length: range.prefix_len(), kind: Kind::Prohibit }).collect();
     let (mut nameservers, mut local) = (Vec::new(), Vec::new());
     for nameserver in resolv_conf.lines().filter_map(nameserver) {
         let is_closed = |address: &Ipv4Addr| own.contains(address) || ranges::contain(METADATA, (*address).into());

@@ -6,8 +6,8 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bko_runtime::backoff::Backoff;
 use bko_farm_core::health::{DaemonFault, DaemonState};
+use bko_runtime::backoff::Backoff;
 use tokio::time::{sleep, timeout};
 
 use super::running::Running;

@@ -1,8 +1,8 @@
 //! Why a build failed, with the lines of its Dockerfile. Pure.
 
-use bko_base::mask::{Masker, head};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bko_base::mask::{Masker, head};
 use serde::Deserialize;
 
 use crate::report::{Failure, SourceLine, State, Status, Step};

@@ -52,7 +52,11 @@ impl Options {
             ),
             line: None,
         };
-        self.build_arguments().filter(|(name, value)| variables::is_credential(name, value)).take(10).map(warning).collect()
+        self.build_arguments()
+            .filter(|(name, value)| variables::is_credential(name, value))
+            .take(10)
+            .map(warning)
+            .collect()
     }
 
     pub(super) fn commit(&self) -> Option<String> {

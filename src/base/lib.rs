@@ -14,11 +14,13 @@
 //! | [`elapsed`], [`table`] | times and columns for people |
 //! | [`yaml`], [`emit`], [`document`] | YAML within limits, with positions |
 //! | [`tar_headers`] | a bound on the headers of a tar file |
+//! | [`bucket_rules`] | the lifecycle rules of an S3 bucket |
 //! | [`object`] | identity and metadata of Kubernetes objects |
 //! | [`value`] | what a value may be |
 //! | [`readiness`] | object → ready, pending or failed |
 
 pub mod arch;
+pub mod bucket_rules;
 pub mod clock;
 pub mod condition;
 pub mod dns;

@@ -11,7 +11,7 @@
 //! | [`backoff`] | pauses between attempts |
 //! | [`requests`], [`events`], [`reason`] | what a pass reads and writes, and why that failed |
 //! | [`mod@http`], [`accept`], [`crowd`], [`listen`], [`source`], [`tls`], [`internal`] | serving connections |
-//! | [`http_client`] | making them |
+//! | [`http_client`], [`s3`] | making them |
 //! | [`port_forward`], [`pod_log`] | a pod's ports and its log, through the API server |
 //! | [`mod@file`] | files that a person names |
 //! | [`os`], [`descriptors`], [`telemetry`], [`duration`] | the process, its logs and its flags' durations |
@@ -38,6 +38,7 @@ pub mod port_forward;
 pub mod queue;
 pub mod reason;
 pub mod requests;
+pub mod s3;
 pub mod server;
 pub mod shutdown;
 pub mod source;

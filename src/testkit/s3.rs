@@ -127,7 +127,7 @@ async fn relay(
 ) -> anyhow::Result<Response<Full<Bytes>>> {
     let mode = state.lock().unwrap().mode;
     let (mut head, body) = request.into_parts();
-    let is_lifecycle = head.uri.query().is_some_and(|query| query.starts_with("lifecycle"));
+    let is_lifecycle = head.uri.query().is_some_and(|query| query.split(['&', '=']).any(|word| word == "lifecycle"));
     let is_cut = mode == Mode::Truncated && head.method == Method::GET && head.uri.path().ends_with(".age");
     let (sent, method) = (body.collect().await?.to_bytes(), head.method.clone());
     let spoiled = if mode == Mode::Forbidden { "x" } else { "" };

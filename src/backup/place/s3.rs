@@ -2,19 +2,18 @@
 #![expect(clippy::disallowed_methods, reason = "a signature holds the time")]
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bko_runtime::backoff::Backoff;
 use bko_runtime::http_client::{self, Proxy};
+use bko_runtime::s3::{self, Method};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use http::{HeaderMap, StatusCode, header};
 use jiff::{SignedDuration, Timestamp};
 use reqwest::Response;
 use roxmltree::Document;
-use rusty_s3::{Credentials, Method};
 use tokio::time::{sleep, timeout};
 
 use super::endpoint::{self, Guard, S3Settings};
@@ -34,8 +33,7 @@ const NOT_S3: &str = "the answer is not one of S3; hint: check that the endpoint
 
 pub(super) struct Bucket {
     site: rusty_s3::Bucket,
-    credentials: Credentials,
-    client: reqwest::Client,
+    client: s3::Client,
 }
 
 pub(super) struct Request<'a> {
@@ -60,10 +58,7 @@ impl Bucket {
         let is_local = endpoint::address(site.base_url()).is_some_and(|address| address.is_loopback());
         let builder = http_client::builder(tls, if is_local { Proxy::Never } else { Proxy::FromEnvironment });
         let client = builder.dns_resolver(Arc::new(Guard)).connect_timeout(Duration::from_secs(10)).build()?;
-        // A Secret that was made from a file ends with a line break.
-        let (key, secret) = (settings.credentials.key().trim(), settings.credentials.secret().trim());
-        let credentials = Credentials::new_with_token(key, secret, settings.credentials.token().unwrap_or("").trim());
-        Ok(Self { site, credentials, client })
+        Ok(Self { client: s3::Client::new(client, &settings.credentials, site.region()), site })
     }
 
     pub(super) fn name(&self) -> &str {
@@ -72,30 +67,9 @@ impl Bucket {
 
     /// One attempt, up to the head of a successful answer.
     async fn send(&self, request: &Request<'_>) -> anyhow::Result<Response> {
-        let mut headers = request.headers.clone();
-        // A bucket with Object Lock takes nothing without it.
-        let md5 = BASE64_STANDARD.encode(md5::compute(&request.body).0);
-        if request.method == Method::Put {
-            headers.insert(0, ("content-md5", &md5));
-        }
-        let key = &self.credentials;
-        let url = rusty_s3::signing::sign(
-            &SystemTime::now().try_into()?,
-            request.method,
-            self.site.object_url(request.key),
-            key.key(),
-            key.secret(),
-            key.token(),
-            self.site.region(),
-            900,
-            request.query.iter().copied(),
-            headers.iter().copied(),
-        );
-        let mut builder = self.client.request(request.method.to_str().parse()?, url);
-        if matches!(request.method, Method::Put | Method::Post) {
-            builder = builder.header(header::CONTENT_LENGTH, request.body.len()).body(request.body.clone());
-        }
-        let builder = headers.iter().fold(builder, |builder, (name, value)| builder.header(*name, *value));
+        let Request { method, key, query, headers, body } = request;
+        let signed = s3::Request { method: *method, url: self.site.object_url(key), query, headers, body: body.clone() };
+        let builder = self.client.sign(signed, Timestamp::now());
         let patience = SILENCE + Duration::from_secs((request.body.len() / SLOWEST) as u64);
         let mut response = self.within(patience, builder.send()).await?;
         if response.status().is_success() {
@@ -106,14 +80,12 @@ impl Bucket {
         Err(refusal.context(NOT_S3)?.into())
     }
 
-    /// The error holds no URL, since its query opens the bucket.
     async fn within<T>(&self, patience: Duration, step: impl Future<Output = reqwest::Result<T>>) -> anyhow::Result<T> {
         let (reason, is_tls) = match timeout(patience, step).await {
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(error)) => {
-                let error = error.without_url();
-                let cause = http_client::causes(&error).last().map(ToString::to_string);
-                (cause.unwrap_or_default(), http_client::of_tls(&error).is_some())
+                let is_tls = http_client::of_tls(&error).is_some();
+                (s3::cause(error), is_tls)
             }
             Err(_) => (format!("it was silent for {} s", patience.as_secs()), false),
         };

@@ -1,22 +1,22 @@
 //! Makes the bucket of the cold cache expire unused caches. IO: reads its lifecycle rules, and writes them if ours differ.
 #![expect(clippy::disallowed_methods, reason = "shell: dates requests")]
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_farm_core::cold_cache::expiry::{Expiry, error_code};
 use bko_farm_core::cold_cache::signature::Signer;
-use bko_runtime::http_client::{Http, Response};
-use http::{HeaderMap, Method, StatusCode, Uri};
+use bko_runtime::http_client::{self, Proxy};
+use bko_runtime::s3::{self, Credentials, Method, Url};
+use http::StatusCode;
 use jiff::Timestamp;
 
 use crate::client::{api_trust, pem};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// S3 allows a bucket 1,000 rules.
+const LONGEST_ANSWER: usize = 16 << 20;
 
 /// A bucket, and the way to it.
 pub struct Request<'a> {
@@ -40,52 +40,47 @@ pub async fn apply(request: Request<'_>, expiry: Expiry) -> Result<bool, Failure
         None => format!("https://s3.{}.amazonaws.com", signer.region),
         Some(endpoint) => endpoint.trim_end_matches('/').to_owned(),
     };
-    let http = Http::new(api_trust(authority.as_deref())?, None);
-    Bucket { http, url: format!("{endpoint}/{bucket}?lifecycle").parse()?, signer, session_token }.apply(expiry).await
+    let url = Url::parse(&format!("{endpoint}/{bucket}")).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url = url.context("the S3 endpoint is no URL of HTTP or HTTPS")?;
+    let (tls, host) = ((*api_trust(authority.as_deref())?).clone(), url.host_str().unwrap_or_default());
+    let http = match http_client::localhost_address(host).await {
+        Some(address) => http_client::builder(tls, Proxy::Never).resolve(host, (address, 0).into()),
+        None => http_client::builder(tls, Proxy::FromEnvironment),
+    };
+    let key = Credentials::new_with_token(signer.key_id, signer.secret, session_token.unwrap_or_default());
+    Bucket { client: s3::Client::new(http.timeout(TIMEOUT).build()?, &key, signer.region), url }.apply(expiry).await
 }
 
-struct Bucket<'a> {
-    http: Http,
-    url: Uri,
-    signer: Signer<'a>,
-    session_token: Option<&'a str>,
+struct Bucket {
+    client: s3::Client,
+    url: Url,
 }
 
-impl Bucket<'_> {
+impl Bucket {
     async fn apply(&self, expiry: Expiry) -> Result<bool, Failure> {
-        let read = self.send(Method::GET, Vec::new()).await?;
-        let text = String::from_utf8_lossy(&read.body);
+        let (status, text) = self.send(Method::Get, String::new()).await?;
         let live = match error_code(&text).as_deref() {
-            _ if read.status.is_success() => Some(&*text),
+            _ if status.is_success() => Some(&*text),
             Some("NoSuchLifecycleConfiguration") => None,
-            _ => return Err(self.refused("read", &read)),
+            _ => return Err(self.refused("read", status, &text)),
         };
-        let merged = expiry.merge(live).with_context(|| format!("cannot read {}", self.url))?;
+        let merged = expiry.merge(live).with_context(|| format!("cannot read {}?lifecycle", self.url))?;
         let Some(merged) = merged else { return Ok(false) };
-        let written = self.send(Method::PUT, merged.into_bytes()).await?;
-        if written.status.is_success() { Ok(true) } else { Err(self.refused("write", &written)) }
+        let (status, text) = self.send(Method::Put, merged).await?;
+        if status.is_success() { Ok(true) } else { Err(self.refused("write", status, &text)) }
     }
 
-    async fn send(&self, method: Method, body: Vec<u8>) -> anyhow::Result<Response> {
-        let host = self.url.authority().map(|host| host.as_str().to_ascii_lowercase()).unwrap_or_default();
-        let mut signed = BTreeMap::from([("host", host)]);
-        signed.extend(self.session_token.map(|token| ("x-amz-security-token", token.to_owned())));
-        if !body.is_empty() {
-            signed.insert("content-md5", STANDARD.encode(md5::compute(&body).0));
-        }
-        self.signer.sign(method.as_str(), self.url.path(), &mut signed, &body, Timestamp::now());
-        let mut headers = HeaderMap::new();
-        for (name, value) in signed {
-            headers.insert(name, value.parse().context("the credentials hold a line break or a control character")?);
-        }
-        let silent = || format!("no answer from {}", self.url);
-        let answer = tokio::time::timeout(TIMEOUT, self.http.send(method, &self.url, headers, body)).await;
-        answer.with_context(silent)?.with_context(silent)
+    async fn send(&self, method: Method, body: String) -> anyhow::Result<(StatusCode, String)> {
+        let request = s3::Request { method, url: self.url.clone(), query: &[("lifecycle", "")], headers: &[], body: body.into() };
+        let silent = |error| anyhow!("no answer from {}?lifecycle: {}", self.url, s3::cause(error));
+        let mut response = self.client.sign(request, Timestamp::now()).send().await.map_err(silent)?;
+        let body = http_client::read_bounded(&mut response, LONGEST_ANSWER).await.map_err(silent)?;
+        Ok((response.status(), String::from_utf8_lossy(&body).into_owned()))
     }
 
-    fn refused(&self, verb: &str, response: &Response) -> Failure {
-        let code = error_code(&String::from_utf8_lossy(&response.body)).unwrap_or_default();
-        let hint = match response.status {
+    fn refused(&self, verb: &str, status: StatusCode, body: &str) -> Failure {
+        let code = error_code(body).unwrap_or_default();
+        let hint = match status {
             StatusCode::NOT_IMPLEMENTED => "this server has no lifecycle rules",
             StatusCode::FORBIDDEN => {
                 "check the credentials; they need s3:GetLifecycleConfiguration and s3:PutLifecycleConfiguration"
@@ -95,7 +90,7 @@ impl Bucket<'_> {
             }
             _ => "check that the bucket exists in this region, at this endpoint",
         };
-        Failure::new(Code::Failed, anyhow!("cannot {verb} {}: {} {code}", self.url, response.status.as_u16()))
+        Failure::new(Code::Failed, anyhow!("cannot {verb} {}?lifecycle: {} {code}", self.url, status.as_u16()))
             .hint(format!("{hint}. To expire objects yourself, install with s3.lifecycle.enabled=false"))
     }
 }

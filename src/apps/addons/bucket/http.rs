@@ -26,10 +26,8 @@ pub(super) async fn send(request: RequestBuilder) -> Result<Answer, State> {
     Ok(Answer { status: response.status().as_u16(), body: String::from_utf8_lossy(&body).into_owned() })
 }
 
-/// Without the URL, which may be signed.
 fn unanswered(error: reqwest::Error) -> State {
-    let error = error.without_url();
-    let why = http_client::causes(&error).last().map(ToString::to_string).unwrap_or_default();
+    let why = bko_runtime::s3::cause(error);
     let message = format!("Garage does not answer ({why}): see `kubectl -n bko-apps describe pod garage-0`");
     State::new(Phase::Pending, "GarageUnavailable", message)
 }

@@ -2,17 +2,13 @@
 
 use bko_apps_addons_core::bucket::{Key, REGION, xml};
 use bko_apps_addons_core::pass::State;
+use bko_runtime::s3::{self, Credentials, Method, Request, Url};
 use jiff::Timestamp;
 use reqwest::Client;
-use rusty_s3::Method;
 use rusty_s3::actions::ListObjectsV2;
-use rusty_s3::signing::sign;
-use url::Url;
 
 use super::http::{Answer, send, unexpected};
 
-/// How long a signature lasts. All of a pass have the time of its beginning.
-const VALID_SECONDS: u64 = 3600;
 const LIFECYCLE: &[(&str, &str)] = &[("lifecycle", "")];
 
 pub(super) struct S3<'a> {
@@ -54,11 +50,8 @@ impl S3<'_> {
         let url = Url::parse(&format!("{}/{}/{object}", self.endpoint, self.bucket)).ok();
         let url = url.filter(|url| matches!(url.scheme(), "http" | "https"));
         let url = url.ok_or_else(|| State::failed("GarageRefused", format!("{:?} is no URL", self.endpoint)))?;
-        let (id, secret, query) = (&self.key.access_key_id, &self.key.secret_access_key, query.iter().copied());
-        // The signer has another version of the crate of times.
-        let now = self.now.to_string().parse().unwrap_or_default();
-        let url = sign(&now, method, url, id, secret, None, REGION, VALID_SECONDS, query, std::iter::empty());
-        let method = method.to_str().parse().unwrap_or_default();
-        send(self.client.request(method, url).body(body)).await
+        let key = Credentials::new(&self.key.access_key_id, &self.key.secret_access_key);
+        let request = Request { method, url, query, headers: &[], body: body.into() };
+        send(s3::Client::new(self.client.clone(), &key, REGION).sign(request, self.now)).await
     }
 }

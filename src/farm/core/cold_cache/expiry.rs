@@ -2,7 +2,9 @@
 //!
 //! In: the bucket's lifecycle configuration as XML. Out: the one to write, if it differs. IO: none.
 
-use roxmltree::{Document, Node};
+pub use bko_base::bucket_rules::NoConfiguration;
+use bko_base::bucket_rules::{self, Rule};
+use roxmltree::Document;
 
 /// A manifest whose blobs are gone fails builds, so blobs outlive manifests. An export refreshes only blobs older
 /// than a day, and S3 expires once a day.
@@ -17,11 +19,6 @@ pub struct Expiry {
     pub abort_days: u32,
 }
 
-/// The bucket answered with something else.
-#[derive(Debug, thiserror::Error)]
-#[error("the answer is no lifecycle configuration")]
-pub struct NoConfiguration;
-
 impl Expiry {
     /// The configuration with our rules, or `None` if `live` has them. S3 replaces all rules at once, so the rules of
     /// others are carried over.
@@ -29,57 +26,21 @@ impl Expiry {
     /// # Errors
     /// `live` cannot be read; writing would then lose its rules.
     pub fn merge(self, live: Option<&str>) -> Result<Option<String>, NoConfiguration> {
-        let live = live.unwrap_or("<LifecycleConfiguration/>");
-        let document = Document::parse(live).map_err(|_| NoConfiguration)?;
-        if !document.root_element().tag_name().name().contains("LifecycleConfiguration") {
-            return Err(NoConfiguration);
-        }
-        let mut others: Vec<_> = document.root_element().children().filter(|node| node.has_tag_name("Rule")).collect();
-        let (mut rules, mut same, abort) = (String::new(), true, self.abort_days.to_string());
-        for (folder, days) in [("manifests", self.days), ("blobs", self.days.saturating_add(BLOB_MARGIN_DAYS))] {
-            let (id, prefix, days) = (format!("bko-install-{folder}"), format!("{folder}/"), days.to_string());
-            let wanted: [(&str, &str); 5] = [
-                ("ID", &id),
-                ("Prefix", &prefix),
-                ("Status", "Enabled"),
-                ("Days", &days),
-                ("DaysAfterInitiation", &abort),
-            ];
-            same &= others.iter().any(|rule| wanted.iter().all(|(name, value)| text(*rule, name) == Some(*value)));
-            others.retain(|rule| text(*rule, "ID") != Some(id.as_str()));
-            rules += &format!(
-                "<Rule><ID>{id}</ID><Filter><Prefix>{prefix}</Prefix></Filter><Status>Enabled</Status>\
-                 <Expiration><Days>{days}</Days></Expiration><AbortIncompleteMultipartUpload>\
-                 <DaysAfterInitiation>{abort}</DaysAfterInitiation></AbortIncompleteMultipartUpload></Rule>"
-            );
-        }
-        rules.extend(others.iter().map(|rule| with_filter(live, *rule)));
-        let namespace = "http://s3.amazonaws.com/doc/2006-03-01/";
-        Ok((!same).then(|| format!("<LifecycleConfiguration xmlns=\"{namespace}\">{rules}</LifecycleConfiguration>")))
-    }
-}
-
-/// The text of a rule. AWS refuses a bare `Prefix` beside rules with a `Filter`, in which it means the same.
-fn with_filter(live: &str, rule: Node<'_, '_>) -> String {
-    let child = |name: &str| rule.children().find(|node| node.has_tag_name(name));
-    let whole = rule.range();
-    match (child("Prefix").map(|prefix| prefix.range()), child("Filter")) {
-        (Some(bare), None) => {
-            let (before, after) = (&live[whole.start..bare.start], &live[bare.end..whole.end]);
-            format!("{before}<Filter>{}</Filter>{after}", &live[bare])
-        }
-        _ => live[whole].to_owned(),
+        let rule = |folder: &str, days: u32| Rule {
+            id: format!("bko-install-{folder}"),
+            prefix: Some(format!("{folder}/")),
+            days: Some(days.into()),
+            abort_days: self.abort_days,
+        };
+        bucket_rules::merge(live, &[rule("manifests", self.days), rule("blobs", self.days.saturating_add(BLOB_MARGIN_DAYS))])
     }
 }
 
 /// The code of an S3 error, such as `AccessDenied`. The rest of an error may repeat credentials.
 pub fn error_code(body: &str) -> Option<String> {
     let document = Document::parse(body).ok()?;
-    Some(text(document.root(), "Code")?.chars().filter(char::is_ascii_alphanumeric).take(64).collect())
-}
-
-fn text<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
-    node.descendants().find(|inner| inner.has_tag_name(name))?.text()
+    let code = document.descendants().find(|node| node.has_tag_name("Code"))?.text()?;
+    Some(code.chars().filter(char::is_ascii_alphanumeric).take(64).collect())
 }
 
 #[cfg(test)]

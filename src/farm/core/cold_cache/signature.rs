@@ -1,4 +1,6 @@
-//! AWS Signature Version 4, for the two requests that read and write a bucket's lifecycle rules. Pure.
+//! The key for a bucket's lifecycle rules. Pure.
+//!
+//! Our own requests are signed by `bko_runtime::s3`. [`Signer::sign`] serves programs that were written against a release.
 
 use std::collections::BTreeMap;
 

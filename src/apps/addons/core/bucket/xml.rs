@@ -1,24 +1,14 @@
 //! The bodies of the S3 requests by which a bucket's objects expire or are deleted.
 
-/// By this our lifecycle rule is told from those that the app has set.
-const RULE: &str = "<ID>shpyrd</ID>";
+use bko_base::bucket_rules::{Rule, merge};
 
 /// The lifecycle configuration to write, unless `present` has our rule as wanted. Other rules stay.
 ///
 /// The parts of an unfinished upload count towards no quota, so they always expire.
 pub fn lifecycle(present: &str, retention_days: Option<i32>) -> Option<String> {
-    let expiration = retention_days.map(|days| format!("<Expiration><Days>{days}</Days></Expiration>"));
-    let wanted = format!(
-        "{RULE}<Status>Enabled</Status>{}<AbortIncompleteMultipartUpload>\
-         <DaysAfterInitiation>7</DaysAfterInitiation></AbortIncompleteMultipartUpload>",
-        expiration.unwrap_or_default()
-    );
-    let rules = present.split("<Rule>").skip(1).filter_map(|rest| rest.split("</Rule>").next());
-    let (ours, others): (Vec<&str>, Vec<&str>) = rules.partition(|rule| rule.contains(RULE));
-    (ours != [&wanted]).then(|| {
-        let rules = [vec![wanted.as_str()], others].concat().join("</Rule><Rule>");
-        format!("<LifecycleConfiguration><Rule>{rules}</Rule></LifecycleConfiguration>")
-    })
+    let ours = [Rule { id: "shpyrd".into(), prefix: None, days: retention_days.map(i64::from), abort_days: 7 }];
+    // A bucket without rules answers with no configuration.
+    merge(Some(present), &ours).or_else(|_| merge(None, &ours)).ok()?
 }
 
 /// Whether XML can name this object. Another needs a request of its own.
@@ -47,6 +37,7 @@ mod tests {
         let second = lifecycle(&first, None).unwrap();
         assert!(second.contains(own) && !second.contains("<Days>30</Days>"), "{second}");
         assert_eq!(lifecycle(&second, None), None);
+        assert_eq!(lifecycle(&second.replace("><", ">\n<"), None), None, "however the server writes it");
         assert_eq!(lifecycle("", None).unwrap().matches("<Rule>").count(), 1);
     }
 

@@ -11,7 +11,7 @@ mod decide;
 mod declare;
 pub mod derived;
 pub mod issue;
-mod key;
+pub mod key;
 mod live;
 mod provided;
 pub mod rotate;

@@ -5,14 +5,15 @@
 
 use std::fmt::Display;
 
+use bko_core::certificate::key::Key;
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PublicKeyData, SignatureAlgorithm,
+    KeyUsagePurpose, PublicKeyData as _,
 };
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{RootCertStore, SignatureScheme};
+use rustls::RootCertStore;
 use sha2::{Digest as _, Sha256};
 use time::OffsetDateTime;
 
@@ -30,35 +31,9 @@ pub(crate) const LONGEST_COMMON_NAME: usize = 64;
 /// An authority that can sign.
 pub(crate) struct Authority {
     pub(crate) pair: Pair,
-    issuer: Issuer<'static, Signer>,
+    issuer: Issuer<'static, Key>,
     /// What follows a leaf in its chain: all but the root, in PEM.
     intermediates: String,
-}
-
-/// Signs with a key in any of the forms that a pair may have. `rcgen` itself reads only PKCS #8.
-struct Signer {
-    key: Box<dyn rustls::sign::Signer>,
-    public_key: Vec<u8>,
-}
-
-impl PublicKeyData for Signer {
-    fn der_bytes(&self) -> &[u8] {
-        &self.public_key
-    }
-
-    fn algorithm(&self) -> &'static SignatureAlgorithm {
-        match self.key.scheme() {
-            SignatureScheme::ECDSA_NISTP256_SHA256 => &rcgen::PKCS_ECDSA_P256_SHA256,
-            SignatureScheme::ECDSA_NISTP384_SHA384 => &rcgen::PKCS_ECDSA_P384_SHA384,
-            _ => &rcgen::PKCS_RSA_SHA256,
-        }
-    }
-}
-
-impl rcgen::SigningKey for Signer {
-    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
-        self.key.sign(message).map_err(|_| rcgen::Error::RemoteKeyError)
-    }
 }
 
 fn invalid(what: impl Display) -> Failure {
@@ -88,15 +63,13 @@ impl Authority {
     }
 
     pub(crate) fn read(certificate: &[u8], key: &[u8]) -> Result<Self, Failure> {
-        use SignatureScheme::{ECDSA_NISTP256_SHA256, ECDSA_NISTP384_SHA384, RSA_PKCS1_SHA256};
         let pair = Pair::read(certificate, key)?;
         let own = pair::parse(&pair.chain[0])?;
         if !own.is_ca() || own.key_usage().ok().flatten().is_some_and(|usage| !usage.value.key_cert_sign()) {
             return Err(invalid("the certificate may not sign others: want CA:TRUE and the usage keyCertSign"));
         }
-        let key = pair.signer.choose_scheme(&[ECDSA_NISTP256_SHA256, ECDSA_NISTP384_SHA384, RSA_PKCS1_SHA256]);
-        let key = key.ok_or_else(|| invalid("browsers accept no signature of this key: want RSA, P-256 or P-384"))?;
-        let signer = Signer { key, public_key: own.public_key().subject_public_key.data.to_vec() };
+        let signer = Key::new(pair.signer.clone()).filter(|key| key.algorithm() != &rcgen::PKCS_ED25519);
+        let signer = signer.ok_or_else(|| invalid("browsers accept no signature of this key: want RSA, P-256 or P-384"))?;
         let issuer = Issuer::from_ca_cert_der(&pair.chain[0].as_slice().into(), signer).map_err(invalid)?;
         let is_intermediate = |der: &&Vec<u8>| pair::parse(der).is_ok_and(|it| it.subject() != it.issuer());
         let intermediates = pair.chain.iter().filter(is_intermediate);

@@ -13,7 +13,7 @@ use x509_parser::x509::SubjectPublicKeyInfo;
 
 /// A private key in any encoding that rustls reads: an authority that was made
 /// elsewhere may be RSA, and in PKCS#1 or SEC1, which rcgen does not read.
-pub(super) struct Key {
+pub struct Key {
     key: Arc<dyn SigningKey>,
     scheme: SignatureScheme,
     algorithm: &'static SignatureAlgorithm,
@@ -30,7 +30,11 @@ const SCHEMES: [(SignatureScheme, &SignatureAlgorithm); 4] = [
 
 impl Key {
     pub(super) fn from_pem(pem: &[u8]) -> Option<Self> {
-        let key = any_supported_type(&PrivateKeyDer::from_pem_slice(pem).ok()?).ok()?;
+        Self::new(any_supported_type(&PrivateKeyDer::from_pem_slice(pem).ok()?).ok()?)
+    }
+
+    /// None if it is neither RSA, P-256, P-384 nor Ed25519.
+    pub fn new(key: Arc<dyn SigningKey>) -> Option<Self> {
         let (scheme, algorithm) = SCHEMES.into_iter().find(|(scheme, _)| key.choose_scheme(&[*scheme]).is_some())?;
         let public = public_bits(&key.public_key()?)?;
         Some(Self { scheme, algorithm, public, key })

@@ -228,7 +228,17 @@ pub(crate) fn holes(text: &str, tokens: &[Token]) -> Vec<Hole> {
         };
         Some(Hole { range, name: name.map(str::to_owned), within })
     };
-    find(text).filter_map(hole).collect()
+    find(text).map(|found| after_opening(text, tokens, &found.0).unwrap_or(found)).filter_map(hole).collect()
+}
+
+/// The variable in `$$${A}$$` or `$tag$${A}$tag$`. It looks like the escape, but the first `$` of that is the quote's.
+fn after_opening<'a>(text: &'a str, tokens: &[Token], escape: &Range<usize>) -> Option<(Range<usize>, Option<&'a str>)> {
+    let (origin, variable) = (tokens[0].range.start, escape.start + 1);
+    let name = name(text[escape.start..].strip_prefix("$${")?)?;
+    let token = tokens.get(tokens.partition_point(|token| token.range.end <= origin + escape.start))?;
+    let tag = text.get(token.range.start - origin..escape.start)?.strip_prefix('$')?;
+    let is_tag = tag.chars().all(|c| c.is_alphanumeric() || c == '_') && token.range.end > origin + escape.end;
+    is_tag.then_some((variable..variable + name.len() + 3, Some(name)))
 }
 
 /// Whether `$${` begins `$${…}$$` within a body that has other quotes around it, such as `$_$`.
@@ -242,4 +252,17 @@ fn opens_inner_quote(text: &str, hole: &Range<usize>, tokens: &[Token], index: u
 /// The literals and comments, which no value may add to or take from.
 pub(crate) fn shape(tokens: &[Token]) -> Vec<Kind> {
     tokens.iter().map(|token| token.kind).filter(|kind| *kind != Kind::Other).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_variable_at_the_start_of_a_dollar_quote_is_bound_or_missed() {
+        let script = Script::parse(Dialect::Postgres, r#"SELECT 1; SELECT $$${A}$$, $q$${A}$q$, $q$ $${A}$q$, $$${"a": 1}$$"#).unwrap();
+        let bound = script.bind(&[("A".to_owned(), "a".to_owned())].into()).unwrap();
+        assert_eq!(bound.queries[1].text, r#"SELECT $$a$$, $q$a$q$, $q$ ${A}$q$, $${"a": 1}$$"#);
+        assert_eq!(script.bind(&BTreeMap::new()).unwrap_err().reason, "VariableMissing");
+    }
 }

@@ -71,6 +71,7 @@ fn each_tool_s_marker_takes_a_file_out_of_the_transaction() {
 fn text_is_rewritten_only_where_its_author_means_that() {
     for (text, wanted) in [
         (r#"SELECT $${"a": 1}$$, $${}$$, $${A}$$, '${A}'"#, r#"SELECT $${"a": 1}$$, $${}$$, $${A}$$, 'a'"#),
+        ("SELECT $$${A}$$, $q$${A}$q$, '$$${A}'", "SELECT $$a$$, $q$a$q$, '$${A}'"),
         ("DO $$ SELECT '$${A}', ${A} $$", "DO $$ SELECT '${A}', a $$"),
         (r#"DO $_$ SELECT $${"a": 1} $$, $${A}$$, '$${A}' $_$"#, r#"DO $_$ SELECT $${"a": 1} $$, $${A}$$, '${A}' $_$"#),
         ("SELECT '$${A}$${A}', '$${A} $$'", "SELECT '${A}${A}', '${A} $$'"),

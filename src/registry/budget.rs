@@ -61,7 +61,8 @@ impl Backoff {
         // Jitter parts clients that failed together.
         let jitter = Duration::from_millis(RandomState::new().hash_one(0) % 125);
         let first = FIRST_PAUSE + jitter;
-        let pause = backoff::Backoff::new(first, first * 64).pause(self.failed).max(error.retry_after().unwrap_or_default());
+        let pause =
+            backoff::Backoff::new(first, first * 64).pause(self.failed).max(error.retry_after().unwrap_or_default());
         self.failed += 1;
         if !error.is_brief() || self.failed >= self.attempts || pause > LONGEST_PAUSE {
             return Err(error);

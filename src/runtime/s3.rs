@@ -39,7 +39,8 @@ impl Client {
     /// `http` decides on trust, proxies and timeouts.
     pub fn new(http: reqwest::Client, key: &Credentials, region: &str) -> Self {
         // A Secret that was made from a file ends with a line break.
-        let credentials = Credentials::new_with_token(key.key().trim(), key.secret().trim(), key.token().unwrap_or("").trim());
+        let credentials =
+            Credentials::new_with_token(key.key().trim(), key.secret().trim(), key.token().unwrap_or("").trim());
         Self { http, credentials, region: region.to_owned() }
     }
 

@@ -78,7 +78,6 @@ impl Outage {
 }
 
 /// The way to the farm.
-#[derive(Debug)]
 pub(crate) struct Farm<'a> {
     pub(crate) args: &'a BuildArgs,
     pub(crate) order: &'a Order,

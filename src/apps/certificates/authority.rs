@@ -11,9 +11,9 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PublicKeyData as _,
 };
+use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::RootCertStore;
 use sha2::{Digest as _, Sha256};
 use time::OffsetDateTime;
 
@@ -69,7 +69,8 @@ impl Authority {
             return Err(invalid("the certificate may not sign others: want CA:TRUE and the usage keyCertSign"));
         }
         let signer = Key::new(pair.signer.clone()).filter(|key| key.algorithm() != &rcgen::PKCS_ED25519);
-        let signer = signer.ok_or_else(|| invalid("browsers accept no signature of this key: want RSA, P-256 or P-384"))?;
+        let signer =
+            signer.ok_or_else(|| invalid("browsers accept no signature of this key: want RSA, P-256 or P-384"))?;
         let issuer = Issuer::from_ca_cert_der(&pair.chain[0].as_slice().into(), signer).map_err(invalid)?;
         let is_intermediate = |der: &&Vec<u8>| pair::parse(der).is_ok_and(|it| it.subject() != it.issuer());
         let intermediates = pair.chain.iter().filter(is_intermediate);

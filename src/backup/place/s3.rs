@@ -68,7 +68,8 @@ impl Bucket {
     /// One attempt, up to the head of a successful answer.
     async fn send(&self, request: &Request<'_>) -> anyhow::Result<Response> {
         let Request { method, key, query, headers, body } = request;
-        let signed = s3::Request { method: *method, url: self.site.object_url(key), query, headers, body: body.clone() };
+        let signed =
+            s3::Request { method: *method, url: self.site.object_url(key), query, headers, body: body.clone() };
         let builder = self.client.sign(signed, Timestamp::now());
         let patience = SILENCE + Duration::from_secs((request.body.len() / SLOWEST) as u64);
         let mut response = self.within(patience, builder.send()).await?;

@@ -71,7 +71,8 @@ impl Bucket {
     }
 
     async fn send(&self, method: Method, body: String) -> anyhow::Result<(StatusCode, String)> {
-        let request = s3::Request { method, url: self.url.clone(), query: &[("lifecycle", "")], headers: &[], body: body.into() };
+        let request =
+            s3::Request { method, url: self.url.clone(), query: &[("lifecycle", "")], headers: &[], body: body.into() };
         let silent = |error| anyhow!("no answer from {}?lifecycle: {}", self.url, s3::cause(error));
         let mut response = self.client.sign(request, Timestamp::now()).send().await.map_err(silent)?;
         let body = http_client::read_bounded(&mut response, LONGEST_ANSWER).await.map_err(silent)?;

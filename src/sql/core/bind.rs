@@ -232,7 +232,11 @@ pub(crate) fn holes(text: &str, tokens: &[Token]) -> Vec<Hole> {
 }
 
 /// The variable in `$$${A}$$` or `$tag$${A}$tag$`. It looks like the escape, but the first `$` of that is the quote's.
-fn after_opening<'a>(text: &'a str, tokens: &[Token], escape: &Range<usize>) -> Option<(Range<usize>, Option<&'a str>)> {
+fn after_opening<'a>(
+    text: &'a str,
+    tokens: &[Token],
+    escape: &Range<usize>,
+) -> Option<(Range<usize>, Option<&'a str>)> {
     let (origin, variable) = (tokens[0].range.start, escape.start + 1);
     let name = name(text[escape.start..].strip_prefix("$${")?)?;
     let token = tokens.get(tokens.partition_point(|token| token.range.end <= origin + escape.start))?;
@@ -260,7 +264,9 @@ mod tests {
 
     #[test]
     fn a_variable_at_the_start_of_a_dollar_quote_is_bound_or_missed() {
-        let script = Script::parse(Dialect::Postgres, r#"SELECT 1; SELECT $$${A}$$, $q$${A}$q$, $q$ $${A}$q$, $$${"a": 1}$$"#).unwrap();
+        let script =
+            Script::parse(Dialect::Postgres, r#"SELECT 1; SELECT $$${A}$$, $q$${A}$q$, $q$ $${A}$q$, $$${"a": 1}$$"#)
+                .unwrap();
         let bound = script.bind(&[("A".to_owned(), "a".to_owned())].into()).unwrap();
         assert_eq!(bound.queries[1].text, r#"SELECT $$a$$, $q$a$q$, $q$ ${A}$q$, $${"a": 1}$$"#);
         assert_eq!(script.bind(&BTreeMap::new()).unwrap_err().reason, "VariableMissing");

@@ -32,7 +32,10 @@ impl Expiry {
             days: Some(days.into()),
             abort_days: self.abort_days,
         };
-        bucket_rules::merge(live, &[rule("manifests", self.days), rule("blobs", self.days.saturating_add(BLOB_MARGIN_DAYS))])
+        bucket_rules::merge(
+            live,
+            &[rule("manifests", self.days), rule("blobs", self.days.saturating_add(BLOB_MARGIN_DAYS))],
+        )
     }
 }
 

@@ -65,6 +65,6 @@ mod tests {
         };
         assert_eq!(wins_at(ATTEMPTS).await.unwrap(), ATTEMPTS);
         let problem = bko_api::problem(wins_at(ATTEMPTS + 1).await.unwrap_err());
-        assert_eq!((problem.reason, &*problem.message), (Reason::Refused, "cannot write: others keep changing it"));
+        assert_eq!((problem.reason, &*problem.error), (Reason::Refused, "cannot write: others keep changing it"));
     }
 }

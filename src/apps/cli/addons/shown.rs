@@ -13,6 +13,10 @@ fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
+fn bytes(count: i64) -> String {
+    quantity::size(count.try_into().unwrap_or(0))
+}
+
 /// What its condition `Backups` says.
 pub(super) fn schedule(addon: &Resource) -> Option<String> {
     condition(addon, "Backups")
@@ -60,7 +64,7 @@ pub(super) fn one(addon: &Resource) -> String {
         (
             "Holds",
             holds
-                .map(|(size, objects)| format!("{} in {objects} objects", quantity::size(size.max(0).cast_unsigned()))),
+                .map(|(size, objects)| format!("{} in {objects} objects", bytes(size))),
         ),
         ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
         ("Restored", origin(addon)),

@@ -16,6 +16,7 @@
 //! | [`tar_headers`] | a bound on the headers of a tar file |
 //! | [`bucket_rules`] | the lifecycle rules of an S3 bucket |
 //! | [`object`] | identity and metadata of Kubernetes objects |
+//! | [`write`](mod@write) | a request of a controller's plan |
 //! | [`value`] | what a value may be |
 //! | [`readiness`] | object → ready, pending or failed |
 
@@ -41,6 +42,7 @@ pub mod table;
 pub mod tar_headers;
 pub mod text;
 pub mod value;
+pub mod write;
 pub mod yaml;
 
 /// The version of the product, as printed, recorded and used in image tags.

@@ -24,13 +24,14 @@ use bko_delivery_core::reconcile::verdict::Verdict;
 use bko_delivery_core::reconcile::{decide, events};
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next, Queue};
-use bko_runtime::requests::{Collection, Error, Requests};
+use bko_runtime::requests::{Collection, Error, Requests, path};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Resource as _;
+use kube::core::ApiResource;
 
 use self::pulls::Pulls;
 use crate::context::Context;
@@ -164,15 +165,20 @@ impl Controller {
     }
 
     fn objects(&self, kind: Kind, namespace: &str) -> Collection {
-        match kind {
-            Kind::Job => self.requests.of::<Job>(Some(namespace)),
-            Kind::CronJob => self.requests.of::<CronJob>(Some(namespace)),
-            Kind::Deployment => self.requests.of::<Deployment>(Some(namespace)),
-            Kind::ConfigMap => self.requests.of::<ConfigMap>(Some(namespace)),
-            Kind::Secret => self.requests.of::<Secret>(Some(namespace)),
-            Kind::ClickHouseMigration => self.requests.of::<ClickHouseMigration>(Some(namespace)),
-            Kind::PostgresMigration => self.requests.of::<PostgresMigration>(Some(namespace)),
-        }
+        let ApiResource { api_version, plural, .. } = resource(kind);
+        self.requests.at(path(&api_version, namespace, &plural))
+    }
+}
+
+fn resource(kind: Kind) -> ApiResource {
+    match kind {
+        Kind::Job => ApiResource::erase::<Job>(&()),
+        Kind::CronJob => ApiResource::erase::<CronJob>(&()),
+        Kind::Deployment => ApiResource::erase::<Deployment>(&()),
+        Kind::ConfigMap => ApiResource::erase::<ConfigMap>(&()),
+        Kind::Secret => ApiResource::erase::<Secret>(&()),
+        Kind::ClickHouseMigration => ApiResource::erase::<ClickHouseMigration>(&()),
+        Kind::PostgresMigration => ApiResource::erase::<PostgresMigration>(&()),
     }
 }
 

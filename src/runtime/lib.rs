@@ -9,7 +9,7 @@
 //! | [`election`], [`lease`], [`cluster_time`] | who leads, and one clock for all replicas |
 //! | [`watches`], [`queue`] | caches, and the loop that runs passes |
 //! | [`backoff`] | pauses between attempts |
-//! | [`requests`], [`events`], [`reason`] | what a pass reads and writes, and why that failed |
+//! | [`requests`], [`writer`], [`events`], [`reason`] | what a pass reads and writes, and why that failed |
 //! | [`mod@http`], [`accept`], [`crowd`], [`listen`], [`source`], [`tls`], [`internal`] | serving connections |
 //! | [`http_client`], [`s3`] | making them |
 //! | [`port_forward`], [`pod_log`] | a pod's ports and its log, through the API server |
@@ -45,6 +45,7 @@ pub mod source;
 pub mod telemetry;
 pub mod tls;
 pub mod watches;
+pub mod writer;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -261,6 +261,12 @@ impl Collection {
     }
 }
 
+/// The path of something in a namespace.
+pub fn path(api_version: &str, namespace: &str, rest: &str) -> String {
+    let root = if api_version.contains('/') { "apis" } else { "api" };
+    format!("/{root}/{api_version}/namespaces/{namespace}/{rest}")
+}
+
 fn name(object: &ObjectMeta) -> &str {
     object.name.as_deref().unwrap_or_default()
 }

@@ -9,6 +9,7 @@
     reason = "helpers of tests, outside of #[test] functions"
 )]
 
+mod addon_kinds;
 mod answering;
 mod apps;
 mod architecture;

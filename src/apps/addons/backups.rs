@@ -16,7 +16,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-use crate::context::{Context, path};
+use crate::context::Context;
 
 /// Decides with the Jobs that there are. What the namespace of backups refuses fails a backup, and not its database.
 pub(crate) async fn plan(
@@ -39,11 +39,7 @@ pub(crate) async fn plan(
     if !matches!(error.code(), Some(400 | 403 | 404 | 422)) {
         return Err(error);
     }
-    jobs.refusal = Some(match error {
-        // A webhook may quote what it was sent.
-        Error::Refused { request, code, .. } if request.ends_with("/secrets") => format!("{request}: {code}"),
-        other => other.to_string(),
-    });
+    jobs.refusal = Some(error.to_string());
     Ok(decide(&jobs))
 }
 
@@ -68,8 +64,7 @@ async fn rehearse(context: &Context, plan: &Plan) -> Result<(), Error> {
         if let Write::Create(object) = write
             && object["metadata"]["namespace"] == BACKUP_NAMESPACE
         {
-            let (version, plural) = if object["kind"] == "Job" { ("batch/v1", "jobs") } else { ("v1", "secrets") };
-            context.requests.at(path(version, BACKUP_NAMESPACE, plural)).dry_run().create(object).await?;
+            context.writer().dry_run().send(&bko_base::write::Write::Create(object.clone())).await?;
         }
     }
     Ok(())

@@ -3,15 +3,23 @@
 use std::sync::Arc;
 
 use bko_apps_addons_core::pass::State;
+use bko_apps_core::kinds;
 use bko_apps_core::reconcile::Settings;
 use bko_runtime::requests::{Error, Requests};
 use bko_runtime::server::Server;
+use bko_runtime::writer::Writer;
 
 /// One term as leader.
 pub(crate) struct Context {
     pub(crate) server: Server,
     pub(crate) requests: Requests,
     pub(crate) settings: Arc<Settings>,
+}
+
+impl Context {
+    pub(crate) fn writer(&self) -> Writer<'_> {
+        Writer::new(&self.requests, &kinds::WRITTEN)
+    }
 }
 
 /// Why a pass ended early.
@@ -31,10 +39,4 @@ impl From<Error> for Stop {
             other => Self::Failed(other.to_string()),
         }
     }
-}
-
-/// The path of something in a namespace.
-pub(crate) fn path(api_version: &str, namespace: &str, rest: &str) -> String {
-    let root = if api_version.contains('/') { "apis" } else { "api" };
-    format!("/{root}/{api_version}/namespaces/{namespace}/{rest}")
 }

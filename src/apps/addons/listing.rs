@@ -8,15 +8,16 @@ use bko_apps_addons_core::dump::{SEED, SEED_SECRET};
 use bko_apps_addons_core::names::MANAGED_BY;
 use bko_apps_core::api::{App, Postgres, label};
 use bko_base::printable;
+use bko_base::write::Write;
 use bko_runtime::queue::{Key, Next, Queue};
-use bko_runtime::requests::Error;
+use bko_runtime::requests::{Error, path};
 use bko_runtime::watches::{Cache, Metadata, Source};
 use futures::{FutureExt as _, StreamExt as _};
 use k8s_openapi::api::core::v1::Secret;
 use kube::core::ObjectMeta;
 use serde_json::json;
 
-use crate::context::{Context, path};
+use crate::context::Context;
 use crate::location;
 
 /// Projects that are listed at once.
@@ -99,16 +100,17 @@ async fn secret(context: &Context, namespace: &str, name: &str) -> Result<Option
 }
 
 async fn write(context: &Context, project: &Key, stored: Option<Secret>, listing: &Listing) -> Result<(), Error> {
-    let version = stored.and_then(|stored| stored.metadata.resource_version);
-    let labels = json!({label::APP: project.name, label::MANAGED_BY: MANAGED_BY});
-    let secret = json!({
-        "apiVersion": "v1", "kind": "Secret",
-        "metadata": {"name": SECRET, "namespace": project.namespace, "labels": labels, "resourceVersion": version},
-        "stringData": {KEY: json!(listing).to_string()},
-    });
-    let secrets = context.requests.of::<Secret>(Some(&project.namespace));
-    match version {
-        Some(_) => secrets.update(SECRET, &secret).await.map(drop),
-        None => secrets.create(&secret).await.map(drop),
-    }
+    let labels = [(label::APP.into(), project.name.clone()), (label::MANAGED_BY.into(), MANAGED_BY.into())];
+    let metadata = ObjectMeta {
+        name: Some(SECRET.into()),
+        namespace: Some(project.namespace.clone()),
+        labels: Some(labels.into()),
+        resource_version: stored.and_then(|stored| stored.metadata.resource_version),
+        ..ObjectMeta::default()
+    };
+    let string_data = Some([(KEY.into(), json!(listing).to_string())].into());
+    let secret = Secret { metadata, string_data, ..Secret::default() };
+    let write =
+        if secret.metadata.resource_version.is_some() { Write::update(&secret) } else { Write::create(&secret) };
+    context.writer().send(&write).await.map(drop)
 }

@@ -1,20 +1,19 @@
 //! Reads the project of an add-on. IO: the API server, and the system's randomness.
 
 use bko_apps_addons_core::pass::State;
-use bko_apps_addons_core::project::{KINDS, Project};
-use bko_apps_core::api::{API_VERSION, App, Binding, label};
+use bko_apps_addons_core::project::{KINDS, Project, released};
+use bko_apps_core::api::{API_VERSION, App, Release, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::project::namespace;
 use bko_runtime::queue::Key;
-use bko_runtime::requests::Error;
+use bko_runtime::requests::{Error, path};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::core::ObjectMeta;
-use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::context::{Context, Stop, path};
+use crate::context::{Context, Stop};
 
 pub(crate) async fn observe(context: &Context, kind: AddonKind, addon: &ObjectMeta) -> Result<Project, Stop> {
     let key = Key::of(addon);
@@ -80,26 +79,13 @@ impl Reader<'_> {
         }
         // After the quotas, so that a pod which they count is seen.
         project.pods = self.list("v1", &format!("pods?labelSelector={}%3D{name}", kind.label())).await?;
-        if kind != AddonKind::ObjectBucket && !project.has_ready_pod() {
+        if kind.has_server() && !project.has_ready_pod() {
             project.warnings = self.list("v1", "events?fieldSelector=type%3DWarning").await?;
         }
         if let (Some(app), Some(_)) = (&project.app, &addon.deletion_timestamp) {
-            project.released = self.released(app).await?;
+            let releases: Vec<Release> = self.list(API_VERSION, "releases").await?;
+            project.released = released(app, &releases);
         }
         Ok(project)
-    }
-
-    /// The bindings of the live release and of all later ones that may still become it.
-    async fn released(&self, app: &App) -> Result<Vec<Binding>, Error> {
-        let running = app.status.as_ref().map_or([None; 2], |status| [status.live_release, status.target_release]);
-        let runs = |release: &&Value| {
-            let is_under_way =
-                ["Pending", "Phase", "RollingOut"].contains(&release["status"]["phase"].as_str().unwrap_or("Pending"));
-            is_under_way || running.iter().flatten().any(|number| release["spec"]["number"] == *number)
-        };
-        let releases = self.list::<Value>(API_VERSION, "releases").await?;
-        let lists =
-            releases.iter().filter(runs).filter_map(|it| Vec::<Binding>::deserialize(&it["spec"]["bindings"]).ok());
-        Ok(lists.flatten().collect())
     }
 }

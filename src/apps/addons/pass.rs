@@ -47,13 +47,17 @@ pub(crate) async fn run<K: Addon>(context: Arc<Context>, key: Key) -> Next {
 }
 
 async fn reconcile<K: Addon>(context: &Context, key: &Key) -> Result<Next, Stop> {
-    let Some(addon) = context.requests.of::<K>(Some(&key.namespace)).get::<K>(&key.name).await? else {
-        return Ok(Next::Done);
-    };
+    let addons = context.requests.of::<K>(Some(&key.namespace));
+    let Some(addon) = addons.get::<K>(&key.name).await? else { return Ok(Next::Done) };
     let project = observe(context, K::KIND, addon.meta()).await?;
     // The deletion of its namespace will reach it.
     if project.is_leaving && addon.meta().deletion_timestamp.is_none() {
         return Ok(Next::Done);
+    }
+    // A pass that was held up may have seen the objects of a later add-on of this name, and would delete its data.
+    let live = addons.get_metadata(&key.name).await?;
+    if live.is_none_or(|live| live.uid != addon.meta().uid) {
+        return Err(Stop::Conflict);
     }
     let Plan { writes, again } = addon.plan(context, &project).await?;
     // A change of the add-on itself comes back through its watch.

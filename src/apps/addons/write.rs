@@ -1,16 +1,17 @@
 //! Makes the writes of a plan, and judges those that fail. IO: the API server.
 
 use bko_apps_addons_core::pass::{State, Write};
-use bko_apps_addons_core::project::KINDS;
+use bko_base::write::Write as Request;
 use bko_runtime::events::{self, Event};
 use bko_runtime::requests::{Collection, Error};
+use bko_runtime::writer::Failure;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Resource;
 use kube::core::ObjectMeta;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::context::{Context, Stop, path};
+use crate::context::{Context, Stop};
 
 /// Writes for one add-on.
 pub(crate) struct Writer<'a> {
@@ -33,13 +34,13 @@ impl<'a> Writer<'a> {
     pub(crate) async fn write(mut self, writes: &[Write]) -> Result<bool, Stop> {
         for write in writes {
             match write {
-                Write::Create(object) => self.send("create", object).await?,
-                Write::Update(object) => self.send("update", object).await?,
-                Write::Attempt(object) => match self.send("update", object).await {
+                Write::Create(object) => self.send(Request::Create(object.clone())).await?,
+                Write::Update(object) => self.send(Request::Update(object.clone())).await?,
+                Write::Attempt(object) => match self.send(Request::Update(object.clone())).await {
                     Err(Stop::Refused(state)) => self.record(true, state.reason, &state.message).await,
                     other => other?,
                 },
-                Write::Delete(object) => self.send("delete", object).await?,
+                Write::Delete(object) => self.send(Request::Delete(object.clone()).in_any_version()).await?,
                 Write::Finalizers(finalizers) => {
                     let resource_version = self.addon["metadata"]["resourceVersion"].as_str().map(Into::into);
                     let version =
@@ -49,8 +50,7 @@ impl<'a> Writer<'a> {
                 }
                 Write::Status(status) => {
                     self.addon["status"] = status.clone();
-                    let name = self.about.name.as_deref().unwrap_or_default();
-                    self.addon = self.addons.update_status(name, &self.addon).await?.decode()?;
+                    self.addon = self.context.writer().send(&Request::Status(self.addon.take())).await?.decode()?;
                 }
                 Write::Event { is_warning, reason, message } => self.record(*is_warning, reason, message).await,
             }
@@ -63,36 +63,26 @@ impl<'a> Writer<'a> {
         events::record(&self.context.requests, event, self.context.server.clock.now()).await;
     }
 
-    async fn send(&mut self, verb: &str, object: &Value) -> Result<(), Stop> {
-        let text = |pointer| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-        let (kind, name, namespace) = (text("/kind"), text("/metadata/name"), text("/metadata/namespace"));
-        let known = KINDS.iter().find(|(_, known, _)| *known == kind);
-        let plural = known.map_or_else(|| format!("{}s", kind.to_lowercase()), |(.., plural)| (*plural).to_owned());
-        let objects = self.context.requests.at(path(text("/apiVersion"), namespace, &plural));
-        let uid = object["metadata"]["uid"].as_str().map(Into::into);
-        let sent = match verb {
-            "create" => objects.create(object).await.map(drop),
-            "update" => objects.update(name, object).await.map(drop),
-            _ => objects.delete(&ObjectMeta { name: Some(name.into()), uid, ..ObjectMeta::default() }).await,
-        };
-        sent.map_err(|error| judge(verb, kind, name, error))?;
+    async fn send(&mut self, write: Request) -> Result<(), Stop> {
+        self.context.writer().send(&write).await.map_err(|error| judge(&write, &error))?;
+        let (verb, kind, namespace, name) = (write.verb(), write.kind(), write.namespace(), write.name());
         tracing::info!(verb, object.kind = kind, object.namespace = namespace, object.name = name, "wrote");
         self.has_changed = true;
         Ok(())
     }
 }
 
-fn judge(verb: &str, kind: &str, name: &str, error: Error) -> Stop {
-    let Error::Refused { code, message, .. } = error else { return error.into() };
-    let what = format!("cannot {verb} {kind} \"{name}\"");
-    if let Some((_, amounts)) = message.split_once(" is forbidden: exceeded quota: ") {
-        let message = format!("{what}: exceeded quota {amounts}; ask for less, or have the project's quota raised");
-        return Stop::Refused(State::failed("QuotaExceeded", message));
-    }
-    // Validation and webhooks may quote a Secret.
-    let why = if kind == "Secret" { format!("the API server answered {code}") } else { message };
-    match code {
-        400 | 403 | 404 | 413 | 422 => Stop::Refused(State::failed("WriteRefused", format!("{what}: {why}"))),
-        _ => Stop::Failed(format!("{what}: {why}")),
-    }
+fn judge(write: &Request, error: &Error) -> Stop {
+    let why = match Failure::from(error) {
+        Failure::Conflict | Failure::NameTaken => return Stop::Conflict,
+        Failure::Broken(_) | Failure::Unanswered => return Stop::Failed(write.failure(error)),
+        Failure::Invalid(why) | Failure::Denied(why) => why,
+    };
+    Stop::Refused(match why.split_once(" is forbidden: exceeded quota: ") {
+        Some((_, amounts)) => {
+            let why = format!("exceeded quota {amounts}; ask for less, or have the project's quota raised");
+            State::failed("QuotaExceeded", write.failure(why))
+        }
+        None => State::failed("WriteRefused", write.failure(why)),
+    })
 }

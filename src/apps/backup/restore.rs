@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use bko_apps_addons_core::dump::WARNING;
-use bko_apps_core::api::API_VERSION;
+use bko_apps_core::api::{API_VERSION, AddonStatus, READY};
+use bko_apps_core::bindings::Addon;
 use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config};
 use bko_backup_cluster::{Installation, Restore, Stage, Step, api};
+use bko_base::condition;
 use bko_base::object::Live;
 use bko_engine::cli::report;
 use kube::Client;
@@ -78,11 +80,11 @@ async fn filled(client: &Client, database: &Value) -> Result<()> {
     let mut has_failed = false;
     loop {
         let live = api::get(client, &path).await?.with_context(|| format!("Postgres {space}/{name} was deleted"))?;
-        match live["status"]["phase"].as_str() {
+        let AddonStatus { phase, conditions, .. } = serde_json::from_value::<Addon>(live)?.status;
+        let message = |type_| condition::find(&conditions, type_).map(|found| found.message.as_str());
+        match phase.as_deref() {
             Some("Ready") => {
-                let mut conditions = live["status"]["conditions"].as_array().into_iter().flatten();
-                let restored = conditions.find(|it| it["type"] == "Restored").and_then(|it| it["message"].as_str());
-                if let Some((_, warning)) = restored.and_then(|message| message.split_once(WARNING)) {
+                if let Some((_, warning)) = message("Restored").and_then(|message| message.split_once(WARNING)) {
                     report::complain(&format!("warning: Postgres {space}/{name}: {warning}"));
                 }
                 return Ok(());
@@ -92,11 +94,9 @@ async fn filled(client: &Client, database: &Value) -> Result<()> {
             _ => {}
         }
         if since.elapsed() > PATIENCE {
-            let mut conditions = live["status"]["conditions"].as_array().into_iter().flatten();
-            let why = conditions.find(|it| it["type"] == "Ready").and_then(|ready| ready["message"].as_str());
             bail!(
                 "Postgres {space}/{name} is not filled: {}; hint: mend that and run this again; its app waits meanwhile",
-                why.unwrap_or("the controller does not answer")
+                message(READY).unwrap_or("the controller does not answer")
             );
         }
         tokio::time::sleep(Duration::from_secs(1)).await;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result};
 use bko_apps_addons_core::dump::listing;
 use bko_apps_core::api::{API_VERSION, MANAGER, label};
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::project;
@@ -15,21 +16,18 @@ use serde_json::Value;
 use super::dumps::Dumps;
 use super::sources;
 
-/// In the order of reading: a status names only what was made before it, and so is found.
-const PLURALS: [&str; 8] = ["apps", "builds", "releases", "volumes", "postgres", "redis", "objectbuckets", "logdrains"];
-
-const NOT_HELD: [(&str, &str); 4] = [
+const NOT_HELD: [(&str, &str); 2] = [
     ("App", "the images of apps: that of each live release is built again from its source"),
     ("Volume", "the contents of the volumes of apps, which come back empty"),
-    ("Redis", "the contents of Redis and Valkey, which come back empty"),
-    ("ObjectBucket", "the objects in buckets, which come back empty"),
 ];
 
 pub(super) async fn contribution(installation: &Installation) -> Result<Contribution<'_>> {
     let (client, mut all) = (&installation.client, Contribution::default());
     let mut spaces = read(installation).await?;
     let has = |kind: &str| spaces.values().flatten().any(|object| object["kind"] == kind);
-    all.not_held.extend(NOT_HELD.iter().filter(|(kind, _)| has(kind)).map(|(_, what)| (*what).to_owned()));
+    let of_addons = AddonKind::ALL.into_iter().filter_map(|kind| Some((kind.name(), kind.not_backed_up()?)));
+    let not_held = NOT_HELD.into_iter().chain(of_addons).filter(|(kind, _)| has(kind));
+    all.not_held.extend(not_held.map(|(_, what)| what.to_owned()));
     let key = sources::key(client).await?;
     let mut dumps = Dumps::new(installation, &key).await?;
     all.objects.extend(edge_keys(installation).await?.into_iter().map(|object| Saved { project: None, object }));
@@ -59,7 +57,9 @@ pub(super) async fn contribution(installation: &Installation) -> Result<Contribu
 /// Our objects by namespace, and who may work there. A restore makes a project's other rights anew.
 async fn read(installation: &Installation) -> Result<BTreeMap<String, Vec<Value>>> {
     let (client, mut objects) = (&installation.client, Vec::new());
-    for plural in PLURALS {
+    // A status names only what was made before it, and so is found.
+    let addons = AddonKind::ALL.map(AddonKind::plural);
+    for plural in [&["apps", "builds", "releases", "volumes"][..], &addons, &["logdrains"]].concat() {
         objects.extend(api::list(client, &format!("/apis/{API_VERSION}/{plural}")).await?);
     }
     let bindings = api::list(client, "/apis/rbac.authorization.k8s.io/v1/rolebindings").await?;

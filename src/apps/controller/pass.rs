@@ -172,9 +172,3 @@ impl Pass<'_> {
         Err(Stop::Failed(format!("the plan has asked {QUESTIONS} questions")))
     }
 }
-
-/// The path of something in a namespace.
-fn path(api_version: &str, namespace: &str, rest: &str) -> String {
-    let root = if api_version.contains('/') { "apis" } else { "api" };
-    format!("/{root}/{api_version}/namespaces/{namespace}/{rest}")
-}

@@ -8,12 +8,14 @@ use bko_base::{dns, printable};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use crate::api::{AddonStatus, Binding, label};
 
 /// Bindings of one app.
 const MOST: usize = 32;
 const LONGEST_PREFIX: usize = 31;
+const WANT_KIND: &str = "want Postgres, Redis or ObjectBucket";
 
 /// A kind of add-on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema)]
@@ -36,26 +38,111 @@ pub struct Addon {
     pub status: AddonStatus,
 }
 
+/// All that the code which serves every kind alike knows of one.
+struct Row {
+    name: &'static str,
+    plural: &'static str,
+    status: &'static str,
+    verb: &'static str,
+    label: &'static str,
+    has_server: bool,
+    /// The fields of its spec that are `true` when a deploy makes one.
+    switched_on: &'static [&'static str],
+    not_backed_up: Option<&'static str>,
+    prefix: &'static str,
+    /// For each variable: what follows the prefix, what its value begins with, and the Secret's key for the rest.
+    variables: &'static [(&'static str, &'static str, &'static str)],
+}
+
+const POSTGRES: Row = Row {
+    name: "Postgres",
+    plural: "postgres",
+    status: "postgres/status",
+    verb: "pg",
+    label: label::POSTGRES,
+    has_server: true,
+    switched_on: &[],
+    not_backed_up: None,
+    prefix: "DATABASE",
+    variables: &[
+        ("URL", "", "uri"),
+        ("HOST", "", "host"),
+        ("PORT", "", "port"),
+        ("USER", "", "username"),
+        ("PASSWORD", "", "password"),
+        ("NAME", "", "dbname"),
+    ],
+};
+
+const REDIS: Row = Row {
+    name: "Redis",
+    plural: "redis",
+    status: "redis/status",
+    verb: "redis",
+    label: label::REDIS,
+    has_server: true,
+    // It may be meant for a queue.
+    switched_on: &["persistent"],
+    not_backed_up: Some("the contents of Redis and Valkey, which come back empty"),
+    prefix: "REDIS",
+    variables: &[("URL", "", "url"), ("HOST", "", "host"), ("PORT", "", "port"), ("PASSWORD", "", "password")],
+};
+
+const BUCKET: Row = Row {
+    name: "ObjectBucket",
+    plural: "objectbuckets",
+    status: "objectbuckets/status",
+    verb: "bucket",
+    label: label::BUCKET,
+    has_server: false,
+    switched_on: &[],
+    not_backed_up: Some("the objects in buckets, which come back empty"),
+    prefix: "BUCKET",
+    variables: &[
+        ("URL", "s3://", "BUCKET"),
+        ("BUCKET", "", "BUCKET"),
+        ("ENDPOINT_URL", "", "AWS_ENDPOINT_URL"),
+        ("REGION", "", "AWS_REGION"),
+        ("ACCESS_KEY_ID", "", "AWS_ACCESS_KEY_ID"),
+        ("SECRET_ACCESS_KEY", "", "AWS_SECRET_ACCESS_KEY"),
+    ],
+};
+
 impl AddonKind {
     /// All of them.
     pub const ALL: [Self; 3] = [Self::Postgres, Self::Redis, Self::ObjectBucket];
 
+    const fn row(self) -> &'static Row {
+        match self {
+            Self::Postgres => &POSTGRES,
+            Self::Redis => &REDIS,
+            Self::ObjectBucket => &BUCKET,
+        }
+    }
+
     /// As objects and bindings have it.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Postgres => "Postgres",
-            Self::Redis => "Redis",
-            Self::ObjectBucket => "ObjectBucket",
-        }
+        self.row().name
     }
 
     /// The label that has the add-on's name on all that it is made of, its pods too.
     pub fn label(self) -> &'static str {
-        match self {
-            Self::Postgres => label::POSTGRES,
-            Self::Redis => label::REDIS,
-            Self::ObjectBucket => label::BUCKET,
-        }
+        self.row().label
+    }
+
+    /// Whether it runs in its project, with a pod and a claim.
+    pub fn has_server(self) -> bool {
+        self.row().has_server
+    }
+
+    /// The spec of one that a deploy makes, because it binds one that does not exist.
+    pub fn default_spec(self) -> Map<String, Value> {
+        self.row().switched_on.iter().map(|field| ((*field).to_owned(), true.into())).collect()
+    }
+
+    /// What an archive of the cluster says that it lacks, unless it holds the data of this kind.
+    pub fn not_backed_up(self) -> Option<&'static str> {
+        self.row().not_backed_up
     }
 
     /// The StatefulSet, the NetworkPolicy and, unless it is a database, the Service of a server.
@@ -80,53 +167,22 @@ impl AddonKind {
 
     /// Its resource at the API server.
     pub const fn plural(self) -> &'static str {
-        match self {
-            Self::Postgres => "postgres",
-            Self::Redis => "redis",
-            Self::ObjectBucket => "objectbuckets",
-        }
+        self.row().plural
+    }
+
+    /// The resource of its status.
+    pub(crate) const fn status(self) -> &'static str {
+        self.row().status
     }
 
     /// Its word below `app` on the command line.
     pub const fn verb(self) -> &'static str {
-        match self {
-            Self::Postgres => "pg",
-            Self::Redis => "redis",
-            Self::ObjectBucket => "bucket",
-        }
+        self.row().verb
     }
 
-    const fn prefix(self) -> &'static str {
-        match self {
-            Self::Postgres => "DATABASE",
-            Self::Redis => "REDIS",
-            Self::ObjectBucket => "BUCKET",
-        }
-    }
-
-    /// For each variable: what follows the prefix, what its value begins with, and the Secret's key for the rest.
-    const fn variables(self) -> &'static [(&'static str, &'static str, &'static str)] {
-        match self {
-            Self::Postgres => &[
-                ("URL", "", "uri"),
-                ("HOST", "", "host"),
-                ("PORT", "", "port"),
-                ("USER", "", "username"),
-                ("PASSWORD", "", "password"),
-                ("NAME", "", "dbname"),
-            ],
-            Self::Redis => {
-                &[("URL", "", "url"), ("HOST", "", "host"), ("PORT", "", "port"), ("PASSWORD", "", "password")]
-            }
-            Self::ObjectBucket => &[
-                ("URL", "s3://", "BUCKET"),
-                ("BUCKET", "", "BUCKET"),
-                ("ENDPOINT_URL", "", "AWS_ENDPOINT_URL"),
-                ("REGION", "", "AWS_REGION"),
-                ("ACCESS_KEY_ID", "", "AWS_ACCESS_KEY_ID"),
-                ("SECRET_ACCESS_KEY", "", "AWS_SECRET_ACCESS_KEY"),
-            ],
-        }
+    /// The first word of its variables, unless a binding names another.
+    pub const fn prefix(self) -> &'static str {
+        self.row().prefix
     }
 }
 
@@ -142,7 +198,7 @@ impl FromStr for AddonKind {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let is_it = |kind: &Self| [&kind.to_string(), kind.verb()].iter().any(|word| word.eq_ignore_ascii_case(text));
-        Self::ALL.into_iter().find(is_it).ok_or("want Postgres, Redis or ObjectBucket")
+        Self::ALL.into_iter().find(is_it).ok_or(WANT_KIND)
     }
 }
 
@@ -166,7 +222,7 @@ impl Binding {
     pub fn sources(&self) -> Vec<(String, &'static str, &'static str)> {
         let Some(kind) = self.addon_kind() else { return Vec::new() };
         let prefix = self.prefix.as_deref().unwrap_or(kind.prefix()).to_ascii_uppercase();
-        kind.variables().iter().map(|(end, start, key)| (format!("{prefix}_{end}"), *start, *key)).collect()
+        kind.row().variables.iter().map(|(end, start, key)| (format!("{prefix}_{end}"), *start, *key)).collect()
     }
 }
 
@@ -188,7 +244,7 @@ pub fn check(bindings: &[Binding]) -> Result<(), String> {
     for binding in bindings {
         let shown = |text| printable::line(text, 64);
         if binding.addon_kind().is_none() {
-            return Err(format!("kind: want Postgres, Redis or ObjectBucket, found \"{}\"", shown(&binding.kind)));
+            return Err(format!("kind: {WANT_KIND}, found \"{}\"", shown(&binding.kind)));
         }
         if !dns::is_label(&binding.name) {
             return Err(format!("\"{}\" is no name of an add-on: use a-z, 0-9 and -", shown(&binding.name)));

@@ -7,6 +7,7 @@
 //! | [`api`], [`config`], [`quantity`] | the kinds, the installation's settings, amounts |
 //! | [`project`] | names, credentials and rights of a project |
 //! | [`bindings`] | the kinds of add-ons, and the variables that they give |
+//! | [`kinds`] | the kinds that the controllers write |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
 //! | [`job`] | what the controller and a build's Job tell each other |
 //! | [`stores`] | what buildpacks keep from build to build |
@@ -31,6 +32,7 @@ mod default_images;
 pub mod edge;
 pub mod image;
 pub mod job;
+pub mod kinds;
 pub mod procfile;
 pub mod project;
 pub mod quantity;

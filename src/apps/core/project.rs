@@ -1,9 +1,12 @@
 //! A project: its names, its credentials, and the rights that the controller has in it. Pure.
 
+mod role;
+
 use ring::hmac;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use self::role::{ADDON_STATUSES, ADDONS, role};
 use crate::api::{App, GROUP, MANAGER, label};
 use crate::config::{Config, NAMESPACE, REGISTRY};
 use crate::root;
@@ -185,18 +188,14 @@ const WRITE: &[&str] = &["create", "update", "delete"];
 /// The controller's ClusterRole. It reads no Secret and no pod. It writes statuses, and the finalizers of add-ons,
 /// since a namespace that is being deleted loses its Role first. It also writes what the `shpyrd.yaml` of a source asks
 /// for, since an upgrade does not renew the Roles of projects.
-pub const CLUSTER: &[Rule] = &[
+pub const CLUSTER: &[Rule] = role![
     (GROUP, "apps", &["get", "list", "watch", "update"]),
     (GROUP, "apps/status", &["update"]),
     (GROUP, "builds", WATCH),
     (GROUP, "releases", WATCH),
     (GROUP, "volumes", WATCH),
-    (GROUP, "postgres", &["get", "list", "watch", "create", "patch"]),
-    (GROUP, "redis", &["get", "list", "watch", "create", "patch"]),
-    (GROUP, "objectbuckets", &["get", "list", "watch", "create", "patch"]),
-    (GROUP, "postgres/status", &["update"]),
-    (GROUP, "redis/status", &["update"]),
-    (GROUP, "objectbuckets/status", &["update"]),
+    (GROUP, ADDONS, &["get", "list", "watch", "create", "patch"]),
+    (GROUP, ADDON_STATUSES, &["update"]),
     ("apps", "deployments", WATCH),
     ("apps", "statefulsets", WATCH),
     ("batch", "jobs", WATCH),
@@ -227,7 +226,7 @@ pub const EDGE: &[Rule] = &[
 ];
 
 /// Its Role in a project.
-pub const PROJECT: &[Rule] = &[
+pub const PROJECT: &[Rule] = role![
     (GROUP, "builds", &["create", "delete"]),
     (GROUP, "builds/status", &["update"]),
     (GROUP, "releases", &["create", "delete"]),
@@ -299,14 +298,12 @@ pub fn objects(app: &str, config: &Config) -> Vec<Value> {
 }
 
 /// What the verbs of `app` need in a project, apart from `create` and `destroy`.
-pub const DEVELOPER: &[Rule] = &[
+pub const DEVELOPER: &[Rule] = role![
     (GROUP, "apps", &["get", "list", "watch", "update", "patch"]),
     (GROUP, "builds", &["get", "list", "watch"]),
     (GROUP, "releases", &["get", "list", "watch"]),
     (GROUP, "volumes", &["get", "list", "watch", "create", "update", "patch", "delete"]),
-    (GROUP, "postgres", &["get", "list", "watch", "create", "update", "patch", "delete"]),
-    (GROUP, "redis", &["get", "list", "watch", "create", "update", "patch", "delete"]),
-    (GROUP, "objectbuckets", &["get", "list", "watch", "create", "update", "patch", "delete"]),
+    (GROUP, ADDONS, &["get", "list", "watch", "create", "update", "patch", "delete"]),
     (GROUP, "logdrains", &["get", "list", "watch", "create", "update", "patch", "delete"]),
     ("", "secrets", &["get", "create", "update"]),
     ("", "pods", &["get", "list", "watch", "create", "delete"]),
@@ -337,14 +334,12 @@ pub fn forwarder_access(app: &str) -> [Value; 2] {
 pub const CONSOLE_ROLE: &str = "bko-console";
 
 /// The console's Role in a project. It starts no pod and enters none. Its admission policy allows no further rule.
-pub const CONSOLE: &[Rule] = &[
+pub const CONSOLE: &[Rule] = role![
     (GROUP, "apps", &["get", "list", "create", "update", "patch", "delete"]),
     (GROUP, "builds", &["get", "list"]),
     (GROUP, "releases", &["get", "list"]),
     (GROUP, "volumes", &["get", "list", "create", "patch", "delete"]),
-    (GROUP, "postgres", &["get", "list", "create", "patch", "delete"]),
-    (GROUP, "redis", &["get", "list", "create", "patch", "delete"]),
-    (GROUP, "objectbuckets", &["get", "list", "create", "patch", "delete"]),
+    (GROUP, ADDONS, &["get", "list", "create", "patch", "delete"]),
     (GROUP, "logdrains", &["get", "list", "create", "delete"]),
     ("", "secrets", &["get", "list", "create", "update", "delete"]),
     ("", "configmaps", &["get", "create", "patch"]),

@@ -35,6 +35,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use bko_base::write::Write;
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Event, LimitRange, PersistentVolumeClaim, Pod, ResourceQuota, Secret};
@@ -213,22 +214,6 @@ pub enum Unavailable {
     Missing(String),
     /// It could not be asked. That may pass.
     Away(String),
-}
-
-/// One request. Every object has `apiVersion`, `kind`, name and namespace.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Write {
-    /// POST.
-    Create(Value),
-    /// PUT, with the resource version that was observed.
-    Update(Value),
-    /// PUT of the subresource `status`, with the resource version that was observed.
-    Status(Value),
-    /// DELETE in the background, on condition of `metadata.uid` and, if it is there, `metadata.resourceVersion`.
-    /// A 404 is a success.
-    Delete(Value),
-    /// POST of an Event. Its failure is ignored.
-    Event(Value),
 }
 
 /// What to do.

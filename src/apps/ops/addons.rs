@@ -11,13 +11,15 @@ use std::collections::BTreeSet;
 
 use bko_api::Reason;
 use bko_apps_addons_core::names;
-use bko_apps_core::api::{API_VERSION, AddonStatus, App, Binding, GROUP};
+use bko_apps_core::api::{AddonStatus, App, Binding};
 use bko_apps_core::bindings::AddonKind;
+use bko_base::condition;
 use bko_engine::cli::exit::Failure;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams};
+use kube::api::{DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
 use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -85,14 +87,24 @@ impl Resource {
 
     fn missing(kind: AddonKind, name: &str, bindings: &[Binding]) -> Self {
         let message = format!("it is attached, and does not exist: run `app {} create {name}`", kind.verb());
-        let empty = Self::new(kind, &DynamicObject::new(name, &resource(kind)), bindings);
+        let empty = Self::new(kind, &DynamicObject::new(name, &kind.resource()), bindings);
         Self { phase: MISSING.into(), reason: MISSING.into(), message, ..empty }
     }
 
     /// Whether a database can be backed up at all. Its condition `Backups` says if the installation has no location.
     pub fn has_backup_location(&self) -> bool {
-        let mut conditions = self.status.get("conditions").and_then(Value::as_array).into_iter().flatten();
-        !conditions.any(|one| one["type"] == "Backups" && one["reason"] == "NoPlace")
+        let status: AddonStatus = self.status_as();
+        condition::find(&status.conditions, "Backups").is_none_or(|backups| backups.reason != "NoPlace")
+    }
+
+    /// Its spec as the type of its kind. The API server holds it to that type's schema.
+    pub(crate) fn spec_as<T: Default + DeserializeOwned>(&self) -> T {
+        T::deserialize(&self.spec).unwrap_or_default()
+    }
+
+    /// Likewise its status.
+    pub(crate) fn status_as<T: Default + DeserializeOwned>(&self) -> T {
+        T::deserialize(&self.status).unwrap_or_default()
     }
 
     /// Whether more than a binding has its name.
@@ -101,13 +113,8 @@ impl Resource {
     }
 }
 
-fn resource(kind: AddonKind) -> ApiResource {
-    let version = API_VERSION.rsplit('/').next().unwrap_or_default();
-    ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(GROUP, version, &kind.to_string()), kind.plural())
-}
-
-fn api(ctx: &Context, kind: AddonKind) -> Api<DynamicObject> {
-    Api::namespaced_with(ctx.client.clone(), &ctx.namespace, &resource(kind))
+pub(super) fn api(ctx: &Context, kind: AddonKind) -> Api<DynamicObject> {
+    Api::namespaced_with(ctx.client.clone(), &ctx.namespace, &kind.resource())
 }
 
 /// One request. The Roles of an earlier version of the platform know no add-ons.

@@ -1,20 +1,22 @@
 //! Makes a plan's writes. A refusal is noted, and the next pass shows it as a condition.
 
 use bko_base::printable;
+use bko_base::write::Write as Request;
 use bko_delivery_core::api::{PackageDeployment, label, reason};
 use bko_delivery_core::reconcile::observed::{labelled, name, namespace};
-use bko_delivery_core::reconcile::plan::{Kind, Object, Write};
+use bko_delivery_core::reconcile::plan::{Object, Write};
 use bko_delivery_core::reconcile::semantic::ANNOUNCEMENT;
 use bko_delivery_core::reconcile::verdict::Verdict;
 use bko_runtime::queue::Key;
 use bko_runtime::requests::{Collection, Error};
+use bko_runtime::writer::{Failure, Writer};
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::CronJob;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
-use super::Controller;
+use super::{Controller, resource};
 
 /// Migrations that are created at once.
 const AT_ONCE: usize = 16;
@@ -52,8 +54,10 @@ impl Controller {
     async fn write(&self, write: &Write) -> Result<(), Error> {
         let (_, kind, metadata) = write.subject();
         let objects = self.objects(kind, namespace(metadata));
-        let written = match write {
-            Write::Create(object) => match objects.create(object).await {
+        let kinds = [resource(kind)];
+        let writer = Writer::new(&self.requests, &kinds);
+        match write {
+            Write::Create(object) => match writer.send(&Request::Create(json!(object))).await {
                 Err(Error::Exists) => match objects.get_metadata(name(metadata)).await? {
                     // The cache does not show an earlier pass's object yet.
                     Some(live) if labelled(&live, label::OWNER) == labelled(metadata, label::OWNER) => Ok(()),
@@ -62,34 +66,20 @@ impl Controller {
                 },
                 created => created.map(drop),
             },
-            Write::Rehearse(object) => match objects.dry_run().create(object).await {
+            Write::Rehearse(object) => match writer.dry_run().send(&Request::Create(json!(object))).await {
                 // A name or a quota may be held by the object that it replaces.
                 Err(Error::Exists | Error::Refused { code: 403, .. }) => Ok(()),
                 rehearsed => rehearsed.map(drop),
             },
-            Write::Update(object) => objects.update(name(metadata), object).await.map(drop),
+            Write::Update(object) => writer.send(&Request::Update(json!(object))).await.map(drop),
             Write::Reschedule(cron_job, from) => reschedule(&objects, cron_job.clone(), *from).await,
             Write::Announce(_, revision) => {
                 let fields = json!({"spec": {"template": {"metadata": {"annotations": {ANNOUNCEMENT: revision}}}}});
                 objects.patch(metadata, None, fields).await.map(drop)
             }
-            Write::Delete(..) => objects.delete(metadata).await,
-        };
-        written.map_err(|error| presentable(write, error))
+            Write::Delete(..) => writer.send(&Request::delete_of(&kinds[0], metadata)).await.map(drop),
+        }
     }
-}
-
-/// An admission policy may quote the Secret that it refuses.
-fn presentable(write: &Write, error: Error) -> Error {
-    let Error::Refused { request, code, message } = error else { return error };
-    let harmless = ["is forbidden: User ", "is forbidden: exceeded quota", "because it is being terminated"];
-    let sends_secret = write.subject().1 == Kind::Secret && request.starts_with("POST");
-    let message = if sends_secret && !harmless.iter().any(|known| message.contains(known)) {
-        format!("the API server answered {code}; its message is withheld, as it may quote the Secret")
-    } else {
-        printable::line(&message, LONGEST_REFUSAL)
-    };
-    Error::Refused { request, code, message }
 }
 
 /// Whether a write needs no order among its like. A migration waits for the one that it comes after.
@@ -109,16 +99,14 @@ async fn reschedule(objects: &Collection, mut next: Box<CronJob>, from: Timestam
 fn refusal(write: &Write, error: &Error) -> Option<Verdict> {
     let (verb, kind, metadata) = write.subject();
     let what = format!("cannot {verb} {kind:?} {:?} in namespace {:?}", name(metadata), namespace(metadata));
-    match error {
-        Error::Exists => {
-            let message =
-                format!("{what}: one exists that belongs to something else; remove it, or rename this object");
-            Some(Verdict::waiting("NameTaken", message))
+    let quoted = |why| format!("{what}: {}", printable::line(why, LONGEST_REFUSAL));
+    match Failure::from(error) {
+        Failure::NameTaken => {
+            let why = "one exists that belongs to something else; remove it, or rename this object";
+            Some(Verdict::waiting("NameTaken", quoted(why)))
         }
-        Error::Refused { code: 400 | 422, message, .. } => {
-            Some(Verdict::stalled(reason::VALIDATION_FAILED, format!("{what}: {message}")))
-        }
-        Error::Refused { code: 404 | 429, .. } | Error::Overtaken | Error::Failed(_) => None,
-        Error::Refused { message, .. } => Some(Verdict::waiting("ApplyFailed", format!("{what}: {message}"))),
+        Failure::Invalid(why) => Some(Verdict::stalled(reason::VALIDATION_FAILED, quoted(why))),
+        Failure::Denied(why) | Failure::Broken(why) => Some(Verdict::waiting("ApplyFailed", quoted(why))),
+        Failure::Conflict | Failure::Unanswered => None,
     }
 }

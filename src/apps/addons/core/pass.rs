@@ -58,7 +58,7 @@ impl State {
     }
 }
 
-/// One request. An object has `apiVersion`, `kind`, name and namespace, which need not be the add-on's.
+/// One step of an add-on's plan. An object has `apiVersion`, `kind`, name and namespace, which need not be the add-on's.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Write {
     /// Makes an object.

@@ -1,6 +1,6 @@
 //! What a pass has observed of the project of an add-on.
 
-use bko_apps_core::api::{App, Binding};
+use bko_apps_core::api::{App, Binding, Release, ReleasePhase};
 use k8s_openapi::api::core::v1::{Event, Pod, Secret};
 use serde_json::Value;
 
@@ -59,6 +59,19 @@ impl Project {
         let mut all = self.app.iter().flat_map(|app| app.spec.bindings.iter().chain(&self.released));
         all.any(|binding| binding.kind == kind && binding.name == name)
     }
+}
+
+/// For [`Project::released`]: the bindings of the live release, and of all later ones that may still become it.
+pub fn released(app: &App, releases: &[Release]) -> Vec<Binding> {
+    let (live, target) =
+        app.status.as_ref().map_or((None, None), |status| (status.live_release, status.target_release));
+    let runs = |release: &&Release| {
+        let number = Some(release.spec.number);
+        // The App was read first, so it may not know of this one yet.
+        let has_become_live = release.phase() == ReleasePhase::Live && number > live;
+        release.phase().is_under_way() || has_become_live || [live, target].contains(&number)
+    };
+    releases.iter().filter(runs).flat_map(|release| release.spec.bindings.clone()).collect()
 }
 
 /// A key of a Secret, if it is text.

@@ -1,6 +1,6 @@
 //! Plans, carried out on a project in memory until nothing is left to write.
 
-use bko_apps_core::api::{App, Postgres, Redis};
+use bko_apps_core::api::{App, Postgres, Redis, Release, ReleaseSpec};
 use bko_apps_core::config::Config;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::pass::Write;
 use crate::postgres::{self, Certificate, Jobs};
-use crate::project::{Project, text};
+use crate::project::{Project, released, text};
 use crate::redis;
 
 const CLAIM: &str = "PersistentVolumeClaim";
@@ -289,4 +289,18 @@ fn a_pod_that_does_not_run_is_explained() {
         world.now = "2026-01-01T00:10:00Z".parse().unwrap();
         world.says(start, part);
     }
+}
+
+#[test]
+fn a_release_holds_its_add_ons_while_it_is_live_or_may_become_so() {
+    let app = App { status: Some(read(json!({"liveRelease": 2}))), ..App::default() };
+    let release = |(number, phase): (u32, &str)| {
+        let bindings = vec![read(json!({"kind": "Redis", "name": format!("v{number}")}))];
+        let spec = ReleaseSpec { number, bindings, ..ReleaseSpec::default() };
+        Release { status: Some(read(json!({"phase": phase}))), ..Release::new("a", spec) }
+    };
+    // The first is yet to be told that it is superseded, and the App is yet to be seen with the fourth.
+    let releases = [(1, "Live"), (2, "Superseded"), (3, "Failed"), (4, "Live"), (5, "Pending")].map(release);
+    let held = Vec::from_iter(released(&app, &releases).into_iter().map(|binding| binding.name));
+    assert_eq!(held, ["v2", "v4", "v5"]);
 }

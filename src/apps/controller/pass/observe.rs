@@ -7,9 +7,9 @@ use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::reconcile::{Answers, Observed, Plan, Question};
 use bko_apps_core::stores;
 use bko_runtime::lock;
-use bko_runtime::requests::{Answer, Error};
+use bko_runtime::requests::{Answer, Error, path};
 
-use super::{Pass, path};
+use super::Pass;
 use crate::{caches, root};
 
 const LOG_RETRIES: usize = 6;

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::Question;
 use super::context::{POLL_INTERVAL, Pass, State, Step, ask, hash, label};
-use crate::api::{AppPhase, Basis, Binding, READY, annotation, label};
+use crate::api::{AppPhase, Basis, Binding, READY, annotation};
 use crate::bindings::{Addon, AddonKind};
 use crate::project;
 
@@ -28,8 +28,9 @@ pub(super) struct Bound {
 
 /// Asks for the add-ons if the project shows a sign of any. Nothing watches them, so one that is not ready is polled.
 pub(super) fn observe(pass: &mut Pass<'_>) -> Step {
-    let is_of_server =
-        |secret: &Secret| [label::POSTGRES, label::REDIS].iter().any(|key| label(&secret.metadata, key).is_some());
+    let is_of_server = |secret: &Secret| {
+        AddonKind::ALL.iter().any(|kind| kind.has_server() && label(&secret.metadata, kind.label()).is_some())
+    };
     let has_addons = !pass.app.spec.bindings.is_empty()
         || pass.releases.iter().any(|release| !release.spec.bindings.is_empty())
         || pass.observed.secrets.iter().any(is_of_server);

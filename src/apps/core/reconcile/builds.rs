@@ -5,13 +5,12 @@ use bko_base::readiness::Why;
 use bko_workload::job;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use serde_json::json;
 
 use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, Stop, ask};
 use super::releases::JOBS;
 use super::{Question, Unavailable, Write, environment, images, quota, rollout, standby, status, stores, support};
-use crate::api::{API_VERSION, Build, BuildFailure, BuildPhase, BuildStatus, Image, Strategy};
+use crate::api::{Build, BuildFailure, BuildPhase, BuildStatus, Image, Strategy};
 use crate::job::{CONTAINER, Report};
 use crate::validate::Problem;
 use crate::{image, project, render};
@@ -78,7 +77,7 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
             status::ready(&status.conditions, phase == BuildPhase::Succeeded, &reason, &message, pass.now);
         (status.phase, status.observed_generation) = (Some(phase), build.metadata.generation);
         if build.status.as_ref() != Some(&status) {
-            pass.write(Write::Status(json!(Build { status: Some(status), ..build.clone() })));
+            pass.write(Write::status(&Build { status: Some(status), ..build.clone() }));
         }
     }
     Ok(())
@@ -159,7 +158,7 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
         return Ok(fail(status, late("")));
     }
     let Some(job) = job else {
-        pass.write(Write::Create(json!(render::build_job(build, &pass.id, pass.config))));
+        pass.write(Write::create(&render::build_job(build, &pass.id, pass.config)));
         return Ok((build.phase(), String::new()));
     };
     let pods = job::pods(job, pass.pods()?);
@@ -257,12 +256,12 @@ fn ended(
 
 fn prune(pass: &mut Pass<'_>, build: &Build, newer: usize) {
     if newer >= pass.config.keep.max(1) {
-        pass.delete(API_VERSION, "Build", &build.metadata);
+        pass.delete(build);
     } else if let Some(job) = pass.job_of(&build.metadata) {
         // One that has told a digest is about to end, and has the log.
         let is_stray = job::end(job).is_none() && build.status.as_ref().is_some_and(|status| status.digest.is_none());
         if is_stray || newer >= JOBS as usize {
-            pass.delete("batch/v1", "Job", &job.metadata);
+            pass.delete(job);
         }
     }
 }

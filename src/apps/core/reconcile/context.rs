@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Event, Pod, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
-use serde_json::{Value, json};
+use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::{Observed, Plan, Question, Settings, Write};
@@ -128,10 +128,9 @@ impl<'a> Pass<'a> {
     }
 
     /// Deletes this very object, whatever has been written to it since.
-    pub(super) fn delete(&mut self, api_version: &str, kind: &str, metadata: &ObjectMeta) {
-        if metadata.deletion_timestamp.is_none() {
-            let metadata = json!({"name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid});
-            self.write(Write::Delete(json!({"apiVersion": api_version, "kind": kind, "metadata": metadata})));
+    pub(super) fn delete(&mut self, object: &impl kube_core::Resource<DynamicType = ()>) {
+        if object.meta().deletion_timestamp.is_none() {
+            self.write(Write::delete(object).in_any_version());
         }
     }
 

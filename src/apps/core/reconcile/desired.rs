@@ -222,7 +222,7 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
         ..spec
     };
     let metadata = render::labelled(pass.metadata(project::release(pass.name, number)), label::RELEASE, number);
-    pass.write(Write::Create(json!(Release { metadata, spec, status: None })));
+    pass.write(Write::create(&Release { metadata, spec, status: None }));
     rollout::preparing(number)
 }
 

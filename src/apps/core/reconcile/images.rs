@@ -221,7 +221,7 @@ fn create(pass: &mut Pass<'_>, spec: BuildSpec) -> u32 {
         pull_secret: pass.app.spec.image_pull_secret.clone(),
         ..spec
     };
-    pass.write(Write::Create(json!(Build { metadata, spec, status: None })));
+    pass.write(Write::create(&Build { metadata, spec, status: None }));
     number
 }
 

@@ -9,7 +9,7 @@ use super::cancel::CANCELLED;
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, Stop, owns};
 use super::environment::Environment;
 use super::{Write, status};
-use crate::api::{API_VERSION, Reason, Release, ReleasePhase, RollbackAnswer};
+use crate::api::{Reason, Release, ReleasePhase, RollbackAnswer};
 use crate::validate::{Problem, RELEASE};
 
 /// Ended Jobs are kept for their logs: those of so many releases, and of so many builds.
@@ -72,7 +72,7 @@ pub(super) fn tell(pass: &mut Pass<'_>) -> bool {
         status.log_tail = failure.and_then(|failure| failure.log_tail.clone());
         status.hint = failure.and_then(|failure| failure.hint.clone());
         (status.phase, status.cause, status.observed_generation) = (Some(phase), cause, release.metadata.generation);
-        pass.write(Write::Status(json!(Release { status: Some(status), ..release.clone() })));
+        pass.write(Write::status(&Release { status: Some(status), ..release.clone() }));
     }
     pass.plan.writes.len() == before
 }
@@ -107,9 +107,9 @@ pub(super) fn keep_secrets(pass: &mut Pass<'_>) -> Option<Problem> {
             continue;
         };
         if let Some(other) = pass.secret(&release.spec.env_secret) {
-            pass.delete("v1", "Secret", &other.metadata);
+            pass.delete(other);
         }
-        pass.write(Write::Create(json!(environment.secret(release))));
+        pass.write(Write::create(&environment.secret(release)));
     }
     lost
 }
@@ -132,9 +132,9 @@ pub(super) fn prune(pass: &mut Pass<'_>) -> Step {
             && !running.contains(&Some(release.spec.number))
             && release.phase() != ReleasePhase::Live
         {
-            pass.delete(API_VERSION, "Release", &release.metadata);
+            pass.delete(release);
         } else if let Some(job) = job.filter(|_| release.spec.number + JOBS <= latest) {
-            pass.delete("batch/v1", "Job", &job.metadata);
+            pass.delete(job);
         }
     }
     Ok(())
@@ -146,7 +146,7 @@ fn give_up(pass: &mut Pass<'_>, job: &Job) -> Step {
     let pods = job::pods(job, pass.pods()?);
     let is_stuck = pods.is_empty() || job::obstacle(&pods).is_some();
     if is_stuck && pass.age(job.metadata.creation_timestamp.as_ref()) >= OBSTACLE_TIMEOUT {
-        pass.delete("batch/v1", "Job", &job.metadata);
+        pass.delete(job);
     }
     pass.again(5 * POLL_INTERVAL);
     Ok(())
@@ -157,7 +157,7 @@ fn give_up(pass: &mut Pass<'_>, job: &Job) -> Step {
 fn stop(pass: &mut Pass<'_>, job: &Job) {
     let Some(spec) = &job.spec else { return };
     if spec.suspend == Some(true) {
-        pass.delete("batch/v1", "Job", &job.metadata);
+        pass.delete(job);
     } else if spec.active_deadline_seconds != Some(1) {
         let mut stopped = json!(job);
         stopped["spec"]["activeDeadlineSeconds"] = json!(1);

@@ -3,7 +3,6 @@
 //! What is built again is the source of the live release. The App's own may be one that has failed, or was rolled back.
 
 use bko_base::condition;
-use serde_json::json;
 
 use super::context::{POLL_INTERVAL, Pass, State, Step, Stop, ask};
 use super::{Question, Unavailable, Write, desired, images, status};
@@ -95,7 +94,7 @@ fn create(pass: &mut Pass<'_>, number: u32, old: &Build) {
         spec.settings.arch = nodes[..1].to_vec();
     }
     let metadata = render::labelled(pass.metadata(project::build(pass.name, number)), label::BUILD, number);
-    pass.write(Write::Create(json!(Build { metadata, spec, status: None })));
+    pass.write(Write::create(&Build { metadata, spec, status: None }));
 }
 
 /// An add-on that is bound and not ready, or another database that may still be filled.

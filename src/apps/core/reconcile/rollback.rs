@@ -2,7 +2,6 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde_json::json;
 
 use super::context::{Pass, State, Step, Stop};
 use super::environment::{self, Environment, Variables};
@@ -93,11 +92,11 @@ fn restore(pass: &mut Pass<'_>, config: &Variables) {
     pass.write(status::write(pass.app, pass.app.status.clone().unwrap_or_default()));
     let (name, data) = (project::config_secret(pass.name), Some(config.clone()));
     pass.write(match pass.secret(&name) {
-        Some(live) => Write::Update(json!(Secret { data, ..live.clone() })),
+        Some(live) => Write::update(&Secret { data, ..live.clone() }),
         None => {
             // Config vars outlive their App.
             let metadata = ObjectMeta { owner_references: None, ..pass.metadata(name) };
-            Write::Create(json!(Secret { metadata, data, ..Secret::default() }))
+            Write::create(&Secret { metadata, data, ..Secret::default() })
         }
     });
 }

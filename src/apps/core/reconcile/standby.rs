@@ -57,7 +57,7 @@ pub(super) fn keep(pass: &mut Pass<'_>, phase: AppPhase) -> Step {
         job.metadata.owner_references = pass.metadata(String::new()).owner_references;
         job.metadata.annotations = Some([(annotation::HASH.into(), fingerprint(pass, &coming))].into());
         job.spec.iter_mut().for_each(|spec| spec.active_deadline_seconds = Some(left + OVERTIME));
-        pass.write(Write::Create(json!(job)));
+        pass.write(Write::create(&job));
     }
     Ok(())
 }
@@ -107,7 +107,7 @@ pub(super) fn employ(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatu
         taken.metadata.owner_references = render::owned_by(build, pass.name, String::new()).owner_references;
         let deadline = age(pass, job) + i64::from(render::build_timeout(build));
         taken.spec.iter_mut().for_each(|spec| spec.active_deadline_seconds = Some(deadline));
-        pass.write(Write::Update(json!(taken)));
+        pass.write(Write::update(&taken));
     }
     status.standby = true;
     status.order = told.or_else(|| Some(render::standby_order(build, &pass.id, pass.config)));
@@ -164,11 +164,7 @@ fn unclaimed<'a>(pass: &Pass<'a>) -> Vec<&'a Job> {
 
 /// Only this version, since a build may have taken it over since.
 fn discard(pass: &mut Pass<'_>, job: &Job) {
-    let meta = &job.metadata;
-    if meta.deletion_timestamp.is_none() {
-        let metadata = json!({
-            "name": meta.name, "namespace": meta.namespace, "uid": meta.uid, "resourceVersion": meta.resource_version,
-        });
-        pass.write(Write::Delete(json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata})));
+    if job.metadata.deletion_timestamp.is_none() {
+        pass.write(Write::delete(job));
     }
 }

@@ -32,7 +32,7 @@ pub(super) fn set_target(status: &mut AppStatus, release: Option<u32>) {
 }
 
 pub(super) fn write(app: &App, status: AppStatus) -> Write {
-    Write::Status(json!(App { metadata: app.metadata.clone(), spec: app.spec.clone(), status: Some(status) }))
+    Write::status(&App { metadata: app.metadata.clone(), spec: app.spec.clone(), status: Some(status) })
 }
 
 pub(super) fn finish(pass: &mut Pass<'_>, mut state: State) {

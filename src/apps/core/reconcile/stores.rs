@@ -2,7 +2,6 @@
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use serde_json::json;
 
 use super::context::{Pass, Step, ask};
 use super::{Question, Unavailable, Write, support};
@@ -47,11 +46,11 @@ fn write(pass: &mut Pass<'_>, key: &str, value: Vec<u8>) {
     let data = Some([(key.to_owned(), ByteString(value))].into());
     match pass.secret(SECRET) {
         Some(live) if live.data == data => {}
-        Some(live) => pass.write(Write::Update(json!(Secret { data, ..live.clone() }))),
+        Some(live) => pass.write(Write::update(&Secret { data, ..live.clone() })),
         None => {
             let mut secret = Secret { metadata: pass.metadata(SECRET.into()), data, ..Secret::default() };
             secret.metadata.owner_references = None;
-            pass.write(Write::Create(json!(secret)));
+            pass.write(Write::create(&secret));
         }
     }
 }

@@ -43,12 +43,12 @@ pub(super) fn secrets(pass: &mut Pass<'_>) {
             ..Secret::default()
         };
         match pass.secret(name) {
-            None => pass.write(Write::Create(json!(secret))),
+            None => pass.write(Write::create(&secret)),
             Some(live)
                 if live.data == secret.data && live.metadata.owner_references == secret.metadata.owner_references => {}
             Some(live) => {
                 secret.metadata.resource_version.clone_from(&live.metadata.resource_version);
-                pass.write(Write::Update(json!(secret)));
+                pass.write(Write::update(&secret));
             }
         }
     }

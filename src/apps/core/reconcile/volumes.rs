@@ -7,7 +7,6 @@ use k8s_openapi::api::core::v1::{
     PersistentVolumeClaim, PersistentVolumeClaimSpec, TypedLocalObjectReference, VolumeResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use serde_json::json;
 
 use super::context::{Pass, owns};
 use super::{Write, status};
@@ -78,7 +77,7 @@ pub fn claim_refused(volume: &Volume, message: &str, now: Timestamp) -> Write {
         observed_generation: volume.metadata.generation,
         ..volume.status.clone().unwrap_or_default()
     };
-    Write::Status(json!(Volume { status: Some(status), ..volume.clone() }))
+    Write::status(&Volume { status: Some(status), ..volume.clone() })
 }
 
 pub(super) fn keep(pass: &mut Pass<'_>) {
@@ -91,8 +90,8 @@ pub(super) fn keep(pass: &mut Pass<'_>) {
         let live = pass.observed.claims.iter().find(|claim| claim.metadata.name == Some(project::claim(name)));
         let wanted = claim(pass, volume, name);
         match live.map(|live| changed(live, volume, &wanted)) {
-            None => pass.write(Write::Create(json!(wanted))),
-            Some(Some(claim)) => pass.write(Write::Update(json!(claim))),
+            None => pass.write(Write::create(&wanted)),
+            Some(Some(claim)) => pass.write(Write::update(&claim)),
             Some(None) => {}
         }
         let (phase, message) = match live.and_then(|claim| claim.status.as_ref()?.phase.as_deref()) {
@@ -110,7 +109,7 @@ pub(super) fn keep(pass: &mut Pass<'_>) {
             mounted_by: running.map(|release| mounted_by(&release.spec.processes, name)).unwrap_or_default(),
         });
         if status != volume.status {
-            pass.write(Write::Status(json!(Volume { status, ..Volume::clone(volume) })));
+            pass.write(Write::status(&Volume { status, ..Volume::clone(volume) }));
         }
     }
 }

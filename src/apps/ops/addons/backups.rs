@@ -1,8 +1,9 @@
 //! The backups of a database. Shell.
 
 use bko_api::Reason;
+use bko_apps_addons_core::postgres::Provider;
 use bko_apps_addons_core::{dump, names, postgres};
-use bko_apps_core::api::{DatabaseBackup, Recovery, annotation};
+use bko_apps_core::api::{DatabaseBackup, PostgresSpec, PostgresStatus, Recovery, annotation};
 use bko_apps_core::bindings::AddonKind::Postgres;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
@@ -37,7 +38,7 @@ pub struct Restore {
 impl Resource {
     /// The newest first. Only a database has any.
     pub fn backups(&self) -> Vec<DatabaseBackup> {
-        self.status.get("backups").and_then(|all| serde_json::from_value(all.clone()).ok()).unwrap_or_default()
+        self.status_as::<PostgresStatus>().backups
     }
 }
 
@@ -76,22 +77,23 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
         let cure = format!("give it another name, or get that data back with `bko-install app pg create {name}`");
         return Err(failure.hint(cure));
     }
-    let listed = old.as_ref().map(|old| Resource::new(Postgres, old, &[]).backups()).unwrap_or_default();
-    refuse_what_cannot_be_found(ctx, from, backup.as_deref(), &listed).await?;
-    let old = old.map(|old| old.data).unwrap_or_default();
-    let mut version =
-        version.or([&old["status"], &old["spec"]].iter().find_map(|it| it["version"].as_str()).map(Into::into));
-    if version.is_none() && old["status"]["provider"] == "external" {
+    let old = old.map(|old| Resource::new(Postgres, &old, &[]));
+    let (old, status): (PostgresSpec, PostgresStatus) =
+        old.map(|old| (old.spec_as(), old.status_as())).unwrap_or_default();
+    refuse_what_cannot_be_found(ctx, from, backup.as_deref(), &status.backups).await?;
+    let provider = Provider::named(status.provider.as_deref());
+    let mut version = version.or(status.version).or(old.version);
+    if version.is_none() && provider == Some(Provider::External) {
         version = postgres::newest_version(&ctx.config().await.unwrap_or_default()).cloned();
     }
     let recovery = Recovery { from: from.into(), target_time: time.map(|time| time.to_string()), backup, skip_errors };
     let fields = [
-        ("provider", json!(old["status"]["provider"].as_str().filter(|provider| *provider != "external"))),
+        ("provider", json!(provider.filter(|provider| *provider != Provider::External).map(Provider::name))),
         ("recovery", json!(recovery)),
         ("version", json!(version)),
-        ("size", old["spec"]["size"].clone()),
-        ("storage", json!(storage.as_deref().or(old["spec"]["storage"].as_str()))),
-        ("backups", old["spec"]["backups"].clone()),
+        ("size", json!(old.size)),
+        ("storage", json!(storage.or(old.storage))),
+        ("backups", json!(old.backups)),
     ];
     let spec = Map::from_iter(fields.map(|(key, value)| (key.to_owned(), value)));
     spec::create(ctx, Postgres, &name, Wanted { spec, ..Wanted::default() }).await

@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 use kube::api::{DeleteParams, DynamicObject, PostParams};
 use serde_json::json;
 
-use super::{annotate, api, find, get, objects, request, resource};
+use super::{annotate, api, find, get, objects, request};
 use crate::ops::context::{Context, Outcome, because, refused, unless, until};
 use crate::ops::event::Event;
 
@@ -41,7 +41,7 @@ pub(crate) async fn purge_buckets(ctx: &Context) -> Outcome {
         let Some(name) = secret.labels().get(label::BUCKET) else { continue };
         if find(ctx, ObjectBucket, name).await?.is_none() {
             let spec = json!({"spec": {"secretName": secret.name_any()}});
-            let mut kept = DynamicObject::new(name, &resource(ObjectBucket)).data(spec);
+            let mut kept = DynamicObject::new(name, &ObjectBucket.resource()).data(spec);
             kept.finalizers_mut().push(FINALIZER.into());
             let (api, params) = (api(ctx, ObjectBucket), PostParams::default());
             request(ctx, format!("take up the kept bucket {name}"), api.create(&params, &kept)).await?;

@@ -1,6 +1,9 @@
 //! Where the client of an add-on runs: in the pod of its server, which signs it in. Shell.
 
 use bko_api::Reason;
+use bko_apps_addons_core::postgres::Provider;
+use bko_apps_addons_core::redis;
+use bko_apps_core::api::{PostgresSpec, PostgresStatus};
 use bko_apps_core::bindings::AddonKind;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
@@ -28,8 +31,9 @@ impl Server {
     /// That of a database or a key-value store that is ready, if the caller may enter it.
     pub async fn of(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Self> {
         let addon = get(ctx, kind, name).await?;
-        let provider = addon.status.get("provider").or(addon.spec.get("provider")).and_then(|word| word.as_str());
-        if provider == Some("external") {
+        let asked = addon.spec_as::<PostgresSpec>().provider;
+        let provider = Provider::named(addon.status_as::<PostgresStatus>().provider.or(asked).as_deref());
+        if provider == Some(Provider::External) {
             let hint = "use a client of your own with its URL, or `bko-install app run` if the app's image has one";
             return Err(refused(format!("{kind} {name} runs elsewhere, so it has no pod to enter")).hint(hint));
         }
@@ -39,11 +43,11 @@ impl Server {
         ctx.may_stream("exec").await?;
         let client = match kind {
             AddonKind::Postgres => "psql",
-            _ if addon.spec.get("engine").is_some_and(|engine| engine == "redis") => "redis-cli",
+            _ if redis::engine(&addon.spec_as()) == "redis" => "redis-cli",
             _ => "valkey-cli",
         };
         let server = Self { pod: kind.pod(name), container: kind.container(), client, prelude: "" };
-        if provider != Some("cnpg") {
+        if provider != Some(Provider::Cnpg) {
             return Ok(server);
         }
         let primary = ctx.list::<Pod>(&format!("cnpg.io/cluster={name},cnpg.io/instanceRole=primary")).await?.pop();

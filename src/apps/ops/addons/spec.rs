@@ -2,6 +2,7 @@
 
 use bko_api::Reason;
 use bko_apps_addons_core::dump::job::{BACKUP_URL, CA};
+use bko_apps_addons_core::postgres::Provider;
 use bko_apps_addons_core::{names, postgres, redis};
 use bko_apps_core::api::{Binding, ObjectBucketSpec, PostgresSpec, annotation, label};
 use bko_apps_core::bindings::AddonKind;
@@ -15,7 +16,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{Resource, api, bindings, existing, find, patch, request, resource};
+use super::{Resource, api, bindings, existing, find, patch, request};
 use crate::ops::context::{Context, Outcome, ask, because, usage, uuid};
 use crate::ops::event::Event;
 use crate::ops::lifecycle;
@@ -64,7 +65,7 @@ pub async fn create(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) 
         return Err(failure.hint(format!("see `bko-install app {} info {name}`", kind.verb())));
     }
     store_url(ctx, name, &wanted).await?;
-    let mut object = DynamicObject::new(name, &resource(kind)).data(json!({"spec": spec}));
+    let mut object = DynamicObject::new(name, &kind.resource()).data(json!({"spec": spec}));
     object.labels_mut().insert(label::APP.into(), ctx.name.clone());
     let (api, params) = (api(ctx, kind), PostParams::default());
     let made = request(ctx, format!("create {kind} {name}"), api.create(&params, &object)).await?;
@@ -79,7 +80,7 @@ pub(crate) async fn provide(ctx: &Context, bindings: &[Binding]) -> Outcome {
     for (kind, name) in bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, &binding.name))) {
         if find(ctx, kind, name).await?.is_none() {
             let is_store = kind == AddonKind::Redis;
-            let spec = Map::from_iter(is_store.then(|| ("persistent".to_owned(), json!(true))));
+            let spec = kind.default_spec();
             create(ctx, kind, name, Wanted { spec, ..Wanted::default() }).await?;
             let more = if is_store { ", and with a disk" } else { "" };
             ctx.emit(Event::Step(format!("Created {kind} {name} with the defaults{more}")));
@@ -91,10 +92,11 @@ pub(crate) async fn provide(ctx: &Context, bindings: &[Binding]) -> Outcome {
 /// Changes fields of its spec.
 pub async fn update(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome<Resource> {
     let old = existing(ctx, kind, name).await?;
-    if !wanted.secrets().is_empty() && old.data["spec"]["provider"] != "external" {
+    let PostgresSpec { provider, url_from, .. } = Resource::new(kind, &old, &[]).spec_as();
+    if !wanted.secrets().is_empty() && Provider::named(provider.as_deref()) != Some(Provider::External) {
         return Err(usage(format!("{kind} {name} does not run elsewhere, so it takes no URL")));
     }
-    let secret = old.data["spec"]["urlFrom"]["name"].as_str().unwrap_or_default();
+    let secret = url_from.unwrap_or_default().name;
     if wanted.url.is_none() && !wanted.secrets().is_empty() && secret != names::url_secret(name) {
         let failure = usage(format!("{kind} {name} has its URL in your own Secret {secret:?}"));
         return Err(failure.hint(format!("add the key {BACKUP_URL} or {CA} to that Secret")));

@@ -1,24 +1,23 @@
 //! Looks at what a project's namespace holds, and removes what ends with the app. Shell.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 
 use bko_apps_addons_core::dump::{SEED_SECRET, listing};
-use bko_apps_core::api::{LogDrain, ObjectBucket, Postgres, Redis, Volume, label};
+use bko_apps_core::api::{LogDrain, Volume, label};
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::{project, root};
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Secret};
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::ResourceExt as _;
-use kube::api::{DeleteParams, ListParams, ObjectMeta};
+use kube::api::{Api, DeleteParams, ListParams, ObjectMeta};
+use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::parts::Found;
 use super::patch_namespace;
-use crate::ops::cache;
 use crate::ops::context::{Context, Kind, Outcome, ask, unless};
-
-/// The label on what each kind of add-on is made of.
-const ADDONS: [(&str, &str); 3] =
-    [("Postgres", label::POSTGRES), ("Redis", label::REDIS), ("ObjectBucket", label::BUCKET)];
+use crate::ops::{addons, cache};
 
 /// All that the namespace shows without its App.
 pub(super) async fn find(ctx: &Context, namespace: &Namespace) -> Outcome<Found> {
@@ -66,7 +65,15 @@ fn may_be_root(namespace: &Namespace) -> bool {
 
 /// Those that are not being deleted. An earlier installation does not serve every kind.
 async fn list<K: Kind>(ctx: &Context) -> Outcome<Vec<ObjectMeta>> {
-    let (api, what) = (ctx.api::<K>(), format!("list {} in {}", K::plural(&()), ctx.namespace));
+    list_at(ctx, ctx.api::<K>(), &K::plural(&())).await
+}
+
+async fn list_at<K: Clone + Debug + DeserializeOwned>(
+    ctx: &Context,
+    api: Api<K>,
+    plural: &str,
+) -> Outcome<Vec<ObjectMeta>> {
+    let what = format!("list {plural} in {}", ctx.namespace);
     let all = ask(what, unless(404, api.list_metadata(&ListParams::default()))).await?;
     Ok(all.into_iter().flatten().map(|one| one.metadata).filter(|one| one.deletion_timestamp.is_none()).collect())
 }
@@ -77,10 +84,10 @@ async fn delete<K: Kind>(ctx: &Context, name: &str) -> Outcome {
 }
 
 async fn addons(ctx: &Context) -> Outcome<Vec<String>> {
-    let lists = [list::<Postgres>(ctx).await?, list::<Redis>(ctx).await?, list::<ObjectBucket>(ctx).await?];
     let mut all = Vec::new();
-    for ((kind, _), objects) in ADDONS.iter().zip(&lists) {
-        all.extend(names(objects).iter().map(|name| format!("{kind} {name}")));
+    for kind in AddonKind::ALL {
+        let objects = list_at(ctx, addons::api(ctx, kind), kind.plural()).await?;
+        all.extend(names(&objects).iter().map(|name| format!("{kind} {name}")));
     }
     Ok(all)
 }
@@ -103,7 +110,7 @@ fn label_of<'a>(object: &'a ObjectMeta, label: &str) -> Option<&'a String> {
 
 /// Such as `Postgres db`.
 fn addon_of(object: &ObjectMeta) -> Option<String> {
-    ADDONS.iter().find_map(|(kind, label)| Some(format!("{kind} {}", label_of(object, label)?)))
+    AddonKind::ALL.iter().find_map(|kind| Some(format!("{kind} {}", label_of(object, kind.label())?)))
 }
 
 /// Whether a Secret stays, and belongs to no other part of the list.

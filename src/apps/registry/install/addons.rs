@@ -1,7 +1,8 @@
 //! What `cluster check` says about add-ons and the data that deleted ones have left. IO: lists in [`health`].
 
-use bko_apps_core::api::{API_VERSION, label};
-use bko_base::printable;
+use bko_apps_core::api::{API_VERSION, AddonStatus, READY};
+use bko_apps_core::bindings::AddonKind;
+use bko_base::{condition, printable};
 use bko_core::preflight::{Check, Finding};
 use bko_engine::cluster::{ApiAnswer, Cluster, RequestError};
 use serde_json::Value;
@@ -9,18 +10,18 @@ use serde_json::Value;
 const ADDONS: Check = Check::new(410, "addons");
 /// How many objects a finding names.
 const SHOWN: usize = 5;
-/// Each plural, and the label of its claims.
-const KINDS: [(&str, Option<&str>); 3] =
-    [("postgres", Some(label::POSTGRES)), ("redis", Some(label::REDIS)), ("objectbuckets", None)];
 
 pub(super) async fn health(cluster: &Cluster) -> Result<Vec<Finding>, RequestError> {
     let mut found = Found::default();
-    for (plural, label) in KINDS {
+    for kind in AddonKind::ALL {
+        let (plural, label) = (kind.plural(), kind.label());
         let Some(addons) = list(cluster, &format!("/apis/{API_VERSION}/{plural}?limit=500")).await? else {
             return Ok(vec![ADDONS.unseen("list add-ons")]);
         };
         found.addons(plural, &addons);
-        let Some(label) = label else { continue };
+        if !kind.has_server() {
+            continue;
+        }
         let path = format!("/api/v1/persistentvolumeclaims?limit=500&labelSelector={}", label.replace('/', "%2F"));
         found.claims(label, &addons, &list(cluster, &path).await?.unwrap_or_default());
     }
@@ -50,11 +51,13 @@ struct Found {
 impl Found {
     fn addons(&mut self, plural: &str, addons: &[Value]) {
         self.all += addons.len();
-        self.ready += addons.iter().filter(|addon| addon["status"]["phase"] == "Ready").count();
-        for addon in addons.iter().filter(|addon| addon["status"]["phase"] == "Failed") {
-            let mut conditions = addon["status"]["conditions"].as_array().into_iter().flatten();
-            let reason = conditions.find(|one| one["type"] == "Ready").and_then(|ready| ready["reason"].as_str());
-            self.failed.push(format!("{plural} {} ({})", id(addon), printable::line(reason.unwrap_or_default(), 64)));
+        for addon in addons {
+            let status: AddonStatus = serde_json::from_value(addon["status"].clone()).unwrap_or_default();
+            self.ready += usize::from(status.phase.as_deref() == Some("Ready"));
+            if status.phase.as_deref() == Some("Failed") {
+                let reason = condition::find(&status.conditions, READY).map_or("", |ready| &ready.reason);
+                self.failed.push(format!("{plural} {} ({})", id(addon), printable::line(reason, 64)));
+            }
         }
     }
 
@@ -87,13 +90,15 @@ impl Found {
 
 #[cfg(test)]
 mod tests {
+    use bko_apps_core::api::label;
     use serde_json::json;
 
     use super::*;
 
     #[test]
     fn a_failed_addon_and_a_claim_without_one_are_named() {
-        let status = json!({"phase": "Failed", "conditions": [{"type": "Ready", "reason": "Crashing"}]});
+        let ready = condition::new(READY, false, "Crashing", "", None, jiff::Timestamp::UNIX_EPOCH);
+        let status = json!({"phase": "Failed", "conditions": [ready]});
         let addons = [json!({"metadata": {"namespace": "app-a", "name": "db"}, "status": status})];
         let labels = json!({label::POSTGRES: "db"});
         let claims = ["app-a", "app-b"].map(|it| json!({"metadata": {"namespace": it, "name": "c", "labels": labels}}));

@@ -45,6 +45,8 @@ kinds! {
     App: APPS, "App", "apps";
     Build: APPS, "Build", "builds";
     Release: APPS, "Release", "releases";
+    Postgres: APPS, "Postgres", "postgres";
+    Redis: APPS, "Redis", "redis";
 }
 
 impl Kind {

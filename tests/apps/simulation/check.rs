@@ -8,6 +8,7 @@ use bko_simulation::{Kind, reach, require, say, violate};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
+use crate::addons::{AddonLedger, is_bound};
 use crate::kubelet::{Env, data};
 use crate::objects::Object;
 use crate::registry::Flavour::{self, NeverReady, Root, Unpullable, WorkerCrashes};
@@ -23,6 +24,7 @@ pub(crate) struct Ledger {
     started: BTreeSet<u32>,
     pub(crate) migrated: BTreeSet<u32>,
     pub(crate) builds: BTreeSet<u32>,
+    pub(crate) addons: AddonLedger,
 }
 
 pub(crate) fn release_of(workload: &Value) -> u32 {
@@ -33,10 +35,10 @@ pub(crate) fn is_running(build: &Build) -> bool {
     build.phase() != BuildPhase::Queued && !build.phase().has_ended()
 }
 
-/// The `envHash` of an environment that consists of config vars.
+/// The `envHash` of an environment that consists of config vars and the variables of bindings.
 fn hash(key: &[u8], id: &str, env: &Env) -> String {
     let values: BTreeMap<_, _> = env.iter().map(|(name, value)| (name, ByteString(value.clone().into()))).collect();
-    let content = json!([values, Vec::from_iter(env.keys())]);
+    let content = json!([values, Vec::from_iter(env.keys().filter(|name| !is_bound(name)))]);
     project::keyed(key, &format!("environment {id} {content}"))[..32].into()
 }
 
@@ -97,8 +99,12 @@ impl State {
         }
         let releases = &mut self.projects[at].ledger.releases;
         let is_reused = releases.insert(number, spec.clone()).is_some();
-        let content = |spec: &ReleaseSpec| (spec.image.clone(), spec.processes.clone(), spec.env_hash.clone());
-        let is_exact = spec.rollback_to.and_then(|to| releases.get(&to)).map(content) == Some(content(spec));
+        let content = |spec: &ReleaseSpec| (spec.image.clone(), spec.processes.clone(), spec.bindings.clone());
+        // A rollback has today's credentials, and an add-on that was made again has others.
+        let credentials = |spec: &ReleaseSpec| spec.basis.bindings.split_once('/').map(|(_, hash)| hash.to_owned());
+        let is_exact = spec.rollback_to.and_then(|to| releases.get(&to)).is_some_and(|old| {
+            content(old) == content(spec) && (old.env_hash == spec.env_hash || credentials(old) != credentials(spec))
+        });
         require(!is_reused, format_args!("a release number is used again: v{number}"));
         require(is_exact || spec.reason != Reason::Rollback, format_args!("a rollback has other content: v{number}"));
         reach(format!("a release for {:?}", spec.reason));

@@ -17,6 +17,7 @@ impl State {
     pub(crate) fn run_cluster(&mut self, at: usize) {
         self.collect_orphans(at);
         self.run_kubelet(at);
+        self.run_servers(at);
         for deployment in self.projects[at].objects.list(Kind::Deployment).cloned().collect::<Vec<_>>() {
             self.roll(at, &deployment);
         }
@@ -31,7 +32,7 @@ impl State {
         self.changed(&self.model.log.last().unwrap().clone());
     }
 
-    fn set_status(&mut self, object: &Object, status: Value) {
+    pub(crate) fn set_status(&mut self, object: &Object, status: Value) {
         if object.value["status"] != status {
             self.write(|model| {
                 model.replace_status(object.kind, &qualified(&object.value), &json!({"status": status}))

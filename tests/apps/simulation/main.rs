@@ -2,11 +2,12 @@
 //! modelled API server with faults, on simulated time. A story and a seed are always the same history.
 //!
 //! The kubelet, the registry, Traefik, the console and Kubernetes' controllers are models that are not compared with
-//! the real ones. No story has a Git source, a volume, a certificate or an election. `tests/apps/cluster/model.rs`
-//! compares the model's writes with a real API server.
+//! the real ones. No story has a Git source, a volume, a certificate, a bucket, a backup or an election.
+//! `tests/apps/cluster/model.rs` compares the model's writes with a real API server.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod addons;
 mod check;
 mod cluster;
 mod edge;

@@ -1,8 +1,10 @@
 //! Histories that aim one fault each. The broken variants name them.
 
+mod addons;
 mod cancelling;
 mod edge;
 
+use addons::{addon_storm, held_addon, kept_data, late_removal};
 use bko_apps_core::api::{AppPhase, label};
 use bko_simulation::{Kind, Story, has_reached, require};
 use cancelling::{cancelled_build, cancelled_command, cancelled_rollout, hanging_build};
@@ -55,6 +57,10 @@ pub(crate) const PLOTS: &[(&str, Story<World>)] = bko_simulation::plots![
     kept_connections,
     contested_host,
     closing,
+    held_addon,
+    kept_data,
+    late_removal,
+    addon_storm,
 ];
 
 fn config(name: &'static str, value: &str) -> Request {

@@ -1,8 +1,9 @@
 //! The controller's requests: what is checked of them, and those that the model does not answer.
 
-use bko_apps_core::api::annotation;
+use bko_apps_core::api::{annotation, label};
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::{edge, job, project};
-use bko_simulation::{Call, Cluster, Event, Kind, Model, ModelRefusal, Weather, percent, reach, require};
+use bko_simulation::{Call, Cluster, Event, Kind, Model, ModelRefusal, NOT_FOUND, Weather, percent, reach, require};
 use serde_json::{Value, json};
 
 use crate::kubelet::Pod;
@@ -36,7 +37,12 @@ impl Cluster for World {
                 let node = json!({"metadata": {"name": "node", "labels": {"kubernetes.io/arch": "amd64"}}});
                 json!({"metadata": {"resourceVersion": "1"}, "items": [node]})
             }
-            ("namespaces", _) => json!({"metadata": {"name": call.name}}),
+            ("namespaces", _) => {
+                json!({"metadata": {"name": call.name, "labels": {label::APP: call.name.strip_prefix("app-")}}})
+            }
+            // CloudNativePG is not installed, and the servers of add-ons have no pods here.
+            ("clusters", _) => return Some(Err(NOT_FOUND)),
+            ("pods", true) if is_for_an_addon(call) => json!({"items": []}),
             ("events", _) => json!({"items": []}),
             ("pods", true) => {
                 self.project(call, |it| json!({"items": Vec::from_iter(it.pods.iter().map(Pod::object))}))
@@ -90,6 +96,10 @@ impl World {
     }
 }
 
+fn is_for_an_addon(call: &Call) -> bool {
+    call.query.get("labelSelector").is_some_and(|it| AddonKind::ALL.iter().any(|kind| it.starts_with(kind.label())))
+}
+
 /// Whether the controller's roles allow a request. Everybody may read the version.
 fn is_allowed(call: &Call) -> bool {
     let verb = match call.method.as_str() {
@@ -98,6 +108,7 @@ fn is_allowed(call: &Call) -> bool {
         "GET" => "get",
         "POST" => "create",
         "PUT" => "update",
+        "PATCH" => "patch",
         "DELETE" => "delete",
         other => other,
     };

@@ -7,6 +7,7 @@ use bko_apps_core::edge::SleepState;
 use bko_apps_core::project;
 use bko_simulation::{Kind, leap, require, violate};
 
+use crate::addons::is_bound;
 use crate::check::release_of;
 use crate::kubelet::{PodState, data};
 use crate::registry::Flavour;
@@ -95,6 +96,9 @@ impl State {
         if project.objects.list(Kind::Job).any(|job| job.value["metadata"]["ownerReferences"][0]["kind"] == "App") {
             return Some("a standby stays".into());
         }
+        if let Some(unrest) = project.unrest_of_addons() {
+            return Some(unrest);
+        }
         if !self.edge.held.is_empty() {
             return Some("a held request is never answered".into());
         }
@@ -132,7 +136,8 @@ impl State {
         let config =
             project.objects.get(Kind::Secret, &project::config_secret(project.name)).map(|it| data(it.typed()));
         let env = live.as_ref().and_then(|live| project.ledger.environments.get(&live.env_hash));
-        let is_configured = env.is_none_or(|env| *env == config.unwrap_or_default());
+        let is_configured =
+            env.is_none_or(|env| env.iter().filter(|(name, _)| !is_bound(name)).eq(&config.unwrap_or_default()));
         let has_secret =
             live.as_ref().is_some_and(|live| project.objects.get(Kind::Secret, &live.env_secret).is_some());
         let is_latest = number == project.ledger.releases.keys().next_back().copied();

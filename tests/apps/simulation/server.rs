@@ -13,6 +13,7 @@ use bko_simulation::{
     Call, Code, Condition, Held, Hold, Kind, LONGEST_DELAY_MS, Node, Weather, announce, code, connect, pause, percent,
     pick, trap, travel, violate, wall,
 };
+use futures::future::BoxFuture;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::edge::Traefik;
@@ -25,6 +26,8 @@ pub(crate) struct Servers {
     /// Their writes, also those that changed nothing.
     pub(crate) writes: u64,
     pub(crate) started: usize,
+    /// Whether they run the controller of add-ons, whose watches and passes cost every history time.
+    pub(crate) keep_addons: bool,
     /// The request of a deposed one that waits for [`World::thaw`].
     held: Option<Held>,
     mishaps: Option<AbortOnDropHandle<()>>,
@@ -164,6 +167,15 @@ impl Environment for World {
 
     fn requests(&self, pod: IpAddr) -> Lookup<'_, BTreeMap<String, u64>> {
         self.look_up(move |state| state.edge.admin(pod).map(Traefik::counters))
+    }
+
+    fn addons<'a>(&'a self, server: &'a Server) -> BoxFuture<'a, ()> {
+        let keep_addons = self.state().servers.keep_addons;
+        match code() {
+            _ if !keep_addons => Box::pin(async {}),
+            Code::Product => Box::pin(bko_apps_addons::run(server, self.settings(), Default::default())),
+            Code::Copy(_) => Box::pin(crate::copy::addons::term::run(server, self.settings(), Default::default())),
+        }
     }
 
     fn checked(&self, pod: IpAddr) -> Lookup<'_, BTreeSet<String>> {

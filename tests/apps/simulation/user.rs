@@ -8,6 +8,7 @@ use bko_simulation::{Cluster as _, Kind, qualified, reach, say};
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
+use crate::addons::Slot;
 use crate::registry::Flavour;
 use crate::world::{Project, World};
 
@@ -32,9 +33,11 @@ pub(crate) enum Request {
     Domains(&'static [&'static str]),
     /// Sets `access`.
     SignIn(&'static str),
+    Attach(Slot),
+    Detach(Slot),
 }
 
-const USER: &str = "user";
+pub(crate) const USER: &str = "user";
 
 impl World {
     /// `app create`. Its builds and rollouts may take so long.
@@ -106,6 +109,13 @@ impl World {
             Request::SignIn(access) => {
                 spec["access"] = json!(access);
                 None
+            }
+            Request::Attach(slot) | Request::Detach(slot) => {
+                let mut bindings = self.state().projects[at].app().spec.bindings.clone();
+                bindings.retain(|binding| *binding != slot.binding());
+                bindings.extend(matches!(request, Request::Attach(_)).then(|| slot.binding()));
+                spec["bindings"] = json!(bindings);
+                Some((annotation::BOUND_AT, token.to_string()))
             }
             Request::Domains(hosts) => {
                 spec["domains"] = json!(hosts);

@@ -9,6 +9,18 @@ const SHARED: [&str; 2] = ["config", "root"];
 /// The shell, without what an `Environment` stands for.
 const CONTROLLER: [&str; 10] =
     ["caches", "context", "edge", "hosts", "metrics", "pass", "projects", "readings", "root", "server"];
+/// The shell of add-ons. It calls the library's decisions.
+const ADDONS: [&str; 9] = ["backups", "context", "listing", "observe", "pass", "postgres", "redis", "term", "write"];
+/// What stands for its clients of Garage and of the backup location, which no story reaches.
+const UNREACHED: &str = "impl pass::Addon for bko_apps_core::api::ObjectBucket {
+        const KIND: bko_apps_core::bindings::AddonKind = bko_apps_core::bindings::AddonKind::ObjectBucket;
+        fn common(&mut self) -> &mut bko_apps_core::api::AddonStatus { unreachable!() }
+        async fn plan(&self, _: &context::Context, _: &bko_apps_addons_core::project::Project)
+            -> Result<bko_apps_addons_core::pass::Plan, context::Stop> { unreachable!() }
+    }
+    mod location {
+        pub async fn dumps<T>(_: &super::context::Context, _: &str, _: &[u8]) -> anyhow::Result<T> { unreachable!() }
+    }";
 /// The copy takes and returns the library's types.
 const RECONCILE: &str = "pub use bko_apps_core::reconcile::*;
     pub fn plan(observed: &Observed, settings: &Settings, now: jiff::Timestamp) -> Result<Plan, Box<Question>> {
@@ -43,10 +55,16 @@ fn main() -> std::io::Result<()> {
         let text = weaver.module(&format!("apps/controller/{name}")).replace("crate::", "crate::copy::controller::");
         format!("pub mod {name} {{\n{}\n}}\n", text.replace("bko_apps_core", "crate::copy"))
     });
+    let addons = ADDONS.map(|name| {
+        let text = weaver.module(&format!("apps/addons/{name}")).replace("crate::", "crate::copy::addons::");
+        format!("pub mod {name} {{\n{text}\n}}\n")
+    });
     // A copied module hides the library's of the same name.
     weaver.write(format!(
         "pub use bko_apps_core::*;\n{others}pub mod reconcile {{\n{RECONCILE}\n{steps}}}\n\
-         pub mod controller {{\nuse bko_apps_controller as environment;\n{}}}\n",
-        shell.concat()
+         pub mod controller {{\nuse bko_apps_controller as environment;\n{}}}\n\
+         pub mod addons {{\n{UNREACHED}\n{}}}\n",
+        shell.concat(),
+        addons.concat()
     ))
 }

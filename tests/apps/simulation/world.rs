@@ -175,6 +175,7 @@ impl State {
     fn project_changed(&mut self, at: usize, event: &Event) {
         let [old, new] = self.projects[at].objects.follow(event);
         self.check_change(at, event.id.0, old.as_deref(), new.as_deref());
+        self.projects[at].check_addons(old.as_deref().filter(|_| new.is_none()));
         self.check_images(at);
         self.check_sleep(at);
         self.projects[at].stir();

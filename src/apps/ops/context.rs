@@ -280,7 +280,8 @@ mod tests {
             let failure = ask::<()>("write", async { Err(kube::Error::Api(status)) }).await.unwrap_err();
             assert_eq!(failure.code, Code::Failed);
             let said = format!("cannot write: the API server answers {code}: {message}");
-            assert_eq!(bko_api::problem(failure), bko_api::Problem::new(want, said));
+            let problem = failure.into_problem();
+            assert_eq!((problem.reason, problem.error), (want, said));
         }
     }
 }

@@ -61,11 +61,7 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Version", status("version").map(text)),
         ("Endpoint", addon.endpoint.clone()),
         ("Bucket", status("bucket").map(text)),
-        (
-            "Holds",
-            holds
-                .map(|(size, objects)| format!("{} in {objects} objects", bytes(size))),
-        ),
+        ("Holds", holds.map(|(size, objects)| format!("{} in {objects} objects", bytes(size)))),
         ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
         ("Restored", origin(addon)),
         ("Backups", schedule(addon)),

@@ -2,11 +2,12 @@
 //! happens only where a deploy has asked for it.
 
 use bko_base::error;
+use kube_core::DynamicObject;
 use serde_json::json;
 
 use super::context::{Pass, State, Step, Stop, ask};
 use super::{Question, Write, environment};
-use crate::api::{API_VERSION, App, AppPhase, Build, label};
+use crate::api::{App, AppPhase, Build, label};
 use crate::settings_file::source::{Following, SourceFile};
 use crate::{settings_file, switches, validate};
 
@@ -37,7 +38,7 @@ pub(super) fn apply(pass: &Pass<'_>, build: &Build) -> Step<Option<State>> {
     Following { folder, from_next_commit: false, applied: Some(number), ..following }.write(&mut app);
     // The add-ons come first, since a pass that is cut after the App's write does not get here again.
     let mut writes = missing_addons(pass, &app)?;
-    writes.push(Write::Update(json!(app)));
+    writes.push(Write::update(&app));
     Err(Stop::Change(writes))
 }
 
@@ -74,9 +75,10 @@ fn missing_addons(pass: &Pass<'_>, app: &App) -> Step<Vec<Write>> {
     for (kind, name) in app.spec.bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, &binding.name))) {
         let all = pass.observed.answers.addons.as_ref().map_or_else(|| ask(Question::Addons), Ok)?;
         let exists = all.get(&kind).into_iter().flatten().any(|addon| addon.metadata.name.as_ref() == Some(name));
-        let metadata = json!({"name": name, "namespace": app.metadata.namespace, "labels": {label::APP: pass.name}});
-        let addon = json!({"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": json!({"TEMP": 1})});
-        let write = Write::Create(addon);
+        let mut addon = DynamicObject::new(name, &kind.resource()).data(json!({"spec": kind.default_spec()}));
+        addon.metadata.namespace.clone_from(&app.metadata.namespace);
+        addon.metadata.labels = Some([(label::APP.into(), pass.name.into())].into());
+        let write = Write::create(&addon);
         // One add-on may be bound under two prefixes.
         if !exists && !writes.contains(&write) {
             writes.push(write);

@@ -5,6 +5,7 @@ mod declared;
 mod hosts;
 mod routes;
 mod sleep;
+mod source_file;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -91,6 +92,8 @@ impl World {
             let answers = &mut observed.answers;
             match question {
                 Question::Pods => answers.pods = Some(Vec::new()),
+                Question::Addons => answers.addons = Some(BTreeMap::new()),
+                Question::Turn => answers.turn = Some(false),
                 Question::Dns(_) => answers.dns = Some(self.dns.clone()),
                 Question::Hosts(_) => answers.taken_hosts = Some(self.taken.clone()),
                 Question::Traffic { .. } => answers.traffic = Some(self.traffic),

@@ -207,6 +207,8 @@ FUZZ_SECONDS = 3600
 fuzz:
 	@tests/fuzz/gateway/run.sh $(TARGET_DIR)/fuzz $(FUZZ_SECONDS)
 
+RUFF_ARGS = --no-cache --config tests/released/ruff.toml --config 'src = ["tests/released"]' tests/released tests/api
+
 lint:
 	cargo fmt --all --check
 	cargo clippy --locked --all-targets -- -D warnings
@@ -214,8 +216,8 @@ lint:
 	@tests/tools/install.sh lint
 	shellcheck .ci/run tests/tools/{bases,notices,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data}.sh src/testkit/machine.sh
 	shellcheck tests/released/rustdoc.sh src/farm/host/incus/*.sh src/testkit/incus.sh tests/tools/incus.sh
-	$(BKO_CACHE)/bin/ruff format --no-cache --check tests/released
-	$(BKO_CACHE)/bin/ruff check --no-cache tests/released
+	$(BKO_CACHE)/bin/ruff format $(RUFF_ARGS) --check
+	$(BKO_CACHE)/bin/ruff check $(RUFF_ARGS)
 	$(BKO_CACHE)/bin/mypy --strict --cache-dir $(TARGET_DIR)/mypy tests/released
 	$(NODE) $(NODE_MODULES)/.bin/eslint --config tests/dashboard/eslint.config.js --max-warnings 0 src/dashboard/assets tests/dashboard
 	$(NODE) $(NODE_MODULES)/.bin/tsc --noEmit --project tests/dashboard
@@ -234,7 +236,7 @@ sbom:
 format:
 	cargo fmt --all
 	@tests/tools/install.sh lint
-	$(BKO_CACHE)/bin/ruff format --no-cache tests/released
+	$(BKO_CACHE)/bin/ruff format $(RUFF_ARGS)
 
 clean:
 	cargo clean

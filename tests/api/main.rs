@@ -17,6 +17,7 @@ mod export;
 #[path = "../apps/cluster/fixture.rs"]
 #[allow(dead_code, reason = "the tests of apps use the rest")]
 mod fixture;
+mod generated;
 mod inspection;
 mod installation;
 mod kept;
@@ -43,6 +44,7 @@ fn main() -> ExitCode {
     let groups = [
         dashboard::tests(),
         conformance::tests(),
+        generated::tests(),
         matrix::tests(),
         links::tests(),
         outages::tests(),

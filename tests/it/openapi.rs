@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bko_install::PARTS;
 use regex::Regex;
+use serde_json::{Value, json};
 
 const PATH: &str = "docs/reference/console-openapi.json";
 
@@ -41,4 +42,29 @@ fn every_reference_leads_somewhere() {
     for pointer in pointers {
         assert!(document.pointer(&pointer).is_some(), "{pointer}");
     }
+}
+
+#[test]
+fn the_schemas_have_the_forms_that_generators_read() {
+    fn check(node: &Value, at: &str) {
+        let variants = ["oneOf", "anyOf"].into_iter().filter_map(|keyword| node[keyword].as_array()).flatten();
+        for variant in variants {
+            assert!(["const", "enum", "properties"].iter().all(|it| variant.get(it).is_none()), "{at}: {variant}");
+        }
+        node.as_object().into_iter().flatten().for_each(|(key, inner)| check(inner, &format!("{at}/{key}")));
+        node.as_array().into_iter().flatten().for_each(|inner| check(inner, at));
+    }
+    let document = bko_api_server::document(PARTS);
+    check(&document, "");
+    let schemas = &document["components"]["schemas"];
+    for name in schemas.as_object().unwrap().keys() {
+        // The number depends on the order of the endpoints, and a client's class would change with it.
+        let is_numbered = name.strip_suffix('2').is_some_and(|stem| schemas.get(stem).is_some());
+        assert!(!is_numbered, "{name}: two types have one name; give one `#[schemars(rename = …)]`");
+    }
+    assert!(schemas["Reason"]["description"].as_str().unwrap().contains("\n- `NotFound`: 404"));
+    let mixed = json!(["running", "succeeded", "failed", "waiting", "skipped", "superseded"]);
+    assert_eq!(schemas["RequestProgress"]["enum"], mixed);
+    assert_eq!(schemas["EventTypesAdded"]["required"], json!(["typesAdded"]));
+    assert_eq!(schemas["DeviceStatusApproved"]["properties"]["status"]["const"], "approved");
 }

@@ -1,5 +1,7 @@
 //! The OpenAPI 3.1 document, made of the endpoints. Pure.
 
+mod unions;
+
 use std::collections::BTreeMap;
 
 use axum::http::Method;
@@ -11,6 +13,7 @@ use serde_json::{Map, Value, json};
 use crate::credential::SESSION_COOKIE;
 
 const JSON: &str = "application/json";
+const BYTES: &str = "application/octet-stream";
 
 /// The answers that are no success: status, name, and when.
 const ERRORS: [(u16, &str, &str); 11] = [
@@ -55,7 +58,7 @@ pub(crate) fn document<'a>(endpoints: impl IntoIterator<Item = (&'a str, &'a End
                 "session": {"type": "apiKey", "in": "cookie", "name": SESSION_COOKIE},
             },
             "responses": responses,
-            "schemas": BTreeMap::from_iter(schemas.take_definitions(true)),
+            "schemas": unions::for_generators(schemas.take_definitions(true)),
         },
     })
 }
@@ -115,10 +118,18 @@ fn content(content: Content, schemas: &mut SchemaGenerator) -> Option<Value> {
     match content {
         Content::Nothing => None,
         Content::Json(schema) => Some(json!({JSON: {"schema": schema(schemas)}})),
-        // OpenAPI 3.1 has no word for the schema of one line.
-        Content::Lines(line) => Some(json!({"application/x-ndjson": {"x-itemSchema": line(schemas)}})),
+        // OpenAPI 3.1 has no word for the schema of one line. And generators drop an answer of a media type that they
+        // do not know, so it is also described as the bytes that it is.
+        Content::Lines(line) => Some(json!({
+            "application/x-ndjson": {"x-itemSchema": line(schemas)},
+            BYTES: {"schema": {
+                "type": "string",
+                "format": "binary",
+                "description": "The same lines, unparsed. The answer's Content-Type is always application/x-ndjson.",
+            }},
+        })),
         Content::File(media) => Some(json!({media: {"schema": {"type": "string"}}})),
-        Content::Bytes => Some(json!({"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}})),
+        Content::Bytes => Some(json!({BYTES: {"schema": {"type": "string", "format": "binary"}}})),
     }
 }
 

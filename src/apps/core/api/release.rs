@@ -98,6 +98,7 @@ pub struct Basis {
 /// What made a release.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "ReleaseReason")]
 pub enum Reason {
     /// A new image, or a restart.
     #[default]

@@ -34,6 +34,7 @@ pub struct VolumeSpec {
 
 /// Who may mount a volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[schemars(rename = "VolumeAccessMode")]
 pub enum AccessMode {
     /// One instance.
     #[default]

@@ -30,7 +30,7 @@ use std::process::ExitCode;
 use bko_apps_registry::install;
 use bko_engine::cli::exit;
 use bko_engine::cli::platform::{Extension, Roles, Run, Verbs};
-use bko_engine::cli::{Global, Output, block_on, report};
+use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, report};
 use clap::{Args, Subcommand};
 
 use self::follow::ChangeArgs;
@@ -76,13 +76,13 @@ enum Agent {
 }
 
 #[derive(Args)]
+#[command(mut_args = OutputArgs::inherited, mut_subcommands = hide_console_verb, after_long_help = CONSOLE_VERBS)]
 struct AppArgs {
     /// The app [default: `name` of shpyrd.yaml or app.yaml in the current folder]
     #[arg(long, short, global = true, value_name = "NAME")]
     app: Option<String>,
-    /// Print the result as JSON
-    #[arg(long, global = true)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(subcommand)]
     verb: Verb,
 }
@@ -95,6 +95,7 @@ enum Verb {
         name: Option<String>,
     },
     /// Make an app and its namespace
+    #[command(examples = ["app create shop  # Make the app shop"])]
     Create {
         /// The app's name [default: as for --app]
         name: Option<String>,
@@ -114,6 +115,11 @@ enum Verb {
     /// Show what an app runs
     Info,
     /// Build a folder or a Git repository, or take an image, and release it
+    #[command(examples = [
+        "app deploy -a shop  # Build and release this folder",
+        "app deploy -a shop --image registry.example.org/shop:1  # Release an image as it is",
+        "app deploy -a shop --git https://git.example.org/shop.git  # Build a repository",
+    ])]
     Deploy(deploy::DeployArgs),
     /// List builds, or show the steps of one
     Builds {
@@ -122,6 +128,10 @@ enum Verb {
         number: Option<u32>,
     },
     /// Print the logs of instances, or of a build
+    #[command(examples = [
+        "app logs -a shop --follow --process web  # Follow the instances of web",
+        "app logs -a shop --build 3  # The log of one build",
+    ])]
     Logs(logs::LogsArgs),
     /// List, add and remove the receivers of the app's logs
     #[command(subcommand)]
@@ -139,6 +149,10 @@ enum Verb {
         no_wait: bool,
     },
     /// Release again exactly what an earlier release ran
+    #[command(examples = [
+        "app rollback -a shop  # To the release that was live before",
+        "app rollback v3 -a shop  # To a certain one",
+    ])]
     Rollback {
         /// The release, such as 3 or v3 [default: the one that was live before]
         #[arg(value_name = "N", value_parser = release_number)]
@@ -157,6 +171,7 @@ enum Verb {
     /// Restart all instances of the live release
     Restart(ChangeArgs),
     /// Set the number of instances of process types
+    #[command(examples = ["app scale web=3 worker=1 -a shop  # Three instances of web, and one of worker"])]
     Scale {
         /// Such as web=3
         #[arg(value_name = "TYPE=N", required = true, value_parser = count)]
@@ -177,16 +192,27 @@ enum Verb {
     /// Show requests, errors, latency, CPU and memory
     Metrics(metrics::MetricsArgs),
     /// Run a command once in a new instance of the live release, and exit with its code
+    #[command(examples = [
+        "app run -a shop -- python manage.py migrate  # Run a command with the config vars of the app",
+    ])]
     Run(one_off::RunArgs),
     /// Open a shell, or run a command, in an instance that runs
     Shell(shell::ShellArgs),
     /// List, set and unset config vars
+    #[command(examples = [
+        "app config list -a shop  # The names of the config vars",
+        "app config set LOG_LEVEL=debug -a shop  # Set one, which makes a release",
+        "app config set --from-file .env -a shop  # Set all of a file",
+    ])]
     Config(config::ConfigArgs),
     /// List, create, resize and delete volumes
     #[command(subcommand)]
     Volumes(volumes::VolumeVerb),
     /// Make, use, back up and restore PostgreSQL databases
     #[command(subcommand, alias = "postgres")]
+    #[command(examples = [
+        "app pg create db --storage 10Gi -a shop  # Make a database; `app attach db` gives it to the app",
+    ])]
     Pg(addons::postgres::PostgresVerb),
     /// Make and use Valkey or Redis servers
     #[command(subcommand)]
@@ -231,6 +257,21 @@ enum Verb {
     People(bko_api_client::Verb),
 }
 
+/// The footnote of `app --help`. By it, tests/released finds the hidden verbs, and checks their defaults.
+const CONSOLE_VERBS: &str = "Also taken here, though they are top-level commands:
+  login
+  logout
+  whoami
+  tokens
+  members
+  teams
+  people
+  audit";
+
+fn hide_console_verb(verb: clap::Command) -> clap::Command {
+    if bko_api_client::Verb::has_subcommand(verb.get_name()) { verb.hide(true) } else { verb }
+}
+
 fn release_number(text: &str) -> Result<u32, &'static str> {
     text.strip_prefix('v').unwrap_or(text).parse().map_err(|_| "want a release, such as 3 or v3")
 }
@@ -263,9 +304,9 @@ impl Run for Command {
 
 impl Run for AppArgs {
     fn run(self, global: &Global) -> ExitCode {
-        let cli = Cli { global: global.clone(), app: self.app, json: self.json };
+        let cli = Cli { global: global.clone(), app: self.app, json: self.output.output == Output::Json };
         let result = block_on(Box::pin(self.verb.run(&cli)));
-        report::failed(if cli.json { Output::Json } else { Output::Text }, &result);
+        report::failed(self.output.output, &result);
         result.map_or_else(|failure| exit::finish(Err(failure)), ExitCode::from)
     }
 }

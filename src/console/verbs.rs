@@ -8,7 +8,7 @@ use bko_api::{Problem, Reason};
 use bko_api_store::{Database, Loaded, Summary};
 use bko_engine::cli::exit::{self, Code, Failure};
 use bko_engine::cli::platform::Run;
-use bko_engine::cli::{Global, Output, block_on, connect, report};
+use bko_engine::cli::{Global, Output, OutputArgs, block_on, connect, report};
 use clap::{Args, Subcommand};
 use tokio::fs::File;
 
@@ -23,15 +23,12 @@ pub(super) enum Verb {
 }
 
 #[derive(Args)]
+#[command(mut_args = OutputArgs::inherited)]
 pub(super) struct DatabaseArgs {
     #[command(subcommand)]
     action: Action,
-    /// How to print results
-    #[arg(long, short, global = true, value_enum, default_value_t = Output::Text)]
-    output: Output,
-    /// The same as --output json
-    #[arg(long, global = true)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Subcommand)]
@@ -55,11 +52,10 @@ enum Action {
 
 impl Run for Verb {
     fn run(self, global: &Global) -> ExitCode {
-        let DatabaseArgs { action, output, json } = match self {
+        let DatabaseArgs { action, output: OutputArgs { output } } = match self {
             Self::Client(verb) => return verb.run(global),
             Self::Database(args) => args,
         };
-        let output = if json { Output::Json } else { output };
         let result = block_on(run(&action, output, global));
         report::failed(output, &result);
         exit::finish(result)

@@ -87,6 +87,8 @@ pub struct Request {
     pub files: Vec<(String, String)>,
     /// `NAME=VALUE` arguments.
     pub set: Vec<String>,
+    /// Those of `--set-string`.
+    pub set_string: Vec<String>,
     /// The `--image` argument.
     pub image: Option<String>,
     /// The image of our own pods when no value names one.
@@ -103,6 +105,7 @@ impl Request {
             unset: Vec::new(),
             files: Vec::new(),
             set: Vec::new(),
+            set_string: Vec::new(),
             image: None,
             default_image: default_image.to_owned(),
         }
@@ -129,7 +132,7 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
     for (path, text) in &request.files {
         layers.file(path, text);
     }
-    layers.set(&request.set);
+    layers.set(&request.set, &request.set_string);
     if let Some(image) = &request.image {
         layers.image(image);
     }

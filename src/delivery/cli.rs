@@ -75,6 +75,15 @@ fn notifier(global: &Global) -> impl Fn(Notice) + Sync {
     }
 }
 
+/// Says that the names in these filters match nothing. An empty list ends with 0, so a slip would pass unseen.
+fn warn_of_none(global: &Global, kind: &str, filters: &[(&str, Option<&str>)]) {
+    let given =
+        Vec::from_iter(filters.iter().filter_map(|(filter, name)| Some(format!("the {filter} {:?}", (*name)?))));
+    if !given.is_empty() {
+        report::message(global, &format!("warning: there is no {kind} with {}", given.join(" and ")));
+    }
+}
+
 /// Prints a result in the form that `--output` asks for.
 fn print(args: OutputArgs, json: &impl serde::Serialize, text: &str) -> Result<(), Failure> {
     match args.output {

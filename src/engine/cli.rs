@@ -5,9 +5,11 @@
 pub mod bundle;
 pub mod connect;
 pub(crate) use bko_runtime::duration;
+mod examples;
 pub mod exit;
 pub mod files;
 pub mod log;
+mod output;
 pub mod platform;
 pub mod push;
 pub mod report;
@@ -15,9 +17,11 @@ pub mod screen;
 pub mod server;
 pub mod session;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 
+pub use examples::Examples;
 use exit::Failure;
+pub use output::{Output, OutputArgs};
 use platform::Platform;
 
 /// Options that every command takes.
@@ -42,25 +46,6 @@ pub struct Global {
     /// The families of this executable.
     #[arg(skip = &platform::EMPTY)]
     pub platform: &'static Platform,
-}
-
-/// How to print results; flattened into every command that prints any. Not
-/// global, because `--output` is a file of `image`, and an export of `build`.
-#[derive(Clone, Copy, Debug, Args)]
-pub struct OutputArgs {
-    /// How to print results
-    #[arg(long, short, value_enum, default_value_t = Output::Text)]
-    pub output: Output,
-}
-
-/// How results are printed: data goes to standard output, messages to standard error.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Output {
-    /// For people.
-    #[value(alias = "table")]
-    Text,
-    /// For programs: one JSON document, or one event a line.
-    Json,
 }
 
 /// Runs an asynchronous command to its end.

@@ -8,12 +8,13 @@ pub mod images;
 pub mod man;
 mod overview;
 pub mod profile;
+mod tips;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
 use bko_base::VERSION;
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _, Subcommand};
 
 use crate::cli::platform::{Platform, Roles, Run, Verbs};
@@ -75,10 +76,25 @@ pub fn run_as(
     words: impl IntoIterator<Item = OsString>,
 ) -> ExitCode {
     let words: Vec<OsString> = words.into_iter().collect();
+    let matches = parse(platform, version, &words).unwrap_or_else(|error| error.exit());
     let roles = roles(platform, first_role(&words));
-    let parser = parser(platform, roles, words.get(1).and_then(|word| word.to_str()));
-    let matches = parser.version(version).get_matches_from(words);
     dispatch(platform, roles, &matches).unwrap_or_else(|error| error.format(&mut command(platform)).exit())
+}
+
+/// To clap, help and the version are errors too.
+fn parse(platform: &Platform, version: &'static str, words: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    let roles = roles(platform, first_role(words));
+    let own = parser(platform, roles, words.get(1).and_then(|word| word.to_str()));
+    own.version(version).try_get_matches_from(words).map_err(|error| {
+        let unknown = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
+        if let Some(word @ ("help" | "version")) = unknown.as_deref() {
+            let others = words.iter().filter(|other| *other != word).cloned();
+            let as_flag = Vec::from_iter(others.chain([format!("--{word}").into()]));
+            // `help app run ls` parses, with the flag as an argument of `ls`. It must not run.
+            return parse(platform, version, &as_flag).err().unwrap_or(error);
+        }
+        if error.use_stderr() { tips::add(error, parser(platform, roles, None), words, platform) } else { error }
+    })
 }
 
 /// The definition of the command line, with the default roles of `server`.
@@ -95,12 +111,8 @@ fn parser(platform: &Platform, roles: Option<Roles>, first: Option<&str>) -> Com
     let root = Command::new("bko-install").version(VERSION).propagate_version(true);
     let root = needed.fold(Global::augment_args(root), |root, verbs| (verbs.add)(root));
     let rank = |name: &str| platform.order.iter().position(|verb| *verb == name).unwrap_or(platform.order.len());
-    // A family's flags bring their own `about`.
-    let all = format!("{}. `--roles NAME --help` shows the options of a role.", about_server(platform));
     let root = root
-        .subcommands(
-            roles.map(|roles| Command::new(SERVER).about(about_server(platform)).after_help(all).defer(roles.add)),
-        )
+        .subcommands(roles.map(|roles| server(platform, roles)))
         .mut_subcommands(|verb| {
             let rank = rank(verb.get_name());
             let verb = if verb.get_name() == CLUSTER { with_families(verb, platform) } else { verb };
@@ -117,6 +129,20 @@ fn parser(platform: &Platform, roles: Option<Roles>, first: Option<&str>) -> Com
 fn with_families(cluster: Command, platform: &Platform) -> Command {
     let cluster = cluster::consents::add(cluster, &platform.families());
     cluster_verbs(platform).fold(cluster, |cluster, verbs| (verbs.add)(cluster))
+}
+
+/// `server`, with the flags of one family's roles.
+fn server(platform: &Platform, roles: Roles) -> Command {
+    let about = about_server(platform);
+    let opening = format!(
+        "{about}.\n\nA process runs roles of one family, and `--roles NAME --help` shows their options. Those below \
+         are for: {}.",
+        roles.names.join(", ")
+    );
+    // The flags bring an `about` that knows only their own roles, so the help leaves that out. A man page has no
+    // `before_help`, and takes the same text from `after_help`.
+    let template = "{before-help}{usage-heading} {usage}\n\n{all-args}";
+    Command::new(SERVER).about(about).before_help(&opening).after_help(opening).help_template(template).defer(roles.add)
 }
 
 fn about_server(platform: &Platform) -> String {

@@ -2,7 +2,7 @@
 //! IO: reads them.
 
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io::{self, Read};
 use std::path::Path;
 
 /// Most bytes of such a file: as many as the YAML parser takes.
@@ -13,8 +13,16 @@ pub const LARGEST: usize = bko_base::yaml::MAX_BYTES;
 /// # Errors
 /// It cannot be read, or has more than [`LARGEST`] bytes.
 pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    read_from(File::open(path)?)
+}
+
+/// The same for what is open, such as standard input.
+///
+/// # Errors
+/// As of [`read`].
+pub fn read_from(source: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    if File::open(path)?.take(LARGEST as u64 + 1).read_to_end(&mut bytes)? > LARGEST {
+    if source.take(LARGEST as u64 + 1).read_to_end(&mut bytes)? > LARGEST {
         let why = format!("it has more than {} MiB, which is the most that is read", LARGEST >> 20);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, why));
     }

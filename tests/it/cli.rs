@@ -8,6 +8,10 @@
     reason = "a test fails by panicking"
 )]
 
+mod helm;
+mod missing;
+mod verbs;
+
 use std::fmt::Write as _;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -30,7 +34,8 @@ const HEAD: &str = "# Command line\n\n\
     Generated from the program. After a change: `BKO_UPDATE=1 cargo test --test it cli::reference`.\n\n\
     Data goes to standard output, messages to standard error. An error is printed as `error: …`, its causes as\n\
     `caused by: …`, and how to mend it, after a blank line, as `hint: …`. The global options of the first section\n\
-    are those of every command.\n";
+    are those of every command. Wherever there is `--output json`, `-o json` and `--json` mean the same. `help VERB`\n\
+    is `VERB --help`.\n";
 
 const CODES: [(u8, Option<Code>, &str); 8] = [
     (0, None, "success"),
@@ -178,58 +183,6 @@ fn completions_are_generated_and_their_shells_can_read_them() {
     }
 }
 
-/// Commands with another meaning of `--output`, or without results of their own, and why.
-const WITHOUT_OUTPUT: [(&str, &str); 21] = [
-    ("bko-install up", "it runs; `--log-format json` is for programs"),
-    ("bko-install logs", "prints what a daemon has said, as it said it"),
-    ("bko-install pkg init", "writes files"),
-    ("bko-install pkg init-tree", "writes files"),
-    ("bko-install pkg export", "prints manifests"),
-    ("bko-install app", "has `--json`, as the reference"),
-    ("bko-install login", "has `--json`, as below `app`"),
-    ("bko-install logout", "has `--json`, as below `app`"),
-    ("bko-install whoami", "has `--json`, as below `app`"),
-    ("bko-install tokens", "has `--json`, as below `app`"),
-    ("bko-install members", "has `--json`, as below `app`"),
-    ("bko-install teams", "has `--json`, as below `app`"),
-    ("bko-install people", "has `--json`, as below `app`"),
-    ("bko-install audit", "has `--json`, as below `app`"),
-    ("bko-install build", "the output is the builder's; `--output` is an export, as Docker's"),
-    ("bko-install bake", "the output is the builder's"),
-    ("bko-install image", "`--output` is the file; `--json` is for programs"),
-    ("bko-install server", "it runs"),
-    ("bko-install companion", "it runs"),
-    ("bko-install completions", "prints a script"),
-    ("bko-install man", "writes pages"),
-];
-
-#[test]
-fn every_command_that_prints_results_prints_them_as_json_too() {
-    fn walk(command: &clap::Command, found: &mut Vec<String>) {
-        let path = command.get_bin_name().unwrap_or_default().to_owned();
-        let exempt = WITHOUT_OUTPUT.iter().any(|(name, _)| path == *name || path.starts_with(&format!("{name} ")));
-        let output = command.get_arguments().find(|arg| arg.get_long() == Some("output"));
-        let values = output.map(|arg| arg.get_possible_values()).unwrap_or_default();
-        let names: Vec<_> = values.iter().map(|value| value.get_name().to_owned()).collect();
-        if command.has_subcommands() {
-            command.get_subcommands().filter(|sub| !sub.is_hide_set()).for_each(|sub| walk(sub, found));
-        } else if exempt {
-            assert_ne!(names, ["text", "json"], "{path} is no exception");
-        } else {
-            assert_eq!(names, ["text", "json"], "{path}");
-            found.push(path);
-        }
-    }
-    let mut root = commands::command(&PLATFORM);
-    root.build();
-    let mut found = Vec::new();
-    walk(&root, &mut found);
-    assert!(found.len() >= 20, "{found:?}");
-    for (name, _) in WITHOUT_OUTPUT {
-        assert!(name.split(' ').skip(1).try_fold(&root, |verb, word| verb.find_subcommand(word)).is_some(), "{name}");
-    }
-}
-
 #[test]
 fn older_spellings_of_the_same_are_taken() {
     let parses =
@@ -245,6 +198,7 @@ fn older_spellings_of_the_same_are_taken() {
         assert!(parses(args), "{args:?}");
     }
     assert!(!parses(&["credentials", "--format", "env", "--output", "json"]));
+    assert!(!parses(&["credentials", "--format", "env", "--json"]));
 }
 
 #[test]

@@ -355,7 +355,7 @@ fn what_would_stop_a_pod_later_is_refused_now() {
     for (set, want) in [
         ("daemon.scheduling={nodeSelectr: {}}", "nodeSelectr: unknown field, want one of nodeSelector, tolerations"),
         ("daemon.scheduling.pinArch=maybe", "pinArch: want true or false, found \"maybe\""),
-        ("daemon.scheduling.nodeSelector.gpu=true", "nodeSelector.gpu: want a string, found true"),
+        ("daemon.scheduling.nodeSelector.gpu=true", "nodeSelector.gpu: want a string in quotes, found true"),
         ("daemon.scheduling.tolerations=[{kee: a}]", "tolerations[0].kee: unknown field"),
         (
             "api.trustedProxies=10.0.0.0/33",
@@ -368,7 +368,7 @@ fn what_would_stop_a_pod_later_is_refused_now() {
         ),
         ("server.service.loadBalancerSourceRanges=192.0.2.0/40", "found \"192.0.2.0/40\" as item 0"),
         ("server.tolerations=[{efect: NoSchedule}]", "item 0: efect: unknown field"),
-        ("gateway.tolerations=[{key: 1}]", "item 0: key: want a string, found 1"),
+        ("gateway.tolerations=[{key: 1}]", "item 0: key: want a string in quotes, found 1"),
         ("oidc.caBundle=/etc/ssl/ca.pem", "want certificates in PEM, at least one, that can be used, found none"),
         ("oidc.providers=[{type: github, caFile: /ca.pem}]", "item 0: caFile: nothing mounts such a file"),
         ("oidc.repoAllowlist=github.com/acme/*", "oidc.repoAllowlist restricts the identities of oidc.providers"),

@@ -16,8 +16,8 @@ mod tokens;
 use std::process::ExitCode;
 
 use bko_engine::cli::platform::{Run, Verbs};
-use bko_engine::cli::{Global, Output, block_on, exit, report};
-use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches, Subcommand};
+use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, exit, report};
+use clap::{Arg, ArgMatches, Args as _, Command, FromArgMatches, Subcommand};
 
 pub use cluster::Verb as ClusterVerb;
 pub use login::browse;
@@ -34,6 +34,10 @@ pub const CLUSTER_VERBS: Verbs = Verbs::of::<cluster::Verb>();
 #[derive(Subcommand)]
 pub enum Verb {
     /// Sign in at a console, so that no kubeconfig is needed
+    #[command(examples = [
+        "login https://console.example.org  # Sign in with a browser",
+        "login https://console.example.org --token-stdin  # Sign in with the token on standard input",
+    ])]
     Login(login::LoginArgs),
     /// End the saved sign-in
     Logout,
@@ -78,15 +82,17 @@ impl Verb {
 struct Top {
     verb: Verb,
     project: Option<String>,
-    json: bool,
+    output: Output,
 }
 
 fn with_flags(verb: Command) -> Command {
-    let json = Arg::new("json").long("json").action(ArgAction::SetTrue).help("Print the result as JSON");
+    if !Verb::has_subcommand(verb.get_name()) {
+        return verb;
+    }
+    let verb = OutputArgs::augment_args(verb).mut_args(OutputArgs::inherited);
     let project = Arg::new("app").long("app").short('a').value_name("NAME").help("The project");
     match verb.get_name() {
-        "tokens" | "members" | "audit" => verb.args([project.global(true), json.global(true)]),
-        name if Verb::has_subcommand(name) => verb.arg(json.global(true)),
+        "tokens" | "members" | "audit" => verb.arg(project.global(true)),
         _ => verb,
     }
 }
@@ -111,7 +117,7 @@ impl FromArgMatches for Top {
         Ok(Self {
             verb: Verb::from_arg_matches(matches)?,
             project: flags.and_then(|flags| flags.try_get_one::<String>("app").ok()?.cloned()),
-            json: flags.is_some_and(|flags| flags.get_flag("json")),
+            output: flags.map(OutputArgs::from_arg_matches).transpose()?.map_or(Output::Text, |it| it.output),
         })
     }
 
@@ -122,9 +128,10 @@ impl FromArgMatches for Top {
 
 impl Run for Top {
     fn run(self, global: &Global) -> ExitCode {
-        let cli = Invocation { global, json: self.json, project: self.project, of_folder: || Ok(None) };
+        let cli =
+            Invocation { global, json: self.output == Output::Json, project: self.project, of_folder: || Ok(None) };
         let result = block_on(self.verb.run(&cli));
-        report::failed(if cli.json { Output::Json } else { Output::Text }, &result);
+        report::failed(self.output, &result);
         exit::finish(result)
     }
 }

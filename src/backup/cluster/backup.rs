@@ -9,7 +9,7 @@ use anyhow::{Context as _, anyhow};
 use bko_backup::{ArchiveWriter, Keep, Place, Recipient, S3Flags, SUFFIX, name_at};
 use bko_base::object::Live;
 use bko_engine::cli::exit::{Code, Failure};
-use bko_engine::cli::{Global, connect, report};
+use bko_engine::cli::{Global, OutputArgs, connect, report};
 use jiff::Timestamp;
 use kube::Client;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ use sha2::{Digest as _, Sha256};
 use self::written::Written;
 use crate::contract::Contributor;
 use crate::failpoint::Countdown;
-use crate::flags::{FormatArgs, InstallationArgs};
+use crate::flags::InstallationArgs;
 use crate::installation::{self, Found, Installation};
 use crate::layout::{Manifest, Planned};
 use crate::note::{JOURNAL, OUTCOME, PLACE};
@@ -47,7 +47,7 @@ pub struct BackupArgs {
     #[command(flatten)]
     s3: S3Flags,
     #[command(flatten)]
-    pub(crate) format: FormatArgs,
+    pub(crate) output: OutputArgs,
     /// Act with the rights of the nightly Job
     #[arg(long, hide = true)]
     nightly: bool,
@@ -83,7 +83,7 @@ pub(crate) async fn run(args: &BackupArgs, contributors: &[Contributor], global:
         Some(folder) => backup.of_folder(folder).await?,
         None => backup.noted().await?,
     };
-    written.print(args.format.output(), global)
+    written.print(args.output.output, global)
 }
 
 impl Backup<'_> {

@@ -6,10 +6,10 @@ use bko_backup::{Archive, Identity};
 use bko_base::printable::printable;
 use bko_base::table;
 use bko_engine::cli::exit::Failure;
-use bko_engine::cli::{Global, Output, report};
+use bko_engine::cli::{Global, Output, OutputArgs, report};
 use serde_json::{Value, json};
 
-use crate::flags::{FormatArgs, InstallationArgs};
+use crate::flags::InstallationArgs;
 use crate::shelf::{self, Shelved, Source, SourceArgs};
 
 /// List or verify archives.
@@ -23,14 +23,14 @@ pub struct BackupsArgs {
     #[command(flatten)]
     installation: InstallationArgs,
     #[command(flatten)]
-    pub(crate) format: FormatArgs,
+    pub(crate) output: OutputArgs,
 }
 
 pub(crate) async fn run(args: &BackupsArgs, global: &Global) -> Result<(), Failure> {
     let identities = args.identity.as_deref().map(Identity::read).transpose()?;
     let source =
         args.source.source(global, args.installation.namespace.as_deref(), &args.installation.bundle()).await?;
-    let (wanted, output) = (args.source.archive.as_deref(), args.format.output());
+    let (wanted, output) = (args.source.archive.as_deref(), args.output.output);
     let Some(identities) = identities else { return list(&source, wanted, output).await };
     let (place, name) = source.choose(wanted, None, global).await?;
     let (index, location) = (Archive::verify(&place, &name, &identities).await?, place.locate(&name));

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use bko_engine::cli::exit::{self, Code, Failure};
-use bko_engine::cli::{Global, block_on, report};
+use bko_engine::cli::{Examples as _, Global, block_on, report};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::contract::Contributor;
@@ -13,6 +13,10 @@ use crate::{backup, backups, restore};
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
     /// Write an encrypted archive of the installation, and read it back
+    #[command(examples = [
+        "cluster backup  # To the installation's own place",
+        "cluster backup --to s3://backups/prod --keep 7d,4w,6m  # Elsewhere, and delete older archives",
+    ])]
     Backup(Box<backup::BackupArgs>),
     /// List the archives; with --identity, open one and check all of it
     Backups(Box<backups::BackupsArgs>),
@@ -24,8 +28,8 @@ impl Verb {
     /// Runs it for these families.
     pub fn run(self, contributors: &'static [Contributor], global: &Global) -> ExitCode {
         let (output, result) = match self {
-            Self::Backup(args) => (args.format.output(), until_signal(backup::run(&args, contributors, global))),
-            Self::Backups(args) => (args.format.output(), until_signal(backups::run(&args, global))),
+            Self::Backup(args) => (args.output.output, until_signal(backup::run(&args, contributors, global))),
+            Self::Backups(args) => (args.output.output, until_signal(backups::run(&args, global))),
             Self::Restore(args) => (args.output(), until_signal(restore::run(&args, contributors, global))),
         };
         report::failed::<()>(output, &result);

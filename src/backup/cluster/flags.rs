@@ -3,23 +3,6 @@
 use std::path::PathBuf;
 
 use bko_engine::cli::bundle::BundleArgs;
-use bko_engine::cli::{Output, OutputArgs};
-
-/// How to print the result.
-#[derive(Clone, Copy, Debug, clap::Args)]
-pub(crate) struct FormatArgs {
-    #[command(flatten)]
-    output: OutputArgs,
-    /// The same as --output json
-    #[arg(long)]
-    json: bool,
-}
-
-impl FormatArgs {
-    pub(crate) fn output(self) -> Output {
-        if self.json { Output::Json } else { self.output.output }
-    }
-}
 
 /// Which installation.
 #[derive(Clone, Debug, clap::Args)]

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use super::format::{Format, Rule};
 use super::syntax;
 use crate::dns;
-use crate::document::{describe, parse_value};
+use crate::document::parse_value;
 
 /// The type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -151,7 +151,7 @@ impl ValueSpec {
     }
 
     fn accept_as(&self, kind: Type, raw: &Value) -> Result<Value, Problem> {
-        let problem = || Problem::new(&self.wanted_as(kind), &describe(raw));
+        let problem = || Problem::new(&self.wanted_as(kind), raw);
         if self.optional && raw == "" && kind == self.kind {
             return Ok(raw.clone());
         }
@@ -189,7 +189,7 @@ impl ValueSpec {
     }
 
     fn accept_list(&self, raw: &Value) -> Result<Value, Problem> {
-        let list = raw.as_array().ok_or_else(|| Problem::new(&self.wanted(), &describe(raw)))?;
+        let list = raw.as_array().ok_or_else(|| Problem::new(&self.wanted(), raw))?;
         let item = |(position, item): (usize, &Value)| match self.items {
             Some(kind) => self.accept_as(kind, item).map_err(|problem| problem.at(&format!("item {position}"))),
             None => Ok(item.clone()),
@@ -202,7 +202,7 @@ impl ValueSpec {
     }
 
     fn accept_map(&self, kind: Type, raw: &Value) -> Result<Value, Problem> {
-        let map = raw.as_object().ok_or_else(|| Problem::new(&self.wanted_as(kind), &describe(raw)))?;
+        let map = raw.as_object().ok_or_else(|| Problem::new(&self.wanted_as(kind), raw))?;
         if let Some(Rule::Map(check) | Rule::Quantities(check)) = self.rule {
             check(map).map_err(Problem)?;
         }
@@ -297,8 +297,8 @@ fn all<T>(items: impl Iterator<Item = Result<T, Problem>>) -> Result<Vec<T>, Pro
 struct Problem(String);
 
 impl Problem {
-    fn new(wanted: &str, found: &str) -> Self {
-        Self(format!("want {wanted}, found {found}"))
+    fn new(wanted: &str, found: &Value) -> Self {
+        Self(super::strict::mismatch(wanted, found))
     }
 
     fn at(self, place: &str) -> Self {
@@ -321,7 +321,7 @@ mod tests {
     fn each_type_takes_what_it_should_and_says_what_it_wants() {
         let table: &[(&str, Value, Result<Value, &str>)] = &[
             ("type: string", json!("a\nkind: Secret"), Ok(json!("a\nkind: Secret"))),
-            ("type: string", json!(1), Err("want a string, found 1")),
+            ("type: string", json!(1), Err("want a string in quotes, found 1")),
             ("type: string", json!(null), Err("want a string, found null")),
             ("type: string, format: label", json!("a-b"), Ok(json!("a-b"))),
             (
@@ -396,7 +396,7 @@ mod tests {
             (
                 "type: list, items: map, format: tolerations",
                 json!([{"key": "a", "efect": "NoSchedule"}, {"operator": 1}]),
-                Err("item 0: efect: unknown field; item 1: operator: want a string, found 1"),
+                Err("item 0: efect: unknown field; item 1: operator: want a string in quotes, found 1"),
             ),
             (
                 "type: list, items: map, format: egress",
@@ -411,7 +411,7 @@ mod tests {
                      \"10.1.0.0\"; item 3: ports[0].protocol: want TCP, UDP or SCTP, found \"tcp\"; item 4: \
                      ports[0].prt: unknown field"),
             ),
-            ("type: map, items: string", json!({"a": true}), Err("want a string, found true as \"a\"")),
+            ("type: map, items: string", json!({"a": true}), Err("want a string in quotes, found true as \"a\"")),
             ("type: map", json!({"a": {"b": [1]}}), Ok(json!({"a": {"b": [1]}}))),
             (
                 "type: string, format: label, secret: true",

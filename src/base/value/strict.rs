@@ -11,7 +11,7 @@ use crate::document::describe;
 /// are faults.
 ///
 /// # Errors
-/// The first fault: `nodeSelector.disk: want a string, found true`.
+/// The first fault: `nodeSelector.disk: want a string in quotes, found true`.
 pub fn read<T: DeserializeOwned + Serialize>(raw: &Value) -> Result<T, String> {
     let read: T = serde_path_to_error::deserialize(raw).map_err(|error| said(raw, &error))?;
     let understood = serde_json::to_value(&read).map_err(|error| error.to_string())?;
@@ -48,11 +48,18 @@ fn said(raw: &Value, error: &serde_path_to_error::Error<serde_json::Error>) -> S
             format!("unknown field, want {}", known.replace('`', ""))
         }
         (None, Some((_, expected))) if message.starts_with("invalid ") => {
-            format!("want {}, found {}", wanted(expected), at(raw, error.path()).map_or("nothing".to_owned(), describe))
+            let (wanted, found) = (wanted(expected), at(raw, error.path()));
+            found.map_or_else(|| format!("want {wanted}, found nothing"), |found| mismatch(wanted, found))
         }
         _ => message,
     };
     if matches!(path.as_str(), "" | ".") { what } else { format!("{path}: {what}") }
+}
+
+/// What is wanted and what was found. YAML reads `1` and `true` as text only in quotes.
+pub(super) fn mismatch(wanted: &str, found: &Value) -> String {
+    let lacks_quotes = wanted == "a string" && (found.is_number() || found.is_boolean());
+    format!("want {wanted}{}, found {}", if lacks_quotes { " in quotes" } else { "" }, describe(found))
 }
 
 fn wanted(expected: &str) -> &str {

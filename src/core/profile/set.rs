@@ -1,4 +1,4 @@
-//! The layer of `--set`. Pure.
+//! The layer of `--set` and `--set-string`. Pure.
 //!
 //! It is read as Helm reads it, except where that would change a spelling that has a meaning of its own here.
 
@@ -20,39 +20,43 @@ type Drafts = BTreeMap<String, Value>;
 /// What backslashes in a text mean.
 type Unescape = fn(&str) -> String;
 
+const SET: &str = "--set";
+/// It guesses no type: `null` is a text, and so is all in a free-form value. A declared type holds as with `--set`.
+const SET_STRING: &str = "--set-string";
+
 impl Layers<'_> {
-    /// All `--set` arguments, in their order.
-    pub(super) fn set(&mut self, arguments: &[String]) {
+    /// The arguments of both flags in their order. As with Helm, `--set-string` comes last.
+    pub(super) fn set(&mut self, set: &[String], set_string: &[String]) {
         let mut drafts = Drafts::new();
-        for argument in arguments {
+        for (flag, argument) in set.iter().map(|it| (SET, it)).chain(set_string.iter().map(|it| (SET_STRING, it))) {
             for assignment in assignments(argument, |name| self.is_known(name)) {
                 let (name, result) = match assignment.split_once('=') {
-                    Some((name, text)) => (name, self.set_one(name, text, &mut drafts)),
+                    Some((name, text)) => (name, self.set_one(flag, name, text, &mut drafts)),
                     None => (assignment, Err("want NAME=VALUE".to_owned())),
                 };
                 if let Err(message) = result {
                     let name = self.part(name).map_or(name, |(whole, _)| whole);
-                    self.faults.push(Fault::of(format!("--set {name}"), message));
+                    self.faults.push(Fault::of(format!("{flag} {name}"), message));
                 }
             }
         }
         for (name, draft) in drafts {
             match self.bundle.values[&name].spec.accept(&draft) {
-                Ok(value) => self.amend(&name, value, Source::Argument("--set")),
+                Ok(value) => self.amend(&name, value, Source::Argument(SET)),
                 Err(what) => self.faults.push(Fault::of(format!("--set {name}"), format!("value \"{name}\": {what}"))),
             }
         }
     }
 
-    fn set_one(&mut self, name: &str, text: &str, drafts: &mut Drafts) -> Result<(), String> {
-        let place = Fault::of(format!("--set {name}"), "");
+    fn set_one(&mut self, flag: &'static str, name: &str, text: &str, drafts: &mut Drafts) -> Result<(), String> {
+        let place = Fault::of(format!("{flag} {name}"), "");
         if self.warn_if_retired(name, &place) {
             return Ok(());
         }
-        let is_null = unterminated(text).eq_ignore_ascii_case("null");
+        let is_null = flag == SET && unterminated(text).eq_ignore_ascii_case("null");
         if let Some((whole, path)) = self.part(name) {
             let text = (!is_null).then_some(text);
-            self.set_part(whole, path, text, drafts).map_err(|what| format!("value \"{whole}\": {what}"))?;
+            self.set_part(flag, whole, path, text, drafts).map_err(|what| format!("value \"{whole}\": {what}"))?;
         } else if is_null {
             for name in self.named(name)? {
                 drafts.remove(&name);
@@ -65,13 +69,20 @@ impl Layers<'_> {
             self.warn_if_unlike_helm(&value, text, &place);
             drafts.remove(name);
             self.stale.remove(name);
-            self.assign(name, value, Source::Argument("--set"), Kept::Yes);
+            self.assign(name, value, Source::Argument(flag), Kept::Yes);
         }
         Ok(())
     }
 
     /// `server.nodeSelector.disk=ssd`, `server.tolerations[0].key=ci`: the other parts stay. No text removes the part.
-    fn set_part(&mut self, name: &str, path: &str, text: Option<&str>, drafts: &mut Drafts) -> Result<(), String> {
+    fn set_part(
+        &mut self,
+        flag: &str,
+        name: &str,
+        path: &str,
+        text: Option<&str>,
+        drafts: &mut Drafts,
+    ) -> Result<(), String> {
         let spec = &self.bundle.values[name].spec;
         let draft = drafts.entry(name.to_owned()).or_insert_with(|| match spec.kind {
             // As with Helm, an index counts within what this run has given.
@@ -86,10 +97,15 @@ impl Layers<'_> {
                 let entry = either(text, |text, unescape| {
                     spec.accept(&[(key.clone(), spec.read_item(&unescape(text)))].into_iter().collect())
                 })?;
-                self.warn_if_unlike_helm(&entry[&key], text, &Fault::of(format!("--set {name}.{path}"), ""));
+                self.warn_if_unlike_helm(&entry[&key], text, &Fault::of(format!("{flag} {name}.{path}"), ""));
                 map.insert(key.clone(), entry[&key].clone());
             }
             (draft, _, None) => nest(draft, path, Value::Null)?,
+            (draft, None | Some(Type::Map), Some(text)) if flag == SET_STRING => {
+                let text = unterminated(text);
+                let value = braced(text).map_or_else(|| unescape(text).into(), |it| items(it).map(unescape).collect());
+                nest(draft, path, value)?;
+            }
             (draft, None | Some(Type::Map), Some(text)) => nest(draft, path, free(unterminated(text))?)?,
             (draft, Some(_), Some(text)) => nest(draft, path, spec.read_item(&unescape(unterminated(text))))?,
         }

@@ -8,20 +8,25 @@ use bko_base::printable;
 use bko_delivery_core::migrations::survey::{self, Survey};
 use bko_delivery_core::migrations::view::{self, Row};
 use bko_engine::cli::connect::connect;
-use bko_engine::cli::{Global, Output, OutputArgs, report};
+use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, report};
 use bko_sql_core::history::Tool;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap::{Args, Subcommand};
 use kube::Client;
 
-use super::{block_on, notifier, width};
+use super::cell::inspect::cell_name;
+use super::{block_on, notifier, warn_of_none, width};
 use crate::ops::migrations::{self, Decision, Filter, Takeover};
-use crate::ops::{Code, Failure, usage};
+use crate::ops::{Code, Failure, cells, usage};
 
 /// The verbs.
 #[derive(Debug, Subcommand)]
 pub enum MigrateCommand {
     /// Show what is applied, by whom, and why the rest is not
+    #[command(examples = [
+        "migrate status --cell c0  # The migrations of one cell",
+        "migrate status -n dk-c0 --refresh  # Have the ledgers read first",
+    ])]
     Status(ViewArgs),
     /// Print the statements that are left to run; exit with 3 if there are any
     Plan(ViewArgs),
@@ -114,6 +119,9 @@ fn tool(name: String) -> Result<Tool, &'static str> {
 
 #[derive(Debug, Args)]
 struct Common {
+    /// Use the namespace of this Cell
+    #[arg(long, conflicts_with = "namespace", value_parser = cell_name)]
+    cell: Option<String>,
     /// Only migrations of this Store
     #[arg(long)]
     store: Option<String>,
@@ -140,12 +148,29 @@ impl Common {
     }
 }
 
-pub(super) fn run(command: MigrateCommand, global: &Global) -> Result<(), Failure> {
+impl MigrateCommand {
+    /// Makes the namespace that of `--cell`, if that is given.
+    async fn locate(&mut self, client: &Client) -> Result<(), Failure> {
+        let (namespace, common) = match self {
+            Self::Status(args) | Self::Plan(args) => (&mut args.namespace, &args.common),
+            Self::Accept { args, .. } | Self::Resolve { args, .. } | Self::Baseline { args, .. } => {
+                (&mut args.namespace, &args.common)
+            }
+        };
+        if let Some(cell) = &common.cell {
+            *namespace = Some(cells::locate(client, Some(cell), None).await?);
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn run(mut command: MigrateCommand, global: &Global) -> Result<(), Failure> {
     block_on(async {
         let client = connect(global).await?;
+        command.locate(&client).await?;
         let (decision, DecisionArgs { namespace, reason, common }) = match &command {
-            MigrateCommand::Status(args) => return show(&client, args, false).await,
-            MigrateCommand::Plan(args) => return show(&client, args, true).await,
+            MigrateCommand::Status(args) => return show(&client, args, false, global).await,
+            MigrateCommand::Plan(args) => return show(&client, args, true, global).await,
             MigrateCommand::Accept { name, args } => (Decision::Accept(name), args),
             MigrateCommand::Resolve { name, applied, failed, args } => {
                 (Decision::Resolve(name, *applied && !failed), args)
@@ -189,13 +214,17 @@ async fn take_over(client: &Client, own: &TakeoverArgs, args: &DecisionArgs, glo
     common.print(&taken.iter().map(Row::of).collect::<Vec<_>>(), &printable::printable(&text))
 }
 
-async fn show(client: &Client, args: &ViewArgs, is_plan: bool) -> Result<(), Failure> {
+async fn show(client: &Client, args: &ViewArgs, is_plan: bool, global: &Global) -> Result<(), Failure> {
     let ViewArgs { namespace, refresh, common } = args;
     let filter = common.filter(namespace.as_deref());
     if *refresh {
         migrations::refresh(client, &migrations::list(client, filter).await?, common.timeout).await?;
     }
     let steps = migrations::list(client, filter).await?;
+    if steps.is_empty() {
+        let asked = [("namespace", filter.namespace), ("store", filter.store), ("database", filter.database)];
+        warn_of_none(global, "migration", &asked);
+    }
     if !is_plan {
         let rows: Vec<_> = steps.iter().map(Row::of).collect();
         return common.print(&rows, &view::table(&rows, width()));

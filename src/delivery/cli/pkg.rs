@@ -17,6 +17,7 @@ pub mod sign;
 pub mod status;
 pub mod verify;
 
+use bko_engine::cli::Examples as _;
 use bko_engine::cli::Global;
 use bko_runtime::os::Stops;
 use clap::Subcommand;
@@ -35,6 +36,9 @@ pub enum PkgCommand {
     /// Build a package into an OCI layout, without a network
     Build(Box<build::BuildArgs>),
     /// Build a package, pin its image and publish it under its version
+    #[command(examples = [
+        "pkg push order-totals --registry registry.example.org/data  # Publish the package in this folder",
+    ])]
     Push(Box<push::PushArgs>),
     /// Show a package, or list the versions in a repository
     Inspect(Box<inspect::InspectArgs>),
@@ -47,12 +51,20 @@ pub enum PkgCommand {
     /// Verify that a trusted key or identity has signed a package; exit 5 if none has
     Verify(Box<verify::VerifyArgs>),
     /// Pin a package's digest in an environment, if its gates allow it
+    #[command(examples = [
+        "pkg promote sales/order-totals 1.0.0 --to dev  # Pin a version in the tree",
+        "pkg promote order-totals --from dev --to prod --git  # Pin in prod what dev has, and commit",
+    ])]
     Promote(Box<promote::PromoteArgs>),
     /// Return to an earlier digest; by default the last one that completed
     Rollback(Box<promote::StepArgs>),
     /// Print what brings an environment of the tree into its cluster
     Export(Box<export::ExportArgs>),
     /// Show what is wanted in each cell, what runs there, and why not
+    #[command(examples = [
+        "pkg status  # All packages of the cluster",
+        "pkg status order-totals --cell c0 --watch  # Follow one in one cell",
+    ])]
     Status(Box<status::StatusArgs>),
     /// Start one run of a deployed batch package
     Run(Box<run::RunArgs>),

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bko_base::fault::{Fault, Faults};
 use bko_core::bundle::Bundle;
@@ -24,12 +24,15 @@ pub struct BundleArgs {
     /// Profile to use: a name of `profile list`, or a file [default: `default`; for the verbs of `cluster`, the installed one]
     #[arg(long, value_name = "NAME|FILE")]
     pub profile: Option<String>,
-    /// File with values; may be repeated, later ones win
+    /// File with values, several with commas between them, or - for standard input; may be repeated, later ones win
     #[arg(long = "values", short = 'f', value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// A value, or several with commas between them, as with Helm; may be repeated, wins over files
     #[arg(long, value_name = "NAME=VALUE")]
     pub set: Vec<String>,
+    /// As --set, but `null` and all in a free-form value stay text; may be repeated, wins over --set
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub set_string: Vec<String>,
     /// Forget a value, a group of values or a map's key that an earlier run was given; may be repeated
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub unset: Vec<String>,
@@ -110,6 +113,7 @@ impl BundleArgs {
             unset: self.unset.clone(),
             files: recorded.release.into_iter().chain(files).collect(),
             set: self.set.clone(),
+            set_string: self.set_string.clone(),
             image: self.image.clone(),
             default_image: default_image.to_owned(),
         };
@@ -133,10 +137,14 @@ impl BundleArgs {
     /// The values files, and those that cannot be read.
     fn values_files(&self) -> (Vec<(String, String)>, Vec<Fault>) {
         let (mut files, mut faults) = (Vec::new(), Vec::new());
-        for path in &self.files {
-            match text(path) {
-                Ok(text) => files.push((path.display().to_string(), text)),
-                Err(error) => faults.push(Fault::of(path.display().to_string(), format!("cannot read it: {error}"))),
+        for path in self.files.iter().flat_map(|argument| paths(argument)) {
+            let (place, read) = match path.to_str() {
+                Some("-") => ("standard input".to_owned(), STANDARD_INPUT.clone()),
+                _ => (path.display().to_string(), text(path).map_err(|error| error.to_string())),
+            };
+            match read {
+                Ok(text) => files.push((place, text)),
+                Err(error) => faults.push(Fault::of(place, format!("cannot read it: {error}"))),
             }
         }
         (files, faults)
@@ -238,6 +246,19 @@ fn copy_profile(rendered: &mut Rendered) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// What `-f -` reads. It is kept, since a run may merge its values more than once.
+static STANDARD_INPUT: LazyLock<Result<String, String>> = LazyLock::new(|| {
+    bko_runtime::file::read_from(std::io::stdin()).and_then(bko_base::text::of_file).map_err(|error| error.to_string())
+});
+
+/// The files of one `-f`. Commas part them as with Helm, unless a file has that very name.
+fn paths(argument: &Path) -> Vec<&Path> {
+    match argument.to_str() {
+        Some(list) if !argument.exists() => list.split(',').map(Path::new).collect(),
+        _ => vec![argument],
+    }
 }
 
 /// A name that looks like a path is treated as a path.

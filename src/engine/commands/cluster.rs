@@ -27,7 +27,7 @@ use crate::cli::bundle::{BundleArgs, Recorded};
 use crate::cli::duration::{at_most_an_hour, whole_seconds};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::screen::TerminalArgs;
-use crate::cli::{Global, OutputArgs, block_on, report, session};
+use crate::cli::{Examples as _, Global, OutputArgs, block_on, report, session};
 use crate::cluster::{Cluster, Reporter, lock};
 pub use init::InitArgs;
 use view::Live;
@@ -36,12 +36,21 @@ use view::Live;
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Install or upgrade; safe to run again, after a crash too
+    #[command(examples = [
+        "cluster init --profile apps  # Install the platform for apps",
+        "cluster init -f values.yaml --set server.replicas=2  # Change values; the others stay",
+    ])]
     Init(Box<init::InitArgs>),
     /// Print what `init` would do, and write nothing; exit code 3 when there are changes
+    #[command(examples = ["cluster plan -f values.yaml  # See what these values would change"])]
     Plan(plan::PlanArgs),
     /// Check whether the cluster is fit for the platform, and what is installed; exit code 1 when something fails
     Check(Box<check::CheckArgs>),
     /// Print components, levels, readiness and drift; exit code 4 when not ready
+    #[command(examples = [
+        "cluster status --context prod  # Ask another cluster of the kubeconfig",
+        "cluster status --json  # For a program",
+    ])]
     Status(status::StatusArgs),
     /// Print the runs that changed the installation, oldest first
     History(history::HistoryArgs),

@@ -14,6 +14,7 @@ use crate::cli::{Global, Output, OutputArgs, report};
 
 /// List and show profiles.
 #[derive(Debug, Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "there is one in a process, and its variants are public")]
 pub enum ProfileCommand {
     /// List the profiles of this executable
     List {

@@ -7,7 +7,7 @@ mod format;
 
 use bko_base::names::{OPERATOR_NAMESPACE, dns_label, domain_or_nothing, object_name};
 use bko_engine::cli::exit::Failure;
-use bko_engine::cli::{Global, Output, block_on, report};
+use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
 use clap::{Args, ValueEnum};
 
 use super::access::base_url;
@@ -23,8 +23,8 @@ use crate::ops::credentials::{Handover, Request, of_cluster, of_host};
                        What cannot be read from the installation is named with the options."
 )]
 pub struct CredentialsArgs {
-    /// Format of the credentials
-    #[arg(long, value_enum, default_value_t = Format::Env)]
+    /// Format of the credentials; its json is that of --output
+    #[arg(long, value_enum, default_value_t = Format::Env, conflicts_with_all = ["output", "json"])]
     format: Format,
     /// Address of the routing API [default: `api.DOMAIN` through the gateway, else the Service within the cluster]
     #[arg(long, value_name = "URL")]
@@ -43,9 +43,8 @@ pub struct CredentialsArgs {
     /// A farm on this host.
     #[command(flatten)]
     state: StateArgs,
-    /// How to print results; json is that of --format
-    #[arg(long, short, value_enum, value_name = "OUTPUT", default_value_t = Output::Text, conflicts_with = "format")]
-    output: Output,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Where the control plane is.
@@ -100,7 +99,7 @@ pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
              --url",
         );
     }
-    let format = if args.output == Output::Json { Format::Json } else { args.format };
+    let format = if args.output.output == Output::Json { Format::Json } else { args.format };
     let text = match format {
         Format::Env => format::env(&credentials),
         Format::Github => format::github(&credentials),

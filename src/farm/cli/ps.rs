@@ -14,7 +14,7 @@ use std::pin::pin;
 use bko_base::names::dns_label;
 use bko_base::printable;
 use bko_engine::cli::exit::Failure;
-use bko_engine::cli::{Global, Output, block_on, report};
+use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, report};
 use bko_farm_core::install::caches;
 use bko_farm_core::names::BUILDS_NAMESPACE;
 use bko_farm_core::provisioner::project::{Phase, Summary};
@@ -42,15 +42,19 @@ const UNSEEN: u16 = u16::MAX;
     Dockerfile has: reading it, its context, and every export are steps that no cache answers, so a build that is cached \
     whole shows 3/6, for example."
 )]
+#[command(mut_arg("output", |it| it.alias("format").long_help(
+    "How to print results; with --watch, json is one line for each change\n\n--format means the same, and its `table` is text."
+)))]
+#[command(examples = [
+    "ps --watch  # Follow the daemons and their builds",
+    "ps --all --json  # All projects, for a program",
+])]
 pub struct PsArgs {
     /// Keep watching: redraw on a terminal, else print what changes; Ctrl-C ends it
     #[arg(long, short)]
     watch: bool,
-    /// How to print results; with --watch, json is one line for each change
-    ///
-    /// --format means the same, and its `table` is text.
-    #[arg(long, short, alias = "format", value_enum, default_value_t = Output::Text)]
-    output: Output,
+    #[command(flatten)]
+    output: OutputArgs,
     /// Show projects at zero, too
     #[arg(long, short)]
     all: bool,
@@ -76,7 +80,7 @@ pub fn run(args: PsArgs, global: &Global) -> Result<(), Failure> {
         let source = source(&args, global).await?;
         let screen = std::io::stdout().is_terminal();
         let plain = global.no_color || !args.no_color_by_environment.is_empty();
-        match (args.watch, args.output) {
+        match (args.watch, args.output.output) {
             (false, _) => once(&args, &source, screen && !plain).await,
             (true, Output::Text) if screen => {
                 let watched = tokio::select! {
@@ -135,7 +139,7 @@ async fn once(args: &PsArgs, source: &Source, colour: bool) -> Result<(), Failur
         let warning = |project: &Summary| caches::warning(&project.key.parse().ok()?, project.cache?, &args.namespace);
         projects.iter().filter_map(warning).for_each(|warning| report::complain(&format!("warning: {warning}")));
     }
-    match args.output {
+    match args.output.output {
         Output::Json => report::print(&printable::json(&serde_json::to_string_pretty(&projects)?)),
         Output::Text => {
             let (width, _) = size();
@@ -182,7 +186,7 @@ async fn follow(args: &PsArgs, source: Source) -> Result<(), Failure> {
                 // Keep projects that were shown as warm, so that their scaling to zero is reported.
                 projects.retain(|project| args.shows(project) || changes.knows(&project.key));
                 let now = Timestamp::now();
-                let lines: Vec<String> = match args.output {
+                let lines: Vec<String> = match args.output.output {
                     Output::Text => {
                         changes.lines(projects, now).iter().map(|line| printable::line(line, 1000)).collect()
                     }

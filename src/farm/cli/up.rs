@@ -15,7 +15,7 @@ use bko_base::shell;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::log::LogArgs;
 use bko_engine::cli::screen::{self, Screen, TerminalArgs};
-use bko_engine::cli::{Global, block_on, report};
+use bko_engine::cli::{Examples as _, Global, block_on, report};
 use bko_farm_core::provisioner::project::Summary;
 use clap::Args;
 use rustix::fs::FileType;
@@ -39,6 +39,10 @@ use crate::host::up::{self, UpError};
     On a terminal its last lines show every project with its builds; elsewhere, and with --plain, a line tells of \
     everything that begins and ends."
 )]
+#[command(examples = [
+    "up  # For builds on this host",
+    "up --listen 0.0.0.0 --domain builds.example.org  # For other hosts too",
+])]
 pub struct UpCommand {
     /// How it logs.
     #[command(flatten)]

@@ -130,7 +130,7 @@ mod tests {
             (
                 "type: map, format: scheduling",
                 json!({"nodeSelector": {"a": 1}}),
-                Err("nodeSelector.a: want a string, found 1"),
+                Err("nodeSelector.a: want a string in quotes, found 1"),
             ),
         ];
         for (yaml, value, expected) in table {

@@ -104,7 +104,7 @@ mod tests {
             ("[]", "want a mapping, found a list"),
             (r#"{"pinArch": true, "pinArch": false}"#, "duplicate field `pinArch`"),
             (r#"{"pinArch": "false"}"#, "pinArch: want true or false, found \"false\""),
-            (r#"{"nodeSelector": {"gpu": true}}"#, "nodeSelector.gpu: want a string, found true"),
+            (r#"{"nodeSelector": {"gpu": true}}"#, "nodeSelector.gpu: want a string in quotes, found true"),
             (r#"{"tolerations": [{"kee": "a"}]}"#, "tolerations[0].kee: unknown field"),
             (r#"{"affinity": {"nodeAfinity": {}}}"#, "affinity.nodeAfinity: unknown field"),
         ] {

@@ -21,7 +21,7 @@ pub(super) fn sentence(app: &App, live: Option<&Release>, is_first: bool) -> Opt
         Access::Identified => format!("Anybody can open {name}, and it is told who has signed in."),
         Access::Authenticated => format!(
             "Only people who sign in and have a role can open {name}. To give somebody one, run \
-             `bko-install app members set EMAIL user -a {name}`."
+             `bko-install members set EMAIL user -a {name}`."
         ),
     })
 }

@@ -50,9 +50,6 @@ pub struct RestoreArgs {
     /// Namespace of the installation's record [default: wherever it is found]
     #[arg(long, value_name = "NAME", value_parser = dns_label)]
     pub(super) namespace: Option<String>,
-    /// The same as --output json
-    #[arg(long)]
-    json: bool,
     /// Kill the process at this point of its work
     #[arg(long, hide = true, value_name = "N")]
     pub(super) stop_at: Option<usize>,
@@ -73,7 +70,7 @@ fn class_pair(text: &str) -> Result<(String, String), String> {
 
 impl RestoreArgs {
     pub(crate) fn output(&self) -> Output {
-        if self.json { Output::Json } else { self.init.run.output.output }
+        self.init.run.output.output
     }
 
     pub(super) fn conflict(&self) -> Conflict {
@@ -91,6 +88,7 @@ impl RestoreArgs {
     /// Whether a flag changes the values or the image.
     pub(super) fn has_values(&self) -> bool {
         let it = &self.init.bundle;
-        !(it.files.is_empty() && it.set.is_empty() && it.unset.is_empty()) || it.reset_values || it.image.is_some()
+        let has_none = it.files.is_empty() && it.set.is_empty() && it.set_string.is_empty() && it.unset.is_empty();
+        !has_none || it.reset_values || it.image.is_some()
     }
 }

@@ -69,7 +69,7 @@ pub(super) fn init(args: &RestoreArgs, namespace: &str, skip: Vec<String>, globa
         consents: given.consents.clone(),
         ..*given
     };
-    (init.choice.skip, init.run.output.output) = (skip, args.output());
+    init.choice.skip = skip;
     if namespace != OPERATOR_NAMESPACE {
         // By this the installer finds the record, and no other.
         init.bundle.set.push(format!("namespaces.operator={namespace}"));

@@ -15,7 +15,7 @@ use clap::Args;
 use jiff::Timestamp;
 
 use crate::cli::kubeconfig::Kubeconfig;
-use crate::cli::{block_on, width};
+use crate::cli::{block_on, warn_of_none, width};
 use crate::ops::cluster::Clusters;
 use crate::ops::status::{self, Filter};
 use crate::ops::{Failure, reason};
@@ -52,6 +52,10 @@ pub(super) fn run(args: StatusArgs, global: &Global) -> Result<(), Failure> {
     block_on(async {
         let (clusters, mut unread) = (Kubeconfig::new(INSTALLER_MANAGER, global).cached(), Vec::new());
         let rows = look(&args, &clusters, &mut unread).await?;
+        if rows.is_empty() && unread.is_empty() {
+            let asked = [("name", &args.package), ("cell", &args.cell), ("namespace", &args.namespace)];
+            warn_of_none(global, "package", &asked.map(|(filter, name)| (filter, name.as_deref())));
+        }
         match args.output.output {
             _ if args.watch => return watch(&args, &clusters, rows, unread, global).await,
             Output::Json => report::print(&printable::json(&serde_json::to_string(&rows)?))?,

@@ -106,12 +106,12 @@ impl<'a> Source<'a> {
         let beside = Recorded { defaults, ..Recorded::default() };
         let warn = |message: &str| self.cluster.report(Event::Warning { message: message.to_owned() });
         let Exported::From(recipe) = exported else {
-            let BundleArgs { profile, files, set, bundle, .. } = self.args;
+            let BundleArgs { profile, files, set, set_string, bundle, .. } = self.args;
             let names_profile = profile.is_some() || bundle.is_some();
             // Where it is, and which image it shall have, say nothing of its values.
             let aside = ["namespaces.", &format!("{IMAGE}="), REPOSITORY, MAKE_PULL_SECRET];
             let is_aside = |set: &String| aside.iter().any(|name| set.starts_with(name));
-            if !names_profile && files.is_empty() && set.iter().all(is_aside) {
+            if !names_profile && files.is_empty() && set.iter().chain(set_string).all(is_aside) {
                 let hint = "pass the --profile, --values and --set that it was made with, or `--profile default` if it \
                             had none";
                 return Err(Failure::new(Code::Refused, anyhow!(UNKNOWN_EXPORT)).hint(hint));

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bko_engine::cli::Examples as _;
 use clap::Args;
 
 use super::docker::BuildFlags;
@@ -19,6 +20,11 @@ use crate::host::args::StateArgs;
     after_long_help = "The output is the builder's, and so is the exit code; 130 after Ctrl-C, 143 after SIGTERM. \
                        Without --token an identity is asked of the CI system: see docs/farm/ci.md."
 )]
+#[command(examples = [
+    "build .  # Build this folder",
+    "build --push --tag registry.example.org/shop:1 .  # Build it and push the image",
+    "build --output type=oci,dest=../shop.tar .  # Write the image to a file",
+])]
 pub struct BuildArgs {
     /// Folder to build, or the URL of a repository or an archive [default: .]
     ///

@@ -37,7 +37,7 @@ pub enum PkgCommand {
     Build(Box<build::BuildArgs>),
     /// Build a package, pin its image and publish it under its version
     #[command(examples = [
-        "pkg push order-totals --registry registry.example.org/data  # Publish the package in this folder",
+        "pkg push order-totals --registry registry.example.org/data  # Publish the folder order-totals",
     ])]
     Push(Box<push::PushArgs>),
     /// Show a package, or list the versions in a repository

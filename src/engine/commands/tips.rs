@@ -58,7 +58,7 @@ pub(super) fn add(mut error: Error, mut root: Command, words: &[OsString], platf
             Some(format!("a process runs roles of one family: {}", families.join(" or ")))
         }
         (ErrorKind::UnknownArgument | ErrorKind::MissingRequiredArgument, [name], _) => {
-            // `logs` is the farm's own, and is typed for `app logs` too.
+            // A verb of the top level, such as `logs`, is also typed for its namesakes below others.
             let is_flag = error.kind() == ErrorKind::UnknownArgument && flag.starts_with('-');
             let mut others = namesakes(&root, name);
             others.retain(|other| other.get_bin_name() != verb.get_bin_name() && (!is_flag || takes(other, flag)));

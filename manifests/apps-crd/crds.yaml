@@ -587,6 +587,9 @@ spec:
                     - "reason"
                     - "release"
                   type: "object"
+                hint:
+                  description: "What to do about instances of the live release that fail."
+                  type: "string"
                 image:
                   description: "What `spec.image` was resolved to."
                   properties:
@@ -1346,6 +1349,9 @@ spec:
                     - "Succeeded"
                     - "Failed"
                     - "Superseded"
+                  type: "string"
+                sourceFile:
+                  description: "What the `shpyrd.yaml` of its source asks of the App, as JSON, if the App takes its settings from there."
                   type: "string"
                 standby:
                   description: "Whether its pod stood by before it began."

@@ -197,7 +197,7 @@ mod tests {
     async fn an_endpoint_of_this_process_gets_parameters_query_version_and_body() {
         static ECHO: LazyLock<Endpoint> = LazyLock::new(|| {
             Route::new(Method::PUT, "/api/a/{one}/b/{two}", "echo", Need::SignIn, "").takes(
-                async |call, body: Value| {
+                |call: Call, body: Value| async move {
                     Ok(json!([call.parameters, call.query::<Vec<(String, String)>>()?, call.version(), body]))
                 },
             )

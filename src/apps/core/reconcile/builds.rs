@@ -210,7 +210,7 @@ fn ended(
         status.failure = Some(failure);
         return Ok((BuildPhase::Failed, message));
     }
-    status.source_file = report.file.as_ref().map(|file| json!(file).to_string());
+    status.source_file = report.file.as_ref().map(|file| serde_json::json!(file).to_string());
     match (&report.file, &report.digest) {
         (Some(file), None) => {
             return Ok((BuildPhase::Superseded, format!("{} asks for other build settings", file.place)));

@@ -106,11 +106,10 @@ fn mark(app: &mut App, hosts: &[String]) {
 
 #[cfg(test)]
 mod tests {
-    use bko_apps_core::api::Issuer;
+    use bko_apps_core::api::{AppSpec, Issuer};
     use serde_json::json;
 
     use super::*;
-    use crate::ops::Settings;
 
     fn read(texts: &[&str]) -> Result<Vec<String>, String> {
         let hosts = further_hosts(&Vec::from_iter(texts.iter().map(|text| text.to_string())), "apps.test");
@@ -152,7 +151,7 @@ mod tests {
         add(&mut app, &["a.test".into()], None);
         remove(&mut app, &["c.test".into()]);
         let file = json!({"domains": ["new.test", "b.test"], "tls": [{"host": "b.test", "issuer": "platform"}]});
-        Settings { place: String::new(), spec: serde_json::from_value(file).unwrap() }.apply(&mut app);
+        bko_apps_core::settings_file::apply(&serde_json::from_value(file).unwrap(), &mut app);
         let tls = json!([{"host": "b.test", "issuer": "platform"}, {"host": "a.test", "issuer": "acme"}]);
         let want = json!({"domains": ["new.test", "b.test", "a.test"], "tls": tls, "maintenance": true});
         assert_eq!(json!(app.spec), want);

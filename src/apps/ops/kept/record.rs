@@ -107,6 +107,8 @@ impl Protection {
 #[cfg(test)]
 mod tests {
     use bko_api_core::rights::{Grant, Role};
+    use bko_apps_core::api::AppSpec;
+    use bko_apps_core::settings_file;
     use serde_json::json;
 
     use super::*;
@@ -151,7 +153,10 @@ mod tests {
     fn an_inherited_exposure_holds_until_a_file_names_one() {
         let mut app = App::default();
         Protection::after(Some(&record(false)), &Config::default()).give_to(&mut app);
-        let asked = [None, Some(Exposure::Internal), None].map(|asked| exposure_after(&mut app, asked));
+        let asked = [None, Some(Exposure::Internal), None].map(|exposure| {
+            settings_file::apply(&AppSpec { exposure, ..AppSpec::default() }, &mut app);
+            app.spec.exposure
+        });
         assert_eq!(asked, [Some(Exposure::Internal), Some(Exposure::Internal), None]);
     }
 

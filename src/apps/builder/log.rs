@@ -111,7 +111,7 @@ mod tests {
             ("#1 battery.", "#1 ***."),
             ("#2 -----BEGIN PRIVATE KEY-----", "#2 ***"),
             ("#2 MIIEvQ", "#2 ***"),
-            ("fetching https://me:hunter2@example.org", "fetching https://***@example.org"),
+            ("fetching https://me:hunter2@example.org", "fetching https://…@example.org"),
         ] {
             assert_eq!(log.lines(line), format!("fetch | {want}\n"));
         }

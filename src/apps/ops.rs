@@ -40,6 +40,8 @@ pub mod volumes;
 
 pub use cause::Cause;
 pub use change::Change;
+#[cfg(test)]
+pub(crate) use context::not_ready_for;
 pub use context::{Context, Outcome};
 pub(crate) use context::{
     POLL_INTERVAL, SILENCE_TIMEOUT, ask, because, failed, instant, ready, refused, settings, usage,

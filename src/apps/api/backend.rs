@@ -1,7 +1,7 @@
 //! The client of the endpoints of apps. With a kubeconfig it calls them in this process, with the user's rights in the
 //! cluster, and else at a console. Shell.
 //!
-//! A verb calls an operation by its name, with [`Backend::call`]. `calls` has the same with types, as library functions.
+//! A verb calls an operation by its function in `calls` if it has one, and else by its name, with [`Backend::call`].
 
 mod calls;
 mod follower;
@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 
 use super::console::Console;
 use super::routes;
-use super::wire::Reported;
+use super::wire::{Reported, Wait};
 use crate::ops::{Context, Event, Outcome, failed, usage};
 
 /// A way to the apps of an installation.
@@ -81,6 +81,11 @@ impl Backend {
         let endpoint = endpoint(operation)?;
         let project = endpoint.route.path.contains("{project}").then(|| self.name());
         Ok(transport.call(endpoint, &[project.as_slice(), parameters].concat()))
+    }
+
+    /// The same for a change that can be answered only once the controller has acted.
+    fn change(&self, operation: &str, parameters: &[&str], wait: bool) -> Outcome<Operation> {
+        Ok(self.call(operation, parameters)?.query(&Wait { wait }))
     }
 
     /// Makes a call whose answer has events, and passes those on.

@@ -22,8 +22,7 @@ pub(super) const CHECKS: &str = "key-checks/";
 
 /// The same words, for the archive's verbs.
 pub(super) fn told(failure: Failure) -> anyhow::Error {
-    let hint = failure.hint.map(|hint| format!("; hint: {hint}")).unwrap_or_default();
-    anyhow!("{:#}{hint}", failure.error.unwrap_or_else(|| anyhow!("it has failed")))
+    anyhow!(failure.into_problem().line())
 }
 
 pub(super) async fn key(client: &Client) -> Result<Vec<u8>> {

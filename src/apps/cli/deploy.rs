@@ -5,6 +5,7 @@ mod context;
 use std::path::{Path, PathBuf};
 
 use bko_apps_core::api::{Blob, Git, Source};
+use bko_apps_core::settings_file;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::report::complain;
 use clap::Args;
@@ -118,8 +119,8 @@ fn settings(cli: &Cli, args: &DeployArgs, committed: Option<&Tree>) -> Outcome<O
     }
     let (file, notes) = match (&args.file, committed) {
         (Some(path), _) => (Some(file::open(path)?), Vec::new()),
-        (None, Some(tree)) => file::find(&args.folder, |name| tree.text(Path::new(name)))?,
-        (None, None) => file::find(&args.folder, |name| file::on_disk(&args.folder.join(name)))?,
+        (None, Some(tree)) => settings_file::find(&args.folder, |name| tree.text(Path::new(name))).map_err(usage)?,
+        (None, None) => settings_file::find(&args.folder, |name| file::on_disk(&args.folder.join(name))).map_err(usage)?,
     };
     notes.iter().for_each(|note| cli.say(note));
     match &file {

@@ -27,7 +27,7 @@ pub(super) fn bytes(from: impl Read) -> io::Result<Vec<u8>> {
 
 /// The file of a folder, if it has one.
 pub(super) fn read(folder: &Path) -> Outcome<Option<File>> {
-    Ok(find(folder, |name| on_disk(&folder.join(name)))?.0)
+    Ok(settings_file::find(folder, |name| on_disk(&folder.join(name))).map_err(usage)?.0)
 }
 
 /// Whether the file exists, and is not the `app.yaml` of another platform.
@@ -45,14 +45,6 @@ pub(super) fn open(path: &Path) -> Outcome<File> {
     let text =
         std::fs::File::open(path).and_then(text).map_err(|error| usage(format!("cannot read {place}: {error}")))?;
     settings_file::parse(&place, &text).map_err(usage)
-}
-
-/// The file among those that `load` gives by name, and notes about those that are passed over.
-pub(super) fn find(
-    folder: &Path,
-    load: impl Fn(&str) -> Option<io::Result<String>>,
-) -> Outcome<(Option<File>, Vec<String>)> {
-    settings_file::find(folder, load).map_err(usage)
 }
 
 /// What `init` writes.

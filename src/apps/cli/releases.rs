@@ -72,13 +72,11 @@ fn show(cli: &Cli, release: &Release, types: &Types) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ops::not_ready_for;
 
     #[test]
     fn a_failed_release_keeps_the_words_of_the_app() {
-        let ready = json!({
-            "type": "Ready", "status": "False", "reason": "CrashLoop", "message": "",
-            "lastTransitionTime": "2026-01-01T00:00:00Z",
-        });
+        let ready = not_ready_for("CrashLoop", "");
         let tail = "\u{fffd}[31mfatal\u{fffd}[0m: DATABASE_URL is not set\n";
         let status = json!({"conditions": [ready], "cause": "web ends", "logTail": tail, "hint": "set it"});
         let release = Release { status: serde_json::from_value(status).unwrap(), ..Release::default() };

@@ -23,7 +23,7 @@ use self::unread::Sieve;
 use super::session::Cli;
 use super::terminal::{Raw, pass_input};
 use crate::colour;
-use crate::ops::one_off::{Input, SHELL};
+use crate::ops::one_off::{Input, SHELL, in_shell};
 use crate::ops::{Context, Outcome, SILENCE_TIMEOUT, ask, failed};
 
 const BUFFER: usize = 64 << 10;
@@ -31,8 +31,7 @@ const BUFFER: usize = 64 << 10;
 /// The same command, in a terminal that has the user's size from its start. The size itself arrives a moment later.
 pub(super) fn sized(command: Vec<String>) -> Vec<String> {
     let screen::Size { columns, rows } = screen::size();
-    let script = format!("stty rows {rows} cols {columns} 2>/dev/null; exec \"$@\"");
-    [SHELL.into(), "-c".into(), script, "sh".into()].into_iter().chain(command).collect()
+    in_shell(&format!("stty rows {rows} cols {columns} 2>/dev/null; exec \"$@\""), command)
 }
 
 /// How a command ended.

@@ -1,10 +1,9 @@
 //! Who may open an app. Shell.
 
 use bko_api::Reason;
-use bko_apps_core::api::{Access, App, annotation};
+use bko_apps_core::api::{Access, App};
 use bko_apps_core::config::Config;
 use bko_apps_core::{settings_file, validate};
-use kube::ResourceExt as _;
 
 use super::change::{observed, write};
 use super::context::{Context, Outcome, because, ready, usage};
@@ -18,15 +17,6 @@ pub async fn get(ctx: &Context) -> Outcome<Access> {
 /// The access of a new App. It is written there, so that another default later changes no app.
 pub(super) fn of_new_app(config: &Config) -> Option<Access> {
     Some(config.default_access).filter(|access| *access != Access::Public)
-}
-
-/// Notes that the settings for the App's archive come from a file, so that its build does not warn of an unread one.
-pub(super) fn note_file(app: &mut App, is_from_file: bool) {
-    let blob = app.spec.source.as_ref().and_then(|source| source.blob.as_ref());
-    match blob.filter(|_| is_from_file).map(|blob| blob.sha256.clone()) {
-        Some(sha256) => app.annotations_mut().insert(annotation::SETTINGS_OF.into(), sha256),
-        None => app.annotations_mut().remove(annotation::SETTINGS_OF),
-    };
 }
 
 /// Changes it. That makes no release, and the instances run on. With `wait`, until the app's route has it.

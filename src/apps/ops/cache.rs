@@ -10,7 +10,6 @@ use kube::{Api, ResourceExt as _};
 use serde_json::json;
 
 use super::context::{Context, Outcome, ask, unless};
-use super::event::Event;
 use super::version;
 
 /// The ConfigMap in which the id of a destroyed app waits for the next App of its namespace.
@@ -36,9 +35,7 @@ pub(super) async fn delete_app(ctx: &Context, with_data: bool) -> Outcome {
     } else {
         (kept, "an app that is made again will begin with an empty cache".into())
     };
-    if let Some(why) = outcome.err().and_then(|failure| failure.error) {
-        ctx.emit(Event::CacheWarning(format!("{left}: {why}")));
-    }
+    ctx.warn_of_rest(outcome, &left);
     Ok(())
 }
 

@@ -4,7 +4,7 @@ mod databases;
 
 use std::fmt::{self, Display, Formatter};
 
-use bko_apps_core::api::{AppStatus, BuildFailure, Release};
+use bko_apps_core::api::{AppPhase, AppStatus, BuildFailure, Release};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +45,12 @@ impl Cause {
         let own = status.hint.clone().filter(|_| ready(&status.conditions).0 == reason);
         let logs = format!("see what it printed with `bko-install app logs -n 20 -a {app}`");
         Self { hint: own.or((reason == "CrashLoop").then_some(logs)), ..cause }
+    }
+
+    /// Why the app has failed, if it has.
+    pub(super) async fn of_app(ctx: &Context, status: &AppStatus) -> Option<Self> {
+        let (reason, message) = ready(&status.conditions);
+        if status.phase == Some(AppPhase::Failed) { Some(Self::of(ctx, status, reason, message).await) } else { None }
     }
 
     pub(crate) fn of_build(app: &str, number: u32, failure: BuildFailure) -> Self {

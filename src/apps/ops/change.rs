@@ -11,6 +11,7 @@ use kube::ResourceExt as _;
 
 use super::context::{Context, Outcome, because, refused, until, usage, uuid};
 use super::follow::{Before, Goal, Request};
+use super::update::set_annotation;
 use super::version;
 
 type Edit<'a> = dyn Fn(&mut App) -> Outcome + Send + Sync + 'a;
@@ -163,12 +164,7 @@ pub(super) async fn write(ctx: &Context, marks: &[(&str, Option<String>)], edit:
         // The update holds only if the App is still the one that was checked.
         version::check(ctx, &app)?;
         edit(&mut app)?;
-        for (key, value) in marks {
-            match value {
-                Some(value) => app.annotations_mut().insert((*key).into(), value.clone()),
-                None => app.annotations_mut().remove(*key),
-            };
-        }
+        marks.iter().for_each(|(key, value)| set_annotation(&mut app, key, value.clone()));
         Ok(app)
     })
     .await

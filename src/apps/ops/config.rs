@@ -12,6 +12,7 @@ use super::change::Change;
 use super::context::{Context, Outcome, outdated, usage};
 use super::event::Event;
 use super::follow::Goal;
+use super::update::set_annotation;
 
 /// How many variables the subject of a release names.
 const NAMED: usize = 5;
@@ -71,10 +72,7 @@ pub async fn write(
             check_total(&app, data)?;
         }
         secret.labels_mut().insert(label::APP.into(), ctx.name.clone());
-        for (name, value) in marks.clone() {
-            secret.annotations_mut().remove(name);
-            secret.annotations_mut().extend(value.map(|value| (name.to_owned(), value)));
-        }
+        marks.iter().for_each(|(key, value)| set_annotation(&mut secret, key, value.clone()));
         Ok(secret)
     };
     let written = ctx.update(&format!("write Secret {name}"), &name, edited).await?;

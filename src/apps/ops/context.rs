@@ -109,6 +109,13 @@ impl Context {
         (self.events)(event);
     }
 
+    /// Reports a step of a destruction that has failed, and what is `left` by that. The destruction goes on.
+    pub(super) fn warn_of_rest(&self, outcome: Outcome, left: &str) {
+        if let Some(why) = outcome.err().and_then(|failure| failure.error) {
+            self.emit(Event::CacheWarning(format!("{left}: {why}")));
+        }
+    }
+
     pub(crate) fn api<K: Kind>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
@@ -250,6 +257,12 @@ pub(super) fn unanswered() -> Failure {
 /// The reason and the message of `Ready`.
 pub(crate) fn ready(conditions: &[Condition]) -> (&str, &str) {
     bko_base::condition::find(conditions, READY).map_or(("", ""), |one| (&one.reason, &one.message))
+}
+
+/// A `Ready` condition in JSON.
+#[cfg(test)]
+pub(crate) fn not_ready_for(reason: &str, message: &str) -> serde_json::Value {
+    json!(bko_base::condition::new(READY, false, reason, message, None, jiff::Timestamp::UNIX_EPOCH))
 }
 
 pub(crate) fn instant() -> std::time::Instant {

@@ -13,6 +13,7 @@ use super::change::Change;
 use super::context::{Context, Outcome, usage};
 use super::event::Event;
 use super::follow::Goal;
+use super::update::set_annotation;
 use super::{addons, version};
 
 /// What to release: an image, or a source.
@@ -107,7 +108,10 @@ impl Deploy {
             _ => new,
         });
         self.ask_for_file(app);
-        super::access::note_file(app, self.settings.as_ref().is_some_and(|it| it.place != Settings::NO_FILE));
+        // The build of an archive whose settings come from a file must not warn of an unread one.
+        let is_from_file = self.settings.as_ref().is_some_and(|it| it.place != Settings::NO_FILE);
+        let archive = app.spec.source.as_ref().and_then(|source| Some(source.blob.as_ref()?.sha256.clone()));
+        set_annotation(app, annotation::SETTINGS_OF, archive.filter(|_| is_from_file));
         if let Some(subject) = self.subject.as_ref().filter(|subject| !subject.is_empty()) {
             app.annotations_mut().insert(annotation::SUBJECT.into(), printable::line(subject, 200));
         }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use bko_api::Reason;
-use bko_apps_core::api::{App, AppPhase, AppStatus, Build, Release};
+use bko_apps_core::api::{App, AppStatus, Build, Release};
 use bko_engine::cli::exit::Failure;
 use kube::api::ListParams;
 use kube::{Api, Client};
@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
-use super::context::{Context, Outcome, ask, because, not_installed, ready, unless};
+use super::context::{Context, Outcome, ask, because, not_installed, unless};
 use super::event::Event;
 
 /// What an app runs.
@@ -65,9 +65,7 @@ pub async fn info(ctx: &Context) -> Outcome<Info> {
 /// The same of an App that has just been read.
 pub(crate) async fn describe(ctx: &Context, app: App) -> Outcome<Info> {
     let status = app.status.unwrap_or_default();
-    let (live, (reason, message)) = (ctx.release(status.live_release).await?, ready(&status.conditions));
-    let has_failed = status.phase == Some(AppPhase::Failed);
-    let cause = if has_failed { Some(Cause::of(ctx, &status, reason, message).await) } else { None };
+    let (live, cause) = (ctx.release(status.live_release).await?, Cause::of_app(ctx, &status).await);
     Ok(Info { status, live, cause, maintenance: app.spec.maintenance })
 }
 
@@ -82,10 +80,6 @@ pub async fn builds(ctx: &Context) -> Outcome<Vec<Build>> {
 /// One build, which must exist.
 pub async fn build(ctx: &Context, number: u32) -> Outcome<Build> {
     ctx.app().await?;
-    existing_build(ctx, number).await
-}
-
-pub(super) async fn existing_build(ctx: &Context, number: u32) -> Outcome<Build> {
     ctx.build(number).await?.ok_or_else(|| no_build(number))
 }
 

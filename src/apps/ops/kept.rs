@@ -28,7 +28,6 @@ use self::parts::Found;
 pub use self::parts::{ProjectPart, Remains};
 use self::record::{DESTROYED, HAD_APP, Protection, Record};
 use super::context::{Context, Outcome, ask, because, no_app, refused};
-use super::event::Event;
 use super::{inspect, lifecycle};
 
 /// On an App that was restored from an archive: when it was first made.
@@ -208,18 +207,12 @@ pub(super) async fn note_destruction(ctx: &Context, app: &App, caller: Option<&C
         bindings: if app.spec.bindings.is_empty() { earlier_bindings(app) } else { app.spec.bindings.clone() },
     };
     let noted = patch_namespace(ctx, json!({"annotations": {DESTROYED: json!(record).to_string()}})).await;
-    warn(ctx, noted, "its access is not recorded, so the next app of this name begins closed");
+    ctx.warn_of_rest(noted, "its access is not recorded, so the next app of this name begins closed");
     let ended = match lifecycle::namespace(ctx).await {
         Ok(Some(namespace)) => contents::end(ctx, &namespace).await,
         other => other.map(drop),
     };
-    warn(ctx, ended, "its log drains or its consent to root may be left until `app create` removes them");
-}
-
-fn warn(ctx: &Context, outcome: Outcome, left: &str) {
-    if let Some(why) = outcome.err().and_then(|failure| failure.error) {
-        ctx.emit(Event::CacheWarning(format!("{left}: {why}")));
-    }
+    ctx.warn_of_rest(ended, "its log drains or its consent to root may be left until `app create` removes them");
 }
 
 async fn patch_namespace(ctx: &Context, metadata: Value) -> Outcome {

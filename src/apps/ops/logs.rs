@@ -23,7 +23,7 @@ pub use self::merged::{Entry, Query, of_instances};
 pub(crate) use self::search::Search;
 use super::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, ask, because, instant};
 use super::event::Event;
-use super::inspect::existing_build;
+use super::inspect::no_build;
 use super::instances::{has_ended, state};
 
 /// The log of a build, or its last `tail` lines. With `follow`, until the build ends.
@@ -40,7 +40,7 @@ pub async fn of_build<F: Future<Output = Outcome>>(
         false => Either::Right(emit(line)),
     };
     let pod = loop {
-        let phase = existing_build(ctx, number).await?.phase();
+        let phase = ctx.build(number).await?.ok_or_else(|| no_build(number))?.phase();
         match newest(ctx, &format!("{}={number}", label::BUILD)).await? {
             Some(pod) => break pod.name_any(),
             None if follow && !phase.has_ended() => tokio::time::sleep(2 * POLL_INTERVAL).await,

@@ -14,6 +14,11 @@ pub const CONTAINER: &str = "run";
 /// The shell that an image has, if it has one.
 pub const SHELL: &str = "/bin/sh";
 
+/// The command that runs a script in that shell, with these arguments.
+pub(crate) fn in_shell(script: &str, arguments: Vec<String>) -> Vec<String> {
+    [SHELL, "-c", script, "sh"].map(String::from).into_iter().chain(arguments).collect()
+}
+
 /// What a command in the cluster gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Input {

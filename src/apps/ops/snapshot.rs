@@ -10,7 +10,7 @@ use bko_apps_core::{job, validate};
 use bko_runtime::lock;
 
 use super::cause::Cause;
-use super::context::{Context, Outcome, instant, ready};
+use super::context::{Context, Outcome, instant};
 use super::instances::{self, Instance};
 use super::{logs, rights};
 
@@ -46,9 +46,7 @@ impl Snapshot {
         releases.sort_by_key(|release| Reverse(release.spec.number));
         builds.sort_by_key(|build| Reverse(build.spec.number));
         let status = app.status.clone().unwrap_or_default();
-        let (reason, message) = ready(&status.conditions);
-        let has_failed = status.phase == Some(AppPhase::Failed);
-        let cause = if has_failed { Some(Cause::of(ctx, &status, reason, message).await) } else { None };
+        let cause = Cause::of_app(ctx, &status).await;
         let running = builds.iter().find(|build| build.phase() != BuildPhase::Queued && !build.phase().has_ended());
         let output = match (running, status.started_release) {
             (Some(build), _) => {

@@ -1,6 +1,7 @@
 //! Writes that another writer may come before: read, edit, write, and again after a conflict. Shell.
 
 use bko_api::Reason;
+use kube::ResourceExt;
 use kube::api::PostParams;
 use serde::Serialize;
 
@@ -19,6 +20,14 @@ where
         }
     }
     Err(because(Reason::Refused, format!("cannot {what}: others keep changing it")).hint("try again"))
+}
+
+/// Sets an annotation, or without a value removes it.
+pub(super) fn set_annotation(object: &mut impl ResourceExt, key: &str, value: Option<String>) {
+    match value {
+        Some(value) => object.annotations_mut().insert(key.into(), value),
+        None => object.annotations_mut().remove(key),
+    };
 }
 
 impl Context {

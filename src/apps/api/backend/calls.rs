@@ -13,7 +13,7 @@ use super::{Backend, Connection};
 use crate::api::wire::{
     AccessMode, AddedDomains, BackupRequest, ConfigVars, DeletedVolume, Destruction, Maintenance, NewDomains,
     NewProject, NewResource, NewVolume, Project, ReleaseDetail, RemovedDomains, ResourceDeletion, RootConsent,
-    RootEffect, VolumeSize, Wait,
+    RootEffect, VolumeSize,
 };
 use crate::ops::addons::Resource;
 use crate::ops::addons::backups::Restore;
@@ -53,7 +53,7 @@ impl Backend {
     /// The same. With `inherit`, the console also hands over what somebody else's app has left. A kubeconfig always does.
     pub async fn create_inheriting(&self, wait: bool, inherit: bool) -> Outcome<Created> {
         let body = NewProject { name: self.name().into(), inherit };
-        self.reported(self.call("createProject", &[])?.query(&Wait { wait }).json(&body)).await
+        self.reported(self.change("createProject", &[], wait)?.json(&body)).await
     }
 
     /// Deletes the app, and with `delete_data` its namespace. `consent` is asked first.
@@ -136,7 +136,7 @@ impl Backend {
 
     /// Adds one. With `wait`, until the forwarder has seen it.
     pub async fn add_drain(&self, new: NewDrain, wait: bool) -> Outcome<Drain> {
-        self.call("addDrain", &[])?.query(&Wait { wait }).json(&new).send().await
+        self.change("addDrain", &[], wait)?.json(&new).send().await
     }
 
     /// Removes one.
@@ -168,7 +168,7 @@ impl Backend {
             Some(Certificate::Uploaded { chain, key }) => (body.certificate, body.key) = (text(&chain), text(&key)),
         }
         Ok(self
-            .reported::<AddedDomains>(self.call("addDomains", &[])?.query(&Wait { wait }).json(&body))
+            .reported::<AddedDomains>(self.change("addDomains", &[], wait)?.json(&body))
             .await?
             .domains)
     }
@@ -186,18 +186,14 @@ impl Backend {
                 other => other?,
             });
         }
-        let call = self.call("removeDomains", &[&named.join(",")])?.query(&Wait { wait });
+        let call = self.change("removeDomains", &[&named.join(",")], wait)?;
         Ok(self.reported::<RemovedDomains>(call).await?.removed)
     }
 
     /// Turns the maintenance page on or off.
     pub async fn maintenance(&self, is_on: bool, wait: bool) -> Outcome {
-        self.call("setMaintenance", &[])?
-            .query(&Wait { wait })
-            .json(&Maintenance { enabled: is_on })
-            .send::<IgnoredAny>()
-            .await
-            .map(drop)
+        let call = self.change("setMaintenance", &[], wait)?;
+        call.json(&Maintenance { enabled: is_on }).send::<IgnoredAny>().await.map(drop)
     }
 
     /// Who may open it.
@@ -207,8 +203,7 @@ impl Backend {
 
     /// Changes that.
     pub async fn set_access(&self, access: Access, wait: bool) -> Outcome {
-        self.call("setAccess", &[])?
-            .query(&Wait { wait })
+        self.change("setAccess", &[], wait)?
             .json(&AccessMode { access })
             .send::<IgnoredAny>()
             .await
@@ -229,12 +224,12 @@ impl Backend {
         }
         let shared = spec.access_mode == api::AccessMode::ReadWriteMany;
         let body = NewVolume { name: name.into(), size: spec.size, storage_class: spec.storage_class, shared };
-        self.call("createVolume", &[])?.query(&Wait { wait }).json(&body).send().await
+        self.change("createVolume", &[], wait)?.json(&body).send().await
     }
 
     /// Lets one grow.
     pub async fn resize_volume(&self, name: &str, size: &str, wait: bool) -> Outcome<Volume> {
-        self.call("resizeVolume", &[name])?.query(&Wait { wait }).json(&VolumeSize { size: size.into() }).send().await
+        self.change("resizeVolume", &[name], wait)?.json(&VolumeSize { size: size.into() }).send().await
     }
 
     /// Deletes one that nothing mounts. Returns whether its claim is kept.

@@ -187,6 +187,7 @@ fn fields(process: &Process) -> BTreeMap<String, String> {
 mod tests {
     use super::super::snapshot;
     use super::*;
+    use crate::ops::not_ready_for;
 
     fn release(number: u32, was_live: bool, image: &str, processes: Value) -> Value {
         let spec = json!({"number": number, "image": {"reference": image}, "processes": processes});
@@ -237,10 +238,7 @@ mod tests {
     #[test]
     fn a_deploy_that_waits_for_its_registry_or_repository_is_undone_by_the_live_release() {
         let target = |reason: &str| {
-            let ready = json!({
-                "type": "Ready", "status": "False", "reason": reason, "message": "",
-                "lastTransitionTime": "2026-01-01T00:00:00Z",
-            });
+            let ready = not_ready_for(reason, "");
             let status = json!({"liveRelease": 2, "latestRelease": 2, "conditions": [ready]});
             let releases = [2, 1].map(|number| release(number, true, "a", json!({})));
             rollback_target(&snapshot(json!({"status": status, "releases": releases})))

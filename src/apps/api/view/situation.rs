@@ -73,12 +73,10 @@ mod tests {
 
     use super::super::snapshot;
     use super::*;
+    use crate::ops::not_ready_for;
 
     fn app(phase: &str, reason: &str, domains: Value) -> App {
-        let ready = json!({
-            "type": "Ready", "status": "False", "reason": reason, "message": "as it says",
-            "lastTransitionTime": "2026-01-01T00:00:00Z",
-        });
+        let ready = not_ready_for(reason, "as it says");
         snapshot(json!({"status": {"phase": phase, "conditions": [ready], "domains": domains}})).app
     }
 

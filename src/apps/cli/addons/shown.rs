@@ -1,9 +1,10 @@
 //! Add-ons and backups as people read them. Shell, for the clock alone.
 
-use bko_apps_core::api::DatabaseBackup;
+use bko_apps_addons_core::postgres::Provider;
+use bko_apps_core::api::{AddonStatus, BucketStatus, DatabaseBackup, PostgresSpec, PostgresStatus, RedisSpec};
 use bko_apps_core::bindings::AddonKind;
-use bko_base::{quantity, table};
-use serde_json::Value;
+use bko_base::{condition, quantity, table};
+use serde_json::{Value, json};
 
 use crate::cli::inspect::fields;
 use crate::cli::session::{age, cell};
@@ -33,8 +34,7 @@ pub(super) fn origin(addon: &Resource) -> Option<String> {
 }
 
 fn condition(addon: &Resource, type_: &str) -> Option<String> {
-    let mut conditions = addon.status.get("conditions")?.as_array()?.iter();
-    conditions.find(|one| one["type"] == type_).map(|one| text(&one["message"]))
+    condition::find(&addon.status_as::<AddonStatus>().conditions, type_).map(|found| found.message.clone())
 }
 
 pub(super) fn list(all: &[Resource]) -> String {
@@ -46,26 +46,26 @@ pub(super) fn list(all: &[Resource]) -> String {
 }
 
 pub(super) fn one(addon: &Resource) -> String {
-    let (name, status) = (&addon.name, |key: &str| addon.status.get(key));
+    let PostgresStatus { provider, version, last_good_backup, .. } = addon.status_as();
+    let BucketStatus { bucket, bytes: size, objects, .. } = addon.status_as();
     let settings = Vec::from_iter(addon.spec.iter().map(|(key, value)| format!("{key}: {}", text(value))));
-    let holds = status("bytes").and_then(Value::as_i64).zip(status("objects"));
     let variables = match addon.attached {
         true => addon.variables.join(", "),
-        false => format!("none, until `bko-install app attach {name}`"),
+        false => format!("none, until `bko-install app attach {}`", addon.name),
     };
-    let proved = (addon.kind == AddonKind::Postgres).then(|| status("lastGoodBackup").map_or("none".into(), text));
+    let proved = last_good_backup.map_or("none".into(), |time| text(&json!(time)));
     fields([
-        ("Name", Some(name.clone())),
+        ("Name", Some(addon.name.clone())),
         ("Phase", Some(format!("{}: {}", addon.phase, addon.message))),
-        ("Provider", status("provider").map(text)),
-        ("Version", status("version").map(text)),
+        ("Provider", provider),
+        ("Version", version),
         ("Endpoint", addon.endpoint.clone()),
-        ("Bucket", status("bucket").map(text)),
-        ("Holds", holds.map(|(size, objects)| format!("{} in {objects} objects", bytes(size)))),
+        ("Bucket", bucket),
+        ("Holds", size.zip(objects).map(|(size, objects)| format!("{} in {objects} objects", bytes(size)))),
         ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
         ("Restored", origin(addon)),
         ("Backups", schedule(addon)),
-        ("Last good", proved),
+        ("Last good", (addon.kind == AddonKind::Postgres).then_some(proved)),
         ("Warning", warning(addon)),
         ("Variables", Some(variables)),
     ])
@@ -80,11 +80,11 @@ pub(super) fn backups(all: &[DatabaseBackup]) -> String {
 }
 
 pub(super) fn deleted(addon: &Resource, with_data: bool, is_gone: bool) -> String {
-    let Resource { kind, name, spec, .. } = addon;
+    let Resource { kind, name, .. } = addon;
     let (done, verb) = (if is_gone { "Deleted" } else { "Deleting" }, kind.verb());
-    let is_cache = *kind == AddonKind::Redis && spec.get("persistent").is_none_or(|is| *is == false);
-    match spec.get("provider") {
-        Some(provider) if provider == "external" => format!("{done} {kind} {name}. The database itself is untouched."),
+    let is_cache = *kind == AddonKind::Redis && !addon.spec_as::<RedisSpec>().persistent;
+    match Provider::named(addon.spec_as::<PostgresSpec>().provider.as_deref()) {
+        Some(Provider::External) => format!("{done} {kind} {name}. The database itself is untouched."),
         _ if with_data || is_cache => format!("{done} {kind} {name}, with its data."),
         _ => format!(
             "{done} {kind} {name}. Its data is kept, and `bko-install app {verb} create {name}` with the same settings \

@@ -7,9 +7,9 @@ use base64::engine::general_purpose::STANDARD;
 use bko_apps_core::api::Issuer;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::edge::{self, AUTHORITY_SECRET};
+use bko_base::error::not_ready;
 use bko_base::printable;
 use bko_core::certificate::{LiveCertificate, LiveSecret, SecretData};
-use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, Output, OutputArgs, block_on, connect, report};
 use clap::Args;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -109,9 +109,9 @@ async fn read(global: &Global) -> Outcome<(LiveCertificate, Option<Issuer>)> {
         text = look().await?;
     }
     let Some(text) = text else {
-        let error = failed(format!("the authority is not made yet: {place} has no \"{CERTIFICATE}\""));
+        let error = not_ready(format!("the authority is not made yet: {place} has no \"{CERTIFICATE}\""));
         let hint = "the controller makes it when it starts; `bko-install cluster status` shows whether it runs";
-        return Err(Failure { code: Code::NotReady, ..error }.hint(hint));
+        return Err(error.hint(hint));
     };
     LiveCertificate::read_authority(&SecretData::from_iter([(CERTIFICATE, text)]))
         .map(|authority| (authority, issuer))

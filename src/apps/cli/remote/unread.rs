@@ -3,7 +3,7 @@
 //! A connection with unread input never closes, and the command's exit code never arrives. So a shell around the command
 //! marks its end in the error output, and reads on until the client has seen that mark and stopped sending.
 
-use crate::ops::one_off::SHELL;
+use crate::ops::one_off::in_shell;
 
 const MARK: &[u8] = b"\x01bko-command-ended\n";
 /// `exec` keeps the shell from taking the command for a word of its own.
@@ -11,7 +11,7 @@ const WATCH: &str = r#"(exec "$@"); code=$?; printf '\001bko-command-ended\n' >&
 
 /// The same command inside that shell.
 pub(super) fn watched(command: Vec<String>) -> Vec<String> {
-    [SHELL.into(), "-c".into(), WATCH.into(), "sh".into()].into_iter().chain(command).collect()
+    in_shell(WATCH, command)
 }
 
 /// Takes the mark out of the error output, however that is cut into pieces.

@@ -10,7 +10,7 @@ use kube::ResourceExt as _;
 
 use super::get;
 use crate::ops::context::{Context, Outcome, because, refused};
-use crate::ops::one_off::SHELL;
+use crate::ops::one_off::in_shell;
 
 /// CloudNativePG lets only its superuser in without a password. What that made would not belong to the app.
 const AS_OWNER: &str = "export PGDATABASE=app PGOPTIONS='-c role=app'; ";
@@ -61,9 +61,6 @@ impl Server {
     }
 
     pub(super) fn script(&self, text: &str, arguments: Vec<String>) -> Vec<String> {
-        [SHELL.into(), "-c".into(), format!("{}{text}", self.prelude), "sh".into()]
-            .into_iter()
-            .chain(arguments)
-            .collect()
+        in_shell(&format!("{}{text}", self.prelude), arguments)
     }
 }

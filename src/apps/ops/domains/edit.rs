@@ -10,6 +10,7 @@ use kube::ResourceExt as _;
 
 use super::Certificate;
 use crate::ops::context::{Outcome, usage};
+use crate::ops::update::set_annotation;
 
 /// The hosts without repetitions, if each can be added.
 pub(super) fn further_hosts(texts: &[String], platform: &str) -> Outcome<Vec<String>> {
@@ -98,10 +99,7 @@ pub(super) fn remove(app: &mut App, hosts: &[String]) {
 }
 
 fn mark(app: &mut App, hosts: &[String]) {
-    match hosts {
-        [] => app.annotations_mut().remove(ADDED),
-        _ => app.annotations_mut().insert(ADDED.into(), hosts.join(",")),
-    };
+    set_annotation(app, ADDED, (!hosts.is_empty()).then(|| hosts.join(",")));
 }
 
 #[cfg(test)]

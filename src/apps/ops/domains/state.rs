@@ -62,13 +62,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::ops::not_ready_for;
 
     #[test]
     fn behind_another_controller_the_hosts_are_inferred() {
-        let taken = json!({
-            "type": "Ready", "status": "False", "reason": TAKEN, "lastTransitionTime": "2026-01-01T00:00:00Z",
-            "message": "domains: www.a.test belongs to another project",
-        });
+        let taken = not_ready_for(TAKEN, "domains: www.a.test belongs to another project");
         let app = json!({
             "metadata": {"name": "shop"}, "spec": {"domains": ["a.test", "www.a.test"]},
             "status": {"url": "http://shop.apps.test", "conditions": [taken]},

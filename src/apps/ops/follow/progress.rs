@@ -114,13 +114,11 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::ops::not_ready_for;
 
     fn status(phase: &str, reason: &str, message: &str, mut rest: Value) -> AppStatus {
         rest["phase"] = json!(phase);
-        rest["conditions"] = json!([{
-            "type": "Ready", "status": "False", "reason": reason, "message": message,
-            "lastTransitionTime": "2026-01-01T00:00:00Z",
-        }]);
+        rest["conditions"] = json!([not_ready_for(reason, message)]);
         serde_json::from_value(rest).unwrap()
     }
 

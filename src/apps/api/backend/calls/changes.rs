@@ -10,7 +10,7 @@ use tokio_util::io::ReaderStream;
 use crate::api::Backend;
 use crate::api::wire::{
     Cancelled, ConfigChange, DeployQuery, Deployment, Detachment, LONGEST_TEXT, NewBinding, Redeploy, Resize, Restart,
-    Rollback, Scale, StoredSource, Wait,
+    Rollback, Scale, StoredSource,
 };
 use crate::ops::{Checked, Deploy, Order, Outcome, Submitted};
 
@@ -68,7 +68,7 @@ impl Backend {
 
     /// Ends the build and the release that are under way, and returns their numbers.
     pub async fn cancel(&self, wait: bool) -> Outcome<(Option<u32>, Option<u32>)> {
-        let Cancelled { build, release } = self.call("cancel", &[])?.query(&Wait { wait }).send().await?;
+        let Cancelled { build, release } = self.change("cancel", &[], wait)?.send().await?;
         Ok((build, release))
     }
 }

@@ -120,7 +120,9 @@ fn settings(cli: &Cli, args: &DeployArgs, committed: Option<&Tree>) -> Outcome<O
     let (file, notes) = match (&args.file, committed) {
         (Some(path), _) => (Some(file::open(path)?), Vec::new()),
         (None, Some(tree)) => settings_file::find(&args.folder, |name| tree.text(Path::new(name))).map_err(usage)?,
-        (None, None) => settings_file::find(&args.folder, |name| file::on_disk(&args.folder.join(name))).map_err(usage)?,
+        (None, None) => {
+            settings_file::find(&args.folder, |name| file::on_disk(&args.folder.join(name))).map_err(usage)?
+        }
     };
     notes.iter().for_each(|note| cli.say(note));
     match &file {

@@ -167,10 +167,8 @@ impl Backend {
             Some(Certificate::Secret(name)) => body.secret = Some(name),
             Some(Certificate::Uploaded { chain, key }) => (body.certificate, body.key) = (text(&chain), text(&key)),
         }
-        Ok(self
-            .reported::<AddedDomains>(self.change("addDomains", &[], wait)?.json(&body))
-            .await?
-            .domains)
+        let call = self.change("addDomains", &[], wait)?.json(&body);
+        Ok(self.reported::<AddedDomains>(call).await?.domains)
     }
 
     /// Removes hosts.
@@ -203,11 +201,7 @@ impl Backend {
 
     /// Changes that.
     pub async fn set_access(&self, access: Access, wait: bool) -> Outcome {
-        self.change("setAccess", &[], wait)?
-            .json(&AccessMode { access })
-            .send::<IgnoredAny>()
-            .await
-            .map(drop)
+        self.change("setAccess", &[], wait)?.json(&AccessMode { access }).send::<IgnoredAny>().await.map(drop)
     }
 
     /// Its volumes.

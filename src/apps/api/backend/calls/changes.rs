@@ -2,6 +2,7 @@
 
 use std::fs::File;
 
+use bko_api::LONGEST_BODY;
 use bko_api_client::Operation;
 use bko_base::printable;
 use futures::StreamExt as _;
@@ -31,10 +32,10 @@ impl Backend {
         self.call("putSource", &[sha256])?.upload(bytes, chunks).send::<StoredSource>().await.map(drop)
     }
 
-    /// Writes a request, with a note for its release. An archive at an address of its own needs a kubeconfig.
+    /// Writes a request, with a note for its release. What no endpoint takes needs a kubeconfig.
     pub async fn submit(&self, order: Order, note: Option<String>) -> Outcome<Submitted> {
-        if let (Self::Cluster(ctx), Order::Deploy(deploy)) = (self, &order)
-            && deploy.source.iter().flat_map(|source| &source.blob).any(|blob| blob.url.is_some())
+        if let Self::Cluster(ctx) = self
+            && may_exceed_the_api(&order)
         {
             return order.submit(ctx, note).await;
         }
@@ -70,5 +71,33 @@ impl Backend {
     pub async fn cancel(&self, wait: bool) -> Outcome<(Option<u32>, Option<u32>)> {
         let Cancelled { build, release } = self.change("cancel", &[], wait)?.send().await?;
         Ok((build, release))
+    }
+}
+
+/// An archive at an address of its own, or config vars that fit into their Secret and, with the escapes of JSON and a
+/// note, perhaps not into a body.
+fn may_exceed_the_api(order: &Order) -> bool {
+    match order {
+        Order::Deploy(deploy) => deploy.source.iter().flat_map(|source| &source.blob).any(|blob| blob.url.is_some()),
+        Order::Config { changes, .. } => serde_json::json!(changes).to_string().len() > LONGEST_BODY / 2,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_api::Reason;
+
+    use super::*;
+    use crate::api::Connection;
+
+    #[tokio::test]
+    async fn with_a_kubeconfig_the_limit_of_a_body_is_none_of_config_vars() {
+        let cluster = Connection::Cluster(kube::Client::new(axum::Router::<()>::new(), ""));
+        let changes = (0..6).map(|at| (format!("JSON_{at}"), Some("\"".repeat(100 << 10)))).collect();
+        let app = cluster.open("shop", drop).unwrap();
+        let problem = app.submit(Order::Config { changes, if_match: None }, None).await.unwrap_err().into_problem();
+        // They get as far as the cluster, which is empty.
+        assert_eq!(problem.reason, Reason::Unavailable, "{problem}");
     }
 }

@@ -5,10 +5,10 @@ mod written;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use bko_backup::{ArchiveWriter, Keep, Place, Recipient, S3Flags, SUFFIX, name_at};
+use bko_base::error::{Code, Failure, refused, usage};
 use bko_base::object::Live;
-use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, OutputArgs, connect, report};
 use jiff::Timestamp;
 use kube::Client;
@@ -118,9 +118,8 @@ impl Backup<'_> {
 
     async fn of_cluster(&self, client: &Client, found: &Found) -> Result<Written, Failure> {
         if JOURNAL.read::<Value>(client, &found.namespace).await?.is_some() {
-            let error = anyhow!("a restore has not ended, so an archive would hold only a part of the installation");
-            let hint = "run `bko-install cluster restore` again, or give it up with --abandon";
-            return Err(Failure::new(Code::Refused, error).hint(hint));
+            return Err(refused("a restore has not ended, so an archive would hold only a part of the installation")
+                .hint("run `bko-install cluster restore` again, or give it up with --abandon"));
         }
         let settings = &found.record.run.settings;
         let mut flags = self.args.installation.bundle();
@@ -191,7 +190,7 @@ impl Backup<'_> {
         let text = if given.is_empty() { configured.join("\n") } else { given.join("\n") };
         let recipients = Recipient::parse_list(&text).map_err(|error| Failure::new(Code::Usage, error))?;
         if recipients.is_empty() {
-            return Err(Failure::new(Code::Usage, anyhow!("there is no key to encrypt the archive to"))
+            return Err(usage("there is no key to encrypt the archive to")
                 .hint("make one with `age-keygen -o key.txt`, and give the public key that it prints as --recipient"));
         }
         Ok(recipients)
@@ -200,16 +199,15 @@ impl Backup<'_> {
     /// What `--to` means.
     fn target(&self, to: &str, id: &str, recipients: Vec<Recipient>) -> Result<Target, Failure> {
         let BackupArgs { s3, keep, .. } = self.args;
-        let usage = |error| Failure::new(Code::Usage, error);
         if to.ends_with(".age") {
             if keep.is_some() {
-                return Err(usage(anyhow!("--keep needs a place, and {to:?} is one archive")));
+                return Err(usage(format!("--keep needs a place, and {to:?} is one archive")));
             }
             let (place, name) = s3.object(to)?;
             return Ok(Target { place, name, recipients, keep: None });
         }
         if !to.contains("://") && !to.ends_with('/') && !Path::new(to).is_dir() {
-            let error = anyhow!("{to:?} is neither an archive nor a folder");
+            let error = format!("{to:?} is neither an archive nor a folder");
             return Err(usage(error).hint(format!("end an archive's name with {SUFFIX}, and a new folder's with /")));
         }
         Ok(Target {

@@ -8,6 +8,7 @@ use anyhow::{Context as _, anyhow};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bko_backup::{Addressing, Credentials, Place, S3Settings};
+use bko_base::error::{Failure, not_ready};
 use bko_base::names::OPERATOR_NAMESPACE;
 use bko_base::object::Live;
 use bko_core::manifest::Rendered;
@@ -16,7 +17,6 @@ use bko_core::plan::{Record, Settings};
 use bko_core::profile::{Values, kept_defaults};
 use bko_engine::cli::Global;
 use bko_engine::cli::bundle::{self, BundleArgs, Recorded};
-use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cluster::{Cluster, Limits, record};
 use http::HeaderValue;
 use kube::Client;
@@ -139,7 +139,7 @@ pub(crate) async fn find(client: &Client, global: &Global, namespace: Option<&st
 /// As [`find`], where there has to be one.
 pub(crate) async fn expect(client: &Client, global: &Global, namespace: Option<&str>) -> Result<Found, Failure> {
     find(client, global, namespace).await?.ok_or_else(|| {
-        Failure::new(Code::NotReady, anyhow!("nothing is installed in this cluster"))
+        not_ready("nothing is installed in this cluster")
             .hint("choose another cluster with --context; to read backups without an installation, use --from")
     })
 }

@@ -17,10 +17,10 @@ mod survey;
 
 use std::path::Path;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use bko_backup::{Archive, Identity};
+use bko_base::error::{Failure, usage};
 use bko_base::names::OPERATOR_NAMESPACE;
-use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, connect, report};
 use kube::Client;
 
@@ -70,7 +70,7 @@ async fn open<'a>(
             OF_CLUSTER => ("a state folder", "name the folder to restore with --state-dir"),
             _ => ("a cluster", "leave --state-dir out"),
         };
-        return Err(Failure::new(Code::Usage, anyhow!("{location} is an archive of {what}")).hint(hint));
+        return Err(usage(format!("{location} is an archive of {what}")).hint(hint));
     }
     let plan = Plan::new(name, location, &opened);
     Ok((opened, plan))

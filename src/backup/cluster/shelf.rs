@@ -5,10 +5,10 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use bko_backup::{Backup, Place, S3Flags};
+use bko_base::error::{Failure, failed, usage};
 use bko_engine::cli::bundle::BundleArgs;
-use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, connect, report};
 
 use crate::installation::{self, Installation};
@@ -102,7 +102,7 @@ impl SourceArgs {
 }
 
 pub(crate) fn no_place(flags: &str) -> Failure {
-    Failure::new(Code::Usage, anyhow!("the installation has no place for backups"))
+    usage("the installation has no place for backups")
         .hint(format!("name one with {flags}, or set backup.url as in docs/operate/backup.md"))
 }
 
@@ -124,8 +124,8 @@ impl Source {
         });
         let Some(newest) = all.first() else {
             let which = name.map_or("that was read back".to_owned(), |name| format!("{name:?}"));
-            let error = anyhow!("{} has no archive {which}", self.place);
-            return Err(Failure::new(Code::Failed, error).hint("`bko-install cluster backups` lists what is there"));
+            let error = format!("{} has no archive {which}", self.place);
+            return Err(failed(error).hint("`bko-install cluster backups` lists what is there"));
         };
         if let Some(other) = all.iter().find(|other| other.installation != newest.installation) {
             let other = other.listed().name;

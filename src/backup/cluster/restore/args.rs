@@ -2,10 +2,9 @@
 
 use std::path::PathBuf;
 
-use anyhow::anyhow;
+use bko_base::error::{Failure, usage};
 use bko_base::names::{dns_label, object_name};
 use bko_engine::cli::Output;
-use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::commands::cluster::InitArgs;
 
 use crate::contract::Conflict;
@@ -79,8 +78,8 @@ impl RestoreArgs {
 
     pub(super) fn check(&self) -> Result<(), Failure> {
         if !self.init.choice.only.is_empty() || !self.init.choice.skip.is_empty() {
-            let error = anyhow!("a restore installs all components, so it takes neither --only nor --skip");
-            return Err(Failure::new(Code::Usage, error).hint("choose projects with --project"));
+            return Err(usage("a restore installs all components, so it takes neither --only nor --skip")
+                .hint("choose projects with --project"));
         }
         Ok(())
     }

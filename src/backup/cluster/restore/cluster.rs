@@ -2,10 +2,9 @@
 
 use std::cell::RefCell;
 
-use anyhow::anyhow;
+use bko_base::error::{Failure, refused};
 use bko_base::object::Live;
 use bko_engine::cli::Global;
-use bko_engine::cli::exit::{Code, Failure};
 use kube::Client;
 use serde_json::Value;
 
@@ -132,8 +131,8 @@ impl<'a> Run<'a> {
         if differing.is_empty() || self.args.conflict() != Conflict::Fail || self.goal.is_resumed {
             return Ok(());
         }
-        let error = anyhow!("the cluster has these in another state than the archive: {}", names(differing));
-        Err(Failure::new(Code::Refused, error).hint("keep them with --conflict skip, or replace them with --overwrite"))
+        let error = format!("the cluster has these in another state than the archive: {}", names(differing));
+        Err(refused(error).hint("keep them with --conflict skip, or replace them with --overwrite"))
     }
 
     async fn plan_keys(&'a self, plan: &mut Plan<'a>, opened: &'a Opened) -> Result<(), Failure> {

@@ -2,9 +2,8 @@
 
 use std::io::IsTerminal as _;
 
-use anyhow::anyhow;
+use bko_base::error::{self, Failure};
 use bko_base::printable::printable;
-use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, Output, report};
 use futures::future::LocalBoxFuture;
 use serde_json::{Value, json};
@@ -112,7 +111,7 @@ async fn run(
         }
         countdown.tick();
     }
-    if failed.is_empty() { Ok(()) } else { Err(Failure::new(Code::Failed, anyhow!(failed.join("\n")))) }
+    if failed.is_empty() { Ok(()) } else { Err(error::failed(failed.join("\n"))) }
 }
 
 fn unfinished(failure: Failure) -> Failure {
@@ -121,7 +120,7 @@ fn unfinished(failure: Failure) -> Failure {
 }
 
 async fn confirm() -> Result<(), Failure> {
-    let refused = || Failure::new(Code::Refused, anyhow!("nothing was written")).hint("carry the plan out with --yes");
+    let refused = || error::refused("nothing was written").hint("carry the plan out with --yes");
     if !std::io::stdin().is_terminal() {
         return Err(refused());
     }
@@ -133,6 +132,8 @@ async fn confirm() -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
+
+    use anyhow::anyhow;
 
     use super::*;
 

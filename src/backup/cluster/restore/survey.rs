@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
+use bko_base::error::{Failure, refused, usage};
 use bko_base::object::{Live, ObjectId};
 use bko_core::plan::Settings;
 use bko_engine::cli::Global;
-use bko_engine::cli::exit::{Code, Failure};
 use jiff::Timestamp;
 use kube::Client;
 use serde_json::{Value, json};
@@ -50,16 +50,16 @@ impl Goal {
         // An uninstall has taken away what that one had done.
         let begun = begun.filter(|begun| found.is_some() || (begun.is_fresh && begun.reached == Reached::Nothing));
         if let Some(begun) = begun.as_ref().filter(|begun| begun.asked != asked) {
-            let error = anyhow!("another restore has not ended: {}", begun.asked);
-            return Err(Failure::new(Code::Refused, error).hint("ask for the same again, or give it up with --abandon"));
+            let error = format!("another restore has not ended: {}", begun.asked);
+            return Err(refused(error).hint("ask for the same again, or give it up with --abandon"));
         }
         let is_resumed = begun.is_some();
         let (mark, is_fresh, name) = (Timestamp::now().to_string(), found.is_none(), name.to_owned());
         let journal =
             begun.unwrap_or(Journal { name, asked, mark, is_fresh, leases: Vec::new(), reached: Reached::Nothing });
         if !journal.is_fresh && args.has_values() {
-            let error = anyhow!("this cluster has an installation, whose values and image a restore does not change");
-            return Err(Failure::new(Code::Usage, error).hint("change them with `bko-install cluster init`"));
+            return Err(usage("this cluster has an installation, whose values and image a restore does not change")
+                .hint("change them with `bko-install cluster init`"));
         }
         let flags = &args.init.bundle;
         let mut settings = found.as_ref().map_or(record, |found| &found.record).run.settings.clone();
@@ -78,7 +78,7 @@ fn asked(opened: &Opened, args: &RestoreArgs) -> Result<Asked, Failure> {
     let (held, projects) = (opened.projects()?, BTreeSet::from_iter(args.project.iter().cloned()));
     if let Some(unknown) = projects.difference(&held).next() {
         let hint = format!("it holds {} projects: {}", held.len(), excerpt(held.iter()));
-        return Err(Failure::new(Code::Usage, anyhow!("the archive has no project {unknown:?}")).hint(hint));
+        return Err(usage(format!("the archive has no project {unknown:?}")).hint(hint));
     }
     let classes = args.map_storage_class.iter().cloned().collect();
     Ok(Asked { archive: opened.id.clone(), projects: projects.into_iter().collect(), classes })
@@ -103,10 +103,8 @@ fn same_namespaces(opened: &Opened, installation: &Installation) -> Result<(), F
     let now = installation.namespaces();
     for (name, was) in &opened.manifest.namespaces {
         if let Some(is) = now.get(name).filter(|is| *is != was) {
-            let error = anyhow!("value {name:?} is {is:?} here and {was:?} in the archive");
-            return Err(
-                Failure::new(Code::Refused, error).hint("a restore cannot move an installation: keep that value")
-            );
+            let error = format!("value {name:?} is {is:?} here and {was:?} in the archive");
+            return Err(refused(error).hint("a restore cannot move an installation: keep that value"));
         }
     }
     Ok(())

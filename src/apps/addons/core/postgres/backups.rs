@@ -39,15 +39,12 @@ pub fn has_failed(status: &PostgresStatus) -> bool {
 /// `None` if the database is not meant to be backed up by a schedule.
 pub fn due(database: &Postgres) -> Option<Timestamp> {
     let status = database.status.as_ref()?;
-    let reason = condition::find(&status.addon.conditions, BACKUPS)?.reason.as_str();
-    let Postgres { metadata, spec, .. } = database;
-    if reason == "NoPlace" || (status.provider.as_deref() == Some("external") && spec.backups.is_none()) {
+    if condition::find(&status.addon.conditions, BACKUPS)?.reason == "NoPlace" {
         return None;
     }
-    let since = status.last_good_backup.as_ref().or(metadata.creation_timestamp.as_ref())?.0;
-    let name = format!("{}/{}", metadata.namespace.as_ref()?, metadata.name.as_ref()?);
+    let since = status.last_good_backup.as_ref().or(database.metadata.creation_timestamp.as_ref())?.0;
     // No backup follows from a schedule that cannot be read, so one is missing from then on.
-    Schedule::of(&spec.backups.clone().unwrap_or_default(), &name).map_or(Some(since), |it| it.due(since, &[]))
+    schedule(database, status)?.map_or(Some(since), |it| it.due(since, &[]))
 }
 
 fn last_failure(status: &PostgresStatus) -> Option<&DatabaseBackup> {
@@ -110,10 +107,11 @@ pub(super) fn keep(
 }
 
 /// `None` for an external database, unless its spec asks for backups: its provider usually makes them.
-fn schedule(pass: &Pass<'_>, database: &Postgres, status: &PostgresStatus) -> Option<Result<Schedule, String>> {
+fn schedule(database: &Postgres, status: &PostgresStatus) -> Option<Result<Schedule, String>> {
     let is_own = status.provider.as_deref() != Some("external");
     let backups = database.spec.backups.clone().or_else(|| is_own.then(Default::default))?;
-    Some(Schedule::of(&backups, &format!("{}/{}", pass.namespace, pass.name)))
+    let (namespace, name) = (database.metadata.namespace.as_ref()?, database.metadata.name.as_ref()?);
+    Some(Schedule::of(&backups, &format!("{namespace}/{name}")))
 }
 
 /// Whether a backup is to begin now, and on which request.
@@ -134,7 +132,7 @@ fn wanted(
         return Some(Some(asked.into()));
     }
     let created = pass.metadata.creation_timestamp.as_ref()?.0;
-    let due = schedule(pass, database, status).filter(|_| has_place)?.ok()?.due(created, &status.backups)?;
+    let due = schedule(database, status).filter(|_| has_place)?.ok()?.due(created, &status.backups)?;
     (due <= now).then_some(None)
 }
 
@@ -205,7 +203,7 @@ fn tell(pass: &Pass<'_>, database: &Postgres, status: &mut PostgresStatus) -> Op
     let retention = schedule::retention_hours(&database.spec.backups.clone().unwrap_or_default());
     let disk = database.spec.backups.as_ref().map_or(Ok(None), schedule::disk_gibibytes);
     let limit = "it can return to a backup, and not to a point in time between two";
-    let (reason, message) = match (schedule(pass, database, status), retention, last_failure(status)) {
+    let (reason, message) = match (schedule(database, status), retention, last_failure(status)) {
         _ if pass.config.backup.url.is_empty() => ("NoPlace", format!("it is not backed up: {NO_PLACE}")),
         (Some(Err(why)), ..) => ("InvalidSchedule", format!("it is backed up only on request: {why}")),
         (.., Some(DatabaseBackup { name, phase, message, .. })) => {

@@ -61,7 +61,7 @@ pub(super) fn keep(
     }
     let name = jobs::name(pass.metadata, "restore");
     let task = jobs::task(pass, (database, status), (name, pod::RESTORE), &recovery.from, order);
-    match task.map_or_else(|why| super::jobs::failed(&why), |task| jobs.run(pass, &task, true)) {
+    match task.map_or_else(|why| jobs::failed(&why), |task| jobs.run(pass, &task, true)) {
         Outcome::Running(how) => (restoring(&how), Vec::new()),
         Outcome::Failed(problem) => {
             let why = problem.line();

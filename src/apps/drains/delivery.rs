@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
 
 use crate::buffer::Batch;
-use crate::format::Encoder;
 use crate::ledger::{Part, Trouble};
 use crate::position::Origin;
 use crate::reader::Drain;
 use crate::receiver::Receiver;
 
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 /// So often a batch is cut off before its records are suspected.
 const CUTS: u32 = 3;
 
@@ -113,14 +113,8 @@ impl<'a> Delivery<'a> {
 
     /// Announces a gap in the place of a line. If that is refused too, the line was not at fault, and so it stays.
     async fn replace(&mut self, bytes: usize, refusal: &Trouble) -> Result<String, Trouble> {
-        let Drain { format, project, clock, .. } = self.drain;
         let (gap, mut record) = (format!("a record of {bytes} bytes is left out: {refusal}"), Vec::new());
-        Encoder::new(*format, project, &Origin::forwarder(), true).write(
-            &mut record,
-            clock.now(),
-            gap.as_bytes(),
-            drop,
-        );
+        self.drain.encoder(&Origin::forwarder(), true).write(&mut record, self.drain.clock.now(), gap.as_bytes(), drop);
         self.send(&record).await.map(|()| gap)
     }
 
@@ -133,7 +127,7 @@ impl<'a> Delivery<'a> {
         if self.failures > 0 || [Trouble::ADDRESS_REFUSED, "Timeout"].contains(&trouble.reason) {
             lock(&self.drain.ledger).set(Part::Receiver, Some(trouble));
         }
-        tokio::time::sleep(Duration::from_millis(500 << self.failures.min(6)).min(LONGEST_PAUSE)).await;
+        tokio::time::sleep(BACKOFF.pause(self.failures)).await;
         self.failures += 1;
     }
 

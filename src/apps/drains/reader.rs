@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bko_base::clock::Clock;
+use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
 use bko_runtime::watches::Cache;
 use jiff::Timestamp;
@@ -24,6 +25,7 @@ use crate::position::{Mark, Origin, Position};
 const DOUBT: Duration = Duration::from_secs(2);
 /// So many requests in a row fail before the status says so.
 const PATIENCE: u32 = 4;
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(16));
 
 /// What the tasks of one drain share.
 pub(crate) struct Drain {
@@ -41,8 +43,12 @@ pub(crate) struct Drain {
 }
 
 impl Drain {
+    pub(crate) fn encoder(&self, origin: &Origin, is_gap: bool) -> Encoder {
+        Encoder::new(self.format, &self.project, origin, is_gap)
+    }
+
     pub(crate) fn announce(&self, batch: &mut Batch, origin: &Origin, gap: String) {
-        batch.push(&Encoder::new(self.format, &self.project, origin, true), self.clock.now(), gap.as_bytes());
+        batch.push(&self.encoder(origin, true), self.clock.now(), gap.as_bytes());
         batch.gaps.push(gap);
     }
 
@@ -73,7 +79,7 @@ pub(crate) struct Reader {
 
 impl Reader {
     pub(crate) fn new(drain: Arc<Drain>, uid: Arc<str>, position: Position) -> Self {
-        let encoder = Encoder::new(drain.format, &drain.project, &position.origin, false);
+        let encoder = drain.encoder(&position.origin, false);
         let pod = drain.pod(&position.origin.pod, &uid).unwrap_or_default();
         Self {
             drain,
@@ -184,7 +190,7 @@ impl Reader {
             let trouble = Trouble::new("LogUnreadable", format!("cannot read the log of pod {pod}: {why}"));
             lock(&self.drain.ledger).set(Part::Pod(pod.clone()), Some(trouble));
         }
-        Duration::from_millis(500 << self.failures.min(5))
+        BACKOFF.pause(self.failures)
     }
 
     fn recover(&mut self) {

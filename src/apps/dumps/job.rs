@@ -52,9 +52,7 @@ impl Job<'_> {
     }
 
     pub(crate) fn identity(&self) -> anyhow::Result<Identity> {
-        let mut secret = [0; 32];
-        hex::decode_to_slice(self.secret(KEY)?, &mut secret).ok().context("the Job's key is not 64 digits")?;
-        Ok(Identity::derive(&secret))
+        Identity::from_hex(&self.secret(KEY)?).ok().context("the Job's key is not 64 digits")
     }
 
     /// The operator's public keys.

@@ -76,6 +76,9 @@ pub const FAMILY: Family = Family {
 /// The registry's Service.
 const SERVICE: &str = "registry";
 
+/// How many objects a finding names.
+const SHOWN: usize = 5;
+
 /// The configuration that an installation gives its controller, read as the controller reads it.
 ///
 /// # Errors
@@ -133,6 +136,12 @@ fn requirements(rendered: &Rendered) -> Requirements {
     permissions.extend(["create", "get", "delete"].map(|verb| may(verb, "", "pods", Some(NAMESPACE))));
     let lists = [address::RANGES, address::SERVICES].map(str::to_owned).into();
     Requirements { lists, permissions, ..Requirements::default() }
+}
+
+/// `a, b, c, d, e and 3 more`.
+fn excerpt(names: &[String]) -> String {
+    let more = if names.len() > SHOWN { format!(" and {} more", names.len() - SHOWN) } else { String::new() };
+    names[..names.len().min(SHOWN)].join(", ") + &more
 }
 
 fn is_folder(text: &str) -> bool {

@@ -7,9 +7,9 @@ use bko_core::preflight::{Check, Finding};
 use bko_engine::cluster::{ApiAnswer, Cluster, RequestError};
 use serde_json::Value;
 
+use super::excerpt;
+
 const ADDONS: Check = Check::new(410, "addons");
-/// How many objects a finding names.
-const SHOWN: usize = 5;
 
 pub(super) async fn health(cluster: &Cluster) -> Result<Vec<Finding>, RequestError> {
     let mut found = Found::default();
@@ -70,19 +70,15 @@ impl Found {
     }
 
     fn findings(&self) -> Vec<Finding> {
-        let some = |names: &[String]| match names.len().checked_sub(SHOWN + 1) {
-            Some(rest) => format!("{} and {} more", names[..SHOWN].join(", "), rest + 1),
-            None => names.join(", "),
-        };
         let mut findings = Vec::new();
         if !self.failed.is_empty() {
             let hint = "the status of each says the cure: `kubectl describe KIND NAME -n NAMESPACE`";
-            findings.push(ADDONS.warn(format!("add-ons have failed: {}", some(&self.failed)), hint));
+            findings.push(ADDONS.warn(format!("add-ons have failed: {}", excerpt(&self.failed)), hint));
         } else if self.all > 0 {
             findings.push(ADDONS.ok(format!("{} of {} add-ons are ready", self.ready, self.all)));
         }
         if !self.kept.is_empty() {
-            findings.push(ADDONS.ok(format!("claims keep the data of deleted add-ons: {}", some(&self.kept))));
+            findings.push(ADDONS.ok(format!("claims keep the data of deleted add-ons: {}", excerpt(&self.kept))));
         }
         findings
     }

@@ -9,13 +9,10 @@ use bko_apps_core::config::REGISTRY;
 use bko_core::preflight::{Check, Finding};
 use serde_json::{Value, json};
 
-use super::SERVICE;
+use super::{SERVICE, excerpt};
 
 /// Whether each node reaches the registry.
 pub const PULL: Check = Check::new(400, "registry-pull");
-
-/// How many nodes a finding names.
-const SHOWN: usize = 5;
 
 /// What came of a pull.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,9 +92,8 @@ pub fn findings(nodes: &BTreeMap<String, (Outcome, String)>) -> Vec<Finding> {
     let finding = |outcome| {
         let these: Vec<_> = nodes.iter().filter(|(_, (of, _))| *of == outcome).collect();
         let (first, (_, why)) = these.first()?;
-        let shown: Vec<&str> = these.iter().take(SHOWN).map(|(name, _)| name.as_str()).collect();
-        let more = if these.len() > SHOWN { format!(" and {} more", these.len() - SHOWN) } else { String::new() };
-        let names = format!("node{} {}{more}", if these.len() > 1 { "s" } else { "" }, shown.join(", "));
+        let names = Vec::from_iter(these.iter().map(|(name, _)| name.to_string()));
+        let names = format!("node{} {}", if these.len() > 1 { "s" } else { "" }, excerpt(&names));
         let why = if these.len() > 1 { format!("{first}: {why}") } else { why.clone() };
         Some(match outcome {
             Outcome::Reached => PULL.ok(format!("{REGISTRY} answers the pulls of {names}")),

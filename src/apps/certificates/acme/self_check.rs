@@ -64,7 +64,11 @@ mod tests {
 
     #[test]
     fn metadata_services_are_not_called() {
-        let routed = ["192.0.2.1", "2001:db8::1", "169.254.0.1", "::ffff:169.254.0.1", "168.63.129.16", "0.0.0.0"];
-        assert_eq!(routed.map(|text| is_routed(text.parse().unwrap())), [true, true, false, false, false, false]);
+        let routed = |text: &str| is_routed(text.parse().unwrap());
+        assert_eq!(["192.0.2.1", "2001:db8::1"].map(routed), [true; 2]);
+        assert_eq!(
+            ["169.254.0.1", "::ffff:169.254.0.1", "fe80::1", "168.63.129.16", "0.0.0.0"].map(routed),
+            [false; 5]
+        );
     }
 }

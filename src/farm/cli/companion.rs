@@ -1,6 +1,7 @@
 //! `bko-install companion`.
 
-use bko_engine::cli::exit::{Code, Failure};
+use bko_base::error::{not_ready};
+use bko_engine::cli::exit::Failure;
 use bko_engine::cli::log::LogArgs;
 use bko_engine::cli::{Global, block_on};
 use clap::{Args, Subcommand};
@@ -40,8 +41,7 @@ pub fn run(command: CompanionCommand, global: &Global) -> Result<(), Failure> {
         Some(Hook::Started(args)) => block_on(async { Ok(handover::started(args).await?) }),
         Some(Hook::WaitIdle(args)) => block_on(async {
             if hook::wait_idle(&args).await {
-                let error = anyhow::anyhow!("builds may still be running after {} s", args.drain_seconds);
-                return Err(Failure::new(Code::NotReady, error));
+                return Err(not_ready(format!("builds may still be running after {} s", args.drain_seconds)));
             }
             Ok(())
         }),

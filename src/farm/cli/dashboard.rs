@@ -2,8 +2,8 @@
 
 use std::io::IsTerminal as _;
 
-use anyhow::anyhow;
-use bko_engine::cli::exit::{Code, Failure};
+use bko_base::error::{failed, refused};
+use bko_engine::cli::exit::Failure;
 use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
 use clap::Args;
 
@@ -50,14 +50,13 @@ pub fn run(args: &DashboardArgs, global: &Global) -> Result<(), Failure> {
 
 async fn link(state: &StateArgs, global: &Global) -> Result<Link, Failure> {
     let Some((layout, info)) = preferred(state, global).await? else {
-        return Err(Failure::new(Code::Failed, anyhow!("this verb is for a farm that you run on this host")).hint(
+        return Err(failed("this verb is for a farm that you run on this host").hint(
             "start one with `bko-install up`, or use sudo for that of root; a cluster's dashboard opens with \
              `bko-install cluster dashboard`",
         ));
     };
     if info.dashboard.is_none() {
-        let error = anyhow!("the farm on \"{}\" serves no dashboard", layout.root().display());
-        return Err(Failure::new(Code::Refused, error)
+        return Err(refused(format!("the farm on \"{}\" serves no dashboard", layout.root().display()))
             .hint("start it again with `bko-install up --dashboard-addr 127.0.0.1:PORT`"));
     }
     ops::link(&layout).await

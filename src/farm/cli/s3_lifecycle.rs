@@ -1,8 +1,8 @@
 //! `bko-install s3-lifecycle`.
 #![expect(clippy::disallowed_methods, reason = "shell: reads credentials from the environment")]
 
-use anyhow::anyhow;
-use bko_engine::cli::exit::{Code, Failure};
+use bko_base::error::{usage};
+use bko_engine::cli::exit::Failure;
 use bko_engine::cli::{Output, OutputArgs, block_on, report};
 use bko_farm_core::cold_cache::{self, expiry::Expiry, signature::Signer};
 use bko_farm_core::config::{FarmConfig, declaration, description};
@@ -54,7 +54,7 @@ fn days(value: &str) -> u32 {
 pub fn run(args: &LifecycleArgs) -> Result<(), Failure> {
     let required = |name: &str| {
         variable(name).ok_or_else(|| {
-            Failure::new(Code::Usage, anyhow!("{name} is not set"))
+            usage(format!("{name} is not set"))
                 .hint("in a cluster, it is a key of the Secret that s3.credsSecret names")
         })
     };

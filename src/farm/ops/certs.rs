@@ -3,12 +3,13 @@
 pub mod list;
 pub mod rotate;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
+use bko_base::error::{failed, self};
 use bko_core::certificate::{CertificateSpec, LiveCertificate, LiveSecret, Role, SecretData, Usage};
 use bko_core::manifest::{self, Declarations};
 use bko_core::profile::{self, Request};
 use bko_engine::cli::bundle::usage;
-use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::exit::Failure;
 use bko_engine::cli::session;
 use bko_engine::cluster::client::plain;
 use bko_engine::cluster::{Cluster, exported};
@@ -59,8 +60,7 @@ fn known(declared: &Declarations, renew: &[String]) -> Result<(), Failure> {
     match renew.iter().find(|name| !leaves.contains(&name.as_str())) {
         None => Ok(()),
         Some(name) => {
-            let error = anyhow!("--renew: \"{name}\" is none of {}", leaves.join(", "));
-            Err(Failure::new(Code::Usage, error).hint("an authority is replaced by `bko-install certs rotate`"))
+            Err(error::usage(format!("--renew: \"{name}\" is none of {}", leaves.join(", "))).hint("an authority is replaced by `bko-install certs rotate`"))
         }
     }
 }
@@ -100,7 +100,7 @@ pub async fn declarations(client: &kube::Client, namespace: &str) -> Result<Decl
     let maps: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
     let map = maps.get_opt(name).await.map_err(|error| plain(&error))?;
     let text = map.and_then(|map| map.data?.remove(key)).ok_or_else(|| {
-        Failure::new(Code::Failed, anyhow!("there is no ConfigMap \"{namespace}/{name}\" with key \"{key}\"")).hint(
+        failed(format!("there is no ConfigMap \"{namespace}/{name}\" with key \"{key}\"")).hint(
             "`bko-install cluster init` makes it, unless certificates are made by others; another namespace is \
                    named with --operator-namespace",
         )

@@ -1,8 +1,9 @@
 //! What a client of the farm needs: address, token and certificate.
 
 use anyhow::{Context as _, anyhow};
+use bko_base::error::{failed};
 use bko_core::certificate::{LiveCertificate, LiveSecret, SecretData};
-use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::exit::Failure;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -156,6 +157,5 @@ fn valid(data: &SecretData, path: &str, hint: &str) -> Result<LiveCertificate, F
     if certificate.not_after > Timestamp::now() {
         return Ok(certificate);
     }
-    let error = anyhow!("the certificate in {path} has expired on {}", certificate.not_after);
-    Err(Failure::new(Code::Failed, error).hint(hint))
+    Err(failed(format!("the certificate in {path} has expired on {}", certificate.not_after)).hint(hint))
 }

@@ -6,7 +6,8 @@ use std::io::{Read as _, Seek as _};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
+use bko_base::error::{failed};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::project::{Page, Summary};
@@ -140,7 +141,7 @@ pub fn refused(error: AskError) -> Failure {
         AskError::Refused(StatusCode::CONFLICT, _) => (Code::Refused, None),
         // The farm gives a reason for all that it refuses, but for a call that it does not know.
         AskError::Refused(StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED, why) if why.is_empty() => {
-            return Failure::new(Code::Failed, anyhow!("the running farm does not know this command")).hint(RESTART);
+            return failed("the running farm does not know this command").hint(RESTART);
         }
         AskError::Broken(cause) if cause.is::<serde_json::Error>() => (Code::Failed, Some(RESTART)),
         AskError::Refused(StatusCode::NOT_FOUND, _) => (Code::Failed, Some(LISTS)),

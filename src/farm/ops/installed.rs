@@ -1,9 +1,10 @@
 //! What the installation itself says: the server's configuration. The reference and
 //! our earlier versions have none, so the arguments of their Deployment count.
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
+use bko_base::error::{failed};
 use bko_base::names::domain_or_nothing;
-use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::exit::Failure;
 use bko_engine::cluster::client::plain;
 use bko_farm_core::config::{FILE, FarmConfig, SERVER_CONFIG_MAP};
 use bko_farm_core::names::DAEMON_PORT;
@@ -92,7 +93,7 @@ fn decide(deployment: Lookup<Deployment>, map: Lookup<ConfigMap>, name: &str) ->
             Ok(Installed::from(&config))
         }
         (Found(_), Absent) => {
-            Err(Failure::new(Code::Failed, anyhow!("there is no {name}")).hint("`bko-install cluster init` makes it"))
+            Err(failed(format!("there is no {name}")).hint("`bko-install cluster init` makes it"))
         }
         (Found(deployment), Forbidden(map)) => {
             let token = volumes(&deployment).find(|volume| volume.name == "token");

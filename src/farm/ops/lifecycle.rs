@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
-use bko_engine::cli::exit::{Code, Failure};
+use bko_base::error::{failed};
+use bko_engine::cli::exit::Failure;
 use bko_farm_core::cold_cache::expiry::{Expiry, error_code};
 use bko_farm_core::cold_cache::signature::Signer;
 use bko_runtime::http_client::{self, Proxy};
@@ -91,7 +92,7 @@ impl Bucket {
             }
             _ => "check that the bucket exists in this region, at this endpoint",
         };
-        Failure::new(Code::Failed, anyhow!("cannot {verb} {}?lifecycle: {} {code}", self.url, status.as_u16()))
+        failed(format!("cannot {verb} {}?lifecycle: {} {code}", self.url, status.as_u16()))
             .hint(format!("{hint}. To expire objects yourself, install with s3.lifecycle.enabled=false"))
     }
 }

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use bko_base::error::{failed};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cluster::client::plain;
 use bko_farm_core::api::{self, BuildProject};
@@ -95,8 +96,7 @@ async fn pages(api: &RoutingApi) -> Result<Vec<Summary>, Failure> {
             (first, _) => first.is_some() || page.next.is_none(),
         };
         if !goes_on {
-            let error = anyhow::anyhow!("{} repeats its list of projects without an end", api.base);
-            return Err(Failure::new(Code::Failed, error).hint("is this the address of the routing API itself?"));
+            return Err(failed(format!("{} repeats its list of projects without an end", api.base)).hint("is this the address of the routing API itself?"));
         }
         projects.extend(page.projects);
         match page.next {

@@ -1,6 +1,6 @@
 //! Reads the Secrets of an installation.
 
-use anyhow::anyhow;
+use bko_base::error::{failed};
 use bko_base::names::object_name;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cluster::client::plain;
@@ -16,7 +16,7 @@ pub(super) async fn get(client: &kube::Client, namespace: &str, name: &str) -> R
 
 /// The Secret. `hint` says what to do when it is not there.
 pub(super) async fn require(client: &kube::Client, namespace: &str, name: &str, hint: &str) -> Result<Secret, Failure> {
-    let missing = || Failure::from(anyhow!("there is no Secret \"{namespace}/{name}\"")).hint(hint);
+    let missing = || failed(format!("there is no Secret \"{namespace}/{name}\"")).hint(hint);
     get(client, namespace, name).await?.ok_or_else(missing)
 }
 
@@ -25,7 +25,7 @@ pub(super) fn refused(verb: &str, namespace: &str, name: &str, error: &kube::Err
     let what = format!("{} Secret \"{namespace}/{name}\"", if verb == "get" { "read" } else { "write" });
     if matches!(error, kube::Error::Api(status) if status.code == 403) {
         let hint = format!("check with: kubectl --namespace {namespace} auth can-i {verb} secret/{name}");
-        return Failure::new(Code::Failed, anyhow!("not allowed to {what}")).hint(hint);
+        return failed(format!("not allowed to {what}")).hint(hint);
     }
     plain(error).context(format!("cannot {what}")).into()
 }

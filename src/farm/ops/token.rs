@@ -3,8 +3,9 @@
 use anyhow::anyhow;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bko_base::error::{failed, refused};
 use bko_base::names::INSTALLER_MANAGER;
-use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::exit::Failure;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
@@ -42,7 +43,7 @@ pub async fn rotate(
 ) -> Result<Rotated, Failure> {
     let installed = installed::read(client, namespace).await?;
     let name = secret.or(installed.token_secret.as_deref()).ok_or_else(|| {
-        Failure::new(Code::Failed, anyhow!("this farm has no token: everybody may call it"))
+        failed("this farm has no token: everybody may call it")
             .hint("`bko-install cluster init --set auth.open=false` requires one")
     })?;
     let path = format!("{namespace}/{name}");
@@ -55,8 +56,7 @@ pub async fn rotate(
     match api.patch(name, &manager, &Patch::Merge(change)).await {
         Ok(_) => Ok(Rotated { secret: path, changed: true }),
         Err(kube::Error::Api(status)) if status.code == 409 => {
-            let error = anyhow!("Secret \"{path}\" has changed meanwhile, and was left alone");
-            Err(Failure::new(Code::Refused, error).hint("is somebody else rotating it? look, and run it again"))
+            Err(refused(format!("Secret \"{path}\" has changed meanwhile, and was left alone")).hint("is somebody else rotating it? look, and run it again"))
         }
         Err(error) => Err(secrets::refused("patch", namespace, name, &error)),
     }
@@ -71,7 +71,7 @@ fn change(live: &Secret, drop_previous: bool, fresh: String) -> Result<Option<Va
         return Ok(live.data.as_ref().is_some_and(|data| data.contains_key(PREVIOUS)).then_some(change));
     }
     let current = held(TOKEN).ok_or_else(|| {
-        Failure::new(Code::Failed, anyhow!("the Secret has no token under the key \"{TOKEN}\""))
+        failed(format!("the Secret has no token under the key \"{TOKEN}\""))
             .hint("`bko-install cluster init` makes one")
     })?;
     let data = json!({TOKEN: ByteString(fresh.into_bytes()), PREVIOUS: current});

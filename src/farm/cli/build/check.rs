@@ -7,6 +7,7 @@ use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow};
+use bko_base::error::usage;
 use bko_base::shell::quote;
 use bko_engine::cli::exit::{Code, Failure};
 
@@ -32,38 +33,28 @@ pub(super) fn check(args: &BuildArgs, spec: &Spec) -> Result<Vec<String>, Failur
     exports(args, spec)
 }
 
-fn usage(error: anyhow::Error, hint: &str) -> Failure {
-    Failure::new(Code::Usage, error).hint(hint)
-}
+
+
+const RELATIVE: &str = "--file is relative to the current folder, not the context";
 
 fn sources(spec: &Spec) -> Result<(), Failure> {
     let folder = Path::new(&spec.context);
     if !folder.is_dir() {
-        let error = anyhow!("there is no folder \"{}\" to build", folder.display());
-        return Err(usage(
-            error,
-            "CONTEXT is a folder, the URL of a repository or an archive, or - for standard input",
-        ));
+        return Err(usage(format!("there is no folder \"{}\" to build", folder.display())).hint("CONTEXT is a folder, the URL of a repository or an archive, or - for standard input"));
     }
-    let missing = |path: &Path| anyhow!("there is no Dockerfile \"{}\"", path.display());
+    let missing = |path: &Path| usage(format!("there is no Dockerfile \"{}\"", path.display()));
     if let Some(file) = spec.file.as_ref().filter(|file| is_definition(file)) {
-        let error = anyhow!("\"{}\" is a file for bake or Compose, and no Dockerfile", file.display());
+        let error = format!("\"{}\" is a file for bake or Compose, and no Dockerfile", file.display());
         let hint = format!("`bko-install bake --file {}` builds what it says", quote(&file.to_string_lossy()));
-        return Err(usage(error, &hint));
+        return Err(usage(error).hint(hint));
     }
     match &spec.file {
         None if gives(&spec.extra, "f", "file") => Ok(()),
         None if ["Dockerfile", "dockerfile"].iter().any(|name| folder.join(name).is_file()) => Ok(()),
-        None => Err(usage(missing(&folder.join("Dockerfile")), "name another with --file")),
+        None => Err(missing(&folder.join("Dockerfile")).hint( "name another with --file")),
         Some(file) if file.is_file() || file == Path::new("-") || is_remote(&file.to_string_lossy()) => Ok(()),
-        Some(file) if folder.join(file).is_file() => {
-            let hint = format!(
-                "--file is relative to the current folder, not the context: --file {}",
-                folder.join(file).display()
-            );
-            Err(usage(missing(file), &hint))
-        }
-        Some(file) => Err(usage(missing(file), "--file is relative to the current folder, not the context")),
+        Some(file) if folder.join(file).is_file() => Err(missing(file).hint(format!("{RELATIVE}: --file {}", folder.join(file).display()))),
+Some(file) => Err(missing(file).hint(RELATIVE)),
     }
 }
 
@@ -95,24 +86,24 @@ fn named(tag: &str) -> Result<(), Failure> {
     if !odd && !path.is_empty() && !path.chars().any(|c| c.is_ascii_uppercase()) {
         return Ok(());
     }
-    let error = anyhow!("--tag \"{tag}\" is no name of an image");
-    Err(usage(error, "want registry.example.org/shop:1, in lower case, without https:// before it"))
+    let error = format!("--tag \"{tag}\" is no name of an image");
+    Err(usage(error).hint( "want registry.example.org/shop:1, in lower case, without https:// before it"))
 }
 
 /// Checks that the SSH agent or the key files exist.
 fn reachable(ssh: &str) -> Result<(), Failure> {
     let error = match ssh.split_once('=') {
         None if std::env::var_os("SSH_AUTH_SOCK").is_none_or(|socket| socket.is_empty()) => {
-            anyhow!("--ssh \"{ssh}\" without an SSH agent: SSH_AUTH_SOCK is not set")
+            format!("--ssh \"{ssh}\" without an SSH agent: SSH_AUTH_SOCK is not set")
         }
         // With `=` it is an option such as raw=true.
         Some((_, paths)) => match paths.split(',').find(|path| !path.contains('=') && !Path::new(path).exists()) {
-            Some(path) => anyhow!("--ssh \"{ssh}\": there is no \"{path}\""),
+            Some(path) => format!("--ssh \"{ssh}\": there is no \"{path}\""),
             None => return Ok(()),
         },
         None => return Ok(()),
     };
-    Err(usage(error, "want default with an agent (ssh-agent, ssh-add), or NAME=KEY with the file of a key"))
+    Err(usage(error).hint( "want default with an agent (ssh-agent, ssh-add), or NAME=KEY with the file of a key"))
 }
 
 /// Whether a file that a flag names can be written.
@@ -146,10 +137,8 @@ fn exports(args: &BuildArgs, spec: &Spec) -> Result<Vec<String>, Failure> {
     };
     let digested = spec.push || spec.load || further || spec.outputs.iter().any(image);
     if args.image.digest_file.is_some() && !digested {
-        let error = anyhow!(
-            "--digest-file without --push, --load, or --output of type image, registry, oci or docker: nothing else has a digest"
-        );
-        return Err(usage(error, "add one of them"));
+        let error = "--digest-file without --push, --load, or --output of type image, registry, oci or docker: nothing else has a digest";
+        return Err(usage(error).hint( "add one of them"));
     }
     if digested || !spec.outputs.is_empty() {
         return Ok(Vec::new());

@@ -4,7 +4,8 @@
 
 use std::path::{Path, PathBuf};
 
-use bko_engine::cli::exit::{Code, Failure};
+use bko_base::error::{usage};
+use bko_engine::cli::exit::Failure;
 
 use super::args::SecretArgs;
 use crate::client::builder;
@@ -81,7 +82,7 @@ pub(crate) fn secrets(
 }
 
 fn refuse(place: &str, fault: SecretFault) -> Failure {
-    Failure::new(Code::Usage, anyhow::anyhow!("{place} {fault}")).hint(
+    usage(format!("{place} {fault}")).hint(
         "want NAME=VALUE, with a NAME of letters, digits, _ . and -; in the variable one on each line. A secret of several \
          lines is `id=NAME,src=FILE`, or `id=NAME,env=VARIABLE` with the value in a variable of its own",
     )

@@ -1,8 +1,8 @@
 //! Turns the options of `build` into the builder's job.
 
-use anyhow::anyhow;
+use bko_base::error::{usage};
 use bko_engine::cli::Global;
-use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::exit::Failure;
 
 use super::args::BuildArgs;
 use super::check::{check, gives};
@@ -18,7 +18,7 @@ use crate::client::builder::Spec;
 pub(super) fn context(args: &BuildArgs, global: &Global) -> Result<String, Failure> {
     match (&args.source, &global.context) {
         (Some(_), Some(_)) => {
-            Err(Failure::new(Code::Usage, anyhow!("--context and CONTEXT are both given: they are the same here")))
+            Err(usage("--context and CONTEXT are both given: they are the same here"))
         }
         (Some(context), None) | (None, Some(context)) => Ok(context.clone()),
         (None, None) => Ok(".".to_owned()),
@@ -34,8 +34,7 @@ pub(super) fn spec(
 ) -> Result<Spec, Failure> {
     let image = &args.image;
     if image.push && image.tags.is_empty() {
-        let error = anyhow!("--push without --tag: where to?");
-        return Err(Failure::new(Code::Usage, error).hint("name the image with --tag registry.example.org/shop:1"));
+        return Err(usage("--push without --tag: where to?").hint("name the image with --tag registry.example.org/shop:1"));
     }
     // `--stage` picks the Dockerfile stage without changing the project.
     let target = value(image.stage.as_ref()).or(value(args.route.target.as_ref())).unwrap_or_default();

@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::anyhow;
+use bko_base::error::{usage};
 use bko_base::printable::printable;
 use bko_base::shell;
 use bko_engine::cli::exit::{Code, Failure};
@@ -136,18 +136,14 @@ impl Trip<'_> {
     /// Opens the routing API client and the client certificate for the daemons.
     fn open(&self, private: &Private) -> Result<(Api, Certificates), Failure> {
         let base = self.access.api.base()?.ok_or_else(|| {
-            Failure::new(
-                Code::Usage,
-                anyhow!("no farm: none runs on this host, and no address of a routing API is set"),
-            )
+            usage("no farm: none runs on this host, and no address of a routing API is set")
             .hint(
                 "start one here with `bko-install up`; of a farm elsewhere, `bko-install credentials` prints \
                      BUILDKIT_OPERATOR_BUILDD_URL and all the other variables that a client needs",
             )
         })?;
         let certificates = certificates(self.access, private)?.ok_or_else(|| {
-            let error = anyhow!("no client certificate");
-            Failure::new(Code::Usage, error).hint(format!(
+            usage("no client certificate").hint(format!(
                 "set BUILDKIT_OPERATOR_CLIENT_CERTS to a folder with ca.pem, cert.pem and key.pem, or \
                  BUILDKIT_OPERATOR_CA, _CERT and _KEY: `bko-install credentials` prints them. {FORK}"
             ))
@@ -214,7 +210,7 @@ async fn commands(
         && let Some(dry_run) = bake.dry_run(program)
     {
         let printed = client::printed(&dry_run, &surroundings(global)).await.map_err(|error| match error {
-            ExecuteError::Failed { said, .. } => Failure::new(Code::Usage, anyhow!("nothing can be baked: {said}"))
+            ExecuteError::Failed { said, .. } => usage(format!("nothing can be baked: {said}"))
                 .hint("`docker buildx bake --print` with the same files and targets says more, and needs no farm"),
             error => error.into(),
         })?;
@@ -271,9 +267,9 @@ fn certificates(access: &AccessArgs, private: &Private) -> Result<Option<Certifi
             } else {
                 "_KEY"
             };
-            let error = anyhow!("BUILDKIT_OPERATOR{missing} is not set, but the rest of the client certificate is");
-            return Err(
-                Failure::new(Code::Usage, error).hint(format!("`bko-install credentials` prints all three. {FORK}"))
+            let error = format!("BUILDKIT_OPERATOR{missing} is not set, but the rest of the client certificate is");
+return Err(
+                usage(error).hint(format!("`bko-install credentials` prints all three. {FORK}"))
             );
         }
     };

@@ -6,7 +6,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
+use bko_base::error::{refused};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::files::Replacement;
 use bko_engine::cli::{Global, Output, OutputArgs, report};
@@ -57,8 +58,7 @@ fn write(dir: &Path, files: &[(&str, &[u8])], force: bool) -> Result<(), Failure
         match std::fs::read(&path) {
             Ok(existing) if existing == *content || force => {}
             Ok(_) => {
-                let error = anyhow!("\"{}\" is there and holds something else", path.display());
-                return Err(Failure::new(Code::Refused, error).hint("choose another --dir, or overwrite with --force"));
+                return Err(refused(format!("\"{}\" is there and holds something else", path.display())).hint("choose another --dir, or overwrite with --force"));
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(cannot_write(&path, error)),

@@ -2,10 +2,10 @@
 
 use std::ffi::OsString;
 
-use anyhow::anyhow;
+use bko_base::error::usage;
 use bko_base::shell;
 use bko_engine::cli::Global;
-use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::exit::Failure;
 use bko_farm_core::names::DAEMON_PORT;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches as _};
@@ -65,7 +65,7 @@ pub(super) fn translate(command: &ServerCommand) -> Result<Translation, Failure>
     let up = up.map_err(|error| {
         let said = error.to_string();
         let said = said.trim_start_matches("error: ").split("\n\n").next().unwrap_or_default();
-        usage(format!("--backend local: {said}"), "it runs `up`, whose flags `bko-install up --help` lists")
+        usage(format!("--backend local: {said}")).hint("it runs `up`, whose flags `bko-install up --help` lists")
     })?;
     let route = &up.up.route;
     let has_identities = route.oidc_config.is_some() || route.oidc_providers.is_some();
@@ -83,7 +83,7 @@ pub(super) fn translate(command: &ServerCommand) -> Result<Translation, Failure>
 pub(super) fn refuse_local_flags(matches: &ArgMatches) -> Result<(), Failure> {
     match definition::<LocalArgs>().get_arguments().find(|flag| is_given(matches, flag.get_id().as_str())) {
         Some(flag) => {
-            Err(usage(format!("{} has no effect in a cluster", name(flag)), "add --backend local, or leave it out"))
+            Err(usage(format!("{} has no effect in a cluster", name(flag))).hint("add --backend local, or leave it out"))
         }
         None => Ok(()),
     }
@@ -101,7 +101,7 @@ impl Line {
     fn daemons(&mut self, local: &LocalArgs) -> Result<(), Failure> {
         let (Some(pool), Some(image)) = (text(&local.incus_pool), text(&local.incus_image)) else {
             let hint = "name both, as for buildd; `bko-install up` runs a farm on one host without either";
-            return Err(usage("--backend local needs --incus-pool and --incus-image".to_owned(), hint));
+            return Err(usage("--backend local needs --incus-pool and --incus-image").hint(hint));
         };
         let vm_image = text(&local.incus_vm_image);
         if local.local_runtime == Runtime::Docker {
@@ -207,7 +207,7 @@ impl Line {
             let variable = flag.get_env().filter(|_| matches.value_source(id) == Some(ValueSource::EnvVariable));
             let name = variable.map_or_else(|| name(flag), |variable| variable.display().to_string());
             if let Some((_, other)) = INSTEAD.iter().find(|(one, _)| *one == long) {
-                return Err(usage(format!("{name} does not go with --backend local"), &format!("use --{other}")));
+                return Err(usage(format!("{name} does not go with --backend local")).hint(format!("use --{other}")));
             } else if OF_A_CLUSTER.split(' ').any(|it| it == long) || (variable.is_some() && !has(&up, long)) {
                 self.note(format!("{name} has no effect on one host; leave it out"));
             } else if long.starts_with("s3-") && !has_bucket {
@@ -215,7 +215,7 @@ impl Line {
             } else if !has(&up, long) {
                 let hint =
                     "leave it out; `bko-install up --help` lists what one host can do, and its flags may follow `--`";
-                return Err(usage(format!("{name} is not supported with --backend local"), hint));
+                return Err(usage(format!("{name} is not supported with --backend local")).hint(hint));
             } else if variable.is_none() {
                 let values = matches.get_raw(id).into_iter().flatten();
                 words.extend(
@@ -249,9 +249,7 @@ fn text(value: &Option<String>) -> Option<&str> {
     value.as_deref().filter(|text| !text.is_empty())
 }
 
-fn usage(what: String, hint: &str) -> Failure {
-    Failure::new(Code::Usage, anyhow!(what)).hint(hint)
-}
+
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::anyhow;
+use bko_base::error::{failed, self};
 use bko_core::certificate::derived::Seed;
 use bko_core::certificate::issue::{LiveSecrets, dry_run_issue};
 use bko_core::certificate::rotate::{self, Stage};
@@ -51,7 +51,7 @@ pub async fn rotate(
 ) -> Result<(Stage, Vec<Ensured>), Failure> {
     let declared = declarations(&cluster.client(), operator_namespace).await?;
     let spec = declared.certificates.iter().find(|spec| spec.is_authority()).ok_or_else(|| {
-        Failure::new(Code::Failed, anyhow!("no authority is declared: certificates are made by others"))
+        failed("no authority is declared: certificates are made by others")
     })?;
     permissions::to_rotate(cluster, &declared, operator_namespace).await.map_err(session::failure)?;
     let stage = advance(cluster, &declared, spec, step, force).await?;
@@ -110,8 +110,8 @@ async fn finish(cluster: &Cluster, spec: &CertificateSpec) -> Result<Stage, Fail
 fn authority<'l>(spec: &CertificateSpec, live: &'l LiveSecrets) -> Result<&'l SecretData, Failure> {
     let secret = live.get(&(spec.namespace.clone(), spec.secret.clone()));
     secret.map(|secret| &secret.data).ok_or_else(|| {
-        let error = anyhow!("there is no Secret \"{}\": the authority's key is not held here", spec.secret_path());
-        Failure::new(Code::Failed, error)
+        let error = format!("there is no Secret \"{}\": the authority's key is not held here", spec.secret_path());
+failed(error)
             .hint(format!("hand the authority over first:\n  {}", certificate::hand_over_command(spec)))
     })
 }
@@ -147,18 +147,16 @@ async fn stale_daemons(
 fn check_guards(daemons: &[String], since: Timestamp, now: Timestamp) -> Result<(), Failure> {
     let known = since.saturating_add(PROPAGATION_DELAY).unwrap_or(since);
     if now < known {
-        let error = anyhow!("this stage began at {since}, and nodes show its Secrets from {known} on");
-        return Err(Failure::new(Code::Refused, error).hint("hand ca.pem out to every client first, then go on"));
+        let error = format!("this stage began at {since}, and nodes show its Secrets from {known} on");
+return Err(error::refused(error).hint("hand ca.pem out to every client first, then go on"));
     }
     if daemons.is_empty() {
         return Ok(());
     }
-    let error = anyhow!(
-        "{} started with the earlier ca.pem: {}",
+    let error = format!("{} started with the earlier ca.pem: {}",
         if daemons.len() == 1 { "1 daemon was".to_owned() } else { format!("{} daemons were", daemons.len()) },
-        daemons.join(", ")
-    );
-    Err(Failure::new(Code::Refused, error)
+        daemons.join(", "));
+Err(error::refused(error)
         .hint("the controller restarts each when its builds have ended; with --force, builds on them would fail"))
 }
 

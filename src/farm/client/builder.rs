@@ -11,7 +11,7 @@ mod flag;
 pub mod platform;
 pub mod stale;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use super::api::Cache;
@@ -321,6 +321,16 @@ fn words(words: &[&str]) -> Command {
     words.iter().map(Into::into).collect()
 }
 
+/// The option once for each of its values, and not at all without one.
+fn option(name: &str, values: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
+    values.into_iter().flat_map(|value| [name.into(), value.as_ref().to_owned()]).collect()
+}
+
+/// The switches that are on.
+fn switches(all: &[(&str, bool)]) -> Command {
+    all.iter().filter(|(_, on)| *on).map(|(name, _)| name.into()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use bko_base::shell::command_line;
@@ -336,8 +346,12 @@ mod tests {
         Paths { ca: "/c/ca.pem".into(), cert: "/c/cert.pem".into(), key: "/c/key.pem".into() }
     }
 
-    fn everything() -> Spec {
-        let list = |items: &[&str]| items.iter().map(|item| (*item).to_owned()).collect::<Vec<_>>();
+    fn list(items: &[&str]) -> Vec<String> {
+items.iter().map(|item| (*item).to_owned()).collect()
+}
+
+fn everything() -> Spec {
+        
         Spec {
             context: "ctx".into(),
             file: Some("ctx/docker/Dockerfile.web".into()),
@@ -474,7 +488,7 @@ mod tests {
 
     #[test]
     fn bake_is_told_everything() {
-        let list = |items: &[&str]| items.iter().map(|item| (*item).to_owned()).collect::<Vec<_>>();
+        
         let bake = Bake {
             targets: list(&["web", "api"]),
             files: vec!["docker-bake.hcl".into(), "more.json".into()],
@@ -507,8 +521,7 @@ mod tests {
     fn buildctl_drops_no_name_and_understands_what_buildx_does() {
         let tags = || vec!["r.example.org/a:1".to_owned(), "r.example.org/a:2".to_owned()];
         let export = |outputs: &[&str], push| {
-            let outputs = outputs.iter().map(|output| (*output).to_owned()).collect();
-            let spec = Spec { context: ".".into(), tags: tags(), outputs, push, ..Spec::default() };
+            let spec = Spec { context: ".".into(), tags: tags(), outputs: list(outputs), push, ..Spec::default() };
             let text = printed(&Builder::Buildctl("buildctl".into()), &spec, &[node("amd64")]);
             text.split(" --output ")
                 .skip(1)

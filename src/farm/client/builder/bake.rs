@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use super::{Command, Flag, Node, platform, words};
+use super::{Command, Flag, Node, option, platform, switches, words};
 
 /// What to bake, and what differs from the file.
 #[derive(Clone, Debug, Default)]
@@ -59,24 +59,20 @@ impl Bake {
         self.run([program, &words(&["bake"])].concat(), &[])
     }
 
-    fn run(&self, mut command: Command, nodes: &[Node]) -> Command {
-        if let Some(platforms) = platform::list(&self.platforms, nodes) {
-            command.extend(words(&["--set", &format!("*.platform={platforms}")]));
-        }
-        command.extend(self.definition(&self.secrets));
-        for (name, value) in
-            [("--provenance", &self.provenance), ("--sbom", &self.sbom), ("--progress", &self.progress)]
-        {
-            value.iter().for_each(|value| command.extend(words(&[name, value])));
-        }
-        if let Some(path) = &self.metadata_file {
-            command.extend(["--metadata-file".into(), path.clone().into_os_string()]);
-        }
-        let switches = [("--push", self.push), ("--load", self.load), ("--no-cache", self.no_cache)];
-        command.extend(switches.iter().filter(|(_, on)| *on).map(|(name, _)| OsString::from(name)));
-        command.extend(self.flags.iter().map(Flag::for_buildx));
-        self.ended(command)
-    }
+    fn run(&self, start: Command, nodes: &[Node]) -> Command {
+let parts = [
+start,
+option("--set", platform::list(&self.platforms, nodes).map(|list| format!("*.platform={list}"))),
+self.definition(&self.secrets),
+option("--provenance", &self.provenance),
+option("--sbom", &self.sbom),
+option("--progress", &self.progress),
+option("--metadata-file", &self.metadata_file),
+switches(&[("--push", self.push), ("--load", self.load), ("--no-cache", self.no_cache)]),
+self.flags.iter().map(Flag::for_buildx).collect(),
+];
+self.ended(parts.concat())
+}
 
     /// The command that prints the resolved definition, which validates the file, targets and
     /// overrides. `None` for a remote file, which needs a daemon, and for a pipe, which can be read
@@ -99,20 +95,16 @@ impl Bake {
     }
 
     fn definition(&self, secrets: &[String]) -> Command {
-        let mut command = Command::new();
-        for file in &self.files {
-            command.extend(["--file".into(), file.clone().into_os_string()]);
-        }
-        let mut flag = |name: &str, value: &str| command.extend(words(&[name, value]));
-        self.overrides.iter().for_each(|value| flag("--set", value));
-        self.variables.iter().for_each(|value| flag("--var", value));
-        for (field, values) in
-            [("secrets", secrets), ("cache-from", self.cache_from.as_slice()), ("cache-to", &self.cache_to)]
-        {
-            values.iter().for_each(|value| flag("--set", &format!("*.{field}+={value}")));
-        }
-        command
-    }
+        let add = |field: &str, values: &[String]| option("--set", values.iter().map(|value| format!("*.{field}+={value}")));
+[
+option("--file", &self.files),
+option("--set", &self.overrides),
+option("--var", &self.variables),
+add("secrets", secrets),
+add("cache-from", &self.cache_from),
+add("cache-to", &self.cache_to),
+].concat()
+}
 
     fn ended(&self, mut command: Command) -> Command {
         command.extend(self.extra.iter().cloned());

@@ -1,9 +1,9 @@
 //! `buildctl`, with the frontend for Dockerfiles.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
-use super::{Command, Node, Spec, csv, flag, is_remote, words};
+use super::{Command, Node, Spec, csv, flag, is_remote, option, switches, words};
 use crate::certificates::Paths;
 
 /// What buildctl cannot do.
@@ -39,43 +39,29 @@ pub(super) fn build(program: &OsStr, spec: &Spec, nodes: &[Node], paths: &Paths)
     if spec.load {
         return Err(Unsupported::Load);
     }
-    let mut command: Command = vec![program.to_owned(), "--addr".into(), node.endpoint.url().into()];
     let paths = node.paths(paths);
-    for (flag, path) in [("--tlscacert", &paths.ca), ("--tlscert", &paths.cert), ("--tlskey", &paths.key)] {
-        command.extend([flag.into(), path.clone().into_os_string()]);
-    }
-    if let Some(name) = node.endpoint.server_name() {
-        command.extend(words(&["--tlsservername", name]));
-    }
-    command.extend(words(&["build", "--frontend", "dockerfile.v0"]));
-    command.extend(source(spec)?);
-    for option in options(spec)? {
-        command.extend(words(&["--opt", &option]));
-    }
-    command.extend(flag::for_buildctl(&spec.flags)?);
-    for output in outputs(spec) {
-        command.extend(words(&["--output", &output]));
-    }
-    let lists = [
-        ("--secret", &spec.secrets),
-        ("--ssh", &spec.ssh),
-        ("--import-cache", &spec.cache_from),
-        ("--export-cache", &spec.cache_to),
-    ];
-    for (flag, values) in lists {
-        values.iter().for_each(|value| command.extend(words(&[flag, value])));
-    }
-    if let Some(progress) = &spec.progress {
-        command.extend(words(&["--progress", progress]));
-    }
-    if let Some(path) = &spec.metadata_file {
-        command.extend(["--metadata-file".into(), path.clone().into_os_string()]);
-    }
-    if spec.no_cache {
-        command.push("--no-cache".into());
-    }
-    command.extend(spec.extra.iter().cloned());
-    Ok(command)
+let parts = [
+vec![program.to_owned()],
+option("--addr", [node.endpoint.url()]),
+option("--tlscacert", [&paths.ca]),
+option("--tlscert", [&paths.cert]),
+option("--tlskey", [&paths.key]),
+option("--tlsservername", node.endpoint.server_name()),
+words(&["build", "--frontend", "dockerfile.v0"]),
+source(spec)?,
+option("--opt", options(spec)?),
+flag::for_buildctl(&spec.flags)?,
+option("--output", outputs(spec)),
+option("--secret", &spec.secrets),
+option("--ssh", &spec.ssh),
+option("--import-cache", &spec.cache_from),
+option("--export-cache", &spec.cache_to),
+option("--progress", &spec.progress),
+option("--metadata-file", &spec.metadata_file),
+switches(&[("--no-cache", spec.no_cache)]),
+spec.extra.clone(),
+];
+Ok(parts.concat())
 }
 
 /// The context, and the Dockerfile: its folder is a second source, its name an option.
@@ -86,20 +72,14 @@ fn source(spec: &Spec) -> Result<Command, Unsupported> {
         return Err(Unsupported::StandardInput);
     }
     if is_remote(context) {
-        let mut words = words(&["--opt", &format!("context={context}")]);
-        if let Some(file) = file {
-            words.extend(["--opt".into(), OsString::from(format!("filename={}", file.display()))]);
-        }
-        return Ok(words);
+        let filename = file.map(|file| format!("filename={}", file.display()));
+return Ok([option("--opt", [format!("context={context}")]), option("--opt", filename)].concat());
     }
     let file = file.map_or_else(|| Path::new(context).join("Dockerfile"), PathBuf::from);
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let mut words = words(&["--local", &format!("context={context}")]);
-    words.extend(["--local".into(), OsString::from(format!("dockerfile={}", folder.display()))]);
-    if let Some(name) = file.file_name().filter(|name| *name != "Dockerfile") {
-        words.extend(["--opt".into(), OsString::from(format!("filename={}", name.display()))]);
-    }
-    Ok(words)
+    let locals = [format!("context={context}"), format!("dockerfile={}", folder.display())];
+let name = file.file_name().filter(|name| *name != "Dockerfile");
+Ok([option("--local", locals), option("--opt", name.map(|name| format!("filename={}", name.display())))].concat())
 }
 
 fn options(spec: &Spec) -> Result<Vec<String>, Unsupported> {

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use sha2::{Digest as _, Sha256};
 
 use super::stale::PREFIX;
-use super::{Command, Flag, Node, Spec, csv, platform, words};
+use super::{Command, Flag, Node, Spec, csv, option, platform, switches, words};
 use crate::certificates::Paths;
 
 /// A builder name derived from the daemons, certificates and build, so that concurrent builds never
@@ -34,18 +34,14 @@ pub(super) fn create(program: &[OsString], name: &str, nodes: &[Node], paths: &P
             _ => node.endpoint.url(),
         };
     let create = |(index, node): (usize, &Node)| {
-        let mut command = program.to_vec();
-        command.push("create".into());
-        if index > 0 {
-            command.push("--append".into());
-        }
-        let node_name = format!("{name}-{}", node.arch);
-        command.extend(words(&["--name", name, "--node", &node_name, "--driver", "remote"]));
-        if several {
-            command.extend(words(&["--platform", &format!("linux/{}", node.arch)]));
-        }
-        command.extend(words(&["--driver-opt", &options(node, node.paths(paths)), &url(index, node)]));
-        command
+        [
+program.to_vec(),
+words(&["create"]),
+switches(&[("--append", index > 0)]),
+words(&["--name", name, "--node", &format!("{name}-{}", node.arch), "--driver", "remote"]),
+option("--platform", several.then(|| format!("linux/{}", node.arch))),
+words(&["--driver-opt", &options(node, node.paths(paths)), &url(index, node)]),
+].concat()
     };
     nodes.iter().enumerate().map(create).collect()
 }
@@ -58,48 +54,30 @@ fn options(node: &Node, paths: &Paths) -> String {
 }
 
 pub(super) fn build(program: &[OsString], name: &str, spec: &Spec, nodes: &[Node]) -> Command {
-    let mut command = program.to_vec();
-    command.extend(words(&["build", "--builder", name]));
-    let mut flag = |name: &str, value: &str| command.extend(words(&[name, value]));
-    if let Some(platforms) = platform::list(&spec.platforms, nodes) {
-        flag("--platform", &platforms);
-    }
-    let lists = [
-        ("--tag", &spec.tags),
-        ("--output", &spec.outputs),
-        ("--build-arg", &spec.build_args),
-        ("--label", &spec.labels),
-        ("--secret", &spec.secrets),
-        ("--ssh", &spec.ssh),
-        ("--cache-from", &spec.cache_from),
-        ("--cache-to", &spec.cache_to),
-    ];
-    for (name, values) in lists {
-        values.iter().for_each(|value| flag(name, value));
-    }
-    let target = Some(&spec.target).filter(|target| !target.is_empty());
-    let options = [
-        ("--target", target),
-        ("--provenance", spec.provenance.as_ref()),
-        ("--sbom", spec.sbom.as_ref()),
-        ("--progress", spec.progress.as_ref()),
-    ];
-    for (name, value) in options {
-        value.into_iter().for_each(|value| flag(name, value));
-    }
-    for (name, path) in
-        [("--file", &spec.file), ("--metadata-file", &spec.metadata_file), ("--iidfile", &spec.iid_file)]
-    {
-        if let Some(path) = path {
-            command.extend([name.into(), path.clone().into_os_string()]);
-        }
-    }
-    let switches = [("--push", spec.push), ("--load", spec.load), ("--no-cache", spec.no_cache)];
-    command.extend(switches.iter().filter(|(_, on)| *on).map(|(name, _)| OsString::from(name)));
-    command.extend(spec.flags.iter().map(Flag::for_buildx));
-    command.extend(spec.extra.iter().cloned());
-    command.push((&spec.context).into());
-    command
+    [
+program.to_vec(),
+words(&["build", "--builder", name]),
+option("--platform", platform::list(&spec.platforms, nodes)),
+option("--tag", &spec.tags),
+option("--output", &spec.outputs),
+option("--build-arg", &spec.build_args),
+option("--label", &spec.labels),
+option("--secret", &spec.secrets),
+option("--ssh", &spec.ssh),
+option("--cache-from", &spec.cache_from),
+option("--cache-to", &spec.cache_to),
+option("--target", Some(&spec.target).filter(|target| !target.is_empty())),
+option("--provenance", &spec.provenance),
+option("--sbom", &spec.sbom),
+option("--progress", &spec.progress),
+option("--file", &spec.file),
+option("--metadata-file", &spec.metadata_file),
+option("--iidfile", &spec.iid_file),
+switches(&[("--push", spec.push), ("--load", spec.load), ("--no-cache", spec.no_cache)]),
+spec.flags.iter().map(Flag::for_buildx).collect(),
+spec.extra.clone(),
+words(&[&spec.context]),
+].concat()
 }
 
 /// Removes the builders and leaves their daemons running.

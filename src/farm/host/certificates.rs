@@ -6,10 +6,10 @@
 mod provided;
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -168,17 +168,13 @@ impl Certificates {
         let authority = authority();
         let ca = self.layout.certificate("ca");
         self.check_authority(&ca)?;
-        let live: LiveSecrets = [(&authority, ca.as_path()), (&spec, folder)]
-            .into_iter()
-            .filter_map(|(spec, folder)| match read(folder) {
-                Ok(data) if data.keys().next().is_none() => None,
-                Ok(data) => {
-                    let secret = LiveSecret { data, ..LiveSecret::default() };
-                    Some(Ok(((spec.namespace.clone(), spec.secret.clone()), secret)))
-                }
-                Err(error) => Some(Err(error)),
-            })
-            .collect::<Result<_, _>>()?;
+        let mut live = LiveSecrets::new();
+for (spec, folder) in [(&authority, ca.as_path()), (&spec, folder)] {
+let data = read(folder)?;
+if data.keys().next().is_some() {
+live.insert((spec.namespace.clone(), spec.secret.clone()), LiveSecret { data, ..LiveSecret::default() });
+}
+}
         // The authority first: what it signed must never be there without it.
         let mut certificate = Vec::new();
         for outcome in materialise(&[authority, spec], &live, Timestamp::now())? {
@@ -248,8 +244,7 @@ pub fn read(folder: &Path) -> Result<SecretData, CertificatesError> {
 /// Keys before certificates: one without the other is made anew, but a key must
 /// never be newer than a certificate that is in use.
 fn write(folder: &Path, data: &SecretData) -> Result<(), CertificatesError> {
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    made.map_err(|error| CertificatesError::File(folder.to_owned(), error))?;
+    files::make_private_folder(folder).map_err(|error| CertificatesError::File(folder.to_owned(), error))?;
     for name in data.keys() {
         let path = folder.join(name);
         replace(&path, data.get(name).unwrap_or_default()).map_err(|error| CertificatesError::File(path, error))?;

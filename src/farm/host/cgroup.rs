@@ -82,35 +82,22 @@ impl Cgroups {
     /// # Errors
     /// The operating system's, where no hierarchy has it.
     pub fn make(&self, key: &str) -> io::Result<Group> {
-        let mut failed = None;
-        let folders = self.place.mounts.iter().map(|mount| below(mount, &self.parent(key)));
-        let made = |folder: &PathBuf| match fs::create_dir_all(folder.join(DAEMON)) {
-            Ok(()) => true,
-            Err(error) => {
-                failed = Some(error);
-                false
-            }
-        };
-        let folders: Vec<_> = folders.filter(made).collect();
-        match failed {
-            Some(error) if folders.is_empty() => Err(error),
-            _ => Ok(Group { folders, others: self.others(&self.parent(key)) }),
-        }
+        let (path, mut failed) = (self.parent(key), None);
+let made = |folder: &PathBuf| fs::create_dir_all(folder.join(DAEMON)).map_err(|error| failed = Some(error)).is_ok();
+let group = self.group(&path, made);
+failed.filter(|_| group.folders.is_empty()).map_or(Ok(group), Err)
     }
 
     /// Kills the processes that a stopped daemon left behind.
     pub async fn clear(&self, key: &str) {
-        let folders = self.place.mounts.iter().map(|mount| below(mount, &self.parent(key)));
-        let folders = folders.filter(|folder| folder.exists()).collect();
-        Group { folders, others: self.others(&self.parent(key)) }.end().await;
+        self.group(&self.parent(key), |folder| folder.exists()).end().await;
     }
 
     /// The cgroup that a daemon of an earlier run is in.
     pub fn find(&self, key: &str, pid: u32) -> Option<Group> {
         let own = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
         let path = place::of_daemon(&own, &self.layout, key)?;
-        let folders = self.place.mounts.iter().map(|mount| below(mount, &path)).filter(|folder| folder.exists());
-        Some(Group { folders: folders.collect(), others: self.others(&path) })
+        Some(self.group(&path, |folder| folder.exists()))
     }
 
     /// Kills the leftovers of daemons that ended unobserved. The daemons in `kept` still run.
@@ -120,10 +107,8 @@ impl Cgroups {
             for folder in children(&below(mount, &self.place.path)) {
                 let key = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
                 if !kept.contains(&key) {
-                    left.entry(key)
-                        .or_insert_with_key(|key| Group { folders: vec![], others: self.others(&self.parent(key)) })
-                        .folders
-                        .push(folder);
+                    let group = left.entry(key).or_insert_with_key(|key| self.group(&self.parent(key), |_| false));
+group.folders.push(folder);
                 }
             }
         }
@@ -136,9 +121,11 @@ impl Cgroups {
         mounts.for_each(|mount| drop(remove(&below(mount, &self.place.path))));
     }
 
-    fn others(&self, path: &str) -> Vec<PathBuf> {
-        self.place.others.iter().map(|mount| below(mount, path)).collect()
-    }
+    /// The cgroup at a path, in the hierarchies whose folder is `taken`.
+fn group(&self, path: &str, taken: impl FnMut(&PathBuf) -> bool) -> Group {
+let folders = self.place.mounts.iter().map(|mount| below(mount, path)).filter(taken).collect();
+Group { folders, others: self.place.others.iter().map(|mount| below(mount, path)).collect() }
+}
 }
 
 impl Group {

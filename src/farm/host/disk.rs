@@ -29,6 +29,7 @@ use super::pause;
 use super::record::StoredProject;
 use super::shared::HostState;
 use super::writer::Change;
+use bko_farm_companion::daemon::AskDaemon;
 use bko_farm_companion::prune::Volume;
 use bko_farm_companion::reserve::Reserve;
 use bko_farm_companion::upkeep;
@@ -126,10 +127,14 @@ impl Disk {
         let _ = tokio::task::spawn_blocking(move || reserve.keep(&volume)).await;
     }
 
-    /// Gives back the room that was kept. Whether there was some.
-    pub(super) fn give_reserve(&self) -> bool {
-        self.reserve.give().unwrap_or(false)
+    /// Prunes, and once more with the room that was kept if there is no other: BuildKit writes even to prune.
+pub(super) async fn with_reserve<T, F>(&self, prune: impl Fn() -> F) -> Result<T, AskDaemon>
+where F: Future<Output = Result<T, AskDaemon>> {
+    match prune().await {
+        Err(error) if error.lacks_room() && self.reserve.give().unwrap_or(false) => prune().await,
+        pruned => pruned,
     }
+}
 }
 
 /// How room is freed, as a sentence's end.
@@ -331,12 +336,7 @@ async fn take(core: &HostState, step: &Step, free: Option<u64>) -> Result<Freed,
 
 async fn ask(core: &HostState, key: &str, free: Option<u64>) -> Result<Freed, String> {
     let daemon = core.client(key)?;
-    let mut pruned = daemon.prune(free, PRUNE).await;
-    // BuildKit writes even to prune.
-    if matches!(&pruned, Err(error) if error.lacks_room()) && core.disk.give_reserve() {
-        pruned = daemon.prune(free, PRUNE).await;
-    }
-    let pruned = pruned.map_err(|error| error.to_string())?;
+    let pruned = core.disk.with_reserve(|| daemon.prune(free, PRUNE)).await.map_err(|error| error.to_string())?;
     let left = daemon.cache(PRUNE).await.ok().flatten().map(|left| left.bytes);
     if let Some(left) = left {
         note(core, key, left).await;
@@ -357,7 +357,7 @@ async fn remove(core: &HostState, key: &str) -> Result<Freed, String> {
 }
 
 /// Notes what a cache holds by now.
-async fn note(core: &HostState, key: &str, bytes: u64) {
+pub(super) async fn note(core: &HostState, key: &str, bytes: u64) {
     let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
     let Some(record) = core.index.get(key) else { return };
     let size = core.common.room(record.project.spec.cache_volume_gi).size;

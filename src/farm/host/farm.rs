@@ -24,6 +24,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::disk;
 use super::index::Live;
+use super::record::StoredProject;
 use super::shared::HostState;
 use super::writer::{Change, WriteError};
 
@@ -133,9 +134,17 @@ impl Farm {
         })
     }
 
-    fn spec(&self, project: &Project, key: &ProjectKey) -> BuildProjectSpec {
+    /// Gives `view` what is known of a project and its daemon, and its endpoint.
+fn describe<T>(&self, record: &StoredProject, view: impl FnOnce(Known<'_>, String) -> T) -> T {
+let live = self.core.index.live(&record.project.spec.key);
+let told = live.as_ref().and_then(told);
+let ready = live.is_some_and(|live| live.state == DaemonState::Ready);
+view(Known { project: &record.project, ready, told: told.as_ref() }, self.core.endpoint_of(record))
+}
+
+fn spec(&self, project: &Project, key: &ProjectKey) -> BuildProjectSpec {
         let settings = &self.core.settings;
-        let idle = if key.is_fork() { settings.fork_idle } else { settings.idle };
+        let (idle, snapshot_every) = if key.is_fork() { (settings.fork_idle, 0) } else { (settings.idle, self.terms.snapshot_every) };
         BuildProjectSpec {
             key: key.to_string(),
             repo: project.repo.to_string(),
@@ -146,11 +155,7 @@ impl Farm {
             cache_volume_gi: settings.cache_volume_gi,
             tier: Tier::Warm,
             idle_timeout_sec: i32::try_from(idle.as_secs()).unwrap_or(i32::MAX),
-            snapshot_every_sec: if key.is_fork() {
-                0
-            } else {
-                i32::try_from(self.terms.snapshot_every).unwrap_or(i32::MAX)
-            },
+            snapshot_every_sec: i32::try_from(snapshot_every).unwrap_or(i32::MAX),
             delete_snapshots_with_project: true,
             restore_from_snapshot: None,
             fanout: 0,
@@ -286,27 +291,13 @@ impl Provisioner for Farm {
             let project = &record.project;
             selection.takes(&project.spec.key, &tenancy::owner(project), project::phase(project))
         });
-        selection.page(
-            taken,
-            |record| &record.project.spec.key,
-            |record| {
-                let live = self.core.index.live(&record.project.spec.key);
-                let told = live.as_ref().and_then(told);
-                let ready = live.is_some_and(|live| live.state == DaemonState::Ready);
-                let endpoint = self.core.endpoint_of(record);
-                let known = Known { project: &record.project, ready, told: told.as_ref() };
-                project::summary(known, endpoint, &self.core.settings, now)
-            },
-        )
+        let summary = |known: Known<'_>, endpoint| project::summary(known, endpoint, &self.core.settings, now);
+selection.page(taken, |record| &record.project.spec.key, |record| self.describe(record, summary))
     }
 
     fn project(&self, key: &ProjectKey) -> Option<Detail> {
         let record = self.core.index.get(key.as_str())?;
-        let live = self.core.index.live(key.as_str());
-        let told = live.as_ref().and_then(told);
-        let ready = live.is_some_and(|live| live.state == DaemonState::Ready);
-        let known = Known { project: &record.project, ready, told: told.as_ref() };
-        Some(project::detail(known, self.core.endpoint_of(&record), &self.core.settings, Timestamp::now()))
+        Some(self.describe(&record, |known, endpoint| project::detail(known, endpoint, &self.core.settings, Timestamp::now())))
     }
 }
 

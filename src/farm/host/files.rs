@@ -1,9 +1,9 @@
 //! Files of the state folder, opened for writing: never through a link, and never one that has
 //! another hard link or another owner.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 use rustix::fs::OFlags;
@@ -33,6 +33,11 @@ pub(super) fn open(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
         return Err(refused("also somewhere else, by a hard link"));
     }
     Ok(file)
+}
+
+/// Makes a folder, and those above it, that only this user may enter. One that is there stays as it is.
+pub(super) fn make_private_folder(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
 /// The result of a removal, for which it is no failure that nothing was there.

@@ -1,9 +1,9 @@
 //! Decides whether a state folder is trusted: it is not if other users could have written to it, or
 //! still can. The decision is pure; `take` inspects, creates or restricts the folder.
 
-use std::fs::{self, DirBuilder, Metadata, Permissions};
+use std::fs::{self, Metadata, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::{ MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 /// Why a folder is not used.
@@ -215,7 +215,7 @@ pub(super) fn take(root: &Path, user: u32) -> Result<(), FolderError> {
     above(root, user)?;
     match fs::symlink_metadata(root) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return DirBuilder::new().recursive(true).mode(0o700).create(root).map_err(io);
+            return crate::files::make_private_folder(root).map_err(io);
         }
         // A link is only as trustworthy as its owner.
         Ok(link) if link.is_symlink() && ![0, user].contains(&link.uid()) => {

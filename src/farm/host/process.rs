@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 use std::ffi::OsString;
-use std::fs::{File, OpenOptions};
+use std::fs::OpenOptions;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -63,7 +63,7 @@ impl Process {
     /// # Errors
     /// An error of the operating system.
     pub fn start(invocation: &Invocation, log: &Path, group: Option<Group>) -> io::Result<Self> {
-        let log = open_log(log)?;
+        let log = files::open(log, OpenOptions::new().append(true))?;
         let entering = group.as_ref().map(|group| group.enter(&invocation.words));
         let words = entering.as_ref().unwrap_or(&invocation.words);
         let words = limited(words);
@@ -174,9 +174,7 @@ fn limited(words: &[OsString]) -> Cow<'_, [OsString]> {
     Cow::Owned(head.into_iter().chain(words.iter().cloned()).collect())
 }
 
-fn open_log(path: &Path) -> io::Result<File> {
-    files::open(path, OpenOptions::new().append(true))
-}
+
 
 #[cfg(test)]
 #[expect(clippy::disallowed_methods, reason = "tests read and write files")]

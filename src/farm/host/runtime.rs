@@ -122,13 +122,8 @@ impl Runtime {
     /// # Errors
     /// An error of the operating system.
     pub fn start(&self, key: &str, invocation: &Invocation, log: &Path) -> io::Result<Process> {
-        let group = self.cgroups().and_then(|cgroups| match cgroups.make(key) {
-            Ok(group) => Some(group),
-            Err(error) => {
-                tracing::warn!(project.key = key, %error, "a daemon runs without a cgroup of its own");
-                None
-            }
-        });
+        let alone = |error: &io::Error| tracing::warn!(project.key = key, %error, "a daemon runs without a cgroup of its own");
+let group = self.cgroups().and_then(|cgroups| cgroups.make(key).inspect_err(alone).ok());
         Process::start(invocation, log, group)
     }
 

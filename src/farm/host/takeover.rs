@@ -1,14 +1,15 @@
 //! What buildkit-operator's backend for one host has left: daemons that still run, and folders with caches. Its
 //! datasets are a matter of [`crate::storage`]. IO: asks Incus, and moves folders.
 
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use bko_farm_core::key::ProjectKey;
 
 use crate::args::StateArgs;
+use crate::files;
 use crate::folder::{self, FolderError};
 use crate::incus::{Api, ApiError, Instance};
 use crate::layout::{Layout, LayoutError};
@@ -107,7 +108,7 @@ pub fn folders(pool: &Path, state: &StateArgs) -> Result<(), TakeoverError> {
             continue;
         }
         folder::take(layout.root(), uid)?;
-        DirBuilder::new().recursive(true).mode(0o700).create(layout.caches()).map_err(failed)?;
+        files::make_private_folder(&layout.caches()).map_err(failed)?;
         fs::rename(&from, &to).map_err(failed)?;
         tracing::info!(project.key = key.as_str(), "moved the cache \"{}\" to \"{}\"", from.display(), to.display());
     }

@@ -132,7 +132,7 @@ fn set_aside(layout: &Layout) -> Result<()> {
 
 async fn write(contents: &dyn Contents, name: &str, root: &Path) -> Result<()> {
     let path = root.join(name);
-    DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(root))?;
+    files::make_private_folder(path.parent().unwrap_or(root))?;
     let mut file = tokio::fs::File::from_std(files::open(&path, fs::OpenOptions::new().write(true))?);
     tokio::io::copy(&mut contents.read(name).await?, &mut file).await?;
     file.flush().await?;

@@ -40,12 +40,7 @@ pub(super) async fn prune(
             return control.remove_cache(&key).await;
         }
         let daemon = core.client(key.as_str()).map_err(ControlRefusal::Failed)?;
-        let mut pruned = daemon.prune(None, PRUNE).await;
-        // BuildKit writes even to prune.
-        if matches!(&pruned, Err(error) if error.lacks_room()) && core.disk.give_reserve() {
-            pruned = daemon.prune(None, PRUNE).await;
-        }
-        match pruned {
+        match core.disk.with_reserve(|| daemon.prune(None, PRUNE)).await {
             Ok(pruned) => return Ok(Json(Pruned { bytes: Some(pruned.bytes), removed: false })),
             Err(error) if error.lacks_room() => return control.remove_idle(&key).await,
             // A snapshot, a copy, or a daemon that starts or ends holds the cache.

@@ -7,14 +7,14 @@ use std::time::Duration;
 use bko_farm_core::activity::{ActiveReason, Activity, Answers, PollHistory, QUIET, judge, unused};
 use bko_farm_core::provisioner::project::CacheRoom;
 use bko_farm_core::status_ops::{Closing, Operation, Outcome};
-use bko_farm_core::{api, lifecycle, snapshot};
+use bko_farm_core::{lifecycle, snapshot};
 use jiff::Timestamp;
 
 use super::{Next, Supervisor};
 use crate::record::StoredProject;
 use crate::shared::{Announced, HostState, instant};
 use crate::writer::{Change, WriteError};
-use crate::{activity, log};
+use crate::{activity, disk, log};
 
 /// A daemon that does not end by then is killed. It lets solves finish, and none runs.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -252,11 +252,7 @@ impl Supervisor {
         let Ok(Some(cache)) = running.daemon.cache(USAGE).await else { return };
         let size = self.core.common.room(record.project.spec.cache_volume_gi).size;
         running.cache = Some(CacheRoom { bytes_used: cache.bytes, bytes_total: size });
-        let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-        let room = api::CacheRoom { bytes_used: signed(cache.bytes), bytes_total: signed(size) };
-        if let Err(error) = self.core.writer.submit(key, Change::Room(room)).await {
-            tracing::warn!(project.key = key, %error, "the size of a cache could not be noted");
-        }
+        disk::note(&self.core, key, cache.bytes).await;
     }
 
     /// Takes a snapshot of the cache at rest, if one is due, and removes those beyond the count.

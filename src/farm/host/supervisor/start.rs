@@ -1,8 +1,7 @@
 //! Starts a daemon, and handles its crashes.
 #![expect(clippy::disallowed_methods, reason = "shell: reads and writes what a daemon is started with")]
 
-use std::fs::{self, DirBuilder};
-use std::os::unix::fs::DirBuilderExt as _;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -20,7 +19,7 @@ use crate::process::{Exit, Process};
 use crate::record::StoredProject;
 use crate::shared::{Announced, instant};
 use crate::writer::{Change, WriteError};
-use crate::{chain, log};
+use crate::{chain, files, log};
 use bko_farm_companion::daemon::Daemon;
 
 /// A daemon that does not serve by then does not start.
@@ -90,7 +89,7 @@ impl Supervisor {
         let cache = core.caches.take(key).await;
         core.clear(key).await;
         let folder = layout.daemon(key);
-        let made = DirBuilder::new().recursive(true).mode(0o700).create(folder.join("runtime"));
+        let made = files::make_private_folder(&folder.join("runtime"));
         made.map_err(|error| format!("cannot make \"{}\": {error}", folder.display()))?;
         self.seed(record, &folder).await?;
         let certificate = core.certificates.daemon(&self.key, record.address).map_err(|error| chain(&error))?;

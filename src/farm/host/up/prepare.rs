@@ -2,10 +2,9 @@
 //! state folder, its lock, a token, and the ports.
 #![expect(clippy::disallowed_methods, reason = "shell: reads and makes what the state folder holds")]
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use bko_runtime::listen::ListenAddress;
@@ -67,8 +66,7 @@ pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<PreparedHost, UpError> 
     }
     folder::take(layout.root(), uid)?;
     for folder in [layout.run(), layout.caches()] {
-        let made = DirBuilder::new().recursive(true).mode(0o700).create(&folder);
-        made.map_err(|error| FolderError::Io(folder, error))?;
+        files::make_private_folder(&folder).map_err(|error| FolderError::Io(folder, error))?;
     }
     let lock = Lock::take(&layout.lock())?;
     if layout.restoring().exists() {

@@ -169,12 +169,15 @@ impl Certificates {
         let ca = self.layout.certificate("ca");
         self.check_authority(&ca)?;
         let mut live = LiveSecrets::new();
-for (spec, folder) in [(&authority, ca.as_path()), (&spec, folder)] {
-let data = read(folder)?;
-if data.keys().next().is_some() {
-live.insert((spec.namespace.clone(), spec.secret.clone()), LiveSecret { data, ..LiveSecret::default() });
-}
-}
+        for (spec, folder) in [(&authority, ca.as_path()), (&spec, folder)] {
+            let data = read(folder)?;
+            if data.keys().next().is_some() {
+                live.insert(
+                    (spec.namespace.clone(), spec.secret.clone()),
+                    LiveSecret { data, ..LiveSecret::default() },
+                );
+            }
+        }
         // The authority first: what it signed must never be there without it.
         let mut certificate = Vec::new();
         for outcome in materialise(&[authority, spec], &live, Timestamp::now())? {

@@ -83,9 +83,13 @@ impl Cgroups {
     /// The operating system's, where no hierarchy has it.
     pub fn make(&self, key: &str) -> io::Result<Group> {
         let (path, mut failed) = (self.parent(key), None);
-let made = |folder: &PathBuf| fs::create_dir_all(folder.join(DAEMON)).map_err(|error| failed = Some(error)).is_ok();
-let group = self.group(&path, made);
-failed.filter(|_| group.folders.is_empty()).map_or(Ok(group), Err)
+        let made =
+            |folder: &PathBuf| fs::create_dir_all(folder.join(DAEMON)).map_err(|error| failed = Some(error)).is_ok();
+        let group = self.group(&path, made);
+        match failed {
+            Some(error) if group.folders.is_empty() => Err(error),
+            _ => Ok(group),
+        }
     }
 
     /// Kills the processes that a stopped daemon left behind.
@@ -108,7 +112,7 @@ failed.filter(|_| group.folders.is_empty()).map_or(Ok(group), Err)
                 let key = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
                 if !kept.contains(&key) {
                     let group = left.entry(key).or_insert_with_key(|key| self.group(&self.parent(key), |_| false));
-group.folders.push(folder);
+                    group.folders.push(folder);
                 }
             }
         }
@@ -122,10 +126,10 @@ group.folders.push(folder);
     }
 
     /// The cgroup at a path, in the hierarchies whose folder is `taken`.
-fn group(&self, path: &str, taken: impl FnMut(&PathBuf) -> bool) -> Group {
-let folders = self.place.mounts.iter().map(|mount| below(mount, path)).filter(taken).collect();
-Group { folders, others: self.place.others.iter().map(|mount| below(mount, path)).collect() }
-}
+    fn group(&self, path: &str, taken: impl FnMut(&PathBuf) -> bool) -> Group {
+        let folders = self.place.mounts.iter().map(|mount| below(mount, path)).filter(taken).collect();
+        Group { folders, others: self.place.others.iter().map(|mount| below(mount, path)).collect() }
+    }
 }
 
 impl Group {

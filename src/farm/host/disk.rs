@@ -128,13 +128,15 @@ impl Disk {
     }
 
     /// Prunes, and once more with the room that was kept if there is no other: BuildKit writes even to prune.
-pub(super) async fn with_reserve<T, F>(&self, prune: impl Fn() -> F) -> Result<T, AskDaemon>
-where F: Future<Output = Result<T, AskDaemon>> {
-    match prune().await {
-        Err(error) if error.lacks_room() && self.reserve.give().unwrap_or(false) => prune().await,
-        pruned => pruned,
+    pub(super) async fn with_reserve<T, F>(&self, prune: impl Fn() -> F) -> Result<T, AskDaemon>
+    where
+        F: Future<Output = Result<T, AskDaemon>>,
+    {
+        match prune().await {
+            Err(error) if error.lacks_room() && self.reserve.give().unwrap_or(false) => prune().await,
+            pruned => pruned,
+        }
     }
-}
 }
 
 /// How room is freed, as a sentence's end.

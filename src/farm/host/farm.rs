@@ -135,16 +135,17 @@ impl Farm {
     }
 
     /// Gives `view` what is known of a project and its daemon, and its endpoint.
-fn describe<T>(&self, record: &StoredProject, view: impl FnOnce(Known<'_>, String) -> T) -> T {
-let live = self.core.index.live(&record.project.spec.key);
-let told = live.as_ref().and_then(told);
-let ready = live.is_some_and(|live| live.state == DaemonState::Ready);
-view(Known { project: &record.project, ready, told: told.as_ref() }, self.core.endpoint_of(record))
-}
+    fn describe<T>(&self, record: &StoredProject, view: impl FnOnce(Known<'_>, String) -> T) -> T {
+        let live = self.core.index.live(&record.project.spec.key);
+        let told = live.as_ref().and_then(told);
+        let ready = live.is_some_and(|live| live.state == DaemonState::Ready);
+        view(Known { project: &record.project, ready, told: told.as_ref() }, self.core.endpoint_of(record))
+    }
 
-fn spec(&self, project: &Project, key: &ProjectKey) -> BuildProjectSpec {
+    fn spec(&self, project: &Project, key: &ProjectKey) -> BuildProjectSpec {
         let settings = &self.core.settings;
-        let (idle, snapshot_every) = if key.is_fork() { (settings.fork_idle, 0) } else { (settings.idle, self.terms.snapshot_every) };
+        let (idle, snapshot_every) =
+            if key.is_fork() { (settings.fork_idle, 0) } else { (settings.idle, self.terms.snapshot_every) };
         BuildProjectSpec {
             key: key.to_string(),
             repo: project.repo.to_string(),
@@ -292,12 +293,14 @@ impl Provisioner for Farm {
             selection.takes(&project.spec.key, &tenancy::owner(project), project::phase(project))
         });
         let summary = |known: Known<'_>, endpoint| project::summary(known, endpoint, &self.core.settings, now);
-selection.page(taken, |record| &record.project.spec.key, |record| self.describe(record, summary))
+        selection.page(taken, |record| &record.project.spec.key, |record| self.describe(record, summary))
     }
 
     fn project(&self, key: &ProjectKey) -> Option<Detail> {
         let record = self.core.index.get(key.as_str())?;
-        Some(self.describe(&record, |known, endpoint| project::detail(known, endpoint, &self.core.settings, Timestamp::now())))
+        Some(self.describe(&record, |known, endpoint| {
+            project::detail(known, endpoint, &self.core.settings, Timestamp::now())
+        }))
     }
 }
 

@@ -174,8 +174,6 @@ fn limited(words: &[OsString]) -> Cow<'_, [OsString]> {
     Cow::Owned(head.into_iter().chain(words.iter().cloned()).collect())
 }
 
-
-
 #[cfg(test)]
 #[expect(clippy::disallowed_methods, reason = "tests read and write files")]
 mod tests {

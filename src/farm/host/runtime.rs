@@ -122,8 +122,9 @@ impl Runtime {
     /// # Errors
     /// An error of the operating system.
     pub fn start(&self, key: &str, invocation: &Invocation, log: &Path) -> io::Result<Process> {
-        let alone = |error: &io::Error| tracing::warn!(project.key = key, %error, "a daemon runs without a cgroup of its own");
-let group = self.cgroups().and_then(|cgroups| cgroups.make(key).inspect_err(alone).ok());
+        let alone =
+            |error: &io::Error| tracing::warn!(project.key = key, %error, "a daemon runs without a cgroup of its own");
+        let group = self.cgroups().and_then(|cgroups| cgroups.make(key).inspect_err(alone).ok());
         Process::start(invocation, log, group)
     }
 

@@ -33,14 +33,13 @@ pub(super) fn check(args: &BuildArgs, spec: &Spec) -> Result<Vec<String>, Failur
     exports(args, spec)
 }
 
-
-
 const RELATIVE: &str = "--file is relative to the current folder, not the context";
 
 fn sources(spec: &Spec) -> Result<(), Failure> {
     let folder = Path::new(&spec.context);
     if !folder.is_dir() {
-        return Err(usage(format!("there is no folder \"{}\" to build", folder.display())).hint("CONTEXT is a folder, the URL of a repository or an archive, or - for standard input"));
+        return Err(usage(format!("there is no folder \"{}\" to build", folder.display()))
+            .hint("CONTEXT is a folder, the URL of a repository or an archive, or - for standard input"));
     }
     let missing = |path: &Path| usage(format!("there is no Dockerfile \"{}\"", path.display()));
     if let Some(file) = spec.file.as_ref().filter(|file| is_definition(file)) {
@@ -51,10 +50,12 @@ fn sources(spec: &Spec) -> Result<(), Failure> {
     match &spec.file {
         None if gives(&spec.extra, "f", "file") => Ok(()),
         None if ["Dockerfile", "dockerfile"].iter().any(|name| folder.join(name).is_file()) => Ok(()),
-        None => Err(missing(&folder.join("Dockerfile")).hint( "name another with --file")),
+        None => Err(missing(&folder.join("Dockerfile")).hint("name another with --file")),
         Some(file) if file.is_file() || file == Path::new("-") || is_remote(&file.to_string_lossy()) => Ok(()),
-        Some(file) if folder.join(file).is_file() => Err(missing(file).hint(format!("{RELATIVE}: --file {}", folder.join(file).display()))),
-Some(file) => Err(missing(file).hint(RELATIVE)),
+        Some(file) if folder.join(file).is_file() => {
+            Err(missing(file).hint(format!("{RELATIVE}: --file {}", folder.join(file).display())))
+        }
+        Some(file) => Err(missing(file).hint(RELATIVE)),
     }
 }
 
@@ -87,7 +88,7 @@ fn named(tag: &str) -> Result<(), Failure> {
         return Ok(());
     }
     let error = format!("--tag \"{tag}\" is no name of an image");
-    Err(usage(error).hint( "want registry.example.org/shop:1, in lower case, without https:// before it"))
+    Err(usage(error).hint("want registry.example.org/shop:1, in lower case, without https:// before it"))
 }
 
 /// Checks that the SSH agent or the key files exist.
@@ -103,7 +104,7 @@ fn reachable(ssh: &str) -> Result<(), Failure> {
         },
         None => return Ok(()),
     };
-    Err(usage(error).hint( "want default with an agent (ssh-agent, ssh-add), or NAME=KEY with the file of a key"))
+    Err(usage(error).hint("want default with an agent (ssh-agent, ssh-add), or NAME=KEY with the file of a key"))
 }
 
 /// Whether a file that a flag names can be written.
@@ -137,8 +138,9 @@ fn exports(args: &BuildArgs, spec: &Spec) -> Result<Vec<String>, Failure> {
     };
     let digested = spec.push || spec.load || further || spec.outputs.iter().any(image);
     if args.image.digest_file.is_some() && !digested {
-        let error = "--digest-file without --push, --load, or --output of type image, registry, oci or docker: nothing else has a digest";
-        return Err(usage(error).hint( "add one of them"));
+        let error = "--digest-file without --push, --load, or --output of type image, registry, oci or docker: \
+                     nothing else has a digest";
+        return Err(usage(error).hint("add one of them"));
     }
     if digested || !spec.outputs.is_empty() {
         return Ok(Vec::new());

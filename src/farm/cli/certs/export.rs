@@ -7,8 +7,8 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use bko_base::error::{refused};
-use bko_engine::cli::exit::{Code, Failure};
+use bko_base::error::refused;
+use bko_engine::cli::exit::Failure;
 use bko_engine::cli::files::Replacement;
 use bko_engine::cli::{Global, Output, OutputArgs, report};
 use clap::Args;
@@ -58,7 +58,8 @@ fn write(dir: &Path, files: &[(&str, &[u8])], force: bool) -> Result<(), Failure
         match std::fs::read(&path) {
             Ok(existing) if existing == *content || force => {}
             Ok(_) => {
-                return Err(refused(format!("\"{}\" is there and holds something else", path.display())).hint("choose another --dir, or overwrite with --force"));
+                return Err(refused(format!("\"{}\" is there and holds something else", path.display()))
+                    .hint("choose another --dir, or overwrite with --force"));
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(cannot_write(&path, error)),
@@ -89,6 +90,8 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use bko_core::certificate::SecretData;
+
+    use bko_base::error::Code;
 
     use super::*;
 

@@ -83,7 +83,8 @@ pub(super) fn translate(command: &ServerCommand) -> Result<Translation, Failure>
 pub(super) fn refuse_local_flags(matches: &ArgMatches) -> Result<(), Failure> {
     match definition::<LocalArgs>().get_arguments().find(|flag| is_given(matches, flag.get_id().as_str())) {
         Some(flag) => {
-            Err(usage(format!("{} has no effect in a cluster", name(flag))).hint("add --backend local, or leave it out"))
+            Err(usage(format!("{} has no effect in a cluster", name(flag)))
+                .hint("add --backend local, or leave it out"))
         }
         None => Ok(()),
     }
@@ -248,8 +249,6 @@ fn name(flag: &Arg) -> String {
 fn text(value: &Option<String>) -> Option<&str> {
     value.as_deref().filter(|text| !text.is_empty())
 }
-
-
 
 #[cfg(test)]
 mod tests;

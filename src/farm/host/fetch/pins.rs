@@ -10,9 +10,9 @@ use crate::certificates::replace;
 /// The pinned digest; `None` if the image was never fetched.
 pub(super) fn read(file: &Path, image: &str) -> io::Result<Option<String>> {
     let text = match fs::read_to_string(file) {
-Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-text => text?,
-};
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        text => text?,
+    };
     Ok(lines(&text).find(|(name, _)| *name == image).map(|(_, digest)| digest.to_owned()))
 }
 

@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use bko_base::error::Code;
+
 use super::*;
 use crate::host::args::UpArgs;
 use crate::host::{runtime, storage};

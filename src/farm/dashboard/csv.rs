@@ -2,8 +2,6 @@
 
 use bko_farm_history_core::answer::BuildRow;
 
-use crate::words;
-
 pub(crate) const MEDIA: &str = "text/csv; charset=utf-8";
 
 pub(crate) const HEAD: &str = "id,project,repo,name,status,started,branch,commit,target,provider,subject,error,\
@@ -11,7 +9,7 @@ pub(crate) const HEAD: &str = "id,project,repo,name,status,started,branch,commit
 
 /// Numbers are ours, so a negative one stays a number.
 pub(crate) fn line(row: &BuildRow) -> String {
-    let (status, started) = (words::status(row.status).to_owned(), row.started.to_string());
+    let (status, started) = (row.status.as_str().to_owned(), row.started.to_string());
     let (provider, subject) = row.by.as_ref().map(|by| (&by.provider, &by.subject)).unzip();
     let always = [&row.id, &row.key, &row.repo, &row.name, &status, &started].map(Some);
     let known = [row.branch.as_ref(), row.commit.as_ref(), row.target.as_ref(), provider, subject, row.error.as_ref()];

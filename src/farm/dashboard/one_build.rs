@@ -122,7 +122,7 @@ impl View {
             };
         };
         let (status, why) = match &found.build {
-            Some(build) => (words::status(build.row.status), None),
+            Some(build) => (build.row.status.as_str(), None),
             None => without_build(&found),
         };
         let is_live = is_live(&found, now);

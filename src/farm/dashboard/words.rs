@@ -2,17 +2,6 @@
 
 use bko_farm_core::provisioner::project::{KeptBy, Phase};
 use bko_farm_history_core::mirror::Project;
-use bko_farm_history_core::report::Status;
-
-pub(crate) fn status(status: Status) -> &'static str {
-    match status {
-        Status::Running => "running",
-        Status::Succeeded => "succeeded",
-        Status::Failed => "failed",
-        Status::Canceled => "canceled",
-        Status::Lost => "lost",
-    }
-}
 
 /// How a daemon stands, and why.
 pub(crate) fn standing(project: &Project, kept_by: Option<KeptBy>) -> String {

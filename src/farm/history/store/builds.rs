@@ -50,16 +50,6 @@ pub(super) fn running(db: &Connection) -> Result<Vec<(String, String)>> {
     sql::all(db, running, [], |row| Ok((row.get(0)?, row.get(1)?)))
 }
 
-pub(super) fn word(status: Status) -> &'static str {
-    match status {
-        Status::Running => "running",
-        Status::Succeeded => "succeeded",
-        Status::Failed => "failed",
-        Status::Canceled => "canceled",
-        Status::Lost => "lost",
-    }
-}
-
 pub(super) fn row(row: &Row<'_>) -> Result<BuildRow> {
     Ok(BuildRow { started: sql::time(row.get(1)?), repo: row.get(2)?, name: row.get(3)?, ..sql::json(row, 0)? })
 }
@@ -112,7 +102,7 @@ fn insert(db: &Connection, entry: &Entry, project: &Project, started: i64) -> Re
     let texts = [&it.branch, &it.target, &it.commit, &it.error].map(|text| text.as_deref().unwrap_or_default());
     let words = format!("{} {who} {}", projects::words(project), texts.join(" ").to_lowercase());
     let [duration, hit, saved] = [it.duration_ms, it.hit_percent, it.saved_ms].map(|figure| figure.unwrap_or(UNKNOWN));
-    let (status, commit) = (word(it.status), it.commit.as_deref().unwrap_or_default().to_lowercase());
+    let (status, commit) = (it.status.as_str(), it.commit.as_deref().unwrap_or_default().to_lowercase());
     let values = params![it.id, it.key, status, entry.is_final, started, duration, hit, saved, commit, who, words];
     sql::run(db, "INSERT INTO builds VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values)?;
     let seq = db.last_insert_rowid();

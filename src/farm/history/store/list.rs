@@ -56,7 +56,7 @@ fn filter(asked: &Builds) -> Result<Filter> {
     let mut filter = Filter::search(&asked.q)?;
     // With `+`, a project's few builds are read by their own index.
     let status = if given(&asked.project).is_some() { "+status = ?" } else { "status = ?" };
-    filter.and(status, asked.status.map(|status| builds::word(status).to_owned()));
+    filter.and(status, asked.status.map(|status| status.as_str().to_owned()));
     filter.and("key = ?", given(&asked.project).map(str::to_owned));
     filter.and("instr(revision, ?) = 1", given(&asked.commit).map(sql::searched).transpose()?);
     // The pages have words of their own for two callers.

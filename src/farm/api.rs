@@ -15,11 +15,10 @@ use bko_base::dns;
 use bko_engine::cli::exit::Failure;
 use bko_engine::cluster::client::plain;
 use bko_farm_core::api::BuildProject;
-use bko_farm_core::clones::order;
 use bko_farm_core::config::FarmConfig;
 use bko_farm_core::provisioner::project::{Detail, Summary};
+use bko_farm_core::queue;
 use bko_farm_core::settings::Settings;
-use bko_farm_core::{project, queue};
 use bko_farm_dashboard::{Act, Backend, PAGES, State, endpoints};
 use bko_farm_history_core::question::Question;
 use bko_runtime::watches::{self, Cache, Signal};
@@ -28,7 +27,7 @@ use jiff::Timestamp;
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use crate::ops::projects::{self, Source, known};
+use crate::ops::projects::{self, Source};
 use insight::Insight;
 
 /// The farm's part of the API. Its settings are `namespace`, that of the daemons; `config`, the values of the server
@@ -77,19 +76,13 @@ impl Cluster {
     }
 }
 
-fn endpoint(project: &BuildProject) -> String {
-    project.status.as_ref().map(|status| status.endpoint.clone()).unwrap_or_default()
-}
-
 #[async_trait]
 impl Backend for Cluster {
     async fn projects(&self) -> Outcome<Vec<Summary>> {
         let Some(cache) = self.cache() else {
             return answered(Source::Cluster(self.client.clone(), self.settings.namespace.clone()).list()).await;
         };
-        let (mut all, now) = (cache.all(), Timestamp::now());
-        all.sort_by(|a, b| order(&a.spec.key).cmp(&order(&b.spec.key)));
-        Ok(all.iter().map(|one| project::summary(known(one), endpoint(one), &self.settings, now)).collect())
+        Ok(projects::summaries(cache.all().iter().map(|one| &**one), &self.settings))
     }
 
     async fn project(&self, key: &str) -> Outcome<Option<Detail>> {
@@ -97,7 +90,7 @@ impl Backend for Cluster {
         let Some(one) = self.cache().and_then(|cache| cache.get(namespace, key)) else {
             return answered(projects::one(&self.client, namespace, key)).await;
         };
-        Ok(Some(project::detail(known(&one), endpoint(&one), &self.settings, Timestamp::now())))
+        Ok(Some(projects::detail(&one, &self.settings)))
     }
 
     async fn queue(&self) -> Outcome<Vec<String>> {

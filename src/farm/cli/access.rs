@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use bko_base::error::{usage};
+use bko_base::error::usage;
 use bko_base::names;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_runtime::http_client::{Http, Pinned};
@@ -164,7 +164,8 @@ impl ApiArgs {
         }
         if let Some(path) = value(self.id_token_file.as_ref()).map(PathBuf::from) {
             // The value is not shown: it may be the token itself.
-            let failure = usage("BUILDKIT_OPERATOR_ID_TOKEN_FILE names no file").hint("docs/farm/identity.md shows how to mount a token");
+            let failure = usage("BUILDKIT_OPERATOR_ID_TOKEN_FILE names no file")
+                .hint("docs/farm/identity.md shows how to mount a token");
             return if path.is_file() { Ok(TokenSource::File(path)) } else { Err(failure) };
         }
         let permit = token("ACTIONS_ID_TOKEN_REQUEST_TOKEN", self.id_token_request_token.as_ref())?;
@@ -182,12 +183,14 @@ fn token(variable: &str, given: Option<&String>) -> Result<Option<Token>, Failur
     let token = given.and_then(|text| Token::new(text));
     // Some CI systems pass a variable of type file as a path.
     if given.is_some_and(|text| text.trim().starts_with('/') && Path::new(text.trim()).is_file()) {
-        return Err(usage(format!("{variable} is the path of a file, and not what is in it")).hint("make it a variable that holds the token itself"));
+        return Err(usage(format!("{variable} is the path of a file, and not what is in it"))
+            .hint("make it a variable that holds the token itself"));
     }
     if token.as_ref().is_none_or(Token::is_well_formed) {
         return Ok(token);
     }
-    Err(usage(format!("{variable} holds white space or characters that no token has")).hint("it is the token alone, without a name, quotes or \"Bearer\" before it"))
+    Err(usage(format!("{variable} holds white space or characters that no token has"))
+        .hint("it is the token alone, without a name, quotes or \"Bearer\" before it"))
 }
 
 /// The failure for a client certificate that cannot be read.

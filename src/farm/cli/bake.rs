@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use bko_base::error::{usage};
+use bko_base::error::usage;
 use bko_engine::cli::Global;
 use bko_engine::cli::exit::{Code, Failure};
 use clap::Args;
@@ -100,7 +100,8 @@ pub fn run(args: BakeArgs, global: &Global) -> ExitCode {
 
 async fn bake(mut args: BakeArgs, global: &Global, narrator: &ProgressPrinter) -> Result<u8, Failure> {
     if global.context.is_some() {
-        return Err(usage("--context means nothing to bake: the file names what is built").hint("run it in the folder that the file's paths are relative to"));
+        return Err(usage("--context means nothing to bake: the file names what is built")
+            .hint("run it in the folder that the file's paths are relative to"));
     }
     if args.definition.print || args.definition.list.is_some() {
         return show(&args, global).await;
@@ -137,7 +138,8 @@ impl BakeArgs {
             // If the first target is a repository URL, the file is in that repository.
             let elsewhere = self.targets.first().is_some_and(|target| is_remote(target));
             if !elsewhere && !file.is_file() {
-                return Err(usage(format!("there is no bake or Compose file \"{}\"", file.display())).hint("--file is relative to the current folder"));
+                return Err(usage(format!("there is no bake or Compose file \"{}\"", file.display()))
+                    .hint("--file is relative to the current folder"));
             }
         }
         if let Some(path) = metadata_file {

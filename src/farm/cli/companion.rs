@@ -1,6 +1,6 @@
 //! `bko-install companion`.
 
-use bko_base::error::{not_ready};
+use bko_base::error::not_ready;
 use bko_engine::cli::exit::Failure;
 use bko_engine::cli::log::LogArgs;
 use bko_engine::cli::{Global, block_on};

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use bko_base::error::{usage};
+use bko_base::error::usage;
 use bko_base::names::{dns_label, domain_or_nothing};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, Output, OutputArgs, report};
@@ -93,7 +93,7 @@ pub fn run(args: KeyArgs, _global: &Global) -> Result<(), Failure> {
 pub(super) fn own_arch() -> Result<String, Failure> {
     native_arch().map(|arch| arch.to_string()).ok_or_else(|| {
         let error = format!("no daemon builds for this machine's architecture, {}", std::env::consts::ARCH);
-usage(error).hint("name one with --arch amd64 or --arch arm64")
+        usage(error).hint("name one with --arch amd64 or --arch arm64")
     })
 }
 

@@ -1,7 +1,7 @@
 //! `bko-install s3-lifecycle`.
 #![expect(clippy::disallowed_methods, reason = "shell: reads credentials from the environment")]
 
-use bko_base::error::{usage};
+use bko_base::error::usage;
 use bko_engine::cli::exit::Failure;
 use bko_engine::cli::{Output, OutputArgs, block_on, report};
 use bko_farm_core::cold_cache::{self, expiry::Expiry, signature::Signer};

@@ -273,8 +273,28 @@ fn builders(info: &Info, mut projects: Vec<Summary>) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
+
+    /// A farm of root in the usual folder.
+    pub(crate) fn info() -> Info {
+        Info {
+            pid: 1,
+            state: "/var/lib/bko".into(),
+            usual: true,
+            socket: "/var/lib/bko/api.sock".into(),
+            api: None,
+            port: 1234,
+            token: Some("/var/lib/bko/token".into()),
+            certificates: "/var/lib/bko/certs/client".into(),
+            domain: None,
+            gateway: None,
+            buildkit: "buildkitd v0.34.2".into(),
+            storage: "reflink".into(),
+            dashboard: None,
+            link: None,
+        }
+    }
 
     #[test]
     fn the_journal_and_a_file_that_others_may_read_are_no_place_for_a_link() {
@@ -290,22 +310,7 @@ mod tests {
 
     #[test]
     fn the_greeting_says_what_to_type_next() {
-        let info = Info {
-            pid: 1,
-            state: "/var/lib/bko".into(),
-            usual: true,
-            socket: "/var/lib/bko/api.sock".into(),
-            api: None,
-            port: 1234,
-            token: Some("/var/lib/bko/token".into()),
-            certificates: "/var/lib/bko/certs/client".into(),
-            domain: None,
-            gateway: None,
-            buildkit: "buildkitd v0.34.2".into(),
-            storage: "reflink".into(),
-            dashboard: None,
-            link: None,
-        };
+        let info = info();
         assert_eq!(dashboard(&info, false), "");
         let link = Some(crate::host::control::Link { url: "http://here/link?secret".into(), expires_in_seconds: 600 });
         let served = Info { dashboard: Some("http://here".into()), link, ..info.clone() };

@@ -347,11 +347,10 @@ mod tests {
     }
 
     fn list(items: &[&str]) -> Vec<String> {
-items.iter().map(|item| (*item).to_owned()).collect()
-}
+        items.iter().map(|item| (*item).to_owned()).collect()
+    }
 
-fn everything() -> Spec {
-        
+    fn everything() -> Spec {
         Spec {
             context: "ctx".into(),
             file: Some("ctx/docker/Dockerfile.web".into()),
@@ -488,7 +487,6 @@ fn everything() -> Spec {
 
     #[test]
     fn bake_is_told_everything() {
-        
         let bake = Bake {
             targets: list(&["web", "api"]),
             files: vec!["docker-bake.hcl".into(), "more.json".into()],

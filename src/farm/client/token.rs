@@ -134,18 +134,13 @@ impl TokenSource {
         if let Some(token) = admin {
             headers.insert(ADMIN, sensitive(token.reveal(), "admin token")?);
         }
-        match self {
-            Self::Nobody => {}
-            Self::Fixed(token) => {
-                headers.insert(AUTHORIZATION, bearer(token.reveal())?);
-            }
-            Self::File(path) => {
-                headers.insert(AUTHORIZATION, bearer(read(path)?.trim())?);
-            }
-            Self::Minted(mint) => {
-                headers.insert(AUTHORIZATION, bearer(&mint.fetch(http).await?)?);
-            }
-        }
+        let authorization = match self {
+            Self::Nobody => return Ok(headers),
+            Self::Fixed(token) => bearer(token.reveal())?,
+            Self::File(path) => bearer(read(path)?.trim())?,
+            Self::Minted(mint) => bearer(&mint.fetch(http).await?)?,
+        };
+        headers.insert(AUTHORIZATION, authorization);
         Ok(headers)
     }
 }

@@ -4,7 +4,7 @@ pub mod list;
 pub mod rotate;
 
 use anyhow::Context as _;
-use bko_base::error::{failed, self};
+use bko_base::error::{self, failed};
 use bko_core::certificate::{CertificateSpec, LiveCertificate, LiveSecret, Role, SecretData, Usage};
 use bko_core::manifest::{self, Declarations};
 use bko_core::profile::{self, Request};
@@ -59,9 +59,8 @@ fn known(declared: &Declarations, renew: &[String]) -> Result<(), Failure> {
         declared.certificates.iter().filter(|spec| !spec.is_authority()).map(|spec| spec.name.as_str()).collect();
     match renew.iter().find(|name| !leaves.contains(&name.as_str())) {
         None => Ok(()),
-        Some(name) => {
-            Err(error::usage(format!("--renew: \"{name}\" is none of {}", leaves.join(", "))).hint("an authority is replaced by `bko-install certs rotate`"))
-        }
+        Some(name) => Err(error::usage(format!("--renew: \"{name}\" is none of {}", leaves.join(", ")))
+            .hint("an authority is replaced by `bko-install certs rotate`")),
     }
 }
 

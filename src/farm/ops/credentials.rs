@@ -1,7 +1,7 @@
 //! What a client of the farm needs: address, token and certificate.
 
 use anyhow::{Context as _, anyhow};
-use bko_base::error::{failed};
+use bko_base::error::failed;
 use bko_core::certificate::{LiveCertificate, LiveSecret, SecretData};
 use bko_engine::cli::exit::Failure;
 use jiff::Timestamp;

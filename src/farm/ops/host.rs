@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use bko_base::error::{failed};
+use bko_base::error::failed;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::project::{Page, Summary};

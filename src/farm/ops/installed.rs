@@ -2,7 +2,7 @@
 //! our earlier versions have none, so the arguments of their Deployment count.
 
 use anyhow::Context as _;
-use bko_base::error::{failed};
+use bko_base::error::failed;
 use bko_base::names::domain_or_nothing;
 use bko_engine::cli::exit::Failure;
 use bko_engine::cluster::client::plain;
@@ -92,9 +92,7 @@ fn decide(deployment: Lookup<Deployment>, map: Lookup<ConfigMap>, name: &str) ->
             let config = FarmConfig::installed(text).with_context(|| format!("{name} holds no configuration"))?;
             Ok(Installed::from(&config))
         }
-        (Found(_), Absent) => {
-            Err(failed(format!("there is no {name}")).hint("`bko-install cluster init` makes it"))
-        }
+        (Found(_), Absent) => Err(failed(format!("there is no {name}")).hint("`bko-install cluster init` makes it")),
         (Found(deployment), Forbidden(map)) => {
             let token = volumes(&deployment).find(|volume| volume.name == "token");
             let token_secret = token.and_then(|volume| volume.secret.as_ref()?.secret_name.clone());

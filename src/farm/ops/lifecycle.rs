@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
-use bko_base::error::{failed};
+use bko_base::error::failed;
 use bko_engine::cli::exit::Failure;
 use bko_farm_core::cold_cache::expiry::{Expiry, error_code};
 use bko_farm_core::cold_cache::signature::Signer;

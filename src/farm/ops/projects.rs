@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use bko_base::error::{failed};
+use bko_base::error::failed;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cluster::client::plain;
 use bko_farm_core::api::{self, BuildProject};
 use bko_farm_core::clones::order;
-use bko_farm_core::project::{Known, detail, summary};
+use bko_farm_core::project::{self, Known};
 use bko_farm_core::provisioner::project::{Detail, Page, Summary};
 use bko_farm_core::settings::Settings;
 use futures::{Stream, stream};
@@ -64,8 +64,7 @@ impl Source {
 pub async fn one(client: &kube::Client, namespace: &str, key: &str) -> Result<Option<Detail>, Failure> {
     let found = Api::<BuildProject>::namespaced(client.clone(), namespace).get_opt(key).await;
     let found = found.map_err(|error| plain(&error).context(format!("cannot read the project {key:?}")))?;
-    let (settings, now) = (settings(namespace), Timestamp::now());
-    Ok(found.map(|project| detail(known(&project), project.status_or_default().endpoint, &settings, now)))
+    Ok(found.map(|project| detail(&project, &settings(namespace))))
 }
 
 /// One answer, or why there is none, with how to mend it.
@@ -96,7 +95,8 @@ async fn pages(api: &RoutingApi) -> Result<Vec<Summary>, Failure> {
             (first, _) => first.is_some() || page.next.is_none(),
         };
         if !goes_on {
-            return Err(failed(format!("{} repeats its list of projects without an end", api.base)).hint("is this the address of the routing API itself?"));
+            return Err(failed(format!("{} repeats its list of projects without an end", api.base))
+                .hint("is this the address of the routing API itself?"));
         }
         projects.extend(page.projects);
         match page.next {
@@ -117,17 +117,28 @@ async fn objects(client: &kube::Client, namespace: &str) -> Result<Vec<Summary>,
             None => break,
         }
     }
+    Ok(summaries(objects.iter(), &settings(namespace)))
+}
+
+/// The projects as their objects tell them, in the order of their keys.
+pub(crate) fn summaries<'a>(objects: impl Iterator<Item = &'a BuildProject>, settings: &Settings) -> Vec<Summary> {
+    let (mut objects, now) = (Vec::from_iter(objects), Timestamp::now());
     objects.sort_by(|a, b| order(&a.spec.key).cmp(&order(&b.spec.key)));
-    let (settings, now) = (settings(namespace), Timestamp::now());
-    let summarise = |project| summary(known(project), project.status_or_default().endpoint, &settings, now);
-    Ok(objects.iter().map(summarise).collect())
+    objects
+        .into_iter()
+        .map(|one| project::summary(known(one), one.status_or_default().endpoint, settings, now))
+        .collect()
+}
+
+pub(crate) fn detail(object: &BuildProject, settings: &Settings) -> Detail {
+    project::detail(known(object), object.status_or_default().endpoint, settings, Timestamp::now())
 }
 
 fn settings(namespace: &str) -> Settings {
     Settings { namespace: namespace.to_owned(), ..Settings::default() }
 }
 
-pub(crate) fn known(project: &BuildProject) -> Known<'_> {
+fn known(project: &BuildProject) -> Known<'_> {
     let ready = project.status.as_ref().is_some_and(|status| status.phase == Some(api::Phase::Warm));
     Known { project, ready, told: None }
 }

@@ -1,6 +1,6 @@
 //! Reads the Secrets of an installation.
 
-use bko_base::error::{failed};
+use bko_base::error::failed;
 use bko_base::names::object_name;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cluster::client::plain;

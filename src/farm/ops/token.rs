@@ -56,7 +56,8 @@ pub async fn rotate(
     match api.patch(name, &manager, &Patch::Merge(change)).await {
         Ok(_) => Ok(Rotated { secret: path, changed: true }),
         Err(kube::Error::Api(status)) if status.code == 409 => {
-            Err(refused(format!("Secret \"{path}\" has changed meanwhile, and was left alone")).hint("is somebody else rotating it? look, and run it again"))
+            Err(refused(format!("Secret \"{path}\" has changed meanwhile, and was left alone"))
+                .hint("is somebody else rotating it? look, and run it again"))
         }
         Err(error) => Err(secrets::refused("patch", namespace, name, &error)),
     }

@@ -114,22 +114,7 @@ mod tests {
     use super::*;
 
     fn info() -> Info {
-        Info {
-            pid: 1,
-            state: "/my farm".into(),
-            usual: false,
-            socket: "/my farm/api.sock".into(),
-            api: None,
-            port: 1,
-            token: None,
-            certificates: "/c".into(),
-            domain: None,
-            gateway: None,
-            buildkit: String::new(),
-            storage: String::new(),
-            dashboard: None,
-            link: None,
-        }
+        Info { state: "/my farm".into(), usual: false, ..crate::cli::up::tests::info() }
     }
 
     fn refused(status: StatusCode, text: &str) -> ApiError {

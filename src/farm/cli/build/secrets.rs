@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use bko_base::error::{usage};
+use bko_base::error::usage;
 use bko_engine::cli::exit::Failure;
 
 use super::args::SecretArgs;

@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use bko_base::error::{usage};
+use bko_base::error::usage;
 use bko_base::printable::printable;
 use bko_base::shell;
 use bko_engine::cli::exit::{Code, Failure};
@@ -136,8 +136,7 @@ impl Trip<'_> {
     /// Opens the routing API client and the client certificate for the daemons.
     fn open(&self, private: &Private) -> Result<(Api, Certificates), Failure> {
         let base = self.access.api.base()?.ok_or_else(|| {
-            usage("no farm: none runs on this host, and no address of a routing API is set")
-            .hint(
+            usage("no farm: none runs on this host, and no address of a routing API is set").hint(
                 "start one here with `bko-install up`; of a farm elsewhere, `bko-install credentials` prints \
                      BUILDKIT_OPERATOR_BUILDD_URL and all the other variables that a client needs",
             )
@@ -260,17 +259,13 @@ fn certificates(access: &AccessArgs, private: &Private) -> Result<Option<Certifi
         }
         (None, None, None, None) => return Ok(None),
         (None, ca, cert, _) => {
-            let missing = if ca.is_none() {
-                "_CA"
-            } else if cert.is_none() {
-                "_CERT"
-            } else {
-                "_KEY"
+            let missing = match (ca, cert) {
+                (None, _) => "_CA",
+                (_, None) => "_CERT",
+                _ => "_KEY",
             };
             let error = format!("BUILDKIT_OPERATOR{missing} is not set, but the rest of the client certificate is");
-return Err(
-                usage(error).hint(format!("`bko-install credentials` prints all three. {FORK}"))
-            );
+            return Err(usage(error).hint(format!("`bko-install credentials` prints all three. {FORK}")));
         }
     };
     let certificates = Certificates::open(&given, private).map_err(access::certificates)?;

@@ -88,16 +88,8 @@ fn ticks() -> tokio::time::Interval {
 }
 
 pub(super) fn projects(farm: &Farm) -> Vec<Summary> {
-    let (mut all, mut after) = (Vec::new(), None);
-    loop {
-        let selection = Selection { repo: None, phase: None, after, limit: 500, visible: &|_, _| true };
-        let page = farm.projects(&selection);
-        all.extend(page.projects);
-        after = page.next.and_then(|key| key.parse().ok());
-        if after.is_none() {
-            return all;
-        }
-    }
+    farm.projects(&Selection { repo: None, phase: None, after: None, limit: usize::MAX, visible: &|_, _| true })
+        .projects
 }
 
 /// One line about all, then one for each project, and one for each of its

@@ -60,19 +60,19 @@ impl Bake {
     }
 
     fn run(&self, start: Command, nodes: &[Node]) -> Command {
-let parts = [
-start,
-option("--set", platform::list(&self.platforms, nodes).map(|list| format!("*.platform={list}"))),
-self.definition(&self.secrets),
-option("--provenance", &self.provenance),
-option("--sbom", &self.sbom),
-option("--progress", &self.progress),
-option("--metadata-file", &self.metadata_file),
-switches(&[("--push", self.push), ("--load", self.load), ("--no-cache", self.no_cache)]),
-self.flags.iter().map(Flag::for_buildx).collect(),
-];
-self.ended(parts.concat())
-}
+        let parts = [
+            start,
+            option("--set", platform::list(&self.platforms, nodes).map(|list| format!("*.platform={list}"))),
+            self.definition(&self.secrets),
+            option("--provenance", &self.provenance),
+            option("--sbom", &self.sbom),
+            option("--progress", &self.progress),
+            option("--metadata-file", &self.metadata_file),
+            switches(&[("--push", self.push), ("--load", self.load), ("--no-cache", self.no_cache)]),
+            self.flags.iter().map(Flag::for_buildx).collect(),
+        ];
+        self.ended(parts.concat())
+    }
 
     /// The command that prints the resolved definition, which validates the file, targets and
     /// overrides. `None` for a remote file, which needs a daemon, and for a pipe, which can be read
@@ -95,16 +95,18 @@ self.ended(parts.concat())
     }
 
     fn definition(&self, secrets: &[String]) -> Command {
-        let add = |field: &str, values: &[String]| option("--set", values.iter().map(|value| format!("*.{field}+={value}")));
-[
-option("--file", &self.files),
-option("--set", &self.overrides),
-option("--var", &self.variables),
-add("secrets", secrets),
-add("cache-from", &self.cache_from),
-add("cache-to", &self.cache_to),
-].concat()
-}
+        let add =
+            |field: &str, values: &[String]| option("--set", values.iter().map(|value| format!("*.{field}+={value}")));
+        [
+            option("--file", &self.files),
+            option("--set", &self.overrides),
+            option("--var", &self.variables),
+            add("secrets", secrets),
+            add("cache-from", &self.cache_from),
+            add("cache-to", &self.cache_to),
+        ]
+        .concat()
+    }
 
     fn ended(&self, mut command: Command) -> Command {
         command.extend(self.extra.iter().cloned());

@@ -40,28 +40,28 @@ pub(super) fn build(program: &OsStr, spec: &Spec, nodes: &[Node], paths: &Paths)
         return Err(Unsupported::Load);
     }
     let paths = node.paths(paths);
-let parts = [
-vec![program.to_owned()],
-option("--addr", [node.endpoint.url()]),
-option("--tlscacert", [&paths.ca]),
-option("--tlscert", [&paths.cert]),
-option("--tlskey", [&paths.key]),
-option("--tlsservername", node.endpoint.server_name()),
-words(&["build", "--frontend", "dockerfile.v0"]),
-source(spec)?,
-option("--opt", options(spec)?),
-flag::for_buildctl(&spec.flags)?,
-option("--output", outputs(spec)),
-option("--secret", &spec.secrets),
-option("--ssh", &spec.ssh),
-option("--import-cache", &spec.cache_from),
-option("--export-cache", &spec.cache_to),
-option("--progress", &spec.progress),
-option("--metadata-file", &spec.metadata_file),
-switches(&[("--no-cache", spec.no_cache)]),
-spec.extra.clone(),
-];
-Ok(parts.concat())
+    let parts = [
+        vec![program.to_owned()],
+        option("--addr", [node.endpoint.url()]),
+        option("--tlscacert", [&paths.ca]),
+        option("--tlscert", [&paths.cert]),
+        option("--tlskey", [&paths.key]),
+        option("--tlsservername", node.endpoint.server_name()),
+        words(&["build", "--frontend", "dockerfile.v0"]),
+        source(spec)?,
+        option("--opt", options(spec)?),
+        flag::for_buildctl(&spec.flags)?,
+        option("--output", outputs(spec)),
+        option("--secret", &spec.secrets),
+        option("--ssh", &spec.ssh),
+        option("--import-cache", &spec.cache_from),
+        option("--export-cache", &spec.cache_to),
+        option("--progress", &spec.progress),
+        option("--metadata-file", &spec.metadata_file),
+        switches(&[("--no-cache", spec.no_cache)]),
+        spec.extra.clone(),
+    ];
+    Ok(parts.concat())
 }
 
 /// The context, and the Dockerfile: its folder is a second source, its name an option.
@@ -73,13 +73,13 @@ fn source(spec: &Spec) -> Result<Command, Unsupported> {
     }
     if is_remote(context) {
         let filename = file.map(|file| format!("filename={}", file.display()));
-return Ok([option("--opt", [format!("context={context}")]), option("--opt", filename)].concat());
+        return Ok([option("--opt", [format!("context={context}")]), option("--opt", filename)].concat());
     }
     let file = file.map_or_else(|| Path::new(context).join("Dockerfile"), PathBuf::from);
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let locals = [format!("context={context}"), format!("dockerfile={}", folder.display())];
-let name = file.file_name().filter(|name| *name != "Dockerfile");
-Ok([option("--local", locals), option("--opt", name.map(|name| format!("filename={}", name.display())))].concat())
+    let name = file.file_name().filter(|name| *name != "Dockerfile");
+    Ok([option("--local", locals), option("--opt", name.map(|name| format!("filename={}", name.display())))].concat())
 }
 
 fn options(spec: &Spec) -> Result<Vec<String>, Unsupported> {

@@ -35,13 +35,14 @@ pub(super) fn create(program: &[OsString], name: &str, nodes: &[Node], paths: &P
         };
     let create = |(index, node): (usize, &Node)| {
         [
-program.to_vec(),
-words(&["create"]),
-switches(&[("--append", index > 0)]),
-words(&["--name", name, "--node", &format!("{name}-{}", node.arch), "--driver", "remote"]),
-option("--platform", several.then(|| format!("linux/{}", node.arch))),
-words(&["--driver-opt", &options(node, node.paths(paths)), &url(index, node)]),
-].concat()
+            program.to_vec(),
+            words(&["create"]),
+            switches(&[("--append", index > 0)]),
+            words(&["--name", name, "--node", &format!("{name}-{}", node.arch), "--driver", "remote"]),
+            option("--platform", several.then(|| format!("linux/{}", node.arch))),
+            words(&["--driver-opt", &options(node, node.paths(paths)), &url(index, node)]),
+        ]
+        .concat()
     };
     nodes.iter().enumerate().map(create).collect()
 }
@@ -55,29 +56,30 @@ fn options(node: &Node, paths: &Paths) -> String {
 
 pub(super) fn build(program: &[OsString], name: &str, spec: &Spec, nodes: &[Node]) -> Command {
     [
-program.to_vec(),
-words(&["build", "--builder", name]),
-option("--platform", platform::list(&spec.platforms, nodes)),
-option("--tag", &spec.tags),
-option("--output", &spec.outputs),
-option("--build-arg", &spec.build_args),
-option("--label", &spec.labels),
-option("--secret", &spec.secrets),
-option("--ssh", &spec.ssh),
-option("--cache-from", &spec.cache_from),
-option("--cache-to", &spec.cache_to),
-option("--target", Some(&spec.target).filter(|target| !target.is_empty())),
-option("--provenance", &spec.provenance),
-option("--sbom", &spec.sbom),
-option("--progress", &spec.progress),
-option("--file", &spec.file),
-option("--metadata-file", &spec.metadata_file),
-option("--iidfile", &spec.iid_file),
-switches(&[("--push", spec.push), ("--load", spec.load), ("--no-cache", spec.no_cache)]),
-spec.flags.iter().map(Flag::for_buildx).collect(),
-spec.extra.clone(),
-words(&[&spec.context]),
-].concat()
+        program.to_vec(),
+        words(&["build", "--builder", name]),
+        option("--platform", platform::list(&spec.platforms, nodes)),
+        option("--tag", &spec.tags),
+        option("--output", &spec.outputs),
+        option("--build-arg", &spec.build_args),
+        option("--label", &spec.labels),
+        option("--secret", &spec.secrets),
+        option("--ssh", &spec.ssh),
+        option("--cache-from", &spec.cache_from),
+        option("--cache-to", &spec.cache_to),
+        option("--target", Some(&spec.target).filter(|target| !target.is_empty())),
+        option("--provenance", &spec.provenance),
+        option("--sbom", &spec.sbom),
+        option("--progress", &spec.progress),
+        option("--file", &spec.file),
+        option("--metadata-file", &spec.metadata_file),
+        option("--iidfile", &spec.iid_file),
+        switches(&[("--push", spec.push), ("--load", spec.load), ("--no-cache", spec.no_cache)]),
+        spec.flags.iter().map(Flag::for_buildx).collect(),
+        spec.extra.clone(),
+        words(&[&spec.context]),
+    ]
+    .concat()
 }
 
 /// Removes the builders and leaves their daemons running.

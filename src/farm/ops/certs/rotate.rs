@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bko_base::error::{failed, self};
+use bko_base::error::{self, failed};
 use bko_core::certificate::derived::Seed;
 use bko_core::certificate::issue::{LiveSecrets, dry_run_issue};
 use bko_core::certificate::rotate::{self, Stage};
@@ -50,9 +50,11 @@ pub async fn rotate(
     progress: impl FnOnce(&[Ensured]) -> Result<(), Failure>,
 ) -> Result<(Stage, Vec<Ensured>), Failure> {
     let declared = declarations(&cluster.client(), operator_namespace).await?;
-    let spec = declared.certificates.iter().find(|spec| spec.is_authority()).ok_or_else(|| {
-        failed("no authority is declared: certificates are made by others")
-    })?;
+    let spec = declared
+        .certificates
+        .iter()
+        .find(|spec| spec.is_authority())
+        .ok_or_else(|| failed("no authority is declared: certificates are made by others"))?;
     permissions::to_rotate(cluster, &declared, operator_namespace).await.map_err(session::failure)?;
     let stage = advance(cluster, &declared, spec, step, force).await?;
     let ensured = ensure(cluster, &declared, &How::default()).await.map_err(session::failure)?;
@@ -111,8 +113,7 @@ fn authority<'l>(spec: &CertificateSpec, live: &'l LiveSecrets) -> Result<&'l Se
     let secret = live.get(&(spec.namespace.clone(), spec.secret.clone()));
     secret.map(|secret| &secret.data).ok_or_else(|| {
         let error = format!("there is no Secret \"{}\": the authority's key is not held here", spec.secret_path());
-failed(error)
-            .hint(format!("hand the authority over first:\n  {}", certificate::hand_over_command(spec)))
+        failed(error).hint(format!("hand the authority over first:\n  {}", certificate::hand_over_command(spec)))
     })
 }
 
@@ -148,15 +149,17 @@ fn check_guards(daemons: &[String], since: Timestamp, now: Timestamp) -> Result<
     let known = since.saturating_add(PROPAGATION_DELAY).unwrap_or(since);
     if now < known {
         let error = format!("this stage began at {since}, and nodes show its Secrets from {known} on");
-return Err(error::refused(error).hint("hand ca.pem out to every client first, then go on"));
+        return Err(error::refused(error).hint("hand ca.pem out to every client first, then go on"));
     }
     if daemons.is_empty() {
         return Ok(());
     }
-    let error = format!("{} started with the earlier ca.pem: {}",
+    let error = format!(
+        "{} started with the earlier ca.pem: {}",
         if daemons.len() == 1 { "1 daemon was".to_owned() } else { format!("{} daemons were", daemons.len()) },
-        daemons.join(", "));
-Err(error::refused(error)
+        daemons.join(", ")
+    );
+    Err(error::refused(error)
         .hint("the controller restarts each when its builds have ended; with --force, builds on them would fail"))
 }
 

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use bko_apps_core::api::{Access, App, Build, MANAGER, Release, Volume, label};
 use bko_apps_core::config::{Config, RoutingMode};
 use bko_apps_core::reconcile::KINDS;
-use bko_apps_core::{edge, project};
+use bko_apps_core::{edge, kinds, project};
 use bko_runtime::queue::Key;
 use bko_runtime::watches::{Cache, Metadata, Source, Watch};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{LimitRange, Node, PersistentVolumeClaim, ResourceQuota};
 use kube::Client;
-use kube::core::{ApiResource, GroupVersionKind, ObjectMeta};
+use kube::core::ObjectMeta;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -133,8 +133,7 @@ fn is_replaced(cached: &Value, sent: &Value) -> bool {
 impl Caches {
     pub(crate) fn new(config: &Config, has_http_routes: bool) -> Self {
         let owned = |(api_version, kind, plural): (&'static str, &'static str, &str)| {
-            let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-            let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, kind), plural);
+            let resource = kinds::resource((api_version, kind, plural));
             (api_version, kind, Cache::new(Source { labels: Some(ours()), ..Source::new(resource) }))
         };
         let kinds = KINDS.into_iter().filter(|(_, kind, _)| has_http_routes || *kind != "HTTPRoute");

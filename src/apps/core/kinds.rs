@@ -37,7 +37,8 @@ impl AddonKind {
     }
 }
 
-fn resource((api_version, kind, plural): (&str, &str, &str)) -> ApiResource {
+/// The resource of a row such as those of [`KINDS`]: `apiVersion`, kind and plural.
+pub fn resource((api_version, kind, plural): (&str, &str, &str)) -> ApiResource {
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, kind), plural)
 }

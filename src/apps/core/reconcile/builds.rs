@@ -4,6 +4,7 @@ use bko_base::printable;
 use bko_base::readiness::Why;
 use bko_workload::job;
 use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::cancel::{self, CANCELLED};
@@ -195,7 +196,7 @@ fn ended(
     let mut report: Report =
         printed.or_else(|| serde_json::from_str(exit?.message.as_deref()?).ok()).unwrap_or_default();
     if report.has_file && report.file.is_none() {
-        let log = pods.first().map(|pod| pass.log(pod, REPORT_PIECES)).transpose()?;
+        let log = last_attempt(&pods).map(|pod| pass.log(pod, REPORT_PIECES)).transpose()?;
         report.file = log.and_then(crate::job::printed_report).and_then(|printed| printed.file);
     }
     (status.strategy, status.steps) = (report.strategy, report.steps);
@@ -254,6 +255,12 @@ fn ended(
     })
 }
 
+/// The pod that has ended last. One that was evicted before it may still be listed, and has no report in its log.
+fn last_attempt<'a>(pods: &[&'a Pod]) -> Option<&'a Pod> {
+    let exit = job::last_exit(pods, CONTAINER);
+    pods.iter().copied().find(|pod| job::last_exit(&[*pod], CONTAINER) == exit)
+}
+
 fn prune(pass: &mut Pass<'_>, build: &Build, newer: usize) {
     if newer >= pass.config.keep.max(1) {
         pass.delete(build);
@@ -263,5 +270,26 @@ fn prune(pass: &mut Pass<'_>, build: &Build, newer: usize) {
         if is_stray || newer >= JOBS as usize {
             pass.delete(job);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn pod(exit_code: i32, finished_at: &str) -> Pod {
+        let state = json!({"terminated": {"exitCode": exit_code, "finishedAt": finished_at}});
+        let container =
+            json!({"name": CONTAINER, "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state});
+        serde_json::from_value(json!({"metadata": {}, "status": {"containerStatuses": [container]}})).unwrap()
+    }
+
+    #[test]
+    fn the_settings_are_not_looked_for_in_the_log_of_an_evicted_pod() {
+        let (evicted, last) = (pod(137, "2026-01-01T00:00:00Z"), pod(0, "2026-01-01T00:01:00Z"));
+        assert_eq!(last_attempt(&[&evicted, &last]), Some(&last));
+        assert_eq!(last_attempt(&[&Pod::default(), &last, &evicted]), Some(&last));
     }
 }

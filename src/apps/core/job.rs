@@ -135,6 +135,8 @@ pub fn phase(log: &str) -> Option<BuildPhase> {
 /// What the last line of a build that has succeeded begins with. Its [`Report`] follows, about a second before the
 /// kubelet tells of it. No step can print such a line, since all others begin with a [`prefix`].
 pub const REPORT: &str = "report | ";
+/// The kubelet counts the pieces of a long line as lines. A report with settings has up to seven of 8 KiB.
+pub const REPORT_PIECES: i64 = 12;
 
 /// The report with which a log ends, if it does.
 pub fn printed_report(log: &str) -> Option<Report> {

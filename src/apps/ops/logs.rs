@@ -51,23 +51,42 @@ pub async fn of_build<F: Future<Output = Outcome>>(
             }
         }
     };
-    let last = LogParams { container: Some(job::CONTAINER.into()), tail_lines: Some(1), ..LogParams::default() };
-    // The report is not shown, so it does not count.
-    let has_report = tail.is_some()
-        && ask("read the log", ctx.api::<Pod>().logs(&pod, &last)).await.is_ok_and(|log| log.starts_with(job::REPORT));
-    let tail = tail.map(|lines| i64::from(lines) + i64::from(has_report));
+    let tail = match tail {
+        // The report is not shown, so it does not count.
+        Some(lines) => Some(i64::from(lines) + report_pieces(ctx, &pod).await),
+        None => None,
+    };
     if follow {
         return to_end(ctx, &pod, job::CONTAINER, tail, emit).await.map(drop);
     }
-    lines(ctx, pod, LogParams { tail_lines: tail, ..last }).try_for_each(emit).await
+    lines(ctx, pod, last_of(job::CONTAINER, tail)).try_for_each(emit).await
+}
+
+fn last_of(container: &str, tail_lines: Option<i64>) -> LogParams {
+    LogParams { container: Some(container.into()), tail_lines, ..LogParams::default() }
+}
+
+/// As how many lines the kubelet counts the report at the end of a build's log. Zero if there is none.
+async fn report_pieces(ctx: &Context, pod: &str) -> i64 {
+    let last = |pieces| async move {
+        let params = last_of(job::CONTAINER, Some(pieces));
+        ask("read the log", ctx.api::<Pod>().logs(pod, &params)).await.unwrap_or_default()
+    };
+    if last(job::REPORT_PIECES).await.lines().last().is_some_and(|line| line.starts_with(job::REPORT)) {
+        for pieces in 1..=job::REPORT_PIECES {
+            if last(pieces).await.starts_with(job::REPORT) {
+                return pieces;
+            }
+        }
+    }
+    0
 }
 
 /// The last lines of the newest pod with these labels, as far as they can be read.
 pub(super) async fn last_lines(ctx: &Context, labels: &str, container: &str, most: i64) -> Vec<String> {
     let Ok(Some(pod)) = newest(ctx, labels).await else { return Vec::new() };
-    let params = LogParams { container: Some(container.into()), tail_lines: Some(most), ..LogParams::default() };
     let shown = |line: Outcome<String>| std::future::ready(line.ok().filter(|line| !line.starts_with(job::REPORT)));
-    lines(ctx, pod.name_any(), params).filter_map(shown).collect().await
+    lines(ctx, pod.name_any(), last_of(container, Some(most))).filter_map(shown).collect().await
 }
 
 /// The newest pod with these labels. One that stands by counts only once its build has taken it.
@@ -98,8 +117,7 @@ pub async fn to_end<F: Future<Output = Outcome>>(
     tail: Option<i64>,
     emit: impl Fn(String) -> F,
 ) -> Outcome<Option<i32>> {
-    let mut params =
-        LogParams { container: Some(container.into()), follow: true, tail_lines: tail, ..LogParams::default() };
+    let mut params = LogParams { follow: true, ..last_of(container, tail) };
     let (mut seen, mut heard, mut tries) = (0, instant(), 0);
     loop {
         match ctx.get::<Pod>(name).await {

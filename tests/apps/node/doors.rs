@@ -50,6 +50,7 @@ async fn story(world: &World) -> Result<()> {
     world.stage("a new commit", is_live(world, "commit", 2)).await?;
     all([
         world.stage("all four are the same", are_the_same(world)).await,
+        world.stage("the tail of a build's log", tail_has_no_settings(world)).await,
         world.stage("a source that has not asked keeps its settings", keeps_its_own(world)).await,
         world.stage("a file sets only what its deployer may", grants_nothing(world, &developer, url)).await,
         world.stage("the audit trail's filter", offers_every_change(&owner)).await,
@@ -126,6 +127,13 @@ async fn are_the_same(world: &World) -> Result<()> {
     let one = |build: &Value| json!([build["spec"]["automatic"], build["status"]["phase"]]);
     let builds = Value::from_iter(items(&builds["items"]).iter().map(one));
     ensure!(builds == json!([[null, "Succeeded"], [true, "Superseded"], [true, "Succeeded"]]), "{builds}");
+    Ok(())
+}
+
+async fn tail_has_no_settings(world: &World) -> Result<()> {
+    let logs = |flags: &str| format!("bko-install app logs --build 3 -a commit {flags}");
+    let (whole, tail) = (world.sh("", &logs("")).await?, world.sh("", &logs("--tail 2")).await?);
+    ensure!(tail.lines().count() == 2 && whole.ends_with(&tail) && !whole.contains("aaaa"), "{tail}");
     Ok(())
 }
 

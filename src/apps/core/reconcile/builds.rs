@@ -12,7 +12,7 @@ use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, Stop, ask};
 use super::releases::JOBS;
 use super::{Question, Unavailable, Write, environment, images, quota, rollout, standby, status, stores, support};
 use crate::api::{Build, BuildFailure, BuildPhase, BuildStatus, Image, Strategy};
-use crate::job::{CONTAINER, Report};
+use crate::job::{CONTAINER, REPORT_PIECES, Report};
 use crate::validate::Problem;
 use crate::{image, project, render};
 
@@ -20,8 +20,6 @@ use crate::{image, project, render};
 const OVERTIME: i64 = 120;
 /// Seconds in which a new build may wait only because the queue does not show it yet.
 const UNSEEN: i64 = 2;
-/// The kubelet counts the pieces of a long line as lines. A report with settings has up to seven of 8 KiB.
-const REPORT_PIECES: i64 = 12;
 
 /// Records a build that the status does not know yet, so that its number is never used again.
 pub(super) fn count(pass: &mut Pass<'_>) -> Step {

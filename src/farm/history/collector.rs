@@ -175,7 +175,7 @@ impl Collector {
     /// `Invalid` for a wrong question, and else `Unavailable`.
     pub async fn ask<T: DeserializeOwned>(&self, question: Question) -> Result<T, Problem> {
         let store = self.store.borrow().clone()?;
-        let answer = store.answer(question).await.map_err(|error| error.problem())?;
+        let answer = store.ask(question).await.map_err(|error| error.problem())?;
         serde_json::from_slice(&answer).map_err(|error| store::Error::from(error).problem())
     }
 

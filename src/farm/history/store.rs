@@ -75,8 +75,16 @@ impl Store {
         Ok(Self { database, writer, readers: Arc::new(Semaphore::new(READERS)) })
     }
 
-    /// The JSON of the answer. [`Error::Invalid`] and [`Error::Wrong`] are the fault of who asks.
+    /// The JSON of the answer. [`Error::Invalid`] is the fault of who asks.
     pub async fn answer(&self, question: Question) -> Result<Vec<u8>> {
+        self.ask(question).await.map_err(|error| match error {
+            Error::Wrong(problem) => Error::Invalid(problem.line()),
+            other => other,
+        })
+    }
+
+    /// The same, but a hint stays apart from its message.
+    pub(crate) async fn ask(&self, question: Question) -> Result<Vec<u8>> {
         let (database, turn) = (self.database.clone(), self.readers.clone().acquire_owned().await);
         blocking(move || {
             let _turn = turn;

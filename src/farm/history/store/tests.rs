@@ -93,7 +93,7 @@ impl Fixture {
 
     async fn refusal(&self, question: Question) -> String {
         match self.store.answer(question).await {
-            Err(error @ (Error::Invalid(_) | Error::Wrong(_))) => error.to_string(),
+            Err(error @ Error::Invalid(_)) => error.to_string(),
             other => panic!("{other:?}"),
         }
     }

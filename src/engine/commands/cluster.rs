@@ -21,11 +21,12 @@ mod view;
 
 use std::time::Duration;
 
+use bko_base::error::not_ready;
 use clap::{Args, Subcommand};
 
 use crate::cli::bundle::{BundleArgs, Recorded};
 use crate::cli::duration::{at_most_an_hour, whole_seconds};
-use crate::cli::exit::{Code, Failure};
+use crate::cli::exit::Failure;
 use crate::cli::screen::TerminalArgs;
 use crate::cli::{Examples as _, Global, OutputArgs, block_on, report, session};
 use crate::cluster::{Cluster, Reporter, lock};
@@ -175,15 +176,19 @@ pub fn run(command: ClusterCommand, global: &Global) -> Result<(), Failure> {
     }
 }
 
+/// Connects for a few requests, where no flag sets the limits.
+async fn open_briefly(global: &Global) -> Result<Cluster, Failure> {
+    session::open(global, 16, Duration::from_secs(60), report::warnings(global)).await
+}
+
 /// What the installation in the cluster remembers.
 pub(super) fn recorded(args: &BundleArgs, global: &Global) -> Result<Recorded, Failure> {
     let found = block_on(async {
-        let cluster = session::open(global, 16, Duration::from_secs(60), report::warnings(global)).await?;
+        let cluster = open_briefly(global).await?;
         bundle::Source::new(&cluster, global, args)?.record().await
     })?;
     let Some(record) = found else {
-        let error = anyhow::anyhow!("nothing is installed in this cluster");
-        return Err(Failure::new(Code::NotReady, error).hint("leave --installed out"));
+        return Err(not_ready("nothing is installed in this cluster").hint("leave --installed out"));
     };
     args.recorded(global, &record)
 }

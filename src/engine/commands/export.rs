@@ -3,7 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
+use bko_base::error::{refused, usage};
 use bko_base::names::dns_label;
 use bko_base::object::BOOTSTRAP;
 use bko_core::manifest::Rendered;
@@ -14,7 +15,7 @@ use clap::{Args, ValueEnum};
 use serde_json::Value;
 
 use crate::cli::bundle::{BundleArgs, Recorded};
-use crate::cli::exit::{Code, Failure};
+use crate::cli::exit::Failure;
 use crate::cli::report::{self, complain};
 use crate::cli::{Global, Output, OutputArgs};
 use crate::image;
@@ -98,14 +99,12 @@ impl ExportArgs {
 /// Faults of the profile or values; a folder that holds somebody's own files.
 pub fn run(args: ExportArgs, global: &Global) -> Result<(), Failure> {
     if args.path.split('/').any(|step| step == "..") {
-        let error = anyhow!("--path \"{}\" leads out of the repository", args.path);
-        return Err(Failure::new(Code::Usage, error).hint("name a folder within it, such as clusters/prod/bko"));
+        let error = format!("--path \"{}\" leads out of the repository", args.path);
+        return Err(usage(error).hint("name a folder within it, such as clusters/prod/bko"));
     }
     if args.repo.as_deref().is_some_and(has_password) {
-        let error = anyhow!("--repo holds a password, and the export would hold it, too");
-        return Err(
-            Failure::new(Code::Usage, error).hint("leave it out: Argo CD has credentials of repositories itself")
-        );
+        return Err(usage("--repo holds a password, and the export would hold it, too")
+            .hint("leave it out: Argo CD has credentials of repositories itself"));
     }
     let mut stale = Vec::new();
     earlier_files(&args.dir, &args.dir, &mut stale)?;
@@ -205,9 +204,8 @@ fn earlier_files(root: &Path, dir: &Path, paths: &mut Vec<PathBuf>) -> Result<()
         let ours = kind.is_file()
             && std::fs::read(&path).is_ok_and(|bytes| export::is_exported(&String::from_utf8_lossy(&bytes)));
         if !ours {
-            let error = anyhow!("\"{}\" holds \"{}\", which no export wrote", root.display(), path.display());
-            return Err(Failure::new(Code::Refused, error)
-                .hint("choose an empty folder, a new one, or that of an earlier export"));
+            let error = format!("\"{}\" holds \"{}\", which no export wrote", root.display(), path.display());
+            return Err(refused(error).hint("choose an empty folder, a new one, or that of an earlier export"));
         }
         paths.push(path);
     }

@@ -3,8 +3,9 @@
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use bko_base::arch::Arch;
+use bko_base::error::usage;
 use bko_registry::{Reference, Settings};
 use clap::Args;
 
@@ -72,8 +73,7 @@ pub fn run(args: ImageArgs, global: &Global) -> Result<(), Failure> {
     if output == Path::new("-") {
         let mut out = report::stdout();
         if io::stdout().is_terminal() {
-            let error = anyhow!("refusing to write an archive to a terminal");
-            return Err(Failure::new(Code::Usage, error).hint("name a file with --output FILE"));
+            return Err(usage("refusing to write an archive to a terminal").hint("name a file with --output FILE"));
         }
         let written = image::write(&platforms, reference, &mut out).map_err(fail)?;
         out.flush()?;
@@ -94,8 +94,7 @@ pub fn run(args: ImageArgs, global: &Global) -> Result<(), Failure> {
 fn platforms(mut named: Vec<Platform>) -> Result<Vec<Platform>, Failure> {
     for (i, one) in named.iter().enumerate() {
         if named[..i].iter().any(|other| other.arch == one.arch) {
-            let error = anyhow!("--executable names {} twice", one.arch);
-            return Err(Failure::new(Code::Usage, error));
+            return Err(usage(format!("--executable names {} twice", one.arch)));
         }
     }
     match image::native_arch() {
@@ -104,8 +103,8 @@ fn platforms(mut named: Vec<Platform>) -> Result<Vec<Platform>, Failure> {
             named.push(Platform { arch, executable });
         }
         None if named.is_empty() => {
-            let error = anyhow!("this machine's architecture, {}, has no image", std::env::consts::ARCH);
-            return Err(Failure::new(Code::Usage, error).hint("name executables with --executable ARCH=PATH"));
+            let error = format!("this machine's architecture, {}, has no image", std::env::consts::ARCH);
+            return Err(usage(error).hint("name executables with --executable ARCH=PATH"));
         }
         _ => {}
     }

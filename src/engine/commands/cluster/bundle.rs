@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::anyhow;
+use bko_base::error::refused;
 use bko_core::manifest::Rendered;
 use bko_core::manifest::export::Recipe;
 use bko_core::plan::{Record, ReleaseValues, Settings};
@@ -10,7 +10,7 @@ use bko_core::profile::{IMAGE, MAKE_PULL_SECRET, REPOSITORY, Values, kept_defaul
 use serde_json::Value;
 
 use crate::cli::bundle::{BundleArgs, Recorded};
-use crate::cli::exit::{Code, Failure};
+use crate::cli::exit::Failure;
 use crate::cli::{Global, session};
 use crate::cluster::exported::{self, Exported};
 use crate::cluster::record::{self, RecordError};
@@ -114,7 +114,7 @@ impl<'a> Source<'a> {
             if !names_profile && files.is_empty() && set.iter().chain(set_string).all(is_aside) {
                 let hint = "pass the --profile, --values and --set that it was made with, or `--profile default` if it \
                             had none";
-                return Err(Failure::new(Code::Refused, anyhow!(UNKNOWN_EXPORT)).hint(hint));
+                return Err(refused(UNKNOWN_EXPORT).hint(hint));
             }
             warn(&format!("{UNKNOWN_EXPORT}: values that are not given now return to those of the profile"));
             return self.render(None, beside, &self.args.default_image()?);
@@ -179,8 +179,8 @@ impl<'a> Source<'a> {
             && *home != rendered.operator_namespace
         {
             let error =
-                anyhow!("the installation is in \"{home}\": without value \"{OPERATOR}\" this would be a second one");
-            return Err(Failure::new(Code::Refused, error).hint("keep that value; to move, uninstall first"));
+                format!("the installation is in \"{home}\": without value \"{OPERATOR}\" this would be a second one");
+            return Err(refused(error).hint("keep that value; to move, uninstall first"));
         }
         let settings = Settings {
             profile: name,

@@ -1,16 +1,14 @@
 //! `bko-install cluster history`.
 
 use std::fmt::Write as _;
-use std::time::Duration;
 
+use bko_base::error::not_ready;
 use bko_core::plan::{Progress, Revision};
 use clap::Args;
 
-use super::{WhereArgs, bundle};
-use crate::cli::exit::{Code, Failure};
-use crate::cli::{Global, Output, OutputArgs, report, session};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
+use super::{WhereArgs, bundle, open_briefly};
+use crate::cli::exit::Failure;
+use crate::cli::{Global, Output, OutputArgs, report};
 
 /// How many lines of a failure are printed.
 const LINES: usize = 5;
@@ -27,12 +25,11 @@ pub struct HistoryArgs {
 }
 
 pub(super) async fn run(args: HistoryArgs, global: &Global) -> Result<(), Failure> {
-    let cluster = session::open(global, 16, TIMEOUT, report::warnings(global)).await?;
+    let cluster = open_briefly(global).await?;
     let place = args.place.bundle();
     let source = bundle::Source::new(&cluster, global, &place)?;
     let Some(record) = source.record().await? else {
-        let error = anyhow::anyhow!(source.absence().await?);
-        return Err(Failure::new(Code::NotReady, error).hint("install it with `bko-install cluster init`"));
+        return Err(not_ready(source.absence().await?).hint("install it with `bko-install cluster init`"));
     };
     match args.output.output {
         Output::Json => report::print_json(&record.history),

@@ -1,6 +1,6 @@
 //! The flags of `init`, `plan` and `check` that bring the image along.
 
-use anyhow::anyhow;
+use bko_base::error::usage;
 use bko_core::profile::{ARCHITECTURES, IMAGE, MAKE_PULL_SECRET, REPOSITORY, Source, Values};
 use bko_registry::{Repository, Settings};
 use clap::Args;
@@ -80,10 +80,10 @@ fn refuse_other_architectures(values: &Values) -> Result<(), Failure> {
     let own = image::own_platform()?.arch.to_string();
     let mut all = values.get(ARCHITECTURES).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
     let Some(other) = all.find(|architecture| *architecture != own) else { return Ok(()) };
-    let error = anyhow!("value \"{ARCHITECTURES}\" has {other}, but this executable's image is for {own} only");
+    let error = format!("value \"{ARCHITECTURES}\" has {other}, but this executable's image is for {own} only");
     let hint =
         format!("use `--unset {ARCHITECTURES}`, or push both with `bko-install image --push` and pass `--image`");
-    Err(Failure::new(Code::Usage, error).hint(hint))
+    Err(usage(error).hint(hint))
 }
 
 fn is_own(values: &Values) -> bool {

@@ -1,10 +1,11 @@
 //! What a run may do, and to which components.
 
+use bko_base::error::usage;
 use bko_base::value::did_you_mean;
 use bko_core::manifest::Rendered;
 use clap::Args;
 
-use crate::cli::exit::{Code, Failure};
+use crate::cli::exit::Failure;
 use crate::install::Options;
 
 /// What needs consent.
@@ -56,15 +57,14 @@ pub(super) fn options(allow: AllowArgs, choice: &ChoiceArgs, rendered: &Rendered
         })
         .collect();
     if !wrong.is_empty() {
-        let error = anyhow::anyhow!("{}", wrong.join("\n"));
-        return Err(Failure::new(Code::Usage, error).hint(format!("its components are {}", known.join(", "))));
+        return Err(usage(wrong.join("\n")).hint(format!("its components are {}", known.join(", "))));
     }
     let AllowArgs { adopt, force_conflicts, confirm_prune } = allow;
     let (only, skip) = (choice.only.clone(), choice.skip.clone());
     let options = Options { force_conflicts, adopt, confirm_prune, only, skip, ..Options::default() };
     if !choice.is_empty() && known.iter().all(|name| options.leaves(name)) {
-        let error = anyhow::anyhow!("--only and --skip leave no component");
-        return Err(Failure::new(Code::Usage, error).hint("name one with --only that --skip does not name"));
+        let hint = "name one with --only that --skip does not name";
+        return Err(usage("--only and --skip leave no component").hint(hint));
     }
     Ok(options)
 }

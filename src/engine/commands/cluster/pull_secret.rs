@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use anyhow::anyhow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bko_base::error::{failed, refused};
 use bko_base::object::{Object, ObjectId};
 use bko_core::family;
 use bko_core::manifest::{Rendered, common_labels};
@@ -45,9 +45,9 @@ pub(super) async fn add(
     let any = match (stored.iter().flatten().find(covers), stored.iter().flatten().next()) {
         (Some(data), _) => data.clone(),
         (None, Some(_)) if !renew => {
-            let error = anyhow!("Secret {PULL_SECRET} has no login for \"{}\"", image.repository.host());
+            let error = format!("Secret {PULL_SECRET} has no login for \"{}\"", image.repository.host());
             let hint = format!("add Docker's with --make-pull-secret, or do without: --set {MAKE_PULL_SECRET}=false");
-            return Err(Failure::new(Code::Refused, error).hint(hint));
+            return Err(refused(error).hint(hint));
         }
         (None, earlier) => with_login(cluster, docker, &image.repository, earlier).await?,
     };
@@ -75,9 +75,9 @@ async fn with_login(
 ) -> Result<String, Failure> {
     let host = repository.host();
     let Some((user, password)) = docker.password(repository).await? else {
-        let error = anyhow!("cannot make the pull Secret: Docker has no user and password for \"{host}\"");
+        let error = format!("cannot make the pull Secret: Docker has no user and password for \"{host}\"");
         let hint = format!("run `docker login {host}`; if the nodes need no login, use --set {MAKE_PULL_SECRET}=false");
-        return Err(Failure::new(Code::Failed, error).hint(hint));
+        return Err(failed(error).hint(hint));
     };
     if SHORT_LIVED.contains(&user.as_str()) {
         let message = format!(

@@ -1,5 +1,6 @@
 //! `bko-install cluster rollback`.
 
+use bko_base::error::failed;
 use bko_core::bundle::policy::Policy;
 use clap::Args;
 
@@ -80,8 +81,7 @@ async fn prepared(
     let place = args.place.bundle();
     let source = bundle::Source::new(&cluster, global, &place)?;
     let Some(mut wanted) = source.installed().await? else {
-        let error = anyhow::anyhow!(source.absence().await?);
-        return Err(Failure::new(Code::Failed, error).hint("`bko-install cluster init` installs it"));
+        return Err(failed(source.absence().await?).hint("`bko-install cluster init` installs it"));
     };
     let options = options(args.allow, &ChoiceArgs::default(), &wanted.rendered)?;
     let options = Options { stop_after: args.stop_after, scope: args.consents.0.clone(), ..options };

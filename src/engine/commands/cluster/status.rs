@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use bko_base::error::not_ready;
 use bko_core::plan::{Action, Change, Progress};
 use clap::Args;
 use serde::Serialize;
@@ -77,7 +78,7 @@ fn unrecorded(output: Output, exported: bool) -> Result<(), Failure> {
     if output == Output::Json {
         report::print_json(&told)?;
     }
-    Err(Failure::new(Code::NotReady, anyhow::anyhow!(error)).hint(hint))
+    Err(not_ready(error).hint(hint))
 }
 
 /// Leaves out the marks, labels and ownership that an export and whatever applies it add.

@@ -1,15 +1,12 @@
 //! `bko-install cluster unadopt`.
 
-use std::time::Duration;
-
 use bko_base::names::OPERATOR_NAMESPACE;
 use clap::Args;
 
+use super::open_briefly;
 use crate::cli::exit::{Code, Failure};
 use crate::cli::{Global, Output, OutputArgs, report, session};
 use crate::install::{self, AdoptError, InstallError};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Let Helm know its release again.
 #[derive(Debug, Args)]
@@ -23,7 +20,7 @@ pub struct UnadoptArgs {
 }
 
 pub(super) async fn run(args: UnadoptArgs, global: &Global) -> Result<(), Failure> {
-    let cluster = session::open(global, 16, TIMEOUT, report::warnings(global)).await?;
+    let cluster = open_briefly(global).await?;
     match install::unadopt(&cluster, &args.namespace).await {
         Ok(names) if args.output.output == Output::Json => report::print_json(&serde_json::json!({"secrets": names})),
         Ok(names) => report::print(&format!("Helm knows again: {}", names.join(", "))),

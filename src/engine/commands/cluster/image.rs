@@ -41,10 +41,12 @@ impl ImageArgs {
     /// The bundle's options, and the values that these flags stand for.
     pub(super) fn beside(&self, bundle: &BundleArgs) -> BundleArgs {
         let mut bundle = bundle.clone();
+        // These flags win over both kinds of argument, and `--set-string` is read after `--set`.
+        let last = if bundle.set_string.is_empty() { &mut bundle.set } else { &mut bundle.set_string };
         if let Some(repository) = &self.push_image {
-            bundle.set.extend([format!("{REPOSITORY}={repository}"), format!("{IMAGE}=")]);
+            last.extend([format!("{REPOSITORY}={repository}"), format!("{IMAGE}=")]);
         }
-        bundle.set.extend(self.make_pull_secret.then(|| format!("{MAKE_PULL_SECRET}=true")));
+        last.extend(self.make_pull_secret.then(|| format!("{MAKE_PULL_SECRET}=true")));
         bundle
     }
 
@@ -98,5 +100,18 @@ fn registries(values: &Values) -> Settings {
         authorities: if bundle.is_empty() { Vec::new() } else { format!("{bundle}\n").into_bytes() },
         plain_http: plain.filter_map(Value::as_str).map(str::to_owned).collect(),
         ..Settings::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_flags_are_read_after_set_string() {
+        let (off, on) = (format!("{MAKE_PULL_SECRET}=false"), format!("{MAKE_PULL_SECRET}=true"));
+        let flags = ImageArgs { make_pull_secret: true, ..ImageArgs::default() };
+        let asked = flags.beside(&BundleArgs { set_string: vec![off.clone()], ..BundleArgs::default() });
+        assert_eq!(asked.set_string, [off, on]);
     }
 }

@@ -3,6 +3,8 @@
 
 use serde_json::{Map, Value};
 
+use crate::printable::clip;
+
 /// The most characters shown of a value.
 const LONGEST: usize = 80;
 
@@ -12,12 +14,12 @@ const CONTEXT: usize = 20;
 /// Both values, as JSON; what they have in common stands as `…`.
 pub(super) fn excerpts(a: &Value, b: &Value) -> (String, String) {
     let (a, b) = apart(a, b);
-    (shortened(&a.to_string()), shortened(&b.to_string()))
+    (clip(&a.to_string(), LONGEST), clip(&b.to_string(), LONGEST))
 }
 
 /// Formats a value that has no counterpart.
 pub(super) fn alone(value: &Value) -> String {
-    shortened(&value.to_string())
+    clip(&value.to_string(), LONGEST)
 }
 
 fn apart(a: &Value, b: &Value) -> (Value, Value) {
@@ -68,13 +70,6 @@ fn common<T: PartialEq>(a: &[T], b: &[T]) -> (usize, usize) {
     let start = a.iter().zip(b).take_while(|(x, y)| x == y).count();
     let end = a[start..].iter().rev().zip(b[start..].iter().rev()).take_while(|(x, y)| x == y).count();
     (start, end)
-}
-
-fn shortened(text: &str) -> String {
-    if text.chars().count() <= LONGEST {
-        return text.to_owned();
-    }
-    text.chars().take(LONGEST - 1).chain(['…']).collect()
 }
 
 #[cfg(test)]

@@ -9,9 +9,8 @@ use bko_farm_core::status_ops::{Closing, Operation};
 use bko_farm_core::validate::Valid;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kube::api::{DeleteParams, Preconditions};
 
-use super::requests::{exists, is_conflict, is_missing, post_params};
+use super::requests::{delete_params, exists, is_conflict, is_missing, post_params};
 use super::scale::Scaled;
 use super::{Controller, ReconcileError, STATUS_BUDGET};
 
@@ -132,16 +131,11 @@ impl Controller {
     /// API server refuses when the project has changed since it was judged.
     async fn reap(&self, valid: &Valid<'_>) -> Result<bool, ReconcileError> {
         let name = valid.key.as_str();
-        let params = DeleteParams {
-            preconditions: Some(Preconditions {
-                uid: valid.project.metadata.uid.clone(),
-                resource_version: valid.project.metadata.resource_version.clone(),
-            }),
-            ..DeleteParams::default()
-        };
+        let judged = &valid.project.metadata;
+        let params = delete_params(judged.uid.clone(), judged.resource_version.clone());
         // If this deletion is delayed, the name may belong to the claim of a successor by then.
         let uid = self.view.claim(&valid.key).and_then(|claim| claim.metadata.uid.clone());
-        let same_claim = DeleteParams::default().preconditions(Preconditions { uid, resource_version: None });
+        let same_claim = delete_params(uid, None);
         match self.projects.delete(name, &params).await {
             Ok(_) => {}
             Err(error) if is_conflict(&error) => return Ok(false),

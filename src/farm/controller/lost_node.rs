@@ -13,11 +13,11 @@ use bko_farm_core::validate::Valid;
 use bko_farm_core::volume::VolumeReport;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Node;
-use kube::api::{DeleteParams, ListParams, Patch, Preconditions};
+use kube::api::{ListParams, Patch};
 use serde_json::json;
 
 use super::caches::snapshots::Unknown;
-use super::requests::{exists, is_missing, patch_params, post_params};
+use super::requests::{delete_params, exists, is_missing, patch_params, post_params};
 use super::scale::Scaled;
 use super::{Controller, RETRY, ReconcileError};
 
@@ -123,7 +123,7 @@ impl Controller {
             return Ok(());
         }
         let (name, uid) = (&claim.metadata.name, claim.metadata.uid.clone());
-        let same_claim = DeleteParams::default().preconditions(Preconditions { uid, resource_version: None });
+        let same_claim = delete_params(uid, None);
         match self.claims.delete(name, &same_claim).await {
             Err(error) if !is_missing(&error) => {
                 Err(Self::error("delete", format!("PersistentVolumeClaim {name}"))(error))

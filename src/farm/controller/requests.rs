@@ -1,7 +1,7 @@
 //! The parameters of the controller's writes, and what the API server's errors mean. No IO.
 
 use bko_base::names::CONTROLLER_MANAGER;
-use kube::api::{PatchParams, PostParams};
+use kube::api::{DeleteParams, PatchParams, PostParams, Preconditions};
 
 pub(super) fn patch_params() -> PatchParams {
     PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() }
@@ -9,6 +9,11 @@ pub(super) fn patch_params() -> PatchParams {
 
 pub(super) fn post_params() -> PostParams {
     PostParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PostParams::default() }
+}
+
+/// The API server refuses the deletion if the object has another `uid` or `resource_version` than one that is given.
+pub(super) fn delete_params(uid: Option<String>, resource_version: Option<String>) -> DeleteParams {
+    DeleteParams::default().preconditions(Preconditions { uid, resource_version })
 }
 
 /// A create that finds the object there has reached its aim.

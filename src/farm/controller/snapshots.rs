@@ -11,11 +11,11 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
-use kube::api::{DeleteParams, Patch, Preconditions};
+use kube::api::Patch;
 use serde_json::{Value, json};
 
 use super::caches::snapshots::Unknown;
-use super::requests::{is_missing, patch_params, post_params};
+use super::requests::{delete_params, is_missing, patch_params, post_params};
 use super::volume::REFUSED;
 use super::{Controller, ReconcileError};
 
@@ -165,8 +165,7 @@ impl Controller {
         if self.is_source(snapshot) {
             return Ok(false);
         }
-        let preconditions = Some(Preconditions { uid: None, resource_version: snapshot.version.clone() });
-        match self.snapshots.delete(&snapshot.name, &DeleteParams { preconditions, ..DeleteParams::default() }).await {
+        match self.snapshots.delete(&snapshot.name, &delete_params(None, snapshot.version.clone())).await {
             Ok(_) => Ok(true),
             Err(error) if is_missing(&error) => Ok(false),
             Err(error) => Err(Self::error("delete", format!("VolumeSnapshot {}", snapshot.name))(error)),

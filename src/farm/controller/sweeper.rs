@@ -11,10 +11,10 @@ use bko_farm_core::snapshot::Snapshot;
 use bko_farm_core::sweep::{self, Brake, Cache, Plan};
 use bko_farm_core::volume::key_of_claim;
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::api::{DeleteParams, ListParams, Preconditions};
+use kube::api::ListParams;
 
 use super::metrics::BrakeLabels;
-use super::requests::describe;
+use super::requests::{delete_params, describe};
 use super::{Controller, ReconcileError};
 
 type Claims = BTreeMap<String, Arc<CachedClaim>>;
@@ -128,8 +128,7 @@ impl Controller {
             return Ok(());
         }
         let Metadata { name, uid, resource_version, .. } = claim.metadata.clone();
-        let preconditions = Some(Preconditions { uid, resource_version });
-        let deleted = self.claims.delete(&name, &DeleteParams { preconditions, ..DeleteParams::default() }).await;
+        let deleted = self.claims.delete(&name, &delete_params(uid, resource_version)).await;
         deleted.map_err(Self::error("delete", format!("PersistentVolumeClaim {name}")))?;
         self.metrics.swept.inc();
         tracing::info!(project.key = key, "deleted a cache without a project");

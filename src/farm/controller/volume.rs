@@ -2,7 +2,7 @@
 //! and pauses an idle daemon for a resize or a snapshot. A failure here never fails the pass.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bko_farm_core::cached::CachedClaim;
@@ -39,7 +39,7 @@ pub(super) struct Refusals(Mutex<HashMap<String, (String, Timestamp)>>);
 impl Refusals {
     /// The answer to a request, if it was refused lately.
     pub(super) fn of(&self, request: &str, now: Timestamp) -> Option<String> {
-        let mut all = self.lock();
+        let mut all = lock(&self.0);
         all.retain(|_, (_, at)| age(*at, now) < REFUSED);
         all.get(request).map(|(answer, _)| answer.clone())
     }
@@ -48,13 +48,9 @@ impl Refusals {
     pub(super) fn note(&self, request: &str, error: &kube::Error, now: Timestamp) -> Option<String> {
         let kube::Error::Api(status) = error else { return None };
         matches!(status.code, 400 | 403 | 422).then(|| {
-            self.lock().insert(request.to_owned(), (status.message.clone(), now));
+            lock(&self.0).insert(request.to_owned(), (status.message.clone(), now));
             status.message.clone()
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, (String, Timestamp)>> {
-        lock(&self.0)
     }
 }
 

@@ -90,19 +90,8 @@ pub struct ReloadLabels {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct BytesLabels {
-    direction: Direction,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Direction {
-    Up,
-    Down,
-}
-
-impl EncodeLabelValue for Direction {
-    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> Result<(), std::fmt::Error> {
-        EncodeLabelValue::encode(&if matches!(self, Self::Up) { "up" } else { "down" }, encoder)
-    }
+    /// `up` or `down`.
+    direction: &'static str,
 }
 
 impl EncodeLabelValue for RefusalReason {
@@ -143,8 +132,8 @@ impl Metrics {
             rejected: Family::default(),
             over_limit: Family::default(),
             close: Family::default(),
-            up: bytes.get_or_create_owned(&BytesLabels { direction: Direction::Up }),
-            down: bytes.get_or_create_owned(&BytesLabels { direction: Direction::Down }),
+            up: bytes.get_or_create_owned(&BytesLabels { direction: "up" }),
+            down: bytes.get_or_create_owned(&BytesLabels { direction: "down" }),
             spliced: Counter::default(),
             wakes: Family::default(),
             reloads: Family::default(),

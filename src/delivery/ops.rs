@@ -20,7 +20,7 @@ pub mod status;
 pub mod stores;
 mod tree;
 
-use bko_base::fault::{Fault, Faults};
+pub(crate) use bko_base::error::{failed, not_ready, refused, usage};
 pub use bko_engine::cli::exit::{Code, Failure};
 use bko_registry::Error;
 
@@ -35,18 +35,6 @@ pub enum Notice {
 
 /// Where notices go.
 pub type Notify<'a> = &'a (dyn Fn(Notice) + Sync);
-
-pub(crate) fn usage(error: impl Into<anyhow::Error>) -> Failure {
-    Failure::new(Code::Usage, error)
-}
-
-fn faulty(fault: Fault) -> Failure {
-    usage(Faults(vec![fault]))
-}
-
-fn refused(error: impl Into<anyhow::Error>) -> Failure {
-    Failure::new(Code::Refused, error)
-}
 
 /// A failure as part of another message.
 pub(crate) fn reason(failure: &Failure) -> String {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use anyhow::anyhow;
 use bko_base::names::{dns_label, object_name};
 use bko_base::printable;
 use bko_delivery_core::migrations::survey::{self, Survey};
@@ -196,7 +195,7 @@ async fn run_all(client: &Client, args: &DecisionArgs) -> Result<(), Failure> {
 
 async fn take_over(client: &Client, own: &TakeoverArgs, args: &DecisionArgs, global: &Global) -> Result<(), Failure> {
     let DecisionArgs { namespace, reason, common } = args;
-    let tool = own.from.ok_or_else(|| usage(anyhow!("give an order, or --from")))?;
+    let tool = own.from.ok_or_else(|| usage("give an order, or --from"))?;
     let (filter, asked) = (common.filter(namespace.as_deref()), Survey { tool, table: own.table.clone() });
     let reason = (!own.dry_run).then_some(reason.as_str());
     let Takeover { taken, left, changed } =

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{Context as _, ensure};
 use bko_base::fault::Faults;
 use bko_delivery_core::api::Mode;
 use bko_delivery_core::manifest::{self, Contents, Metadata, Report};
@@ -14,7 +14,7 @@ use bko_registry::{Reference, Repository};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::{Failure, Notice, Notify, usage};
+use super::{Code, Failure, Notice, Notify, usage};
 use crate::package::layout::{self, Layout};
 use crate::package::source::{IGNORE, Source};
 
@@ -102,17 +102,17 @@ impl Options {
         accept(&source.report, notify)?;
         let manifest::Linted { mut contents, image } = std::mem::take(&mut source.report.linted);
         if self.image.is_some() && contents.transform.spec.mode == Some(Mode::Semantic) {
-            return Err(usage(anyhow!("--image has no effect: a semantic package runs no image")));
+            return Err(usage("--image has no effect: a semantic package runs no image"));
         }
         if self.package_version.is_some() {
             contents.transform.metadata.version.clone_from(&self.package_version);
         }
-        let stamp = self.stamp(folder, &source).map_err(usage)?;
+        let stamp = self.stamp(folder, &source).map_err(|error| Failure::new(Code::Usage, error))?;
         let mut draft = Draft { image: None, source, contents, stamp, standard_types: self.standard_types };
         if let Some(template) = self.image.as_ref().or(image.as_ref()) {
             let filled = manifest::image::fill(template, draft.version(), registry);
             let parsed = filled.and_then(|text| text.parse::<Reference>().map_err(|error| error.to_string()));
-            draft.image = Some(parsed.map_err(|message| usage(anyhow!("cannot name the image: {message}")))?);
+            draft.image = Some(parsed.map_err(|message| usage(format!("cannot name the image: {message}")))?);
         }
         Ok(draft)
     }
@@ -163,7 +163,7 @@ impl Draft {
 /// A name without a host would mean an account on Docker Hub, which anybody may own.
 pub(crate) fn check_registry(registry: &str) -> Result<(), Failure> {
     Repository::under(registry, "any").map(drop).map_err(|_| {
-        usage(anyhow!("--registry or DK_REGISTRY: want HOST[/PREFIX] in lower case, without scheme or credentials"))
+        usage("--registry or DK_REGISTRY: want HOST[/PREFIX] in lower case, without scheme or credentials")
             .hint("a host has a dot or a port, as in registry:5000 or docker.io/ACCOUNT")
     })
 }

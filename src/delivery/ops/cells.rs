@@ -1,13 +1,12 @@
 //! Reads Cells, and the Stores of a namespace. IO: the API server.
 
-use anyhow::anyhow;
 use bko_base::names::OPERATOR_NAMESPACE;
 use bko_delivery_core::api::{Cell, MANAGER, Store};
 use bko_engine::cluster::client::plain;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use kube::{Api, Client, ResourceExt as _};
 
-use super::{Failure, refused};
+use super::{Failure, failed, refused};
 
 /// All Cells.
 pub async fn list(client: &Client) -> Result<Vec<Cell>, Failure> {
@@ -17,9 +16,7 @@ pub async fn list(client: &Client) -> Result<Vec<Cell>, Failure> {
 /// One Cell.
 pub async fn get(client: &Client, name: &str) -> Result<Cell, Failure> {
     let cell = Api::<Cell>::all(client.clone()).get_opt(name).await.map_err(failure)?;
-    cell.ok_or_else(|| {
-        Failure::from(anyhow!("there is no Cell {name:?}")).hint("`bko-install cell list` shows the cells")
-    })
+    cell.ok_or_else(|| failed(format!("there is no Cell {name:?}")).hint("`bko-install cell list` shows the cells"))
 }
 
 /// The Stores of a namespace.
@@ -44,7 +41,7 @@ pub async fn locate(client: &Client, cell: Option<&str>, namespace: Option<&str>
 pub async fn grantable_namespace(client: Client, name: &str, server: &str) -> Result<String, Failure> {
     let cells = Api::<Cell>::all(client).list(&ListParams::default()).await.map_err(|error| plain(&error))?.items;
     let Some(cell) = cells.iter().find(|cell| cell.name_any() == name) else {
-        return Err(Failure::from(anyhow!("there is no Cell \"{name}\"")).hint("create it, or give --namespace"));
+        return Err(failed(format!("there is no Cell \"{name}\"")).hint("create it, or give --namespace"));
     };
     let namespace = cell.spec.namespace.as_str();
     let is_ready = |other: &&Cell| other.status.as_ref().is_some_and(|status| status.ready);
@@ -56,27 +53,25 @@ pub async fn grantable_namespace(client: Client, name: &str, server: &str) -> Re
         }
         None => return Ok(namespace.to_owned()),
     };
-    let error = anyhow!("Cell \"{name}\" names the namespace \"{namespace}\", which {why}");
+    let error = format!("Cell \"{name}\" names the namespace \"{namespace}\", which {why}");
     let hint = format!("give the cell a namespace of its own, or insist with --namespace {namespace}");
     Err(refused(error).hint(hint))
 }
 
 /// The namespace of the installed server.
 pub async fn server_namespace(client: Client) -> Result<String, Failure> {
-    let failure = |error: anyhow::Error| Failure::from(error).hint("give --server-namespace");
+    let hint = "give --server-namespace";
     let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("rbac.authorization.k8s.io", "v1", "ClusterRoleBinding"));
     let binding = Api::<DynamicObject>::all_with(client, &kind).get_opt(MANAGER).await;
-    let binding = binding.map_err(|error| failure(plain(&error)))?;
+    let binding = binding.map_err(|error| Failure::from(plain(&error)).hint(hint))?;
     let namespace = binding.and_then(|binding| binding.data["subjects"][0]["namespace"].as_str().map(str::to_owned));
-    namespace.ok_or_else(|| failure(anyhow!("delivery is not installed in this cluster")))
+    namespace.ok_or_else(|| failed("delivery is not installed in this cluster").hint(hint))
 }
 
 fn failure(error: kube::Error) -> Failure {
     match error {
-        kube::Error::Api(status) if status.code == 404 => {
-            Failure::from(anyhow!("delivery is not installed in this cluster"))
-                .hint("check --context, or add `--set delivery.enabled=true` to `bko-install cluster init`")
-        }
+        kube::Error::Api(status) if status.code == 404 => failed("delivery is not installed in this cluster")
+            .hint("check --context, or add `--set delivery.enabled=true` to `bko-install cluster init`"),
         other => plain(&other).into(),
     }
 }

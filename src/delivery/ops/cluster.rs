@@ -9,7 +9,7 @@ use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde::de::DeserializeOwned;
 
-use super::Failure;
+use super::{Failure, failed};
 
 /// The pause between two looks of an operation that waits.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -50,7 +50,7 @@ pub async fn deployment(client: &Client, namespace: &str, name: &str) -> Result<
         true => "`bko-install pkg status` lists what is deployed".to_owned(),
         false => format!("pass {}", flags.join(" or ")),
     };
-    Err(Failure::from(anyhow!("namespace {namespace:?} has no PackageDeployment {name:?}")).hint(hint))
+    Err(failed(format!("namespace {namespace:?} has no PackageDeployment {name:?}")).hint(hint))
 }
 
 /// The objects of one namespace, or of all.

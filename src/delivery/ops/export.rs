@@ -11,7 +11,7 @@ use bko_delivery_core::tree::{Place, cell_folder, export, render, stores};
 use bko_forge::files;
 
 use super::tree::Tree;
-use super::{Failure, Notice, Notify, faulty, usage};
+use super::{Failure, Notice, Notify, usage};
 
 /// Who applies the objects.
 pub enum Applier {
@@ -36,10 +36,10 @@ pub fn documents(
 ) -> Result<Vec<String>, Failure> {
     let tree = Tree { folder: dir, commit: None };
     let policy = tree.policy()?;
-    let environment = policy.environment(name).map_err(faulty)?;
+    let environment = policy.environment(name).map_err(usage)?;
     let cells = match only {
         None => &environment.cells[..],
-        named => std::slice::from_ref(environment.cell(named).map_err(faulty)?),
+        named => std::slice::from_ref(environment.cell(named).map_err(usage)?),
     };
     if only.is_none() {
         for warning in unlisted(environment, &files::list(dir, cell_folder(name, "").trim_end_matches('/'))?) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use bko_delivery_core::api::{Mode, PackageDeployment, RunStatus, annotation, condition, label};
 use bko_delivery_core::overview::causes;
 use bko_delivery_core::reconcile::obstacle::POD_NOT_STARTING;
@@ -15,8 +15,8 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, LogParams};
 use kube::{Api, Client, ResourceExt as _};
 
-use super::Failure;
 use super::cluster::{POLL_INTERVAL, deployment, plain, warnings};
+use super::{Failure, failed};
 
 const JOB: &str = "batch.kubernetes.io/job-name";
 
@@ -104,7 +104,7 @@ async fn open(logs: Logs) -> Result<Events, Failure> {
             false => "`bko-install pkg status` says why, and --follow waits",
         };
         let name = seen.run.as_ref().unwrap_or(&logs.request.name);
-        parts.push(stream::iter([Err(Failure::from(anyhow!("{name:?} has no pod with a log")).hint(hint))]).boxed());
+        parts.push(stream::iter([Err(failed(format!("{name:?} has no pod with a log")).hint(hint))]).boxed());
     }
     Ok(remarks(seen.remarks).chain(stream::iter(parts).flatten()).boxed())
 }

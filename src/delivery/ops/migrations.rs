@@ -6,7 +6,6 @@ mod ask;
 
 use std::time::Duration;
 
-use anyhow::anyhow;
 use bko_base::dns;
 use bko_delivery_core::api::{PackageDeployment, label};
 use bko_delivery_core::migrations::survey::Survey;
@@ -14,7 +13,7 @@ use bko_delivery_core::migrations::{self, Body, Engine, Step, request};
 use kube::Client;
 use kube::api::{DynamicObject, ListParams};
 
-use super::{Failure, Notice, Notify, cluster, refused, usage};
+use super::{Failure, Notice, Notify, cluster, failed, refused, usage};
 pub use ask::refresh;
 
 /// Which migrations.
@@ -114,13 +113,13 @@ pub async fn take_over(
     let (_, last) = first_and_last(&taken, namespace)?;
     let found = ask::survey(client, last, asked, timeout).await?;
     if let Some(why) = found.refusal {
-        return Err(refused(anyhow!("cannot take over from {tool}: {why}")));
+        return Err(refused(format!("cannot take over from {tool}: {why}")));
     }
     for version in &found.strangers {
         notify(Notice::Warning(format!("{tool} has also applied {version}, for which there is no file")));
     }
     let left = taken.split_off(taken.partition_point(|step| Some(step.order()) <= found.order)).len();
-    let top = taken.last_mut().ok_or_else(|| anyhow!("the migrations have changed meanwhile; try again"))?;
+    let top = taken.last_mut().ok_or_else(|| failed("the migrations have changed meanwhile; try again"))?;
     let reason = reason.filter(|_| !top.status.applied);
     if let Some(reason) = reason {
         *top = ask::decide(client, top, request::baseline(top), reason, timeout).await?;
@@ -140,9 +139,9 @@ fn only<'a>(steps: &'a [Step], namespace: &str) -> Result<&'a Step, Failure> {
     let names: Vec<_> = steps.iter().map(|step| step.name()).collect();
     match steps {
         [step] => Ok(step),
-        [] => Err(Failure::from(anyhow!("namespace {namespace:?} has no such migration"))
+        [] => Err(failed(format!("namespace {namespace:?} has no such migration"))
             .hint("`bko-install migrate status` lists them")),
-        _ => Err(usage(anyhow!("several migrations match: {}", names.join(", "))).hint("pass --store and --database")),
+        _ => Err(usage(format!("several migrations match: {}", names.join(", "))).hint("pass --store and --database")),
     }
 }
 
@@ -150,9 +149,9 @@ fn only<'a>(steps: &'a [Step], namespace: &str) -> Result<&'a Step, Failure> {
 fn first_and_last<'a>(steps: &'a [Step], namespace: &str) -> Result<(&'a Step, &'a Step), Failure> {
     match steps.first().zip(steps.last()) {
         Some((first, last)) if first.place() == last.place() => Ok((first, last)),
-        Some(_) => Err(usage(anyhow!("namespace {namespace:?} has migrations of several databases"))
+        Some(_) => Err(usage(format!("namespace {namespace:?} has migrations of several databases"))
             .hint("pass --store and --database")),
-        None => Err(Failure::from(anyhow!("namespace {namespace:?} has no such migration"))
+        None => Err(failed(format!("namespace {namespace:?} has no such migration"))
             .hint("deploy the package first; `bko-install migrate status` lists its migrations")),
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use bko_base::printable;
 use bko_delivery_core::manifest::Migration;
 use bko_delivery_core::package::{self, BuildInfo, File, Package};
@@ -54,7 +54,7 @@ pub async fn inspect(client: &Client, reference: &Reference) -> Result<(Package,
 /// Unpacks the layout that `obtain` opens, or downloads into the scratch folder that it is given.
 pub fn unpack(folder: &Path, obtain: impl FnOnce(&Path) -> Result<Layout, Failure>) -> Result<Package, Failure> {
     if !layout::is_vacant(folder) {
-        return Err(usage(anyhow!("{folder:?} is not an empty folder")).hint("name a new folder"));
+        return Err(usage(format!("{folder:?} is not an empty folder")).hint("name a new folder"));
     }
     let existed = folder.exists();
     fs::create_dir_all(folder).with_context(|| format!("cannot create {folder:?}"))?;
@@ -86,7 +86,7 @@ impl<'a> Location<'a> {
         if text.starts_with(['.', '/']) || !text.contains('/') {
             // What stands before an `@` may be a password.
             let text = text.rsplit_once('@').map_or(text.to_owned(), |(_, rest)| format!("…@{rest}"));
-            let error = anyhow!("{text:?} is neither an OCI layout nor a reference");
+            let error = format!("{text:?} is neither an OCI layout nor a reference");
             return Err(
                 usage(error).hint("name HOST/NAMESPACE/NAME:VERSION, or the --layout of `bko-install pkg build`")
             );

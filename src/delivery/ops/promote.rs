@@ -15,7 +15,6 @@ use std::collections::BTreeSet;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
-use anyhow::anyhow;
 use bko_delivery_core::api::PackageDeployment;
 use bko_delivery_core::policy::{Cell, Environment, Policy};
 use bko_delivery_core::promotion::Promotion;
@@ -29,7 +28,7 @@ use serde::Serialize;
 
 use super::cluster::Clusters;
 use super::tree::Tree;
-use super::{Failure, Notice, Notify, refused, usage};
+use super::{Failure, Notice, Notify, failed, refused, usage};
 use choose::Choice;
 pub use request::{Named, Origin, Request, Target};
 
@@ -142,7 +141,7 @@ impl Session<'_> {
                     return Ok(Report { promotion: choice.promotion, written, branch: self.branch().to_owned() });
                 }
                 Attempt::Lost(said) if lost == ATTEMPTS || idle == IDLE_ATTEMPTS => {
-                    return Err(anyhow!("gave up after {lost} retries: {said}").into());
+                    return Err(failed(format!("gave up after {lost} retries: {said}")));
                 }
                 Attempt::Lost(_) => (self.notify)(Notice::Progress("somebody else wrote first; trying again".into())),
             }
@@ -162,7 +161,7 @@ impl Session<'_> {
     ) -> Result<Attempt, Failure> {
         let (promotion, namespace) = (&choice.promotion, choice.namespace.as_deref());
         if choice.registry != site.environment.registry {
-            return Err(refused(anyhow!("the registry of {} has just changed", self.request.to)).hint("try again"));
+            return Err(refused(format!("the registry of {} has just changed", self.request.to)).hint("try again"));
         }
         let rendered =
             render::render(&site.environment, &site.place, &site.files, namespace, &promotion.pin).map_err(usage)?;
@@ -243,7 +242,7 @@ fn overtaken(tree: &Tree<'_>, site: &Site) -> Failure {
     let last = tree.commit.and_then(|(git, commit)| git.changes(commit, &site.place.values(), 1).ok()?.pop());
     let who = last.map_or("another promotion".to_owned(), |last| format!("{} (commit {:.12})", last.author, last.id));
     let pin = site.pin.as_ref().map_or("nothing".to_owned(), Pin::to_string);
-    refused(anyhow!("{who} was first: {} in {} is now {pin}", site.place.package, site.place))
+    refused(format!("{who} was first: {} in {} is now {pin}", site.place.package, site.place))
         .hint("run the command again if yours should replace it")
 }
 

@@ -66,7 +66,7 @@ impl Push<'_> {
         check_registry(self.prefix)?;
         if layout::is_layout(self.folder) {
             if self.options.is_set() || self.context.is_some() {
-                let error = anyhow!("{:?} is a layout, which options cannot change", self.folder);
+                let error = format!("{:?} is a layout, which options cannot change", self.folder);
                 return Err(usage(error).hint("push the source folder instead"));
             }
             return Ok(Prepared::Ready(Box::new(Layout::open(self.folder)?)));
@@ -74,7 +74,7 @@ impl Push<'_> {
         let draft = self.options.draft(self.folder, Some(self.prefix), notify)?;
         if draft.lacks_image() {
             let hint = "pass --image REFERENCE, or set spec.image in dk.yaml";
-            return Err(usage(anyhow!("the package names no image, so it could never run")).hint(hint));
+            return Err(usage("the package names no image, so it could never run").hint(hint));
         }
         let target = self.target(draft.metadata())?;
         self.check_image(draft.image.as_ref(), &target)?;
@@ -109,10 +109,10 @@ impl Push<'_> {
     fn check_image(&self, image: Option<&Reference>, target: &Reference) -> Result<(), Failure> {
         if image.is_some_and(|image| image.repository == target.repository && image.tag == target.tag) {
             let hint = "give the package a metadata.namespace, or the image another repository";
-            return Err(usage(anyhow!("the package and its image would both be {target}")).hint(hint));
+            return Err(usage(format!("the package and its image would both be {target}")).hint(hint));
         }
         if self.context.is_some() && image.is_none_or(|image| image.digest.is_some()) {
-            return Err(usage(anyhow!("--build needs an image in dk.yaml that has no digest")));
+            return Err(usage("--build needs an image in dk.yaml that has no digest"));
         }
         Ok(())
     }
@@ -154,7 +154,7 @@ impl Push<'_> {
         let folder = self.folder.canonicalize()?;
         let context = self.context.and_then(|context| context.canonicalize().ok());
         if folder.join(IGNORE).exists() || !context.is_some_and(|context| context.starts_with(folder)) {
-            let error = anyhow!("{target} is taken by {}, and its image may come from other files", existing.digest);
+            let error = format!("{target} is taken by {}, and its image may come from other files", existing.digest);
             return Err(refused(error).hint("raise the version, or push without --build"));
         }
         let text = "the image is not built again: this version was published from the same files";
@@ -171,7 +171,7 @@ impl Push<'_> {
             None if package.transform.spec.mode == Some(Mode::Semantic) => {}
             None => {
                 let hint = "push the source folder, or build the layout with --image NAME@sha256:…";
-                return Err(usage(anyhow!("the package's image is not pinned, so it could never run")).hint(hint));
+                return Err(usage("the package's image is not pinned, so it could never run").hint(hint));
             }
         }
         let (wanted, tag) = (package.digest.parse::<Digest>()?, package::tag(package.version()));

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use bko_delivery_core::api::{Run, annotation};
 use bko_delivery_core::overview::request::{self, Progress};
 use jiff::Timestamp;
@@ -13,7 +13,7 @@ use kube::Client;
 use kube::api::{ObjectMeta, Patch, PatchParams};
 
 use super::cluster::{POLL_INTERVAL, deployment, deployments, plain};
-use super::{Code, Failure, Notice, Notify, refused};
+use super::{Failure, Notice, Notify, failed, not_ready, refused};
 
 /// Its own field manager, so that whoever applies the spec leaves the annotation alone.
 const MANAGER: &str = "bko-run";
@@ -32,7 +32,7 @@ pub async fn start(client: &Client, namespace: &str, name: &str) -> Result<Strin
 }
 
 fn cannot_run(name: &str, why: &str) -> Failure {
-    refused(anyhow!("{name:?} cannot be run: {why}"))
+    refused(format!("{name:?} cannot be run: {why}"))
 }
 
 /// The run, once it has ended. Outlasts an API server that is away: a caller that tried again would start a second run.
@@ -53,7 +53,7 @@ pub async fn wait(
                     Progress::Refused(why) => return Err(cannot_run(name, &why)),
                     Progress::Waiting(what) => what,
                 },
-                Ok(None) => return Err(anyhow!("{name:?} was deleted").into()),
+                Ok(None) => return Err(failed(format!("{name:?} was deleted"))),
                 Err(error) => format!("waiting for the API server: {}", plain(error)),
             };
             if news != said {
@@ -65,7 +65,7 @@ pub async fn wait(
     };
     let outcome = tokio::time::timeout(timeout, ended).await;
     outcome.unwrap_or_else(|_| {
-        let error = anyhow!("the run has not ended within {}: {said}", humantime::format_duration(timeout));
-        Err(Failure::new(Code::NotReady, error).hint("the request stands; `bko-install pkg status --watch` follows it"))
+        let error = format!("the run has not ended within {}: {said}", humantime::format_duration(timeout));
+        Err(not_ready(error).hint("the request stands; `bko-install pkg status --watch` follows it"))
     })
 }

@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use bko_base::fault::{Fault, Faults};
 use bko_base::{document, emit, text};
 use bko_delivery_core::manifest::scaffold::Scaffold;
@@ -37,7 +37,7 @@ pub struct NewTree<'a> {
 /// Creates a package in `folder`.
 pub fn package(folder: &Path, scaffold: &Scaffold, notify: Notify<'_>) -> Result<(), Failure> {
     if folder.join(ROOT).symlink_metadata().is_ok() {
-        return Err(refused(anyhow!("{:?} exists already", folder.join(ROOT))));
+        return Err(refused(format!("{:?} exists already", folder.join(ROOT))));
     }
     for (path, content) in scaffold.files() {
         let path = folder.join(path);
@@ -54,10 +54,10 @@ pub fn tree(root: &Path, new: &NewTree<'_>, notify: Notify<'_>) -> Result<Option
     check_registry(new.registry)?;
     let names = new.environments;
     if let Some(name) = names.iter().find(|name| names.iter().filter(|other| other == name).count() > 1) {
-        return Err(usage(anyhow!("--env {name} is given twice")));
+        return Err(usage(format!("--env {name} is given twice")));
     }
     if root.join(policy::FILE).symlink_metadata().is_ok() {
-        let error = anyhow!("{:?} exists already", root.join(policy::FILE));
+        let error = format!("{:?} exists already", root.join(policy::FILE));
         return Err(refused(error).hint("edit it to add an environment"));
     }
     let described = new.environments_file();

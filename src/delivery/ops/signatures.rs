@@ -1,6 +1,5 @@
 //! Signs packages, and verifies their signatures. IO: the registry.
 
-use anyhow::anyhow;
 use bko_registry::{Client, Digest, Reference};
 use bko_signature::{Attached, Form, SignError, Signed, Signer, SigningKey, Trust, VerifyError};
 use serde::Serialize;
@@ -63,10 +62,10 @@ pub async fn verify(client: &Client, named: &Reference, trust: &Trust) -> Result
         Err(VerifyError::Unsigned) => {
             // A mistyped repository has no signatures either.
             client.resolve(&pinned).await.map_err(registry_failure)?;
-            Err(refused(anyhow!("{pinned} is not signed"))
+            Err(refused(format!("{pinned} is not signed"))
                 .hint("`bko-install pkg sign` signs it, and `pkg copy` takes signatures along"))
         }
-        Err(why) => Err(refused(anyhow!("{pinned} has no trusted signature: {why}"))
+        Err(why) => Err(refused(format!("{pinned} has no trusted signature: {why}"))
             .hint("`bko-install pkg inspect` shows who claims to have signed it")),
     }
 }

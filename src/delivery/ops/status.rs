@@ -18,7 +18,7 @@ use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt as _};
 
 use super::cluster::{Clusters, list};
-use super::{Failure, faulty, reason, usage};
+use super::{Failure, reason, usage};
 use workloads::Workloads;
 
 /// Which rows. The default is all.
@@ -52,7 +52,7 @@ pub async fn of_tree(
     let bytes = std::fs::read(&file).with_context(|| format!("cannot read {file:?}"))?;
     let policy = Policy::parse(&decode(policy::FILE, &bytes)?).map_err(usage)?;
     let environments = match environment {
-        Some(name) => std::slice::from_ref(policy.environment(name).map_err(faulty)?),
+        Some(name) => std::slice::from_ref(policy.environment(name).map_err(usage)?),
         None => &policy.environments,
     };
     let mut rows = Vec::new();
@@ -169,16 +169,14 @@ fn pins(root: &Path, environment: &str, cell: &str) -> Result<Vec<(String, Pin)>
         let file = root.join(place.values());
         if let Some(bytes) = present(std::fs::read(&file), &file)? {
             let text = decode(&place.values(), &bytes)?;
-            pins.extend(values::pin(&place.values(), &text).map_err(faulty)?.map(|pin| (place.package, pin)));
+            pins.extend(values::pin(&place.values(), &text).map_err(usage)?.map(|pin| (place.package, pin)));
         }
     }
     Ok(pins)
 }
 
 fn decode(path: &str, bytes: &[u8]) -> Result<String, Failure> {
-    bko_base::text::decode(bytes)
-        .map(Into::into)
-        .map_err(|error| faulty(Fault::at(path, error.line, error.to_string())))
+    bko_base::text::decode(bytes).map(Into::into).map_err(|error| usage(Fault::at(path, error.line, error.to_string())))
 }
 
 fn present<T>(read: std::io::Result<T>, path: &Path) -> anyhow::Result<Option<T>> {

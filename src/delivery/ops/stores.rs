@@ -1,6 +1,5 @@
 //! Checks Stores. IO: reads them and their Secrets, and connects to them from this machine.
 
-use anyhow::anyhow;
 use bko_delivery_core::api::{Store, StoreProbe};
 use bko_delivery_core::stores::status::Verdict;
 use bko_delivery_core::stores::view::StoreView;
@@ -9,7 +8,7 @@ use bko_engine::cluster::client::plain;
 use futures::StreamExt as _;
 use kube::{Client, ResourceExt as _};
 
-use super::{Failure, cells};
+use super::{Failure, cells, failed};
 use crate::stores::{probe, read_secret};
 
 /// Probes the named Stores, or all. The default probe is a login where the connector has one, else TCP.
@@ -21,13 +20,14 @@ pub async fn check(
 ) -> Result<Vec<StoreView>, Failure> {
     let mut stores = cells::stores(client, namespace).await?;
     if stores.is_empty() {
-        return Err(Failure::from(anyhow!("namespace {namespace:?} has no Store"))
-            .hint("choose another with --cell or --namespace"));
+        return Err(
+            failed(format!("namespace {namespace:?} has no Store")).hint("choose another with --cell or --namespace")
+        );
     }
     let known: Vec<_> = stores.iter().map(|store| store.name_any()).collect();
     if let Some(name) = names.iter().find(|name| !known.contains(name)) {
         let hint = format!("it has {}", known.join(", "));
-        return Err(Failure::from(anyhow!("namespace {namespace:?} has no Store {name:?}")).hint(hint));
+        return Err(failed(format!("namespace {namespace:?} has no Store {name:?}")).hint(hint));
     }
     stores.retain(|store| names.is_empty() || names.contains(&store.name_any()));
     let checks: Vec<_> = stores.iter().map(|store| check_one(client, store, probe)).collect();

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use anyhow::anyhow;
 use bko_base::fault::Fault;
 use bko_delivery_core::policy::{self, Cell, Policy};
 use bko_delivery_core::promotion::history::Merged;
@@ -58,8 +57,8 @@ impl Tree<'_> {
 
     fn lacks(&self, path: &str) -> Failure {
         match self.commit {
-            Some(_) => usage(anyhow!("the remote's branch has no {path}")),
-            None => usage(anyhow!("{:?} has no {path}", self.folder)),
+            Some(_) => usage(format!("the remote's branch has no {path}")),
+            None => usage(format!("{:?} has no {path}", self.folder)),
         }
     }
 

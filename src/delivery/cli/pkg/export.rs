@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use anyhow::anyhow;
 use bko_base::names::dns_label;
 use bko_core::manifest::export::{Argo, Flux, FluxSource};
 use bko_delivery_core::tree::export;
@@ -75,7 +74,7 @@ pub fn run(args: &ExportArgs, global: &Global) -> Result<(), Failure> {
         Format::Flux => Applier::Flux(args.flux()?),
         Format::Argocd => Applier::Argocd(args.argo()),
     };
-    let environment = args.env.as_deref().ok_or_else(|| usage(anyhow!("name the environment with --env")))?;
+    let environment = args.env.as_deref().ok_or_else(|| usage("name the environment with --env"))?;
     let documents = documents(&args.dir, environment, args.cell.as_deref(), &applier, args.render, &notifier(global))?;
     if args.format == Format::Argocd {
         report::message(global, "Argo CD also needs the health script, once: see --format argocd-health");
@@ -97,14 +96,14 @@ impl ExportArgs {
             ("--argocd-project", self.argocd_project.is_some(), is_argo),
         ];
         if let Some((flag, ..)) = flags.iter().find(|(_, given, applies)| *given && !applies) {
-            return Err(usage(anyhow!("{flag} has no effect with this --format")));
+            return Err(usage(format!("{flag} has no effect with this --format")));
         }
         if self.path.as_ref().is_some_and(|path| path.split('/').any(|step| step == "..")) {
-            return Err(usage(anyhow!("--path leads out of the repository")));
+            return Err(usage("--path leads out of the repository"));
         }
         let url = self.repo.as_deref().and_then(|repo| url::Url::parse(repo).ok());
         if url.is_some_and(|url| url.password().is_some() || (url.scheme() != "ssh" && !url.username().is_empty())) {
-            return Err(usage(anyhow!("--repo holds credentials")).hint("leave them out: Argo CD keeps its own"));
+            return Err(usage("--repo holds credentials").hint("leave them out: Argo CD keeps its own"));
         }
         Ok(())
     }

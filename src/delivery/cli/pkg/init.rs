@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use anyhow::anyhow;
 use bko_base::dns;
 use bko_delivery_core::manifest::scaffold::Scaffold;
 use bko_engine::cli::Global;
@@ -34,7 +33,7 @@ pub struct InitArgs {
 pub(super) fn run(args: InitArgs, global: &Global) -> Result<(), Failure> {
     let InitArgs { folder, name, namespace, runtime, mode } = args;
     let named = std::path::absolute(&folder)?.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let unfit = |message| usage(anyhow!("{named:?} cannot name a package: {message}")).hint("pass --name");
+    let unfit = |message| usage(format!("{named:?} cannot name a package: {message}")).hint("pass --name");
     let name = name.map_or_else(|| label(&named), Ok).map_err(unfit)?;
     let (runtime, mode) = (serde_json::from_value(runtime.into())?, serde_json::from_value(mode.into())?);
     scaffold::package(&folder, &Scaffold { name, namespace, runtime, mode }, &notifier(global))

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use anyhow::anyhow;
 use bko_delivery_core::promotion::Promotion;
 use bko_engine::cli::{Global, Output, OutputArgs, report};
 use bko_forge::address::Address;
@@ -17,7 +16,7 @@ use crate::cli::kubeconfig::Kubeconfig;
 use crate::cli::registry::RegistryArgs;
 use crate::cli::{block_on, notifier};
 use crate::ops::promote::{self, MANAGER, Named, Report, Request, Target};
-use crate::ops::{Failure, usage};
+use crate::ops::{Code, Failure, usage};
 
 const TARGET: &str = "Where to write";
 
@@ -192,7 +191,7 @@ fn print(done: &Report, args: &StepArgs, global: &Global) -> Result<(), Failure>
 impl ForgeArgs {
     fn connect(&self, git: &Git) -> Result<Forge, Failure> {
         let remote = git.remote_url().and_then(|url| Address::of_remote(&url));
-        let missing = |what, flag| usage(anyhow!("the remote's URL does not tell {what}")).hint(format!("pass {flag}"));
+        let missing = |what, flag| usage(format!("the remote's URL does not tell {what}")).hint(format!("pass {flag}"));
         let kind = self.forge.or_else(|| remote.as_ref()?.kind()).or(variable("GITHUB_BASE_URL").map(|_| Kind::GitHub));
         let kind = kind.ok_or_else(|| missing("the kind of forge", "--forge github, gitlab or gitea"))?;
         let github = |name| variable(name).filter(|_| kind == Kind::GitHub);
@@ -203,8 +202,9 @@ impl ForgeArgs {
         let repository = repository.ok_or_else(|| missing("the repository", "--forge-repo"))?;
         let name = kind.token_variable();
         let token =
-            variable(name).ok_or_else(|| usage(anyhow!("--pr needs a token in the environment variable {name}")))?;
-        Forge::new(kind, &api, &repository, &token, bko_registry::tls_config(&[])?).map_err(usage)
+            variable(name).ok_or_else(|| usage(format!("--pr needs a token in the environment variable {name}")))?;
+        let tls = bko_registry::tls_config(&[])?;
+        Forge::new(kind, &api, &repository, &token, tls).map_err(|error| Failure::new(Code::Usage, error))
     }
 }
 

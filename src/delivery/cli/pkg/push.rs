@@ -5,7 +5,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use bko_engine::cli::{Global, OutputArgs, report};
 use bko_registry::{Digest, Reference};
 use bko_runtime::os::{self, Stops};
@@ -17,7 +17,7 @@ use crate::cli::registry::RegistryArgs;
 use crate::cli::{block_on, notifier, print};
 use crate::ops::build::check_registry;
 use crate::ops::push::{Prepared, Push};
-use crate::ops::{Code, Failure, usage};
+use crate::ops::{Code, Failure, failed, usage};
 
 /// Options of `pkg push`.
 #[derive(Debug, Args)]
@@ -43,7 +43,7 @@ pub struct PushArgs {
 }
 
 pub(super) fn run(args: PushArgs, global: &Global) -> Result<(), Failure> {
-    let missing = || usage(anyhow!("no registry is given")).hint("pass --registry HOST[/PREFIX], or set DK_REGISTRY");
+    let missing = || usage("no registry is given").hint("pass --registry HOST[/PREFIX], or set DK_REGISTRY");
     let prefix = args.registry.registry.as_deref().filter(|text| !text.is_empty()).ok_or_else(missing)?;
     check_registry(prefix)?;
     let scratch = tempfile::tempdir().context("cannot create a temporary folder")?;
@@ -94,12 +94,11 @@ async fn build_image(
     if !status.success() {
         let known =
             [Code::Usage, Code::NotReady, Code::Interrupted].into_iter().find(|code| *code as u8 == os::code(status));
-        let failure =
-            Failure::new(known.unwrap_or(Code::Failed), anyhow!("the image's build failed; no package is pushed"));
+        let failure = failed("the image's build failed; no package is pushed");
         let hint = matches!(known, Some(Code::Usage | Code::NotReady)).then(|| {
             format!("without a farm, build and push {image} with any tool, then run `pkg push` without --build")
         });
-        return Err(Failure { hint, ..failure });
+        return Err(Failure { code: known.unwrap_or(Code::Failed), hint, ..failure });
     }
     Ok(std::fs::read_to_string(&file).context("the image's build reported no digest")?.trim().parse()?)
 }

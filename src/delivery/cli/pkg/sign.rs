@@ -3,7 +3,6 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::anyhow;
 use bko_base::text;
 use bko_engine::cli::{Global, Output, OutputArgs, report};
 use bko_registry::Reference;
@@ -64,7 +63,7 @@ fn key(file: &Path) -> Result<SigningKey, Failure> {
             KeyError::Format => "name the private key; `openssl pkey -in FILE` converts other formats to PKCS#8",
             KeyError::Encryption | KeyError::Algorithm => "`cosign generate-key-pair` makes a suitable key",
         };
-        usage(anyhow!("cannot use --key {file:?}: {error}")).hint(hint)
+        usage(format!("cannot use --key {file:?}: {error}")).hint(hint)
     })
 }
 
@@ -72,7 +71,7 @@ fn key(file: &Path) -> Result<SigningKey, Failure> {
 pub(super) fn read(flag: &str, file: &Path) -> Result<String, Failure> {
     // A key in the place of its file's name must not reach the log.
     if file.to_string_lossy().contains("-----") {
-        return Err(usage(anyhow!("{flag} takes the name of a file, not its content"))
+        return Err(usage(format!("{flag} takes the name of a file, not its content"))
             .hint("for a variable that holds it, write env://NAME without a $"));
     }
     let bytes = match variable(file) {
@@ -85,9 +84,9 @@ pub(super) fn read(flag: &str, file: &Path) -> Result<String, Failure> {
             false => error.to_string(),
         }),
     };
-    let bytes = bytes.map_err(|why| usage(anyhow!("cannot read {flag} {file:?}: {why}")))?;
+    let bytes = bytes.map_err(|why| usage(format!("cannot read {flag} {file:?}: {why}")))?;
     let text = text::decode(&bytes)
-        .map_err(|error| usage(anyhow!("cannot read {flag}: {}:{}: {error}", file.display(), error.line)));
+        .map_err(|error| usage(format!("cannot read {flag}: {}:{}: {error}", file.display(), error.line)));
     Ok(text?.into_owned())
 }
 
@@ -99,7 +98,7 @@ fn variable(file: &Path) -> Option<&str> {
 pub(super) fn reference(text: &str) -> Result<Reference, Failure> {
     let named = registry::reference(text)?;
     if named.tag.is_none() && named.digest.is_none() {
-        return Err(usage(anyhow!("{text:?} names no version")).hint("add @DIGEST or :VERSION"));
+        return Err(usage(format!("{text:?} names no version")).hint("add @DIGEST or :VERSION"));
     }
     Ok(named)
 }

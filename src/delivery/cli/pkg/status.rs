@@ -5,7 +5,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::anyhow;
 use bko_base::names::{INSTALLER_MANAGER, dns_label};
 use bko_base::printable;
 use bko_delivery_core::overview::{self, Row, text};
@@ -18,7 +17,7 @@ use crate::cli::kubeconfig::Kubeconfig;
 use crate::cli::{block_on, warn_of_none, width};
 use crate::ops::cluster::Clusters;
 use crate::ops::status::{self, Filter};
-use crate::ops::{Failure, reason};
+use crate::ops::{Failure, failed, reason};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -61,7 +60,7 @@ pub(super) fn run(args: StatusArgs, global: &Global) -> Result<(), Failure> {
             Output::Json => report::print(&printable::json(&serde_json::to_string(&rows)?))?,
             Output::Text => report::print(&page(&rows))?,
         }
-        if unread.is_empty() { Ok(()) } else { Err(anyhow!(unread.join("\n")).into()) }
+        if unread.is_empty() { Ok(()) } else { Err(failed(unread.join("\n"))) }
     })
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use bko_delivery_core::api::{MigrationSurvey, annotation};
 use bko_delivery_core::migrations::survey::{self, Survey};
 use bko_delivery_core::migrations::{self, Step, request};
@@ -14,7 +14,7 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use crate::ops::cluster::plain;
-use crate::ops::{Code, Failure, refused, usage};
+use crate::ops::{Failure, not_ready, refused, usage};
 
 /// Its own field manager, so that whoever applies the spec leaves the annotation alone.
 const MANAGER: &str = "bko-migrate";
@@ -28,10 +28,10 @@ pub(super) async fn decide(
     reason: &str,
     timeout: Duration,
 ) -> Result<Step, Failure> {
-    let refused = |why| refused(anyhow!("{}: {why}", step.name()));
+    let refused = |why| refused(format!("{}: {why}", step.name()));
     let (verb, by) = (verb.map_err(refused)?, user(client).await.context("cannot ask the API server for your name")?);
     let text = json!({"verb": verb, "by": by, "reason": reason, "at": Timestamp::now().to_string()}).to_string();
-    request::parse(&text).map_err(|why| usage(anyhow!("--reason: {why}")))?;
+    request::parse(&text).map_err(|why| usage(format!("--reason: {why}")))?;
     annotate(client, step, annotation::REQUEST, &text).await?;
     let is_over = |live: &Step| request::open(live) != Some(&text);
     let live = wait(client, step, timeout, is_over).await?;
@@ -109,7 +109,7 @@ async fn wait(
     };
     let outcome = tokio::time::timeout(timeout, answered).await;
     outcome.unwrap_or_else(|_| {
-        let error = anyhow!("no answer for {} within {}: {said}", step.name(), humantime::format_duration(timeout));
-        Err(Failure::new(Code::NotReady, error).hint("the request stands; `bko-install migrate status` follows it"))
+        let error = format!("no answer for {} within {}: {said}", step.name(), humantime::format_duration(timeout));
+        Err(not_ready(error).hint("the request stands; `bko-install migrate status` follows it"))
     })
 }

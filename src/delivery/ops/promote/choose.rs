@@ -1,6 +1,5 @@
 //! Finds the digest that a command means, and fetches its package. A tag is resolved once.
 
-use anyhow::anyhow;
 use bko_delivery_core::package::{self, Package};
 use bko_delivery_core::policy::Policy;
 use bko_delivery_core::promotion::Promotion;
@@ -11,7 +10,7 @@ use bko_registry::{Digest, Repository};
 
 use super::{Origin, Session, Site};
 use crate::ops::tree::{self, Tree};
-use crate::ops::{Failure, faulty, reason, refused, registry_failure, usage};
+use crate::ops::{Failure, reason, refused, registry_failure, usage};
 
 /// A package that the environment's registry has.
 pub(super) struct Choice {
@@ -34,13 +33,13 @@ impl Session<'_> {
         name: &str,
         cell: Option<&str>,
     ) -> Result<Site, Failure> {
-        let environment = policy.environment(name).map_err(faulty)?.clone();
-        let cell = environment.cell(cell).map_err(faulty)?.clone();
+        let environment = policy.environment(name).map_err(usage)?.clone();
+        let cell = environment.cell(cell).map_err(usage)?.clone();
         let place = Place::new(name, &cell.name, &self.request.package.name);
         let files = tree.files(&place)?;
         let live = if self.applies() { self.live(&environment, &cell).await? } else { None };
         let pin = match &files.values {
-            Some(text) if !self.applies() => values::pin(&place.values(), text).map_err(faulty)?,
+            Some(text) if !self.applies() => values::pin(&place.values(), text).map_err(usage)?,
             _ => live.as_ref().map(pin_of),
         };
         let namespace =
@@ -55,7 +54,7 @@ impl Session<'_> {
         let (recorded, inherited) = match self.request.origin {
             Origin::History => (Some(self.earlier(tree, site, version.as_deref(), digest.as_ref()).await?), None),
             Origin::Environment(..) if version.is_some() || digest.is_some() => {
-                let error = anyhow!("both the reference and --from say what to promote");
+                let error = "both the reference and --from say what to promote";
                 return Err(usage(error).hint("leave --from out, or name the package as NAMESPACE/NAME"));
             }
             Origin::Environment(from, from_cell) => {
@@ -101,7 +100,7 @@ impl Session<'_> {
             (wanted, Some(present)) if wanted.as_ref().map_or(is_exact, |wanted| wanted != present) => {
                 let (place, name) = (&site.place, &site.place.package);
                 let wanted = wanted.map_or(name.clone(), |wanted| format!("{wanted}/{name}"));
-                let error = anyhow!("{place} has {present}/{name}, which is another package than {wanted}");
+                let error = format!("{place} has {present}/{name}, which is another package than {wanted}");
                 Err(refused(error).hint("remove that one first, or choose another cell"))
             }
             (wanted, present) => Ok(wanted.or(present.clone())),
@@ -115,7 +114,7 @@ impl Session<'_> {
         version: Option<&str>,
         absent: Absent<'_>,
     ) -> Result<Digest, Failure> {
-        let version = version.ok_or_else(|| usage(anyhow!("say what to promote: a version, --digest or --from")))?;
+        let version = version.ok_or_else(|| usage("say what to promote: a version, --digest or --from"))?;
         if site.environment.require_digest {
             let reason = format!("{} has requireDigest, so a version is not enough", site.environment.name);
             return Err(closed(reason).hint("promote with --from or --digest"));
@@ -169,7 +168,7 @@ impl Session<'_> {
             (version, digest) => past.named(version, digest),
         };
         let pin = found.ok_or_else(|| {
-            refused(anyhow!("the history of {} in {place} has no such version to go back to", place.package))
+            refused(format!("the history of {} in {place} has no such version to go back to", place.package))
                 .hint("name a version that has been there, fetch all of a shallow clone, or use `pkg promote`")
         })?;
         if !past.has_completed(&pin) {
@@ -213,7 +212,7 @@ fn expect(package: &Package, namespace: Option<&str>, name: &str, version: Optio
 fn taken(policy: &Policy, source: &Site, target: &Site) -> Result<Pin, Failure> {
     let (from, to) = (&source.place, &target.place);
     if from == to || policy.is_backwards(&from.environment, &to.environment) {
-        return Err(usage(anyhow!("{from} does not come before {to}")).hint("check --from and --to"));
+        return Err(usage(format!("{from} does not come before {to}")).hint("check --from and --to"));
     }
     let pin = source.pin.clone().filter(|pin| pin.digest.is_some());
     pin.ok_or_else(|| closed(format!("{from} pins no digest of {}", from.package)).hint("promote it there first"))

@@ -1,6 +1,5 @@
 //! Reads the cluster of an environment, and writes to it for `--apply`. IO: API servers.
 
-use anyhow::anyhow;
 use bko_base::emit;
 use bko_delivery_core::api::{DataSet, PackageDeployment, Store};
 use bko_delivery_core::policy::{self, Cell, Environment};
@@ -22,7 +21,7 @@ impl Session<'_> {
     }
 
     pub(super) async fn connect(&self, environment: &Environment) -> Result<kube::Client, Failure> {
-        let missing = || usage(anyhow!("{} has no context in {}", environment.name, policy::FILE));
+        let missing = || usage(format!("{} has no context in {}", environment.name, policy::FILE));
         self.clusters.connect(Some(self.context(environment).ok_or_else(missing)?)).await
     }
 
@@ -57,7 +56,7 @@ impl Session<'_> {
         let (name, live) = (&site.place.package, site.live.as_ref());
         let entries = live.and_then(|live| live.metadata.managed_fields.as_ref()).into_iter().flatten();
         if let Some(manager) = entries.filter_map(|entry| entry.manager.as_deref()).find(|name| GITOPS.contains(name)) {
-            let error = anyhow!("{manager} manages {name} in {}, and would undo the change", site.place);
+            let error = format!("{manager} manages {name} in {}, and would undo the change", site.place);
             return Err(refused(error).hint("use --git or --pr"));
         }
         let api = self.deployments(&site.environment, &site.cell).await?;

@@ -13,7 +13,7 @@ use bko_signature::{Trust, VerifyError};
 use super::choose::Choice;
 use super::{Session, Site, branch, now};
 use crate::ops::tree::{self, Tree};
-use crate::ops::{Failure, faulty, reason, refused, usage};
+use crate::ops::{Failure, reason, refused, usage};
 
 impl Session<'_> {
     /// What each gate found, or all refusals at once.
@@ -31,7 +31,7 @@ impl Session<'_> {
         }
         // What a rollback returns to has been here before, and the earlier environment has moved on since.
         if let Some(name) = environment.require_run_in.as_ref().filter(|_| !choice.promotion.rollback) {
-            let before = policy.environment(name).map_err(faulty)?;
+            let before = policy.environment(name).map_err(usage)?;
             findings.push(self.run(tree, environment, before, choice.digest.as_str()).await);
         }
         findings.push(self.stores(tree, site, choice).await?);
@@ -41,7 +41,7 @@ impl Session<'_> {
             return Ok(findings.into_iter().flatten().collect());
         }
         let (place, pin) = (&site.place, &choice.promotion.pin);
-        Err(refused(anyhow!("{} {pin} may not go to {place}\n  {}", place.package, refusals.join("\n  "))))
+        Err(refused(format!("{} {pin} may not go to {place}\n  {}", place.package, refusals.join("\n  "))))
     }
 
     async fn signature(&self, tree: &Tree<'_>, signatures: &Signatures, choice: &Choice) -> Result<Finding, Failure> {

@@ -1,6 +1,5 @@
 //! Keeps one open pull request for a package in a cell. IO: Git, the forge.
 
-use anyhow::anyhow;
 use bko_delivery_core::promotion::Promotion;
 use bko_forge::git::Pushed;
 use bko_forge::{Description, Error, Forge, PullRequest};
@@ -66,11 +65,9 @@ impl Session<'_> {
         let (mut head, description) = (self.head(base, &request).await?, description(plan));
         let commits = self.git.ahead(base, &head)?;
         if let Some(foreign) = commits.iter().find(|commit| !plan.promotion.is_like(&commit.subject)) {
-            let error = anyhow!(
+            let error = format!(
                 "{} has a commit of {} that a refresh would lose: {}",
-                request.url,
-                foreign.author,
-                foreign.subject
+                request.url, foreign.author, foreign.subject
             );
             return Err(refused(error).hint("merge or close that request first"));
         }
@@ -144,7 +141,7 @@ fn second(promotion: &Promotion, first: &PullRequest) -> Result<Attempt, Failure
 }
 
 fn was_first(author: &str, what: &str, request: &PullRequest) -> Failure {
-    refused(anyhow!("{author} was first: {what:?} in {}", request.url))
+    refused(format!("{author} was first: {what:?} in {}", request.url))
         .hint("run the command again if yours should replace it")
 }
 

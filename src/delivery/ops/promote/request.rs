@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::str::FromStr;
 
-use anyhow::anyhow;
 use bko_delivery_core::package;
 use bko_delivery_core::policy::{self, Environment, Policy};
 use bko_delivery_core::promotion::PackageName;
@@ -111,7 +110,7 @@ impl Named {
                 }
             }
         }
-        let error = anyhow!("{repository} is in no registry of {}; {} has {}", policy::FILE, to.name, to.registry);
+        let error = format!("{repository} is in no registry of {}; {} has {}", policy::FILE, to.name, to.registry);
         Err(usage(error).hint("bring it there with `pkg copy`, or name it as NAMESPACE/NAME VERSION"))
     }
 
@@ -134,7 +133,7 @@ fn agreed<T: PartialEq + std::fmt::Display>(
 ) -> Result<Option<T>, Failure> {
     match (own, given) {
         (Some(own), Some(given)) if own != given => {
-            Err(usage(anyhow!("{what} is {given}, but the reference has {own}")).hint(format!("leave {what} out")))
+            Err(usage(format!("{what} is {given}, but the reference has {own}")).hint(format!("leave {what} out")))
         }
         (own, given) => Ok(own.or(given)),
     }

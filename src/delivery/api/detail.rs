@@ -2,6 +2,7 @@
 
 use bko_base::printable::printable;
 use bko_delivery_core::api::{PackageDeployment, condition};
+use bko_delivery_core::overview;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
@@ -75,8 +76,7 @@ impl From<&Condition> for PackageCondition {
 
 impl From<&PackageDeployment> for PackageDetail {
     fn from(object: &PackageDeployment) -> Self {
-        let status = object.status.as_ref().filter(|status| status.observed_generation == object.metadata.generation);
-        let find = |name| condition::find(&status?.conditions, name).map(PackageCondition::from);
+        let find = |name| overview::current(object, name).map(PackageCondition::from);
         let holds = |name| find(name).is_some_and(|it| it.holds);
         let signature = match find(condition::VERIFIED) {
             None => PackageSignature::Pending,

@@ -84,12 +84,10 @@ fn decisions(step: &Step) -> Vec<(&'static str, String)> {
 }
 
 fn other_commands(step: &Step) -> Vec<(&'static str, String)> {
-    let (namespace, store, database) = (quote(step.namespace()), quote(step.place().0), quote(step.place().1));
+    let (namespace, store) = (quote(step.namespace()), quote(step.place().0));
     let annotate =
         format!("kubectl annotate {} {} -n {namespace}", migrations::resource(step.engine).plural, quote(step.name()));
-    let baseline = |what: &str| {
-        format!("bko-install migrate baseline {what} -n {namespace} --store {store} --database {database} --reason WHY")
-    };
+    let baseline = |what| survey::baseline(what, step);
     let by_order = ("if the database has the schema up to an order", baseline("ORDER"));
     match step.state().0 {
         "OutOfOrder" => {

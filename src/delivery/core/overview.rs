@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::Serialize;
 
 use crate::api::{PackageDeployment, Phase, Run, RunStatus, condition};
-use crate::reconcile::history;
+use crate::reconcile::{history, pull};
 use crate::tree::Pin;
 
 /// A package in a cell.
@@ -79,7 +79,7 @@ pub enum State {
 }
 
 /// A condition, unless it is of an earlier spec.
-fn current<'a>(object: &'a PackageDeployment, type_: &str) -> Option<&'a Condition> {
+pub fn current<'a>(object: &'a PackageDeployment, type_: &str) -> Option<&'a Condition> {
     let status = object.status.as_ref().filter(|status| status.observed_generation == object.metadata.generation)?;
     condition::find(&status.conditions, type_)
 }
@@ -89,7 +89,6 @@ impl Row {
     pub fn of(object: &PackageDeployment, activity: Activity) -> Self {
         let (package, status) = (&object.spec.package, object.status.clone().unwrap_or_default());
         let resolved = status.resolved.unwrap_or_default();
-        let found = (Some(resolved.generation) == object.metadata.generation).then(|| resolved.digest.clone());
         let ready = current(object, condition::READY);
         Self {
             name: object.metadata.name.clone().unwrap_or_default(),
@@ -98,7 +97,7 @@ impl Row {
             environment: None,
             cell: object.spec.cell.clone().filter(|cell| !cell.is_empty()),
             version: package.version.clone(),
-            wanted: package.digest.clone().filter(|digest| !digest.is_empty()).or(found),
+            wanted: pull::pinned(object).map(str::to_owned),
             verified: resolved.signer.is_some().then_some(resolved.digest),
             signer: resolved.signer,
             activity,

@@ -125,7 +125,8 @@ pub fn obstacle(tool: Tool, first: &Step) -> Problem {
     Problem::new(OTHER_TOOL, format!("{name} has migrated this database, so nothing runs; take it over: {command}"))
 }
 
-fn baseline(arguments: &str, step: &Step) -> String {
+/// The command that records a baseline of this migration's database.
+pub fn baseline(arguments: &str, step: &Step) -> String {
     let (store, database) = step.place();
     let [namespace, store, database] = [step.namespace(), store, database].map(shell::quote);
     format!(

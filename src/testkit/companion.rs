@@ -7,7 +7,8 @@ use axum::routing::get;
 use axum::{Json, Router};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
+
+use crate::task::Task;
 
 /// What every companion of one player says of its daemon.
 #[derive(Clone, Default)]
@@ -71,7 +72,9 @@ impl Builds {
 }
 
 /// Answers as long as it lives.
-pub struct Companion(JoinHandle<()>);
+pub struct Companion {
+    _server: Task,
+}
 
 impl Companion {
     /// Listens at a played pod's address.
@@ -81,14 +84,6 @@ impl Companion {
         let app = Router::new()
             .route("/builds", get(move || async move { Json(builds.told()) }))
             .route("/usage", get(move || async move { Json(cache.usage()) }));
-        Ok(Self(tokio::spawn(async move {
-            let _ = axum::serve(listener, app).await;
-        })))
-    }
-}
-
-impl Drop for Companion {
-    fn drop(&mut self) {
-        self.0.abort();
+        Ok(Self { _server: Task::spawn(axum::serve(listener, app).into_future()) })
     }
 }

@@ -15,9 +15,9 @@ use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
 use crate::companion::{Builds, Companion};
+use crate::task::Task;
 use crate::{DEADLINE, Late};
 
 /// The node that played pods are bound to.
@@ -27,7 +27,7 @@ pub const NODE: &str = "played";
 pub struct FakeKubelet {
     shared: Arc<Shared>,
     /// Ends the task with the test.
-    task: JoinHandle<()>,
+    _task: Task,
 }
 
 struct Shared {
@@ -81,8 +81,8 @@ impl FakeKubelet {
             builds: Builds::default(),
             companions: Mutex::default(),
         });
-        let task = tokio::spawn(Arc::clone(&shared).follow());
-        Self { shared, task }
+        let task = Task::spawn(Arc::clone(&shared).follow());
+        Self { shared, _task: task }
     }
 
     /// Pods become Ready after the delay, from now on or again.
@@ -153,12 +153,6 @@ impl FakeKubelet {
     }
 }
 
-impl Drop for FakeKubelet {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
 impl Shared {
     fn ready(&self) -> MutexGuard<'_, HashMap<String, Ready>> {
         self.ready.lock().unwrap_or_else(PoisonError::into_inner)
@@ -175,7 +169,7 @@ impl Shared {
                 bound.remove(&uid);
                 self.let_go(&name, &uid).await;
             } else {
-                bound.entry(uid).or_insert_with(|| AbortOnDrop(tokio::spawn(Arc::clone(&self).bring_up(pod))));
+                bound.entry(uid).or_insert_with(|| Task::spawn(Arc::clone(&self).bring_up(pod)));
             }
         }
     }
@@ -226,14 +220,6 @@ impl Shared {
         self.ready().insert(name, Ready { at, written_in: at.elapsed(), address, uid });
         self.changed.send_replace(());
         Ok(())
-    }
-}
-
-struct AbortOnDrop(JoinHandle<()>);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
     }
 }
 

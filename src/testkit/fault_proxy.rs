@@ -15,6 +15,8 @@ use kube::Client;
 use serde_json::json;
 use tokio::sync::watch;
 
+use crate::task::Task;
+
 /// When the sender ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum At {
@@ -50,7 +52,7 @@ struct Shared {
 pub struct FaultProxy {
     shared: Arc<Shared>,
     kubeconfig: PathBuf,
-    task: tokio::task::JoinHandle<()>,
+    _task: Task,
 }
 
 impl FaultProxy {
@@ -61,8 +63,8 @@ impl FaultProxy {
         let shared = Arc::new(Shared { client, rule: Mutex::default(), hits: watch::Sender::default() });
         let state = shared.clone();
         let app = axum::Router::new().fallback(move |request| pass(state.clone(), request));
-        let task = tokio::spawn(async move { axum::serve(listener, app).await.unwrap_or_default() });
-        Ok(Self { shared, kubeconfig: write_kubeconfig(address)?, task })
+        let task = Task::spawn(async move { axum::serve(listener, app).await.unwrap_or_default() });
+        Ok(Self { shared, kubeconfig: write_kubeconfig(address)?, _task: task })
     }
 
     /// For who is to speak through it.
@@ -89,12 +91,6 @@ impl FaultProxy {
     /// Waits until `act` was called so often in all.
     pub async fn hit(&self, times: usize) {
         let _ = self.shared.hits.subscribe().wait_for(|hits| *hits >= times).await;
-    }
-}
-
-impl Drop for FaultProxy {
-    fn drop(&mut self) {
-        self.task.abort();
     }
 }
 

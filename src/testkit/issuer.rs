@@ -25,6 +25,8 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
+use crate::task::Task;
+
 /// The audience that tokens are for.
 pub const AUDIENCE: &str = "buildkit-operator";
 
@@ -192,13 +194,7 @@ pub struct Issuer {
     pub url: String,
     pub ca_file: tempfile::NamedTempFile,
     answers: watch::Sender<Answers>,
-    serving: tokio::task::JoinHandle<()>,
-}
-
-impl Drop for Issuer {
-    fn drop(&mut self) {
-        self.serving.abort();
-    }
+    _serving: Task,
 }
 
 impl Issuer {
@@ -212,8 +208,8 @@ impl Issuer {
         std::fs::write(ca_file.path(), ca).unwrap();
         let answers =
             watch::Sender::new(Answers { keys: keys.iter().map(|k| k.jwk()).collect(), ..Answers::default() });
-        let serving = tokio::spawn(serve(listener, acceptor, url.clone(), answers.clone()));
-        Self { url, ca_file, answers, serving }
+        let serving = Task::spawn(serve(listener, acceptor, url.clone(), answers.clone()));
+        Self { url, ca_file, answers, _serving: serving }
     }
 
     pub fn port(&self) -> u16 {

@@ -62,6 +62,7 @@ pub mod server;
 pub mod service;
 pub mod sign_in;
 pub mod story;
+mod task;
 pub mod tcp_proxy;
 pub mod tools;
 pub mod volumes;

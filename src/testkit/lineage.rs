@@ -8,9 +8,9 @@ use axum::{Json, Router};
 use http::StatusCode;
 use serde_json::Value;
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
 
 use crate::ADDRESS;
+use crate::task::Task;
 use crate::tools::Tools;
 
 /// An endpoint that keeps what it is sent.
@@ -18,7 +18,7 @@ pub struct Collector {
     /// The value for `OPENLINEAGE_URL`.
     pub url: String,
     events: Arc<Mutex<Vec<Value>>>,
-    server: JoinHandle<std::io::Result<()>>,
+    _server: Task,
 }
 
 impl Collector {
@@ -36,18 +36,12 @@ impl Collector {
             StatusCode::CREATED
         };
         let server = axum::serve(listener, Router::new().route("/api/v1/lineage", post(keep)));
-        Ok(Self { url, events, server: tokio::spawn(server.into_future()) })
+        Ok(Self { url, events, _server: Task::spawn(server.into_future()) })
     }
 
     /// The events so far, oldest first.
     pub fn events(&self) -> Vec<Value> {
         self.events.lock().unwrap().clone()
-    }
-}
-
-impl Drop for Collector {
-    fn drop(&mut self) {
-        self.server.abort();
     }
 }
 

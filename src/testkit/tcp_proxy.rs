@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
 
 use crate::ADDRESS;
+use crate::task::Task;
 
 /// Where a request stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ struct Shared {
 pub struct TcpProxy {
     pub port: u16,
     shared: Arc<Shared>,
-    task: JoinHandle<()>,
+    _task: Task,
 }
 
 impl TcpProxy {
@@ -55,13 +55,13 @@ impl TcpProxy {
     pub async fn start(ports: &[u16]) -> anyhow::Result<Self> {
         let (listener, shared) = (TcpListener::bind((ADDRESS, 0)).await?, Arc::<Shared>::default());
         let (port, ports, state) = (listener.local_addr()?.port(), ports.to_vec(), shared.clone());
-        let task = tokio::spawn(async move {
+        let task = Task::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 let port = ports[state.connections.fetch_add(1, Ordering::Relaxed) % ports.len()];
                 tokio::spawn(relay(client, port, state.clone()));
             }
         });
-        Ok(Self { port, shared, task })
+        Ok(Self { port, shared, _task: task })
     }
 
     /// Stops the request that holds `text`, after `skip` such requests have passed.
@@ -74,12 +74,6 @@ impl TcpProxy {
     /// How many it has accepted.
     pub fn connections(&self) -> usize {
         self.shared.connections.load(Ordering::Relaxed)
-    }
-}
-
-impl Drop for TcpProxy {
-    fn drop(&mut self) {
-        self.task.abort();
     }
 }
 

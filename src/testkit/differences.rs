@@ -1,6 +1,10 @@
 //! Where we answer otherwise than the record, on purpose.
 
-use crate::replay::Difference;
+use crate::replay::{Difference, Response};
+
+fn as_json(response: &mut Response) {
+    response.headers.insert("content-type".to_owned(), "application/json".to_owned());
+}
 
 /// Every wanted difference; the rows are explained in `tests/it/compatibility.md`.
 pub const DIFFERENCES: [Difference; 5] = [
@@ -18,16 +22,14 @@ pub const DIFFERENCES: [Difference; 5] = [
             "port-4321-prewarm",
         ],
         row: "BF-41",
-        ours: |response| {
-            response.headers.insert("content-type".to_owned(), "application/json".to_owned());
-        },
+        ours: as_json,
         last: false,
     },
     Difference {
         exchanges: &["prewarm-ignores-untrusted"],
         row: "BF-20",
         ours: |response| {
-            response.headers.insert("content-type".to_owned(), "application/json".to_owned());
+            as_json(response);
             response.body["key"] = "forkp41bd34a2227aca39".into();
             response.body["endpoint"] = "tcp://buildkitd-forkp41bd34a2227aca39.buildkit-builds.svc:1234".into();
         },
@@ -61,7 +63,7 @@ pub const DIFFERENCES: [Difference; 5] = [
         ours: |response| {
             response.status = 200;
             response.headers.clear();
-            response.headers.insert("content-type".to_owned(), "application/json".to_owned());
+            as_json(response);
             response.headers.insert("x-buildkit-operator-ignored-fields".to_owned(), "branch".to_owned());
             response.body = serde_json::json!({
                 "key": "p280ada3d8fae4e39",
@@ -79,8 +81,6 @@ pub const DIFFERENCES: [Difference; 5] = [
 pub const S3_DIFFERENCES: [Difference; 1] = [Difference {
     exchanges: &["s3-prewarm-before-any-build", "s3-policy-always-prewarm", "s3-interval-0-prewarm"],
     row: "BF-41",
-    ours: |response| {
-        response.headers.insert("content-type".to_owned(), "application/json".to_owned());
-    },
+    ours: as_json,
     last: false,
 }];

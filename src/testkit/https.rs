@@ -36,7 +36,7 @@ pub async fn connect(roots: &str, address: SocketAddr, host: &str, protocol: &st
     Ok(TlsConnector::from(Arc::new(config)).connect(name, stream).await?)
 }
 
-fn config(roots: &str) -> Result<ClientConfig> {
+pub(crate) fn config(roots: &str) -> Result<ClientConfig> {
     let mut store = RootCertStore::empty();
     for root in CertificateDer::pem_slice_iter(roots.as_bytes()) {
         store.add(root?)?;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use bko_farm_core::api::{BuildProject, Phase};
-use http_body_util::{BodyExt, Full};
+use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -23,6 +23,7 @@ use tokio::net::TcpStream;
 use tokio::process::ChildStderr;
 
 use crate::held::Held;
+use crate::server::status_and_json;
 use crate::{Node, eventually, executable, in_time, process};
 
 pub const OPERATOR: &str = "buildkit-operator";
@@ -141,10 +142,7 @@ impl<'a> Installation<'a> {
         let request = hyper::Request::post(format!("{}{path}", self.api))
             .header("authorization", format!("Bearer {}", self.token))
             .body(Full::from(body.to_string()))?;
-        let response = self.http.request(request).await?;
-        let status = response.status().as_u16();
-        let text = String::from_utf8(response.into_body().collect().await?.to_bytes().to_vec())?;
-        Ok((status, serde_json::from_str(&text).unwrap_or(Value::String(text))))
+        status_and_json(self.http.request(request).await?).await
     }
 
     /// Routes a build; the daemon is ready when this returns.
@@ -192,14 +190,7 @@ impl<'a> Installation<'a> {
     pub async fn buildctl(&self, route: &Route, image: &str) -> anyhow::Result<Build> {
         let context = example()?.display().to_string();
         let begun = Instant::now();
-        let mut build = self.node.tools().command("buildctl");
-        build.arg("--addr").arg(&route.endpoint);
-        for (flag, file) in [("--tlscacert", "ca.pem"), ("--tlscert", "cert.pem"), ("--tlskey", "key.pem")] {
-            build.arg(flag).arg(self.certificates.join(file));
-        }
-        build.args(["build", "--progress=plain", "--frontend=dockerfile.v0"]);
-        build.args(["--local", &format!("context={context}"), "--local", &format!("dockerfile={context}")]);
-        build.args(["--opt", &format!("build-arg:BASE={}", self.base)]);
+        let mut build = self.build_command(&route.endpoint, None, &context);
         build.args(["--output", &format!("type=image,name={image},push=true")]);
         let printed = process::combined_output(build).await?;
         Ok(Build { printed, took: begun.elapsed() })
@@ -231,8 +222,8 @@ impl<'a> Installation<'a> {
         Ok(Running { held: Some(held), ..build })
     }
 
-    /// A build with one step, which runs `work`. It has a cache mount at `/shared`.
-    pub fn step(&self, address: &str, server: Option<&str>, name: &str, work: &str) -> anyhow::Result<Running> {
+    /// `buildctl build` of a folder with a Dockerfile, on the base image.
+    fn build_command(&self, address: &str, server: Option<&str>, context: &str) -> Command {
         let mut build = self.node.tools().command("buildctl");
         build.arg("--addr").arg(address);
         for (flag, file) in [("--tlscacert", "ca.pem"), ("--tlscert", "cert.pem"), ("--tlskey", "key.pem")] {
@@ -242,8 +233,15 @@ impl<'a> Installation<'a> {
             build.args(["--tlsservername", server]);
         }
         build.args(["build", "--progress=plain", "--frontend=dockerfile.v0"]);
-        build.args(["--local", &format!("context={ONE_STEP}"), "--local", &format!("dockerfile={ONE_STEP}")]);
-        for (argument, value) in [("BASE", self.base.as_str()), ("NAME", name), ("WORK", work)] {
+        build.args(["--local", &format!("context={context}"), "--local", &format!("dockerfile={context}")]);
+        build.args(["--opt", &format!("build-arg:BASE={}", self.base)]);
+        build
+    }
+
+    /// A build with one step, which runs `work`. It has a cache mount at `/shared`.
+    pub fn step(&self, address: &str, server: Option<&str>, name: &str, work: &str) -> anyhow::Result<Running> {
+        let mut build = self.build_command(address, server, ONE_STEP);
+        for (argument, value) in [("NAME", name), ("WORK", work)] {
             build.args(["--opt", &format!("build-arg:{argument}={value}")]);
         }
         Running::start(build)

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use bko_farm_core::api::{BuildProject, BuildProjectStatus};
 use http_body_util::{BodyExt, Full};
-use hyper::body::Bytes;
+use hyper::body::{Bytes, Incoming};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
@@ -130,20 +130,12 @@ impl Server {
         if let Some(token) = token {
             request = request.header("authorization", format!("Bearer {token}"));
         }
-        let response = self.http.request(request.body(Full::from(body.to_string()))?).await?;
-        let status = response.status().as_u16();
-        let bytes = response.into_body().collect().await?.to_bytes();
-        let text = String::from_utf8_lossy(&bytes).into_owned();
-        Ok((status, serde_json::from_str(&text).unwrap_or(Value::String(text))))
+        status_and_json(self.http.request(request.body(Full::from(body.to_string()))?).await?).await
     }
 
     /// Reads a path and returns status and answer.
     pub async fn get(&self, path: &str) -> anyhow::Result<(u16, Value)> {
-        let response = self.http.get(format!("http://{}{path}", self.api).parse()?).await?;
-        let status = response.status().as_u16();
-        let bytes = response.into_body().collect().await?.to_bytes();
-        let text = String::from_utf8_lossy(&bytes).into_owned();
-        Ok((status, serde_json::from_str(&text).unwrap_or(Value::String(text))))
+        status_and_json(self.http.get(format!("http://{}{path}", self.api).parse()?).await?).await
     }
 
     /// Routes a build and returns the answer.
@@ -190,6 +182,13 @@ impl Server {
     pub async fn kill(mut self) -> anyhow::Result<()> {
         Ok(self.child.kill().await?)
     }
+}
+
+/// A body that is no JSON becomes a string.
+pub(crate) async fn status_and_json(response: hyper::Response<Incoming>) -> anyhow::Result<(u16, Value)> {
+    let status = response.status().as_u16();
+    let text = String::from_utf8(response.into_body().collect().await?.to_bytes().to_vec())?;
+    Ok((status, serde_json::from_str(&text).unwrap_or(Value::String(text))))
 }
 
 fn log_file(api: SocketAddr) -> String {

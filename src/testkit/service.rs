@@ -12,7 +12,7 @@ use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
-use crate::{DEADLINE, Late, tools};
+use crate::{DEADLINE, Late, https, tools};
 
 /// Runs the server until standard input ends, which it does however the test ends.
 const GUARD: &str = r#"exec 3<&0; "$@" 3<&- & server=$!
@@ -106,12 +106,6 @@ impl Drop for Service {
 
 /// An HTTP client that follows no redirect and keeps no connection, so that any runtime may use it.
 pub(crate) fn http() -> reqwest::Client {
-    let builder = reqwest::Client::builder().tls_backend_preconfigured(no_tls()).no_proxy();
+    let builder = reqwest::Client::builder().tls_backend_preconfigured(https::config("").unwrap()).no_proxy();
     builder.redirect(reqwest::redirect::Policy::none()).pool_max_idle_per_host(0).build().unwrap()
-}
-
-fn no_tls() -> rustls::ClientConfig {
-    let builder = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
-    let builder = builder.with_safe_default_protocol_versions().unwrap();
-    builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth()
 }

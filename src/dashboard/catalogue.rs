@@ -43,7 +43,7 @@ impl Catalogue {
         }
         for (section, folder) in sections {
             for (name, text) in files(folder)? {
-                if name == "pages.yaml" {
+                if name.ends_with(".yaml") {
                     pages.extend(declared(section, &text).with_context(|| format!("{}/{name}", folder.0))?);
                 } else {
                     templates.add_template_owned(format!("{section}/{name}"), text)?;
@@ -73,7 +73,7 @@ fn declared(section: &str, text: &str) -> Result<Vec<Page>, yaml::Error> {
 /// The operations that the pages of these sections call.
 ///
 /// # Errors
-/// When a `pages.yaml` or a template cannot be read.
+/// When a list of pages or a template cannot be read.
 pub fn operations(sections: &[Section]) -> anyhow::Result<BTreeSet<String>> {
     let pages = Catalogue::load(sections)?.pages;
     Ok(pages.iter().flat_map(Page::calls).map(|call| call.operation.clone()).collect())

@@ -1,22 +1,5 @@
-# `listProjects` is answered from the console's watch. All viewers of an app share what `getAppOverview`,
-# `getRequestState` and `getBuildTimeline` read, so an interval here does not decide the load on the API server.
-- path: /apps
-  template: list.html
-  nav: {group: Apps, label: Apps, icon: apps, order: 20}
-  reads:
-    apps: listProjects
-    kept: {operation: listKeptProjects, optional: true}
-  live: {every: 5s}
-
-# No app can be named "-".
-- path: /apps/-/new
-  template: create.html
-  reads:
-    kept: {operation: getKeptProject, path: {project: query.name}, when: query.name, optional: true}
-  action:
-    call: {operation: createProject, body: {name: form.name|trim, inherit: form.inherit is defined}}
-    then: none if answer.inherited else url('/apps', answer.project)
-
+# All viewers of an app share what `getAppOverview`, `getRequestState` and `getBuildTimeline` read, so an interval here
+# does not decide the load on the API server.
 - path: /apps/-/kept/{project}/delete
   template: kept-delete.html
   reads: {kept: getKeptProject}
@@ -105,40 +88,12 @@
   reads: {change: getRequestState, app: getAppOverview}
   live: {every: 1s, until: change.hasEnded}
 
-# What is typed gets into an address only once the check has found no credentials in it.
-- path: /apps/{project}/deploy
-  template: deploy.html
-  reads: {app: getAppOverview}
-  action:
-    requires:
-      name an image or a repository: (form.image or form.git or '')|trim
-    call:
-      operation: checkDeploy
-      body:
-        image: form.image|trim if form.image else none
-        git: "{'url': form.git|trim, 'revision': form.revision|trim or none, 'credentialsSecret': form.secret|trim or none} if form.git else none"
-    then: url('/apps', path.project, 'deploy', 'confirm', image=form.image|trim, git=form.git|trim, revision=form.revision|trim, secret=form.secret|trim, folder=(form.folder or '')|trim, settings=form.settings or '')
-
-- path: /apps/{project}/deploy/confirm
-  template: deploy-confirm.html
-  reads: {app: getAppOverview}
-  action:
-    call:
-      operation: deploy
-      query: {settingsFromSource: query.settings != 'keep'}
-      body:
-        image: query.image
-        subPath: query.folder or none
-        git: "{'url': query.git, 'revision': query.revision or none, 'credentialsSecret': query.secret or none} if query.git else none"
-        note: form.note or none
-    then: &follow url('/apps', path.project, 'changes', answer.handle)
-
 - path: /apps/{project}/redeploy
   template: redeploy.html
   reads: {app: getAppOverview}
   action:
     call: {operation: redeploy, body: {rebuild: form.rebuild == 'true'}}
-    then: *follow
+    then: &follow url('/apps', path.project, 'changes', answer.handle)
 
 - path: /apps/{project}/restart
   template: restart.html

@@ -1,4 +1,4 @@
-// No page of a `pages.yaml` escapes the check: that of `up` has the farm's pages, and that of the console all others.
+// No declared page escapes the check: that of `up` has the farm's pages, and that of the console all others.
 
 import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
@@ -12,7 +12,7 @@ const UNSERVED = "dashboard/";
 /** Fails unless each page of the farm, or each of the others, was checked. */
 export function everyPageWasChecked({ ofTheFarm }) {
   const files = readdirSync(SOURCE, { recursive: true }).filter(
-    (file) => file.endsWith("/pages.yaml") && !file.startsWith(UNSERVED) && file.startsWith("farm/") === ofTheFarm,
+    (file) => /\/pages\/[^/]+\.yaml$/.test(file) && !file.startsWith(UNSERVED) && file.startsWith("farm/") === ofTheFarm,
   );
   const declared = (file) => [...readFileSync(new URL(file, SOURCE), "utf8").matchAll(/^[- ] path: ["']?([^\s"']+)/gm)];
   const pages = files.flatMap(declared).map(([, path]) => path);

@@ -1,0 +1,17 @@
+# `listProjects` is answered from the console's watch, so its interval does not decide the load on the API server.
+- path: /apps
+  template: list.html
+  nav: {group: Apps, label: Apps, icon: apps, order: 20}
+  reads:
+    apps: listProjects
+    kept: {operation: listKeptProjects, optional: true}
+  live: {every: 5s}
+
+# No app can be named "-".
+- path: /apps/-/new
+  template: create.html
+  reads:
+    kept: {operation: getKeptProject, path: {project: query.name}, when: query.name, optional: true}
+  action:
+    call: {operation: createProject, body: {name: form.name|trim, inherit: form.inherit is defined}}
+    then: none if answer.inherited else url('/apps', answer.project)

@@ -68,6 +68,12 @@ pub struct Limits {
     pub changes: usize,
     /// Those of one person, or of the admin token.
     pub changes_per_caller: usize,
+    /// Open WebSockets: commands, shells, dumps, and the connections of tunnels.
+    pub sockets: usize,
+    /// Those of one person, or of the admin token.
+    pub sockets_per_caller: usize,
+    /// After so many seconds without a byte in either direction, one is closed.
+    pub socket_idle_seconds: u64,
     /// Wrong credentials from one address in a minute.
     pub failures_per_minute: u32,
 }
@@ -81,6 +87,9 @@ impl Default for Limits {
             uploads_per_caller: 4,
             changes: 128,
             changes_per_caller: 64,
+            sockets: 128,
+            sockets_per_caller: 32,
+            socket_idle_seconds: 3600,
             failures_per_minute: 30,
         }
     }

@@ -1,5 +1,6 @@
 //! The verbs about people. They stand at the top level, and a family may offer them below its own. Shell.
 
+mod account;
 mod admin_token;
 mod audit;
 mod cluster;

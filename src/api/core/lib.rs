@@ -5,12 +5,14 @@
 //! | [`rights`] | the one table of rights, and a caller |
 //! | [`problem`] | an error with a reason that programs read |
 //! | [`people`] | the workspace, its people and teams, and their grants |
+//! | [`account`] | a person's groups and sessions |
 //! | [`tokens`] | a person's tokens |
 //! | [`device`] | the command line's sign-in by a code |
 //! | [`audit`] | the audit trail and its chain of hashes |
 //! | [`page`] | a part of a list |
 //! | [`valid`] | what an email address, a name and a password may be |
 
+pub mod account;
 pub mod audit;
 pub mod device;
 pub mod page;

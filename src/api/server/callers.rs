@@ -22,7 +22,7 @@ use crate::limits::Failures;
 use crate::settings::Settings;
 
 /// How long an answer of the database is believed.
-const FRESH: Duration = Duration::from_secs(2);
+pub(crate) const FRESH: Duration = Duration::from_secs(2);
 const MOST_CACHED: usize = 10_000;
 
 pub(crate) struct Callers {
@@ -143,7 +143,8 @@ impl Callers {
         cache.questions.clear();
     }
 
-    fn shown<'a>(&self, headers: &'a HeaderMap) -> Option<(&'a str, Via)> {
+    /// The secret that a request shows, and how.
+    pub(crate) fn shown<'a>(&self, headers: &'a HeaderMap) -> Option<(&'a str, Via)> {
         bearer(headers).map(|token| (token, Via::Bearer)).or_else(|| Some((session(headers, &self.url)?, Via::Cookie)))
     }
 

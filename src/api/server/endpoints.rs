@@ -1,6 +1,7 @@
 //! The console's own endpoints, and the list of all.
 
 mod about;
+mod account;
 mod audit;
 mod grants;
 mod people;
@@ -20,6 +21,7 @@ pub(crate) fn all(parts: &[Part]) -> Vec<(&'static str, Endpoint)> {
     let own = [
         about::endpoints,
         sign_in::endpoints,
+        account::endpoints,
         tokens::endpoints,
         people::endpoints,
         teams::endpoints,

@@ -9,9 +9,11 @@
 //! | `address`, `schema`, `transaction` | the URL, the migrations, and statements with their time limits |
 //! | `people`, `teams`, `grants`, `import` | who there is, and with which roles |
 //! | `credentials`, `tokens`, `sessions`, `devices`, `attempts` | how they show who they are |
+//! | `account` | a person's groups, and where the person is signed in |
 //! | `audit` | what they did |
 //! | `database`, `dump`, `load`, `admitted`, `kept` | the database as a whole, and the dump that is kept before a migration |
 
+mod account;
 mod address;
 mod admitted;
 mod attempts;

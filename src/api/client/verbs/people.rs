@@ -8,14 +8,22 @@ use bko_base::table;
 use clap::{Args, Subcommand};
 use reqwest::Method;
 
-use super::prompt;
 use super::session::{Invocation, all, cell, console, day, list, role};
+use super::{account, prompt};
 use crate::{Client, Outcome};
 
 #[derive(Subcommand)]
 pub enum PersonVerb {
     /// List people
     List,
+    /// Show a person, with the groups that the provider has sent
+    Show {
+        /// The person's email address [default: your own]
+        #[arg(value_parser = email)]
+        email: Option<String>,
+    },
+    /// List where you are signed in, or end such sessions
+    Sessions(account::SessionsArgs),
     /// Add a person
     Add {
         #[command(flatten)]
@@ -68,6 +76,8 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: PersonVerb) -> Outcome {
             let head = ["EMAIL", "NAME", "ROLE", "TEAMS", "SIGN-IN", "SEEN"];
             return cli.show(&people, &table::plain(head, people.iter().map(row)));
         }
+        PersonVerb::Show { email } => return account::show(cli, &console, email.as_deref()).await,
+        PersonVerb::Sessions(args) => return account::sessions(cli, &console, args).await,
         PersonVerb::Add { who, name, role, password } => {
             let password = if password { Some(prompt::new_password().await?) } else { None };
             return add(cli, &console, NewPerson { email: who.email, name: name.unwrap_or_default(), password, role })

@@ -2,6 +2,7 @@
 
 use axum::http::Method;
 use bko_api::{Call, Caller, Endpoint, Need, Outcome, Problem, Reason, Right, Route};
+use bko_api_core::account::Account;
 use bko_api_core::page::{Page, PageQuery};
 use bko_api_core::people::{ChangedPerson, NewPerson, Person, PersonChange, Workspace};
 use bko_api_core::rights::Credential;
@@ -36,8 +37,8 @@ async fn list(call: Call) -> Outcome<Page<Person>> {
     call.state::<Console>()?.store.people(&call.query()?).await
 }
 
-async fn show(call: Call) -> Outcome<Person> {
-    call.state::<Console>()?.store.person(call.parameter("person")).await
+async fn show(call: Call) -> Outcome<Account> {
+    call.state::<Console>()?.store.account(call.parameter("person")).await
 }
 
 async fn add(call: Call, person: NewPerson) -> Outcome<Person> {

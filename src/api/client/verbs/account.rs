@@ -1,0 +1,79 @@
+//! `people show` and `people sessions`. Shell.
+
+use bko_api_core::account::{Account, EndedSessions, OpenSession, SignInKind};
+use bko_api_core::rights::Role;
+use bko_api_core::valid::is_uuid;
+use bko_base::table;
+use clap::Args;
+use jiff::Timestamp;
+
+use super::session::{Invocation, all, cell, list};
+use crate::error::usage;
+use crate::{Client, Outcome};
+
+#[derive(Args)]
+pub struct SessionsArgs {
+    /// End the session with this id
+    #[arg(long, value_name = "ID")]
+    end: Option<String>,
+    /// End all but the one of this command line
+    #[arg(long, conflicts_with = "end")]
+    end_others: bool,
+}
+
+/// Without an address, the caller's own.
+pub(super) async fn show(cli: &Invocation<'_>, console: &Client, email: Option<&str>) -> Outcome {
+    let path = email.map_or(vec!["me", "account"], |email| vec!["workspace", "people", email]);
+    let account: Account = console.get(&path).send().await?;
+    let Account { person, groups } = &account;
+    let facts = [
+        ("Email", format!("{}{}", person.email, if person.disabled { " (disabled)" } else { "" })),
+        ("Name", cell(Some(&person.name))),
+        ("Role", cell(person.role.map(Role::as_str))),
+        ("Teams", list(&person.teams)),
+        ("Password", if person.has_password { "set" } else { "-" }.to_owned()),
+        ("Provider", cell(person.issuer.as_ref())),
+        ("Groups", list(groups)),
+        ("Seen", cell(person.signed_in_at.map(minute))),
+    ];
+    cli.show(&account, &facts.map(|(label, value)| format!("{label:<10}{value}")).join("\n"))
+}
+
+pub(super) async fn sessions(cli: &Invocation<'_>, console: &Client, args: SessionsArgs) -> Outcome {
+    match args.end {
+        // A secret that was pasted here must not travel in a path, which proxies log.
+        Some(id) if !is_uuid(&id) => {
+            Err(usage("--end: want the id of a session").hint("`bko-install people sessions` prints it"))
+        }
+        Some(id) => {
+            let ended: OpenSession = console.delete(&["me", "sessions", &id]).send().await?;
+            let own = if ended.is_current { " It was this one, so sign in with `bko-install login`." } else { "" };
+            cli.show(&ended, &format!("Ended the session of a {}.{own}", kind(&ended)))
+        }
+        None if args.end_others => {
+            let ended: EndedSessions = console.delete(&["me", "sessions"]).send().await?;
+            let (count, tokens) = (ended.ended_sessions, "Tokens stay valid; `bko-install tokens list` shows them.");
+            cli.show(&ended, &format!("Ended {count} other session{}. {tokens}", if count == 1 { "" } else { "s" }))
+        }
+        None => {
+            let open: Vec<OpenSession> = all(console, &["me", "sessions"]).await?;
+            cli.show(&open, &table::plain(["ID", "KIND", "BEGAN", "EXPIRES", "APPS"], open.iter().map(row)))
+        }
+    }
+}
+
+fn row(session: &OpenSession) -> [String; 5] {
+    let what = format!("{}{}", kind(session), if session.is_current { " (this one)" } else { "" });
+    [session.id.clone(), what, minute(session.created_at), minute(session.expires_at), list(&session.hosts)]
+}
+
+fn kind(session: &OpenSession) -> &'static str {
+    match session.kind {
+        SignInKind::Browser => "browser",
+        SignInKind::CommandLine => "command line",
+    }
+}
+
+fn minute(time: Timestamp) -> String {
+    time.strftime("%F %R UTC").to_string()
+}

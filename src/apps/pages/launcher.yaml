@@ -1,0 +1,3 @@
+- path: /apps/-/open
+  template: launcher.html
+  reads: {openable: listOpenableApps}

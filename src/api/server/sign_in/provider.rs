@@ -116,12 +116,17 @@ impl Provider {
         }
         let userinfo = match (&discovery.userinfo_endpoint, &tokens.access_token) {
             (Some(url), Some(access)) if claims::is_incomplete(token, groups_claim) => {
-                let body = fetch("userinfo", self.http.get(https(url)?).bearer_auth(access)).await?;
-                Some(Claims::parse(&body).ok_or_else(|| unusable("userinfo", "want a JSON object"))?)
+                let asked = self.userinfo(url, access).await;
+                Some(asked.map_err(|problem| claims::without_userinfo(problem, token, groups_claim))?)
             }
             _ => None,
         };
-        claims::identity(token, userinfo.as_ref(), groups_claim).map_err(refused)
+        claims::identity(token, userinfo.as_ref(), groups_claim)
+    }
+
+    async fn userinfo(&self, url: &str, access_token: &str) -> Outcome<Claims> {
+        let body = fetch("userinfo", self.http.get(https(url)?).bearer_auth(access_token)).await?;
+        Claims::parse(&body).ok_or_else(|| unusable("userinfo", "want a JSON object"))
     }
 
     async fn redeem(&self, discovery: &Discovery, flow: &Flow, code: &str) -> Outcome<Tokens> {

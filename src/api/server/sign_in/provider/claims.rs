@@ -1,5 +1,6 @@
 //! Who a provider says that somebody is, after the ID token's signature, issuer, audience and times were checked. Pure.
 
+use bko_api::{Outcome, Problem, Reason};
 use bko_api_store::Identity;
 use bko_identity_core::claims::Claims;
 use serde_json::Value;
@@ -14,34 +15,58 @@ pub(super) fn is_incomplete(token: &Claims, groups_claim: &str) -> bool {
     email(token).is_none() || (!groups_claim.is_empty() && claim(token, groups_claim).is_none())
 }
 
+/// A failure of the userinfo endpoint, with the way round it if it was asked only for groups. To go on without them
+/// would take the person out of teams.
+pub(super) fn without_userinfo(problem: Problem, token: &Claims, groups_claim: &str) -> Problem {
+    if email(token).is_none() {
+        return problem;
+    }
+    problem.hint(format!(
+        "it is asked only for the claim {groups_claim:?}; if no team follows a group, an administrator can set \
+         console.oidc.groupsClaim=\"\" to do without it"
+    ))
+}
+
 /// The token's claims count before those of the userinfo endpoint.
-pub(super) fn identity(token: &Claims, userinfo: Option<&Claims>, groups_claim: &str) -> Result<Identity, String> {
-    let subject = token.need_text("sub").map_err(|refusal| refusal.to_string())?;
+pub(super) fn identity(token: &Claims, userinfo: Option<&Claims>, groups_claim: &str) -> Outcome<Identity> {
+    let refused = |why: &str| Problem::new(Reason::Forbidden, why);
+    let subject = token.need_text("sub").map_err(|refusal| refused(&refusal.to_string()))?;
     if userinfo.is_some_and(|info| info.text("sub") != Some(subject)) {
-        return Err("the provider's userinfo is about somebody else".into());
+        return Err(refused("the provider's userinfo is about somebody else"));
     }
     let sources = || [token].into_iter().chain(userinfo);
     let email = match sources().find_map(email) {
         Some((email, true)) => email.to_owned(),
-        Some((_, false)) => return Err("the provider has not verified your email address".into()),
-        None => return Err("the provider does not send the claims \"email\" and \"email_verified\"".into()),
+        Some((_, false)) => {
+            let hint = "verify it there, or tell an administrator: some providers, such as Authentik, send \
+                        \"email_verified\" as false for everybody until they are set up for it";
+            return Err(refused("the provider has not verified your email address").hint(hint));
+        }
+        None => {
+            let hint = "an administrator must add them at the provider; for Entra ID, \"email\" and \"xms_edov\"";
+            return Err(refused("the provider does not send the claims \"email\" and \"email_verified\"").hint(hint));
+        }
     };
     let name = ["name", "preferred_username"].iter().find_map(|name| sources().find_map(|it| it.need_text(name).ok()));
     let groups = match sources().find_map(|claims| claim(claims, groups_claim)) {
         None | Some(Value::Null) => Vec::new(),
         Some(Value::String(group)) => vec![group.clone()],
-        Some(list) => serde_json::from_value(list.clone())
-            .map_err(|_| format!("the provider's claim {groups_claim:?} is no list of names"))?,
+        // Zitadel's roles are keys, each with the organisations that grant it.
+        Some(Value::Object(roles)) if roles.values().all(Value::is_object) => roles.keys().cloned().collect(),
+        Some(list) => serde_json::from_value(list.clone()).map_err(|_| {
+            refused(&format!("the provider's claim {groups_claim:?} is no list of names"))
+                .hint("an administrator must correct console.oidc.groupsClaim")
+        })?,
     };
     let name = name.unwrap_or_default().to_owned();
     let issuer = token.text("iss").unwrap_or_default().trim_end_matches('/').to_owned();
     Ok(Identity { issuer, subject: subject.to_owned(), email, name, groups })
 }
 
-/// The address, and whether it is verified. Entra ID says that with `xms_edov`, and Cognito says it as text.
+/// The address, and whether it is verified. Entra ID says that with `xms_edov`, at times as "1", and Cognito as text.
 fn email(claims: &Claims) -> Option<(&str, bool)> {
     let verified = claims.get("email_verified").or_else(|| claims.get("xms_edov"))?;
-    Some((claims.text("email")?, verified == true || verified == "true"))
+    Some((claims.text("email")?, verified == true || verified == "true" || verified == "1"))
 }
 
 /// By its name, or by a path such as Keycloak's `realm_access.roles`.
@@ -69,7 +94,8 @@ mod tests {
             identity(&claims(&json!({"sub": "1", "email": "ana@example.com", name: value})), None, "").is_ok()
         };
         assert!(signs_in("email_verified", json!(true)) && signs_in("email_verified", json!("true")));
-        assert!(signs_in("xms_edov", json!(true)));
+        assert!(signs_in("xms_edov", json!(true)) && signs_in("xms_edov", json!("1")));
+        assert!(!signs_in("xms_edov", json!("0")));
         assert!(!signs_in("email_verified", json!(false)) && !signs_in("email_verified", json!("false")));
         assert!(!signs_in("name", json!("Ana")));
     }
@@ -84,8 +110,17 @@ mod tests {
         assert!(is_incomplete(&token, "") && is_incomplete(&info("1"), "groups") && !is_incomplete(&info("1"), ""));
         let Identity { email, name, groups, .. } = identity(&token, Some(&info("1")), "realm.roles").unwrap();
         assert_eq!((&*email, &*name, groups), ("ana@example.com", "ana", vec!["ops".to_owned()]));
-        assert!(identity(&token, Some(&info("2")), "").err().unwrap().contains("somebody else"));
-        assert!(identity(&token, Some(&info("1")), "realm").err().unwrap().contains("no list"));
+        assert!(identity(&token, Some(&info("2")), "").err().unwrap().error.contains("somebody else"));
+        assert!(identity(&token, Some(&info("1")), "realm").err().unwrap().error.contains("no list"));
+    }
+
+    #[test]
+    fn doing_without_groups_is_advised_only_if_the_token_has_the_rest() {
+        let hint = |token| without_userinfo(Problem::new(Reason::Unavailable, "away"), &claims(&token), "groups").hint;
+        assert!(
+            hint(json!({"email": "ana@example.com", "email_verified": true})).unwrap().contains("groupsClaim=\"\"")
+        );
+        assert_eq!(hint(json!({"email": "ana@example.com"})), None);
     }
 
     #[test]

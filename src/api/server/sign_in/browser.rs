@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use axum::http::{HeaderMap, HeaderValue, header};
 use url::form_urlencoded;
 
-/// At the console: a sign-in that is under way at the provider.
-pub(super) const OIDC: &str = "__Host-shpyrd_oidc";
+/// At the console, and followed by an id: a sign-in that is under way at the provider.
+pub(super) const OIDC: &str = "__Host-shpyrd_oidc_";
 /// At the console: a browser in which somebody has signed in with a password.
 pub(super) const KNOWN: &str = "__Host-shpyrd_known";
 /// At an app: the browser that was sent to the console.
@@ -20,11 +20,20 @@ pub(super) fn set_cookie(name: &str, value: &str, seconds: i64) -> String {
     format!("{name}={value}; Max-Age={seconds}; Path=/; HttpOnly; SameSite=Lax{secure}")
 }
 
+fn cookies(request: &HeaderMap) -> impl Iterator<Item = &[u8]> {
+    let lines = request.get_all(header::COOKIE).into_iter();
+    lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';')).map(<[u8]>::trim_ascii)
+}
+
+/// In the order in which they are sent, which is the oldest first.
+pub(super) fn cookie_names(request: &HeaderMap) -> impl Iterator<Item = &str> {
+    cookies(request).filter_map(|pair| Some(str::from_utf8(pair).ok()?.split_once('=')?.0))
+}
+
 /// The header `Cookie` without ours, if any is left. An app's cookies need not be text.
 pub(super) fn foreign_cookies(request: &HeaderMap) -> Option<HeaderValue> {
-    let pairs = request.get_all(header::COOKIE).into_iter().flat_map(|line| line.as_bytes().split(|b| *b == b';'));
     let is_foreign = |pair: &&[u8]| !pair.is_empty() && !pair.starts_with(b"__Host-shpyrd_");
-    let foreign: Vec<_> = pairs.map(<[u8]>::trim_ascii).filter(is_foreign).collect();
+    let foreign: Vec<_> = cookies(request).filter(is_foreign).collect();
     HeaderValue::from_bytes(&foreign.join(&b"; "[..])).ok().filter(|line| !line.is_empty())
 }
 

@@ -7,26 +7,47 @@ use bko_base::printable::line;
 use tracing::warn;
 
 use super::attempts::{self, Counter};
-use super::browser::{OIDC, encode};
-use super::keys::Sealed as _;
+use super::browser::{self, OIDC, encode};
+use super::keys::{Sealed as _, digest};
 use super::pages::{Page, redirect};
 use super::provider::{Flow, Provider};
 use super::session;
 use super::visit::{Visit, event};
-use crate::credential::SESSION_COOKIE;
+use crate::credential::{SESSION_COOKIE, cookie_name};
+
+/// Of one browser at once. A browser keeps only so many cookies of a site, and would drop others for these.
+const MOST_FLOWS: usize = 8;
 
 pub(super) async fn begin(visit: Visit) -> Outcome<Response> {
     visit.console.store.state()?;
     match provider(&visit)?.begin(visit.next()).await {
-        Ok((url, flow)) => Ok(redirect(url.as_str(), vec![visit.set_cookie(OIDC, &visit.seal(&flow)?, Flow::SECONDS)])),
+        Ok((url, flow)) => {
+            let mut cookies = forget_oldest(&visit);
+            cookies.push(visit.set_cookie(&cookie_of(&flow.state), &visit.seal(&flow)?, Flow::SECONDS));
+            Ok(redirect(url.as_str(), cookies))
+        }
         Err(problem) => Ok(failure(&problem, &visit.next())),
     }
 }
 
+/// Each flow has its own, so that several tabs can sign in at once.
+fn cookie_of(state: &str) -> String {
+    format!("{OIDC}{:.12}", digest(state))
+}
+
+/// The `Set-Cookie`s that make room for one more flow.
+fn forget_oldest(visit: &Visit) -> Vec<String> {
+    let prefix = cookie_name(OIDC, visit.is_plain);
+    let flows = Vec::from_iter(browser::cookie_names(&visit.headers).filter(|name| name.starts_with(prefix)));
+    let excess = (flows.len() + 1).saturating_sub(MOST_FLOWS).min(MOST_FLOWS);
+    flows.into_iter().take(excess).map(|name| browser::set_cookie(name, "", 0)).collect()
+}
+
 pub(super) async fn finish(visit: Visit) -> Outcome<Response> {
-    let flow = visit.cookie(OIDC).and_then(|text| visit.open::<Flow>(text));
+    let cookie = cookie_of(visit.fields.get("state"));
+    let flow = visit.cookie(&cookie).and_then(|text| visit.open::<Flow>(text));
     let Some(flow) = flow.filter(|flow| flow.state == visit.fields.get("state")) else {
-        let problem = Problem::new(Reason::Invalid, "this sign-in is too old, or was begun in another browser or tab");
+        let problem = Problem::new(Reason::Invalid, "this sign-in is too old, or was begun in another browser");
         return Ok(failure(&problem, "/"));
     };
     let (email, started) = match identify(&visit, &flow).await {
@@ -35,7 +56,9 @@ pub(super) async fn finish(visit: Visit) -> Outcome<Response> {
     };
     visit.audit(event("signIn", &email, "provider"), started.as_ref().err()).await;
     Ok(match started {
-        Ok(it) => redirect(&flow.next, vec![session::keep(&visit, SESSION_COOKIE, &it), visit.set_cookie(OIDC, "", 0)]),
+        Ok(it) => {
+            redirect(&flow.next, vec![session::keep(&visit, SESSION_COOKIE, &it), visit.set_cookie(&cookie, "", 0)])
+        }
         Err(problem) => failure(&problem, &flow.next),
     })
 }

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use super::browser::{self, EDGE, Fields, text};
 use super::handover::{self, App, RESERVED};
-use super::pages::Page;
+use super::pages::{Page, for_visitors};
 use super::visit::{Visit, event, event_by};
 use crate::console::Console;
 use crate::credential::{Source, bearer};
@@ -137,7 +137,7 @@ fn refuse(visit: &Visit, problem: &Problem) -> Response {
         _ => ("", ""),
     };
     let is_browser = browser::is_browser(&visit.headers);
-    let mut answer = if is_browser { Page::of(problem, link).into_response() } else { refusal(problem) };
+    let mut answer = if is_browser { Page::of(problem, link).into_response() } else { refusal(&for_visitors(problem)) };
     answer.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     if problem.reason == Reason::Unauthenticated {
         answer.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"shpyrd\""));

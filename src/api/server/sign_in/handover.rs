@@ -9,7 +9,7 @@ use bko_api_core::audit::AuditEvent;
 use bko_api_store::{Hash, Via};
 use serde::{Deserialize, Serialize};
 
-use super::browser::{EDGE, STATE, encode, local_path, text};
+use super::browser::{EDGE, Fields, STATE, encode, local_path, text};
 use super::keys::{Sealed, digest, secret};
 use super::pages::redirect;
 use super::session;
@@ -85,6 +85,17 @@ pub(super) async fn issue_code(visit: Visit) -> Outcome<Response> {
     };
     let Some(code) = code else { return Ok(sign_in_first("/auth/app", &[("request", sealed)])) };
     Ok(redirect(&app.url(&format!("{RESERVED}callback?{}", encode(&[("code", &code.0), ("rd", &path)]))), Vec::new()))
+}
+
+/// The query of [`issue_code`], if that is where a sign-in goes on.
+pub(super) fn query_in(next: &str) -> Option<&str> {
+    next.strip_prefix("/auth/app?")
+}
+
+/// The app that has asked for a sign-in. Its request is sealed, so a link cannot put another name on the page.
+pub(super) fn asking(visit: &Visit, next: &str) -> Option<App> {
+    let fields = Fields::parse(query_in(next)?.as_bytes());
+    visit.open::<Request>(fields.get("request")).map(|request| request.app)
 }
 
 /// At the app's host again. A failure is a page, since a browser without cookies would be sent round for ever.

@@ -9,6 +9,8 @@ use bko_api::{Problem, Reason, refusal};
 use minijinja::{Environment, Value, context};
 use sha2::{Digest as _, Sha256};
 
+use super::attempts;
+
 const FRAME: &str = include_str!("pages/page.html");
 const STYLE: &str = include_str!("pages/page.css");
 const MESSAGE: &str = include_str!("pages/message.html");
@@ -36,11 +38,21 @@ pub(super) struct Page {
     template: &'static str,
     values: Value,
     leads_away: bool,
+    /// In seconds.
+    retry_after: Option<u64>,
 }
 
 impl Page {
     pub(super) fn new(title: &'static str, template: &'static str, values: Value) -> Self {
-        Self { status: StatusCode::OK, title, alert: String::new(), template, values, leads_away: false }
+        Self {
+            status: StatusCode::OK,
+            title,
+            alert: String::new(),
+            template,
+            values,
+            leads_away: false,
+            retry_after: None,
+        }
     }
 
     /// A text and a link. Either may be empty.
@@ -63,9 +75,14 @@ impl Page {
 
     /// The same with a problem at its top, and that problem's status.
     pub(super) fn with(self, problem: &Problem) -> Self {
+        self.for_operators(&for_visitors(problem))
+    }
+
+    /// As [`Self::with`], but it tells why the database is away.
+    pub(super) fn for_operators(self, problem: &Problem) -> Self {
         let alert: Vec<_> = [&problem.error].into_iter().chain(&problem.hint).map(|text| sentence(text)).collect();
         let status = StatusCode::from_u16(problem.reason.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        Self { status, alert: alert.join(" "), ..self }
+        Self { status, alert: alert.join(" "), retry_after: attempts::seconds_to_wait(problem), ..self }
     }
 
     /// A browser holds every redirect after a form to `form-action`, also the app's own, which may go anywhere.
@@ -85,11 +102,23 @@ impl Page {
 impl IntoResponse for Page {
     fn into_response(self) -> Response {
         let policy = format!("{}; form-action 'self'{}", *POLICY, if self.leads_away { " https:" } else { "" });
+        let wait = self.retry_after.map(|seconds| [(header::RETRY_AFTER, seconds.to_string())]);
         match self.html() {
-            Ok(html) => (self.status, ALWAYS, [(header::CONTENT_SECURITY_POLICY, policy)], Html(html)).into_response(),
+            Ok(html) => {
+                (self.status, ALWAYS, [(header::CONTENT_SECURITY_POLICY, policy)], wait, Html(html)).into_response()
+            }
             Err(error) => refusal(&Problem::new(Reason::Failed, error)),
         }
     }
+}
+
+/// Why the database is away is for operators, who have it in the log and from the API. A visitor can only wait.
+pub(super) fn for_visitors(problem: &Problem) -> Problem {
+    if problem.reason != Reason::DatabaseUnavailable {
+        return problem.clone();
+    }
+    Problem::new(problem.reason, "the service that signs people in is out of order")
+        .hint("try again in a few minutes; if it lasts, tell whoever runs this site")
 }
 
 /// Sends the browser on, and sets these cookies.
@@ -112,7 +141,7 @@ mod tests {
         let text = r#""><b>"#;
         let values = context! {
             text, link => text, label => text, provider => text, passwords => true, query => text, next => text,
-            email => text, code => text, client => text, source => text, own_source => "other",
+            email => text, app => text, host => text, code => text, client => text, source => text, own_source => "other",
         };
         for template in [MESSAGE, SIGN_IN, SIGN_OUT, CODE, CONFIRM] {
             let page = Page::new("Title", template, values.clone()).with(&Problem::new(Reason::Invalid, text));

@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::browser::encode;
+use super::handover;
 use super::pages::{self, Page, redirect};
 use super::visit::{Visit, event_by};
 use crate::console::Console;
@@ -35,7 +36,8 @@ pub(super) async fn sign_in_form(visit: Visit) -> Outcome<Response> {
     let by_link = Page::message("Sign in", BY_LINK, ("", ""));
     let page = match console.store.state() {
         Ok(()) => choices(&visit, ""),
-        Err(problem) if console.has_database || !next.starts_with("/ui/") => by_link.with(&problem),
+        Err(problem) if handover::query_in(&next).is_some() => Page::of(&problem, (&next, "Try again")),
+        Err(problem) if console.has_database || !next.starts_with("/ui/") => by_link.for_operators(&problem),
         Err(_) => by_link,
     };
     Ok(page.into_response())
@@ -45,8 +47,10 @@ pub(super) async fn sign_in_form(visit: Visit) -> Outcome<Response> {
 pub(super) fn choices(visit: &Visit, email: &str) -> Page {
     let (next, passwords) = (visit.next(), visit.console.settings.passwords);
     let provider = visit.console.sign_in.provider.as_ref().map(|provider| provider.issuer.host());
-    let values = context! { provider, passwords, email, query => encode(&[("next", &next)]), next => next.as_str() };
-    Page::new("Sign in", pages::SIGN_IN, values).leading_away(next.starts_with("/auth/app?"))
+    let (app, host) = handover::asking(visit, &next).map(|app| (app.project, app.host)).unzip();
+    let values =
+        context! { app, host, provider, passwords, email, query => encode(&[("next", &next)]), next => next.as_str() };
+    Page::new("Sign in", pages::SIGN_IN, values).leading_away(handover::query_in(&next).is_some())
 }
 
 /// The `Set-Cookie` that keeps a session for as long as it lasts.

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use axum::response::Response;
 use bko_api::{Outcome, Part, Running, Site, Sites};
@@ -53,6 +53,47 @@ async fn check(mode: &str, uri: &str, headers: &[(&str, &str)]) -> Response {
 
 fn header<'a>(answer: &'a Response, name: &str) -> &'a str {
     super::browser::text(answer.headers(), name)
+}
+
+async fn body(answer: Response) -> String {
+    String::from_utf8(to_bytes(answer.into_body(), 1 << 16).await.unwrap().to_vec()).unwrap()
+}
+
+/// The address of the page at which a stranger to the app is asked to sign in.
+async fn sign_in_for_the_app() -> String {
+    let sent = check("authenticated", "/", &BROWSER).await;
+    let path = header(&sent, "location").strip_prefix("https://shpyrd.test").unwrap();
+    header(&send(console().visitors, "GET", path, &[]).await, "location").to_owned()
+}
+
+#[tokio::test]
+async fn the_form_names_the_app_that_has_asked_and_no_other() {
+    let address = sign_in_for_the_app().await;
+    let (path, form) = address.split_once('?').unwrap();
+    for (form, is_named) in [(form.to_owned(), true), (format!("{form}AAAA"), false), (String::new(), false)] {
+        let request = Request::post(path).header("origin", "https://shpyrd.test").body(Body::from(form));
+        let page = body(console().visitors.oneshot(request.unwrap()).await.unwrap()).await;
+        assert!(page.contains("<form") && page.contains("<strong>shop</strong> at shop.test") == is_named, "{page}");
+    }
+}
+
+#[tokio::test]
+async fn only_operators_are_told_why_the_database_is_away() {
+    let cookie = ("cookie", "__Host-shpyrd_edge=1");
+    for answer in [
+        check("authenticated", "/", &[cookie]).await,
+        check("authenticated", "/", &[cookie, BROWSER[0]]).await,
+        send(console().visitors, "GET", &sign_in_for_the_app().await, &[]).await,
+    ] {
+        assert_eq!(answer.status(), 503);
+        let said = body(answer).await;
+        assert!(
+            said.contains("in a few minutes") && !said.contains("database") && !said.contains("kubeconfig"),
+            "{said}"
+        );
+    }
+    let page = body(send(console().visitors, "GET", "/auth/signin", &[]).await).await;
+    assert!(page.contains("console.database.enabled"), "{page}");
 }
 
 #[tokio::test]

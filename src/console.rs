@@ -4,6 +4,7 @@ pub(crate) mod backup;
 mod database;
 pub(crate) mod installation;
 mod metrics;
+mod provider;
 mod tunnel;
 mod verbs;
 
@@ -14,7 +15,8 @@ use bko_core::family::Family;
 use bko_core::manifest::Rendered;
 use bko_core::value::Format;
 use bko_engine::cli::Global;
-use bko_engine::cli::platform::{Extension, NextSteps, Roles, Run, Verbs};
+use bko_engine::cli::platform::{Extension, Health, NextSteps, Roles, Run, Verbs};
+use bko_engine::cluster::Cluster;
 use include_dir::include_dir;
 use serde_json::Value;
 
@@ -25,7 +27,7 @@ pub(crate) const CONSOLE: Extension = Extension {
     verbs: Some(bko_api_client::VERBS),
     cluster_verbs: Some(Verbs::of::<verbs::Verb>()),
     roles: Some(Roles::of::<ServerArgs>(&[bko_api_server::ROLE])),
-    health: bko_backup_cluster::absence,
+    health,
     next_steps: |_, rendered, _| Box::pin(async { next_steps(rendered) }),
     ..Extension::new(FAMILY)
 };
@@ -70,12 +72,24 @@ fn is_origin(text: &str) -> bool {
     bko_core::dns::is_name(host) && !port.starts_with('+') && port.parse::<u16>().is_ok_and(|port| port != 0)
 }
 
-/// Where the console is, and how the first person gets in.
-fn next_steps(rendered: &Rendered) -> NextSteps {
+/// The text of the console's `settings.json`.
+fn settings(rendered: &Rendered) -> Option<&str> {
     let mut maps =
         rendered.objects.iter().filter(|object| object.component == "console" && object.id.kind == "ConfigMap");
-    let text = maps.find_map(|map| map.body["data"]["settings.json"].as_str());
-    let Some(settings) = text.and_then(|text| serde_json::from_str::<Value>(text).ok()) else {
+    maps.find_map(|map| map.body["data"]["settings.json"].as_str())
+}
+
+fn health<'a>(cluster: &'a Cluster, rendered: &'a Rendered) -> Health<'a> {
+    Box::pin(async move {
+        let mut findings = bko_backup_cluster::absence(cluster, rendered).await?;
+        findings.extend(provider::check(settings(rendered).unwrap_or_default()).await);
+        Ok(findings)
+    })
+}
+
+/// Where the console is, and how the first person gets in.
+fn next_steps(rendered: &Rendered) -> NextSteps {
+    let Some(settings) = settings(rendered).and_then(|text| serde_json::from_str::<Value>(text).ok()) else {
         return NextSteps::default();
     };
     let public = settings["url"].as_str().filter(|url| !url.is_empty());

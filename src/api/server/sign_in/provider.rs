@@ -68,6 +68,19 @@ struct Tokens {
     access_token: Option<String>,
 }
 
+impl Oidc {
+    /// Reads the provider's discovery document and its keys, as a sign-in does. It does not try the client.
+    ///
+    /// # Errors
+    /// When a sign-in would fail at one of them.
+    pub async fn check(&self) -> Outcome<()> {
+        let provider = Provider::new(self, "").map_err(|error| Problem::new(Reason::Invalid, format!("{error:#}")))?;
+        let discovery = provider.discover().await?;
+        https(&discovery.authorization_endpoint).and(https(&discovery.token_endpoint))?;
+        provider.keys(&discovery).await.map(drop)
+    }
+}
+
 impl Provider {
     /// It asks the provider nothing yet.
     pub(super) fn new(settings: &Oidc, console: &str) -> anyhow::Result<Self> {
@@ -105,8 +118,7 @@ impl Provider {
         let discovery = self.discover().await?;
         let tokens = self.redeem(&discovery, flow, code).await?;
         // Sign-ins are rare, so the keys are read for each, and a new key is never missed.
-        let keys = fetch("keys", self.http.get(https(&discovery.jwks_uri)?)).await?;
-        let keys = KeySet::parse(&keys).map_err(|error| unusable("keys", error))?;
+        let keys = self.keys(&discovery).await?;
         let refused = |why: String| Problem::new(Reason::Forbidden, why);
         let invalid = |why| refused(format!("the provider's ID token is refused: {why}"));
         let token = Token::parse(&tokens.id_token).map_err(invalid)?;
@@ -122,6 +134,11 @@ impl Provider {
             _ => None,
         };
         claims::identity(token, userinfo.as_ref(), groups_claim)
+    }
+
+    async fn keys(&self, discovery: &Discovery) -> Outcome<KeySet> {
+        let keys = fetch("keys", self.http.get(https(&discovery.jwks_uri)?)).await?;
+        KeySet::parse(&keys).map_err(|error| unusable("keys", error))
     }
 
     async fn userinfo(&self, url: &str, access_token: &str) -> Outcome<Claims> {

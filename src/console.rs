@@ -101,7 +101,31 @@ fn next_steps(rendered: &Rendered) -> NextSteps {
         ("sign in", format!("`bko-install cluster token | bko-install login {url} --token-stdin`")),
     ];
     if database::is_given(rendered) {
-        lines.push(("owner", "`bko-install people add EMAIL --role owner` then makes the first person".to_owned()));
+        lines.push(("owner", first_owner(&settings)));
     }
     NextSteps { lines, fields: public.map(|url| ("console", url.into())).into_iter().collect() }
+}
+
+/// Without a provider, a person who has no password cannot sign in.
+fn first_owner(settings: &Value) -> String {
+    let password = if settings["oidc"].is_null() && settings["passwords"] == true { " --password" } else { "" };
+    format!("`bko-install people add EMAIL --role owner{password}` then makes the first person")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_first_owner_gets_a_password_if_that_is_the_way_to_sign_in() {
+        let has_flag = |passwords: bool, oidc: Value| {
+            first_owner(&json!({"passwords": passwords, "oidc": oidc})).contains("--role owner --password`")
+        };
+        assert_eq!(
+            [has_flag(true, Value::Null), has_flag(true, json!({})), has_flag(false, Value::Null)],
+            [true, false, false]
+        );
+    }
 }

@@ -66,7 +66,7 @@ await tell({
     for (const role of ROLES) {
       grants[role] = await console.add(role, role, NAVIGATION[role] === OF_ALL && OWN);
       const visitor = (visitors[role] = await console.visitor(role));
-      assert.deepEqual(await navigation(visitor), NAVIGATION[role], role);
+      assert.deepEqual(await navigation(visitor), [...NAVIGATION[role], "Account"], role);
       // No stream stays open meanwhile.
       await visitor.open("/tokens");
     }
@@ -99,7 +99,8 @@ await tell({
       lacks("the viewer's list", list, OTHER);
     }
     lacks("a search", await viewer.get("/apps?q=other"), OTHER);
-    lacks("the user's list", await user.get("/apps"), OWN, OTHER);
+    mentions(await user.get("/apps"), OWN);
+    lacks("the user's list", await user.get("/apps"), `apps/${OWN}`, OTHER);
     mentions(await developer.get(`/apps/${OWN}`), "/restart", "/scale");
     lacks("the developer's page", await developer.get(`/apps/${OWN}`), "/destroy", "/audit");
     lacks("the viewer's page", await viewer.get(`/apps/${OWN}`), "/deploy", "/restart", "/scale", "/destroy");
@@ -122,7 +123,7 @@ await tell({
     await lean.add("olga", "owner");
     const olga = await lean.visitor("olga");
     const platform = ["Installation", "People", "Teams", "Tokens", "Audit trail", "Backups", "Capacity"];
-    assert.deepEqual(await navigation(olga), ["Apps", ...platform]);
+    assert.deepEqual(await navigation(olga), ["Apps", ...platform, "Account"]);
     assert.equal(olga.address.pathname, "/ui/apps");
     for (const path of ["/projects", "/builds", "/packages", "/stores"]) assert.equal((await olga.fetch(path)).status, 404, path);
   },

@@ -18,17 +18,18 @@ use bko_engine::cli::exit::Failure;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::parts::Found;
 pub use self::parts::{ProjectPart, Remains};
 use self::record::{DESTROYED, HAD_APP, Protection, Record};
 use super::context::{Context, Outcome, ask, because, no_app, refused};
-use super::{inspect, lifecycle};
+use super::inspect;
+use super::lifecycle::{self, patch_namespace};
 
 /// On an App that was restored from an archive: when it was first made.
 pub(crate) const CREATED_AT: &str = "shpyrd.io/created-at";
@@ -133,6 +134,11 @@ pub async fn remains(ctx: &Context, caller: Option<&Caller>) -> Outcome<Remains>
     Ok(Found { has_app: true, has_id: true, access, exposure, domains, keeps_roles, ..found }.remains())
 }
 
+/// Whether `create` or `destroy` has noted an App there.
+pub(super) fn has_had_app(namespace: &Namespace) -> bool {
+    [DESTROYED, HAD_APP].iter().any(|key| namespace.annotations().contains_key(*key))
+}
+
 /// What an earlier app has left to the next one of its name.
 pub(super) struct Estate {
     namespace: Namespace,
@@ -145,7 +151,7 @@ impl Estate {
     /// None if the App exists, or if the name has never had one.
     pub(super) async fn find(ctx: &Context, config: &Config) -> Outcome<Option<Self>> {
         let Some(namespace) = without_app(ctx).await? else { return Ok(None) };
-        let had_app = [DESTROYED, HAD_APP].iter().any(|key| namespace.annotations().contains_key(*key));
+        let had_app = has_had_app(&namespace);
         Ok(Some(Self::read(ctx, namespace, config).await?).filter(|estate| had_app || estate.found.shows_use()))
     }
 
@@ -213,12 +219,6 @@ pub(super) async fn note_destruction(ctx: &Context, app: &App, caller: Option<&C
         other => other.map(drop),
     };
     ctx.warn_of_rest(ended, "its log drains or its consent to root may be left until `app create` removes them");
-}
-
-async fn patch_namespace(ctx: &Context, metadata: Value) -> Outcome {
-    let (all, patch) = (Api::<Namespace>::all(ctx.client.clone()), Patch::Merge(json!({"metadata": metadata})));
-    let (name, params) = (&ctx.namespace, PatchParams::default());
-    ask(format!("change namespace {name}"), all.patch(name, &params, &patch)).await.map(drop)
 }
 
 /// When the app of this name was made, if there is one.

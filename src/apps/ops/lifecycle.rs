@@ -1,9 +1,11 @@
 //! Creates and destroys an app, with its namespace. Shell.
 
+use std::collections::BTreeMap;
+
 use bko_api::{Caller, Reason, Right};
 use bko_apps_core::api::{App, AppSpec, label};
-use bko_apps_core::config::Config;
-use bko_apps_core::{project, root};
+use bko_apps_core::config::{Config, RoutingMode};
+use bko_apps_core::{edge, project, root};
 use bko_base::names::INSTALLER_MANAGER;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{
@@ -22,6 +24,8 @@ use super::event::Event;
 use super::kept::{self, Estate, Remains};
 use super::{cache, version};
 
+/// On a namespace: the limits of the project's own quota, in JSON.
+pub(super) const OWN_QUOTA: &str = "shpyrd.io/quota";
 /// What deleting the data of an app must not take from others.
 const PRECIOUS: [(&str, &str); 9] = [
     ("apps/v1", "Deployment"),
@@ -98,6 +102,12 @@ pub(super) async fn apply(ctx: &Context, object: &Value) -> Outcome {
     ask(format!("apply {} {name}", text("/kind")), api.patch(name, &params, &Patch::Apply(object))).await.map(drop)
 }
 
+pub(super) async fn patch_namespace(ctx: &Context, metadata: Value) -> Outcome {
+    let (all, patch) = (Api::<Namespace>::all(ctx.client.clone()), Patch::Merge(json!({"metadata": metadata})));
+    let (name, params) = (&ctx.namespace, PatchParams::default());
+    ask(format!("change namespace {name}"), all.patch(name, &params, &patch)).await.map(drop)
+}
+
 /// Gives a project of an earlier version of the platform today's Roles. If the caller may not, whoever then lacks a
 /// right says so.
 pub(crate) async fn renew_roles(ctx: &Context) {
@@ -106,12 +116,18 @@ pub(crate) async fn renew_roles(ctx: &Context) {
     }
 }
 
+pub(super) fn own_quota(namespace: &Namespace) -> Option<BTreeMap<String, String>> {
+    serde_json::from_str(namespace.annotations().get(OWN_QUOTA)?).ok()
+}
+
 /// Makes the namespace with its rights and limits, or mends them.
 pub(crate) async fn furnish(ctx: &Context, config: &Config) -> Outcome {
     outlast_deletion(ctx).await?;
-    let labels = namespace(ctx).await?.and_then(|found| found.metadata.labels).unwrap_or_default();
-    for mut object in project::objects(&ctx.name, config) {
-        // Running this again mends a project, and does not take back `app allow-root`.
+    // Running this again mends a project, and takes back neither `app quota` nor `app allow-root`.
+    let found = namespace(ctx).await?.unwrap_or_default();
+    let quota = own_quota(&found).unwrap_or_else(|| config.quota.clone());
+    let labels = found.labels();
+    for mut object in project::objects(&ctx.name, &Config { quota, ..config.clone() }) {
         if object["kind"] == "Namespace" && labels.get(root::ENFORCE).is_some_and(|level| level == "baseline") {
             [root::ENFORCE, root::WARN].iter().for_each(|key| object["metadata"]["labels"][key] = json!("baseline"));
         }
@@ -123,6 +139,11 @@ pub(crate) async fn furnish(ctx: &Context, config: &Config) -> Outcome {
 /// Makes the app and its namespace, or mends them. With `wait`, until the controller has seen it.
 pub async fn create(ctx: &Context, wait: bool) -> Outcome<Created> {
     let (name, config) = (&ctx.name, ctx.config().await?);
+    if name == edge::CONSOLE_LABEL && config.routing.mode == RoutingMode::Edge {
+        let host = project::host(name, &config);
+        let cure = "give it a domain of yours, or choose another name";
+        ctx.emit(Event::Warning(format!("{host} is the console's host, so this app has no address: {cure}")));
+    }
     furnish(ctx, &config).await?;
     let mut app = App::new(name, AppSpec { id: cache::kept_id(ctx).await?.or(Some(uuid()?)), ..AppSpec::default() });
     app.spec.access = app.spec.access.or(super::access::of_new_app(&config));
@@ -135,17 +156,22 @@ pub async fn create(ctx: &Context, wait: bool) -> Outcome<Created> {
     let is_new = ask("create the App", unless(409, apps.create(&PostParams::default(), &app))).await?.is_some();
     kept::note_creation(ctx).await?;
     if wait {
-        until(|| async {
-            match ready(&ctx.app().await?.status.unwrap_or_default().conditions) {
-                ("", _) => Ok(None),
-                ("NoAccess", message) => Err(because(Reason::Unavailable, format!("NoAccess: {message}"))),
-                _ => Ok(Some(())),
-            }
-        })
-        .await?;
+        until_seen(ctx).await?;
     }
     let repository = project::repository(&config, &project::id(&ctx.app().await?));
     Ok(Created { is_new, repository, is_external: !config.external_registry.is_empty(), inherited })
+}
+
+/// Waits until the controller has seen the App.
+pub(crate) async fn until_seen(ctx: &Context) -> Outcome {
+    until(|| async {
+        match ready(&ctx.app().await?.status.unwrap_or_default().conditions) {
+            ("", _) => Ok(None),
+            ("NoAccess", message) => Err(because(Reason::Unavailable, format!("NoAccess: {message}"))),
+            _ => Ok(Some(())),
+        }
+    })
+    .await
 }
 
 /// Deletes the app, and with `delete_data` its namespace. `consent` is the last check before anything is deleted.

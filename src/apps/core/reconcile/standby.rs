@@ -77,11 +77,13 @@ fn wanted<'a>(pass: &Pass<'a>, phase: AppPhase) -> Step<Option<(&'a Build, i64)>
     Ok((is_well || !pass.pods()?.iter().any(lacks_room)).then_some((build, left)))
 }
 
-/// Whether a quota may count the standby against what a release needs. That of priority classes does not.
+/// Whether a quota may count the standby against what a release needs. That of priority classes does not, nor an
+/// empty one.
 fn counts(quota: &ResourceQuota) -> bool {
     let selectors = quota.spec.iter().filter_map(|spec| spec.scope_selector.as_ref()?.match_expressions.as_ref());
     let is_of_others = selectors.flatten().any(|one| one.scope_name == "PriorityClass" && one.operator == "In");
-    !is_of_others
+    let has_limits = quota.spec.iter().flat_map(|spec| &spec.hard).any(|hard| !hard.is_empty());
+    has_limits && !is_of_others
 }
 
 fn lacks_room(pod: &Pod) -> bool {

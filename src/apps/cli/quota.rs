@@ -1,0 +1,68 @@
+//! `app quota`. Shell.
+
+use bko_base::table;
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use super::session::{Cli, cell};
+use crate::ops::Outcome;
+use crate::ops::quota::{Quota, QuotaChange, QuotaLimit};
+
+#[derive(Args)]
+pub(super) struct QuotaArgs {
+    #[command(subcommand)]
+    verb: Option<QuotaVerb>,
+}
+
+#[derive(Subcommand)]
+enum QuotaVerb {
+    /// Set limits for this project. The others stay. It needs a platform-admin
+    Set {
+        /// Such as requests.cpu=4, limits.memory=8Gi, requests.storage=50Gi or pods=20
+        #[arg(value_name = "RESOURCE=AMOUNT", required = true, value_parser = limit)]
+        limits: Vec<(String, String)>,
+    },
+    /// Remove limits. It needs a platform-admin
+    Unset {
+        /// Such as requests.cpu
+        #[arg(value_name = "RESOURCE", required = true)]
+        resources: Vec<String>,
+    },
+    /// Return to the installation's quota. It needs a platform-admin
+    Reset,
+}
+
+fn limit(text: &str) -> Result<(String, String), &'static str> {
+    let (resource, amount) = text.split_once('=').ok_or("want a resource, = and an amount, such as pods=20")?;
+    Ok((resource.into(), amount.into()))
+}
+
+pub(super) async fn run(cli: &Cli, args: QuotaArgs) -> Outcome {
+    let app = &cli.open().await?;
+    let change = |set, unset| app.call("changeQuota", &[]).map(|call| call.json(&QuotaChange { set, unset }));
+    let call = match args.verb {
+        None => app.call("getQuota", &[]),
+        Some(QuotaVerb::Set { limits }) => change(limits.into_iter().collect(), Vec::new()),
+        Some(QuotaVerb::Unset { resources }) => change(Default::default(), resources),
+        Some(QuotaVerb::Reset) => app.call("resetQuota", &[]),
+    };
+    let quota: Quota = call?.send().await?;
+    for QuotaLimit { resource, .. } in quota.limits.iter().filter(|limit| limit.is_exceeded()) {
+        cli.say(&format!(
+            "warning: {resource} is over its limit: what runs goes on, but nothing that needs more starts"
+        ));
+    }
+    cli.show(&json!({"app": app.name(), "isOwn": quota.is_own, "limits": quota.limits}), &text(app.name(), &quota))
+}
+
+fn text(name: &str, quota: &Quota) -> String {
+    if quota.limits.is_empty() {
+        return format!("Project {name} has no quota.");
+    }
+    let row = |one: &QuotaLimit| [one.resource.clone(), cell(one.used.as_ref()), one.limit.clone()];
+    let whose = if quota.is_own { "a quota of its own" } else { "the installation's quota" };
+    format!(
+        "Project {name} has {whose}.\n{}",
+        table::plain(["RESOURCE", "USED", "LIMIT"], quota.limits.iter().map(row))
+    )
+}

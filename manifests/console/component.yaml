@@ -30,6 +30,22 @@ values:
     type: bool
     default: true
     description: Whether people may sign in with a local password
+  console.creators.teams:
+    type: list
+    items: string
+    format: label
+    default: []
+    description: Teams whose people may create a project, and become its admin; a platform-admin always may
+  console.creators.everybody:
+    type: bool
+    default: false
+    description: Whether whoever can sign in may create a project; with an OpenID provider, that is whoever has an account there
+  console.creators.maxProjects:
+    type: int
+    min: 0
+    max: 10000
+    default: 0
+    description: Projects that each of these people may have created, kept ones included; 0 means any number
   console.oidc.issuer:
     type: string
     format: https-url

@@ -26,6 +26,14 @@ pub trait Api: Send + Sync {
         BTreeMap::new()
     }
 
+    /// Whether a call would be let in.
+    ///
+    /// # Errors
+    /// The refusal that it would get.
+    fn authorise(&self, route: &Route, caller: &Caller, project: Option<&str>) -> Outcome<()> {
+        bko_api::authorise(route.need, caller, project)
+    }
+
     /// Who sends a request. Any method but GET must come from the dashboard's own origin.
     ///
     /// With `Unauthenticated`, the browser is led to `/auth/signin`.

@@ -10,7 +10,7 @@ use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, header};
-use bko_api::{Outcome, Problem, Reason, Route, authorise};
+use bko_api::{Outcome, Problem, Reason, Route};
 use minijinja::Value;
 use minijinja::value::Serde;
 use serde_json::{Map, json};
@@ -101,7 +101,7 @@ impl Visit {
     pub(crate) fn check(&self, call: &Call, values: &Values) -> Outcome<()> {
         let route = self.api.route(&call.operation).ok_or_else(not_found)?;
         let parameters = self.parameters(route, call, values)?;
-        authorise(route.need, &self.visitor.caller, parameters.get("project").map(String::as_str))
+        self.api.authorise(route, &self.visitor.caller, parameters.get("project").map(String::as_str))
     }
 
     /// As [`Self::check`], for the call of a page's form. The server is told of a refusal.

@@ -17,7 +17,7 @@ use crate::console::Console;
 use crate::credential::Source;
 use crate::dispatch::{Dispatcher, Served};
 use crate::endpoints::OWN;
-use crate::{rules, trail};
+use crate::{projects, rules, trail};
 
 static PAGES: Folder = ("src/api/server/pages", include_dir!("$CARGO_MANIFEST_DIR/pages"));
 
@@ -49,6 +49,10 @@ impl Api for Operations {
 
     fn labels(&self) -> BTreeMap<&'static str, &'static str> {
         self.by_id.iter().filter_map(|(id, served)| Some((*id, served.endpoint.route.label?))).collect()
+    }
+
+    fn authorise(&self, route: &Route, caller: &Caller, project: Option<&str>) -> Outcome<()> {
+        projects::authorise(&self.console.settings.creators, route, caller, project)
     }
 
     fn visitor<'a>(&'a self, head: &'a Parts) -> BoxFuture<'a, Outcome<Visitor>> {

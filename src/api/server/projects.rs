@@ -1,25 +1,122 @@
-//! What the begin and the end of a project mean for its grants. IO: the database.
+//! Who may begin a project, and what its begin and its end mean for its grants. IO: the database.
 
-use axum::body::Body;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes, to_bytes};
 use axum::response::Response;
-use bko_api::{Call, Endpoint, Outcome, Problem};
+use bko_api::{Call, Caller, Endpoint, LONGEST_BODY, Outcome, Problem, Reason, Right, Route};
+use bko_api_core::page::PageQuery;
+use bko_api_core::people::NewMember;
+use bko_api_core::rights::Role;
+use bko_api_core::valid;
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
 
+use crate::callers::FRESH;
 use crate::console::Console;
+use crate::settings::Creators;
 
-/// Runs a handler whose caller has the right that its route needs.
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Lets in who has the right that a route needs, and to a route that begins a project also the creators.
+pub(crate) fn authorise(creators: &Creators, route: &Route, caller: &Caller, project: Option<&str>) -> Outcome<()> {
+    let Err(refusal) = bko_api::authorise(route.need, caller, project) else { return Ok(()) };
+    if !route.begins_project {
+        return Err(refusal);
+    }
+    if !creators.everybody && !creators.teams.iter().any(|team| caller.teams.contains(team)) {
+        let hint = format!("ask one to create it, or to add you to a team that may: {}", creators.teams.join(", "));
+        return Err(if creators.teams.is_empty() { refusal } else { refusal.hint(hint) });
+    }
+    // A token that is limited must not win its owner a role, nor use up the owner's projects.
+    if caller.ceiling.as_ref().is_some_and(|most| !most.gives(Right::ManagePlatform, None)) {
+        let problem = Problem::new(Reason::Forbidden, "a token that is limited to a role creates no project");
+        return Err(problem.hint("sign in, or use a token without a limit"));
+    }
+    Ok(())
+}
+
+/// Runs a handler whose caller [`authorise`] has let in.
 pub(crate) async fn handle(console: &Console, endpoint: &Endpoint, call: Call, body: Body) -> Outcome<Response> {
-    let project = call.parameters.get("project").cloned();
-    let Console { store, has_database, callers, .. } = console;
-    let Some(project) = project.filter(|_| endpoint.route.ends_project && *has_database) else {
-        return (endpoint.handler)(call, body).await;
-    };
+    if endpoint.route.begins_project && !call.caller.may(Right::ManagePlatform, None) {
+        return begin(console, endpoint, call, body).await;
+    }
+    match call.parameters.get("project").filter(|_| endpoint.route.ends_project && console.has_database).cloned() {
+        Some(project) => end(console, endpoint, call, body, &project).await,
+        None => (endpoint.handler)(call, body).await,
+    }
+}
+
+/// Makes a creator the admin of the project. For such a caller the handler succeeds only if the project is new.
+async fn begin(console: &Console, endpoint: &Endpoint, call: Call, body: Body) -> Outcome<Response> {
+    let (caller, (project, body)) = (call.caller.clone(), named(body).await?);
+    // Roles that are granted ahead reserve a name, and their holders would be in the creator's project.
+    if !console.store.members(Some(&project), &PageQuery::default()).await?.items.is_empty() {
+        let problem = Problem::new(Reason::Refused, format!("the name \"{project}\" is taken"));
+        return Err(problem.hint("choose another name, or ask a platform-admin"));
+    }
+    let response = (endpoint.handler)(call, body.into()).await?;
+    let admin = NewMember { role: Role::Admin, email: caller.email.clone(), team: None };
+    console.store.grant(&caller, Some(&project), &admin).await.map_err(|problem| {
+        let error = format!("the project \"{project}\" is created, but you have no role in it: {problem}");
+        let command = format!("bko-install members set {} admin -a {project}", caller.actor());
+        Problem::new(problem.reason, error).hint(format!("ask a platform-admin to run `{command}`"))
+    })?;
+    // The next request may reach another replica, which believes the caller's earlier roles for so long.
+    sleep(FRESH).await;
+    Ok(response)
+}
+
+/// The `name` in a body, and that body.
+async fn named(body: Body) -> Outcome<(String, Bytes)> {
+    let late = |_| Problem::new(Reason::Timeout, format!("the body took more than {} s", BODY_TIMEOUT.as_secs()));
+    let long = |_| Problem::new(Reason::TooLarge, format!("the body is cut off, or has over {LONGEST_BODY} bytes"));
+    let bytes = timeout(BODY_TIMEOUT, to_bytes(body, LONGEST_BODY)).await.map_err(late)?.map_err(long)?;
+    let fields: Value = serde_json::from_slice(&bytes)
+        .map_err(|error| Problem::new(Reason::Invalid, format!("the body is no JSON: {error}")))?;
+    let name = fields["name"].as_str().unwrap_or_default();
+    valid::label("name", name)?;
+    Ok((name.into(), bytes))
+}
+
+async fn end(console: &Console, endpoint: &Endpoint, call: Call, body: Body, project: &str) -> Outcome<Response> {
     // Grants that stayed would hold in the next project of this name, so the database must answer first.
-    store.workspace().await?;
+    console.store.workspace().await?;
     let response = (endpoint.handler)(call, body).await?;
-    store.end_project(&project).await.map_err(|problem| {
+    console.store.end_project(project).await.map_err(|problem| {
         let error = format!("the project \"{project}\" is destroyed, but its grants are left: {problem}");
         Problem::new(problem.reason, error).hint("remove them with `bko-install members`")
     })?;
-    callers.forget();
+    console.callers.forget();
     Ok(response)
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::Method;
+    use bko_api::Need;
+    use bko_api_core::rights::Grant;
+
+    use super::*;
+
+    #[test]
+    fn self_service_admits_the_creators_to_nothing_but_a_new_project() {
+        let other = Route::new(Method::POST, "/api/a", "a", Need::Platform(Right::ManagePlatform), "");
+        let create = Route { begins_project: true, ..other.clone() };
+        let caller = |team: &str, most: Option<Role>| Caller {
+            teams: vec![team.into()],
+            grants: Vec::new(),
+            ceiling: most.map(|role| Grant { role, project: (!role.is_of_platform()).then(|| "shop".into()) }),
+            ..Caller::admin()
+        };
+        let callers = [("devs", None), ("guests", None), ("devs", Some(Role::Admin)), ("devs", Some(Role::Owner))];
+        let admitted = |teams: &[&str], everybody, route: &Route| {
+            let creators = Creators { teams: teams.iter().map(ToString::to_string).collect(), everybody };
+            callers.map(|(team, most)| authorise(&creators, route, &caller(team, most), None).is_ok())
+        };
+        assert_eq!(admitted(&[], false, &create), [false; 4]);
+        assert_eq!(admitted(&["devs"], false, &create), [true, false, false, true]);
+        assert_eq!(admitted(&[], true, &create), [true, true, false, true]);
+        assert_eq!(admitted(&["devs"], true, &other), [false; 4]);
+    }
 }

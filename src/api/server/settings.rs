@@ -28,6 +28,18 @@ pub struct Settings {
     pub passwords: bool,
     /// What one replica allows.
     pub limits: Limits,
+    /// Who may create a project without being a platform-admin.
+    pub(crate) creators: Creators,
+}
+
+/// Those who may create a project, and become its admin.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Creators {
+    /// The people of these teams.
+    pub(crate) teams: Vec<String>,
+    /// Whoever can sign in, which with a provider is whoever has an account there.
+    pub(crate) everybody: bool,
 }
 
 /// An OpenID provider, and the console as its client.

@@ -4,6 +4,7 @@
   nav: {group: Apps, label: Apps, icon: apps, order: 20}
   reads:
     apps: listProjects
+    openable: listOpenableApps
     kept: {operation: listKeptProjects, optional: true}
   live: {every: 5s}
 
@@ -14,4 +15,4 @@
     kept: {operation: getKeptProject, path: {project: query.name}, when: query.name, optional: true}
   action:
     call: {operation: createProject, body: {name: form.name|trim, inherit: form.inherit is defined}}
-    then: none if answer.inherited else url('/apps', answer.project)
+    then: none if answer.inherited or answer.events|selectattr('warning')|list else url('/apps', answer.project)

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use axum::http::header;
-use bko_api::{Caller, authorise};
+use bko_api::Caller;
 use jiff::Timestamp;
 use minijinja::value::{Kwargs, Rest, Serde};
 use minijinja::{Error, ErrorKind, Value, context};
@@ -16,7 +16,7 @@ use crate::api::Api;
 use crate::page::placeholder;
 
 pub(super) fn may(api: &dyn Api, caller: &Caller, operation: &str, project: Option<&str>) -> bool {
-    api.route(operation).is_some_and(|route| authorise(route.need, caller, project).is_ok())
+    api.route(operation).is_some_and(|route| api.authorise(route, caller, project).is_ok())
 }
 
 impl Visit {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::http::Method;
-use bko_api::{Call, Caller, Endpoint, Need, Right, Route};
+use bko_api::{Call, Caller, Endpoint, Need, Reason, Right, Route};
 use bko_apps_core::api::{App, Build, ProcessStatus, Release};
 use bko_apps_core::project;
 use kube::ResourceExt as _;
@@ -16,19 +16,20 @@ use crate::api::wire::{
 };
 use crate::ops::inspect::{self, Info};
 use crate::ops::instances::{self, Instances};
-use crate::ops::lifecycle;
-use crate::ops::{Outcome, kept, rights, root, settings, version};
+use crate::ops::lifecycle::{self, Created};
+use crate::ops::{Context, Event, Outcome, because, claim, kept, rights, root, settings, version};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     const ALL: &str = "/api/projects";
     const ONE: &str = "/api/projects/{project}";
     let (platform, admin) = (Need::Platform(Right::ManagePlatform), Need::Project(Right::Manage));
     let destroys = Route::new(Method::DELETE, ONE, "destroyProject", admin, "Deletes a project's app, and its grants.");
+    let makes = "Makes a project, or mends it. The installation's creators may make a new one, and become its admin.";
     let root = "Lets a project's images run as root, or not.";
     vec![
         Route::new(Method::GET, ALL, "listProjects", Need::SignIn, "Lists the projects that the caller may view.")
             .gives(answers!(list)),
-        Route::new(Method::POST, ALL, "createProject", platform, "Makes a project, or mends it.")
+        Route { begins_project: true, ..Route::new(Method::POST, ALL, "createProject", platform, makes) }
             .audited_as("Create an app")
             .with_query::<Wait>()
             .takes(answers!(create, body)),
@@ -72,14 +73,37 @@ fn may_view(caller: &Caller, app: &App) -> bool {
 async fn create(call: Call, body: NewProject) -> Outcome<Reported<CreatedProject>> {
     let (events, wait) = (Events::default(), waits(&call)?);
     let ctx = context(&call, &body.name, events.sink())?;
-    if let Some(caller) = signed_in(&call) {
-        rights::prepare(&ctx).await?;
-        if !body.inherit {
-            kept::require_own(&ctx, caller).await?;
+    let created = match signed_in(&call) {
+        Some(caller) if !caller.may(Right::ManagePlatform, None) => create_own(&call, &ctx, body.inherit, wait).await?,
+        Some(caller) => {
+            rights::prepare(&ctx).await?;
+            if !body.inherit {
+                kept::require_own(&ctx, caller).await?;
+            }
+            lifecycle::create(&ctx, wait).await?
         }
-    }
-    let created = lifecycle::create(&ctx, wait).await?;
+        None => lifecycle::create(&ctx, wait).await?,
+    };
     Ok(events.with(CreatedProject { project: body.name.clone(), created }))
+}
+
+/// For a creator, whom a success makes the project's admin. So it succeeds for a new project, and for no other.
+async fn create_own(call: &Call, ctx: &Context, inherit: bool, wait: bool) -> Outcome<Created> {
+    let Some(person) = call.caller.id.as_deref().filter(|_| !inherit) else {
+        let failure = because(Reason::Forbidden, "only a platform-admin may let an app inherit another's data");
+        return Err(failure.hint("choose a name that is free, and leave out --inherit"));
+    };
+    claim::claim(ctx, person, call.state::<Console>()?.max_projects).await?;
+    rights::prepare(ctx).await?;
+    let created = lifecycle::create(ctx, false).await?;
+    if !created.is_new {
+        return Err(claim::taken(&ctx.name));
+    }
+    // The project exists, and a failure would leave it without its admin.
+    if wait && let Err(failure) = lifecycle::until_seen(ctx).await {
+        ctx.emit(Event::Warning(failure.into_problem().error));
+    }
+    Ok(created)
 }
 
 async fn info(call: Call) -> Outcome<Versioned<Info>> {

@@ -5,6 +5,7 @@ use bko_api_core::problem::Reason;
 use bko_api_core::rights::Role;
 use bko_base::table;
 use clap::{Args, Subcommand};
+use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::session::{Invocation, all, cell, console, role};
@@ -41,6 +42,16 @@ enum MemberVerb {
     },
 }
 
+/// The answer to `set`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Granted {
+    #[serde(flatten)]
+    member: Member,
+    #[serde(default)]
+    is_new_person: bool,
+}
+
 pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
     let project = match (args.platform, &cli.project) {
         (true, Some(_)) => return Err(usage("--platform and --app exclude each other")),
@@ -68,7 +79,15 @@ pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
         MemberVerb::Set { who, role } => {
             let (email, team) = if who.contains('@') { (Some(who), None) } else { (None, Some(who)) };
             let wanted = NewMember { role, email, team }.checked(project.as_deref()).map_err(failure)?;
-            let member: Member = console.post(&path).json(&wanted).send().await?;
+            let Granted { member, is_new_person } = console.post(&path).json(&wanted).send().await?;
+            if is_new_person {
+                let (who, flag) =
+                    (name(&member), project.as_ref().map_or("--platform".into(), |it| format!("-a {it}")));
+                cli.say(&format!(
+                    "warning: nobody had the address {who}, so it is a new person; if it is mistyped, run \
+                     `bko-install members remove {who} {flag}`"
+                ));
+            }
             if let Some(project) = &project
                 && let Some(warning) = absence(project, &console.get(&["projects", project]).send().await)
             {

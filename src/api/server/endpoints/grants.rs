@@ -1,9 +1,11 @@
 //! Grants: those of the workspace, and a project's members. The path's project tells them apart.
 
 use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Outcome, Right, Route};
+use bko_api::{Call, Endpoint, Need, Outcome, Reason, Right, Route};
 use bko_api_core::page::{Page, PageQuery};
 use bko_api_core::people::{Member, NewMember};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::console::Console;
 
@@ -41,6 +43,18 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
+/// A role that has just been granted.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct GrantedMember {
+    /// The grant.
+    #[serde(flatten)]
+    member: Member,
+    /// Whether nobody had its address, which has become a person. It may be mistyped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_new_person: bool,
+}
+
 fn project(call: &Call) -> Option<&str> {
     call.parameters.get("project").map(String::as_str)
 }
@@ -57,8 +71,13 @@ async fn of_team(call: Call) -> Outcome<Page<Member>> {
     call.state::<Console>()?.store.grants_of_team(call.parameter("team"), &call.query()?).await
 }
 
-async fn grant(call: Call, member: NewMember) -> Outcome<Member> {
-    call.state::<Console>()?.store.grant(&call.caller, project(&call), &member).await
+async fn grant(call: Call, member: NewMember) -> Outcome<GrantedMember> {
+    let store = &call.state::<Console>()?.store;
+    let is_new_person = match &member.email {
+        Some(email) => store.person(email).await.is_err_and(|problem| problem.reason == Reason::NotFound),
+        None => false,
+    };
+    Ok(GrantedMember { member: store.grant(&call.caller, project(&call), &member).await?, is_new_person })
 }
 
 async fn revoke(call: Call) -> Outcome<Member> {

@@ -164,6 +164,12 @@ values:
     format: cidr
     default: []
     description: Networks that apps may not reach although their addresses are public, such as those of a cluster's pods and nodes in IPv6
+  apps.credentials.allowedNetworks:
+    type: list
+    items: string
+    format: cidr
+    default: []
+    description: Private or in-cluster address ranges of Git servers and registries at which the console may try the credentials of every project
   apps.generateKey:
     type: bool
     default: true

@@ -50,10 +50,11 @@ impl Installation {
     async fn install(cluster: &Cluster) -> Result<Self> {
         let (platform, postgres, logs) =
             tokio::try_join!(Platform::shared(cluster), Postgres::start(), PlayedLogs::start(cluster.client()))?;
+        let authority = std::fs::read_to_string(platform.own.ca().context("the registry has no authority")?)?;
         let values = json!({
-            "apps": {"routing": {"domain": "apps.example"}},
+            "apps": {"routing": {"domain": "apps.example"}, "credentials": {"allowedNetworks": ["127.0.0.1/32"]}},
             "delivery": {"enabled": true, "cells": [{"name": "c0", "namespace": CELL, "labels": {"environment": "prod"}}]},
-            "registries": {"http": [platform.public.host()]},
+            "registries": {"http": [platform.public.host()], "caBundle": authority},
         });
         let mut objects = export("apps", &[&values]).await?;
         objects.retain(is_needed);

@@ -93,11 +93,30 @@ async fn secrets(installation: &Installation, name: &str) -> Result<Vec<Value>> 
     let (client, space) = (installation.acting_as(NAMESPACE, MANAGER), project::namespace(name));
     let unread = || format!("cannot save the project {name}; hint: `bko-install app create {name}` mends its rights");
     let mut secrets = api::list(&client, &format!("/api/v1/namespaces/{space}/secrets")).await.with_context(unread)?;
-    secrets.retain(|secret| {
-        let mut owners = secret["metadata"]["ownerReferences"].as_array().into_iter().flatten();
-        !matches!(Live(secret).name(), Some(project::PULL_SECRET | project::PUSH_SECRET | listing::SECRET))
-            && secret["type"] != "kubernetes.io/service-account-token"
-            && !owners.any(|owner| owner["apiVersion"] == "postgresql.cnpg.io/v1" || owner["kind"] == "Job")
-    });
+    secrets.retain(is_saved);
     Ok(secrets)
+}
+
+fn is_saved(secret: &Value) -> bool {
+    let mut owners = secret["metadata"]["ownerReferences"].as_array().into_iter().flatten();
+    !matches!(Live(secret).name(), Some(project::PULL_SECRET | project::PUSH_SECRET | listing::SECRET))
+        && secret["type"] != "kubernetes.io/service-account-token"
+        && !owners.any(|owner| owner["apiVersion"] == "postgresql.cnpg.io/v1" || owner["kind"] == "Job")
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_apps_core::credentials;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_credentials_of_people_are_saved_and_those_of_the_platform_are_not() {
+        let saves = |name: &str| {
+            let metadata = json!({"name": name, "ownerReferences": [{"apiVersion": API_VERSION, "kind": "App"}]});
+            is_saved(&json!({"metadata": metadata, "type": "kubernetes.io/dockerconfigjson"}))
+        };
+        assert!(saves(credentials::SECRET) && !saves(project::PULL_SECRET));
+    }
 }

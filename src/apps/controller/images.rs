@@ -95,7 +95,10 @@ fn architecture(platform: &Value) -> Option<String> {
 }
 
 pub(crate) fn classify(error: Error) -> Unavailable {
-    if error.class() == Class::Passing && !matches!(error.status(), Some(401 | 403)) {
+    if matches!(error.status(), Some(401 | 403)) {
+        let cure = "store one on the page Deploy or with `bko-install app credentials set registry HOST`";
+        Unavailable::Missing(format!("{error}; a private image needs a login that may pull it: {cure}"))
+    } else if error.class() == Class::Passing {
         Unavailable::Away(error.to_string())
     } else {
         Unavailable::Missing(error.to_string())

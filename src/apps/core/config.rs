@@ -82,6 +82,8 @@ pub struct Config {
     pub dns_peers: Vec<NetworkPolicyPeer>,
     /// Networks that they keep pods from, although their addresses are public.
     pub closed_networks: Vec<String>,
+    /// Private networks in which the console may try the credentials of Git servers and registries.
+    pub credential_networks: Vec<String>,
     /// How `web` is reached from outside.
     pub routing: Routing,
     /// The ports of the pods in `routing.namespaces` that apps may dial, where the edge does not route.
@@ -218,6 +220,7 @@ impl Default for Config {
             network_policy: true,
             dns_peers: usual_resolvers(),
             closed_networks: Vec::new(),
+            credential_networks: Vec::new(),
             routing: Routing::default(),
             routing_ports: Vec::new(),
             edge: Edge::default(),

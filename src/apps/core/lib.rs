@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`api`], [`config`], [`quantity`] | the kinds, the installation's settings, amounts |
 //! | [`project`] | names, credentials and rights of a project |
+//! | [`credentials`] | its tokens of Git servers and logins of registries |
 //! | [`bindings`] | the kinds of add-ons, and the variables that they give |
 //! | [`kinds`] | the kinds that the controllers write |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
@@ -28,6 +29,7 @@ pub mod api;
 pub mod bindings;
 pub mod command;
 pub mod config;
+pub mod credentials;
 mod default_images;
 pub mod edge;
 pub mod image;

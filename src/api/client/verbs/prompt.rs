@@ -7,6 +7,7 @@ use bko_engine::cli::exit::{Code, Failure};
 use bko_runtime::os::Stops;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
+use super::session::Invocation;
 use crate::Outcome;
 use crate::error::{failure, usage};
 
@@ -19,6 +20,13 @@ pub(super) async fn secret(what: &str) -> Outcome<String> {
     let line = line.map_err(|error| usage(format!("cannot read the {what}: {error}")))?;
     let line = line.trim_start_matches(bko_base::text::MARK).trim_end_matches(['\r', '\n']);
     if line.is_empty() { Err(usage(format!("standard input has no {what}"))) } else { Ok(line.into()) }
+}
+
+impl Invocation<'_> {
+    /// One line that must not be seen, for the verbs of a family. `what` is such as `token`.
+    pub async fn secret(&self, what: &str) -> Outcome<String> {
+        secret(what).await
+    }
 }
 
 /// A terminal asks twice.

@@ -6,6 +6,7 @@ use super::context::{Pass, State, Step, Stop, ask, hash};
 use super::{Question, Unavailable, Write, openness, source_file, support};
 use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
 use crate::config::REGISTRY;
+use crate::credentials::{self, CredentialKind, Login};
 use crate::project::{self, User};
 use crate::validate::Problem;
 use crate::{image, render};
@@ -51,8 +52,32 @@ pub(super) fn inspect(pass: &Pass<'_>, reference: &str, secret: Option<&String>)
         return Ok(answer.clone());
     }
     let named = secret.and_then(|name| pass.secret_text(name, support::DOCKER_CONFIG));
-    let credentials = [support::credentials(pass, &User::Pull(pass.id.clone()))].into_iter().chain(named).collect();
-    ask(Question::Image { reference: reference.to_owned(), credentials })
+    let mut logins =
+        Vec::from_iter([support::credentials(pass, &User::Pull(pass.id.clone()))].into_iter().chain(named));
+    // The installation's own images may be on the same host, under a login that opens no others.
+    if secret.is_some_and(|name| name == credentials::SECRET) {
+        logins.reverse();
+    }
+    ask(Question::Image { reference: reference.to_owned(), credentials: logins })
+}
+
+fn stored(pass: &Pass<'_>, kind: CredentialKind) -> impl Iterator<Item = Login> + use<> {
+    let all = pass.secret(credentials::SECRET).map(credentials::read).unwrap_or_default();
+    all.into_iter().filter(move |login| login.kind == kind)
+}
+
+/// The Secret that the App names, or else the project's if that has a login for this image. A build names no image,
+/// since it may begin with any.
+fn pull_secret(pass: &Pass<'_>, image: Option<&str>) -> Option<String> {
+    let opens = |login: Login| image.is_none_or(|image| login.server == credentials::registry_of(image));
+    let own = || stored(pass, CredentialKind::Registry).any(opens).then(|| credentials::SECRET.into());
+    pass.app.spec.image_pull_secret.clone().or_else(own)
+}
+
+/// The project's token for a repository, unless the App names a Secret.
+fn git_login(pass: &Pass<'_>, git: &Git) -> Option<Login> {
+    let mut all = stored(pass, CredentialKind::Git).filter(|_| git.credentials_secret.is_none());
+    all.find(|login| login.server == credentials::origin(&git.url))
 }
 
 pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
@@ -68,7 +93,7 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
 }
 
 fn pinned(pass: &mut Pass<'_>, reference: &str, request: String, released: &str) -> Step<Answer> {
-    let pull_secret = pass.app.spec.image_pull_secret.clone();
+    let pull_secret = pull_secret(pass, Some(reference));
     if let Some(Pinned { image, .. }) = pass.status.image.clone().filter(|pinned| pinned.basis == request) {
         return Ok(Answer::Ready(request, Box::new(Origin { image, build: None, revision: None, pull_secret })));
     }
@@ -127,6 +152,8 @@ fn head(pass: &mut Pass<'_>, git: &Git, request: &str) -> Step<Result<String, Un
         (Ok(token), None) => {
             let token = token.map(|token| token.trim().to_owned());
             let username = git.credentials_secret.as_ref().and_then(|name| pass.secret_text(name, "username"));
+            let own = git_login(pass, git).map(|login| (Some(login.token), Some(login.username)));
+            let (token, username) = own.unwrap_or((token, username));
             return ask(Question::Head { git: git.clone(), token, username, basis: request.to_owned() });
         }
     };
@@ -202,7 +229,10 @@ fn under_way(number: u32, phase: BuildPhase, obstacle: &str) -> Answer {
     Answer::Waiting(State::new(AppPhase::Building, reason, message))
 }
 
-fn create(pass: &mut Pass<'_>, spec: BuildSpec) -> u32 {
+fn create(pass: &mut Pass<'_>, mut spec: BuildSpec) -> u32 {
+    if let Some(git) = spec.source.git.as_mut().filter(|git| git_login(pass, git).is_some()) {
+        git.credentials_secret = Some(credentials::SECRET.into());
+    }
     let (number, mut settings) = (pass.status.latest_build.unwrap_or(0) + 1, pass.app.spec.build.clone());
     if settings.arch.is_empty() {
         settings.arch = vec![pass.observed.architectures.first().map_or("amd64", String::as_str).to_owned()];
@@ -214,13 +244,7 @@ fn create(pass: &mut Pass<'_>, spec: BuildSpec) -> u32 {
     if let Some(folder) = source_file::folder(pass, spec.automatic) {
         metadata.annotations.get_or_insert_default().insert(annotation::SETTINGS_FROM_SOURCE.into(), folder);
     }
-    let spec = BuildSpec {
-        app: pass.name.into(),
-        number,
-        settings,
-        pull_secret: pass.app.spec.image_pull_secret.clone(),
-        ..spec
-    };
+    let spec = BuildSpec { app: pass.name.into(), number, settings, pull_secret: pull_secret(pass, None), ..spec };
     pass.write(Write::create(&Build { metadata, spec, status: None }));
     number
 }

@@ -12,11 +12,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
 use super::{labelled, owned_by, requirements};
-use crate::api::{Build, Resources, annotation, label};
+use crate::api::{Build, Git, Resources, annotation, label};
 use crate::config::{AUDIENCE, Config, STORE};
 use crate::job::{self, FileUse, Order};
 use crate::quantity::{Amounts, seconds};
-use crate::{project, stores};
+use crate::{credentials, project, stores};
 
 const USER: i64 = 1000;
 
@@ -52,6 +52,19 @@ pub(super) fn order(build: &Build, id: &str, config: &Config) -> Order {
     }
 }
 
+/// The files `token` and `username` for a repository, if it has credentials.
+fn git_login(git: &Git) -> Option<SecretVolumeSource> {
+    let name = git.credentials_secret.as_ref()?;
+    // All its keys, since the pod would not start with a named one that is missing.
+    let whole = SecretVolumeSource { secret_name: Some(name.clone()), ..SecretVolumeSource::default() };
+    if name != credentials::SECRET {
+        return Some(whole);
+    }
+    // Of the project's Secret, only those for this server. If they were removed meanwhile, the build says so.
+    let item = |part: &str| KeyToPath { key: credentials::git_key(&git.url, part), path: part.into(), mode: None };
+    Some(SecretVolumeSource { items: Some(["token", "username"].map(item).into()), optional: Some(true), ..whole })
+}
+
 /// Each with the folder where it is mounted.
 fn volumes(build: &Build) -> Vec<(&'static str, Volume)> {
     let named = |name: &str| Volume { name: name.into(), ..Volume::default() };
@@ -83,9 +96,8 @@ fn volumes(build: &Build) -> Vec<(&'static str, Volume)> {
     // The file in the source may no longer name one that is missing.
     secrets.secret.iter_mut().for_each(|source| source.optional = build.settings_folder().map(|_| true));
     all.extend((!keys.is_empty()).then_some((job::SECRETS, secrets)));
-    let git = spec.source.git.as_ref().and_then(|git| git.credentials_secret.as_ref());
-    // All its keys, since the pod would not start with a named one that is missing.
-    all.extend(git.map(|name| (job::GIT, secret("git", name, &[]))));
+    let git = spec.source.git.as_ref().and_then(git_login);
+    all.extend(git.map(|login| (job::GIT, Volume { secret: Some(login), ..named("git") })));
     all.extend(spec.pull_secret.as_ref().map(|name| (job::PULL, secret("pull", name, &[".dockerconfigjson"]))));
     let mut kept = secret("buildpacks", stores::SECRET, &[]);
     kept.secret.iter_mut().for_each(|source| source.optional = Some(true));

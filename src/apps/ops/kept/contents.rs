@@ -6,6 +6,7 @@ use std::fmt::Debug;
 use bko_apps_addons_core::dump::{SEED_SECRET, listing};
 use bko_apps_core::api::{LogDrain, Volume, label};
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::credentials::{Login, SECRET as CREDENTIALS};
 use bko_apps_core::{project, root};
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Secret};
 use k8s_openapi::api::rbac::v1::RoleBinding;
@@ -17,7 +18,7 @@ use serde_json::json;
 use super::parts::Found;
 use super::patch_namespace;
 use crate::ops::context::{Context, Kind, Outcome, ask, unless};
-use crate::ops::{addons, cache};
+use crate::ops::{addons, cache, credentials};
 
 /// All that the namespace shows without its App.
 pub(super) async fn find(ctx: &Context, namespace: &Namespace) -> Outcome<Found> {
@@ -28,6 +29,7 @@ pub(super) async fn find(ctx: &Context, namespace: &Namespace) -> Outcome<Found>
     let addons = addons(ctx).await?;
     let mut addon_data = BTreeSet::from_iter(secrets.iter().chain(&claims).filter_map(addon_of));
     addon_data.retain(|name| !addons.contains(name));
+    let name_of = |login: &Login| format!("{} {}", login.kind.name(), login.host());
     Ok(Found {
         has_id: cache::kept_id(ctx).await?.is_some(),
         config_vars: config.into_iter().flat_map(BTreeMap::into_keys).collect(),
@@ -38,19 +40,22 @@ pub(super) async fn find(ctx: &Context, namespace: &Namespace) -> Outcome<Found>
         secrets: names(secrets.iter().filter(|secret| is_other_secret(ctx, secret))),
         role_bindings: role_bindings(ctx).await?,
         drains: names(&list::<LogDrain>(ctx).await?),
+        credentials: credentials::stored(ctx).await?.iter().map(name_of).collect(),
         may_be_root: may_be_root(namespace),
         ..Found::default()
     })
 }
 
-/// Removes what the App's deletion does not: the consent to root, and drains that have no owner.
+/// Removes what the App's deletion does not, or not at once: the consent to root, drains and credentials.
 pub(super) async fn end(ctx: &Context, namespace: &Namespace) -> Outcome {
     for name in names(&list::<LogDrain>(ctx).await?) {
         delete::<LogDrain>(ctx, &name).await?;
     }
-    let is_of_drain =
-        |secret: &&ObjectMeta| secret.owner_references.iter().flatten().any(|owner| owner.kind == "LogDrain");
-    for name in names(list::<Secret>(ctx).await?.iter().filter(is_of_drain)) {
+    let ends = |secret: &&ObjectMeta| {
+        let is_of_drain = secret.owner_references.iter().flatten().any(|owner| owner.kind == "LogDrain");
+        is_of_drain || secret.name.as_deref() == Some(CREDENTIALS)
+    };
+    for name in names(list::<Secret>(ctx).await?.iter().filter(ends)) {
         delete::<Secret>(ctx, &name).await?;
     }
     if may_be_root(namespace) {

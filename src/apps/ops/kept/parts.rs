@@ -19,7 +19,7 @@ type Look = fn(&Found) -> Option<Vec<String>>;
 
 const ADDONS: &str = "add-ons, which run on and keep their data";
 
-const PARTS: [(Fate, &str, Look); 18] = [
+const PARTS: [(Fate, &str, Look); 19] = [
     (Fate::Stays, "config vars", |found| named(&found.config_vars)),
     (Fate::Stays, "volumes", |found| named(&found.volumes)),
     (Fate::Stays, ADDONS, |found| named(&found.addons)),
@@ -35,6 +35,7 @@ const PARTS: [(Fate, &str, Look); 18] = [
     (Fate::Ends, "all other settings, and the attachments of add-ons", |found| present(found.has_app)),
     (Fate::Ends, "custom domains, whose DNS records you should remove", |found| named(&found.domains)),
     (Fate::Ends, "log drains, with their headers", |found| named(&found.drains)),
+    (Fate::Ends, "credentials for Git servers and registries", |found| named(&found.credentials)),
     (Fate::Ends, "the consent to root", |found| present(found.may_be_root)),
     (Fate::Ends, "roles in the console, if the console destroys the app", |found| {
         present(found.has_app && !found.keeps_roles)
@@ -62,6 +63,7 @@ pub(super) struct Found {
     pub(super) keeps_roles: bool,
     pub(super) domains: Vec<String>,
     pub(super) drains: Vec<String>,
+    pub(super) credentials: Vec<String>,
     pub(super) may_be_root: bool,
 }
 

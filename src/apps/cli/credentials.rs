@@ -1,0 +1,84 @@
+//! `app credentials`. Shell.
+
+use bko_apps_core::credentials::CredentialKind;
+use bko_base::table;
+use clap::{Subcommand, ValueEnum};
+use serde_json::json;
+
+use super::session::{Cli, age, cell};
+use crate::api::wire::{NewCredential, StoredCredential, StoredCredentials};
+use crate::ops::credentials::check_host;
+use crate::ops::{Outcome, usage};
+
+#[derive(Subcommand)]
+pub(super) enum CredentialVerb {
+    /// List the hosts that have a credential
+    List,
+    /// Try a token, which is asked for or read from standard input, and store it for its host
+    Set {
+        /// What it opens
+        kind: Kind,
+        /// The URL of a private repository; or a registry such as ghcr.io, or an image there
+        address: String,
+        /// Whose token it is; a registry needs it [default for git: x-access-token]
+        #[arg(long, value_name = "NAME")]
+        username: Option<String>,
+    },
+    /// Remove the credential for a host
+    Remove {
+        /// What it opens
+        kind: Kind,
+        /// The host, as the list shows it
+        host: String,
+    },
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+pub(super) enum Kind {
+    Git,
+    Registry,
+}
+
+impl From<Kind> for CredentialKind {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::Git => Self::Git,
+            Kind::Registry => Self::Registry,
+        }
+    }
+}
+
+pub(super) async fn run(cli: &Cli, verb: CredentialVerb) -> Outcome {
+    match verb {
+        CredentialVerb::List => {
+            let all: StoredCredentials = cli.open().await?.call("listCredentials", &[])?.send().await?;
+            let row = |one: &StoredCredential| {
+                [one.kind.name().into(), one.host.clone(), cell(one.set_by.as_ref()), age(one.set_at.as_ref())]
+            };
+            let rows = table::plain(["KIND", "HOST", "SET BY", "AGE"], all.credentials.iter().map(row));
+            cli.show(&json!(all), rows.trim_end())
+        }
+        CredentialVerb::Set { kind: Kind::Registry, username: None, .. } => {
+            Err(usage("a registry needs --username").hint("give the one that `docker login` takes"))
+        }
+        CredentialVerb::Set { kind, address, username } => {
+            let app = cli.open().await?;
+            let token = cli.invocation().secret("token").await?;
+            let new = NewCredential { kind: kind.into(), address, username, token };
+            let stored: StoredCredential = app.call("setCredential", &[])?.json(&new).send().await?;
+            let what = match kind {
+                Kind::Git => "repositories",
+                Kind::Registry => "images",
+            };
+            let said = format!("{} takes the token. {} uses it for all {what} there.", stored.host, app.name());
+            cli.show(&json!(stored), &said)
+        }
+        CredentialVerb::Remove { kind, host } => {
+            // A path is logged, and a URL that was typed for the host may hold a token.
+            check_host(&host)?;
+            let (app, kind) = (cli.open().await?, CredentialKind::from(kind).name());
+            let removed: StoredCredential = app.call("removeCredential", &[kind, &host])?.send().await?;
+            cli.show(&json!(removed), &format!("Removed the {kind} credential for {}.", removed.host))
+        }
+    }
+}

@@ -46,10 +46,12 @@ fn login(farm: &mut Farm<'_>) -> Result<String, BuildFailure> {
 fn hint(address: &str, cause: &str) -> &'static str {
     if cause.contains("failed to update submodules") {
         "a submodule must be public, or on github.com with its repository; otherwise deploy from a clone"
+    } else if cause.contains("certificate") {
+        "the build's git trusts only the authorities in the daemon's image: add a private one to daemon.image"
     } else if address.contains("/_git/") {
         "Azure DevOps knows no repository by a name with .git added, and BuildKit needs that; deploy from a clone"
     } else {
-        "check source.git: its url, its revision, and the token and the username of its credentialsSecret"
+        "check the URL, the revision, and the token of `app credentials` or of source.git.credentialsSecret"
     }
 }
 
@@ -85,6 +87,11 @@ mod tests {
             assert!(!address(url, None).unwrap_err().cause.contains("hunter2"), "{url}");
         }
         assert!(address("https://h/a", Some("main:folder")).is_err());
+    }
+
+    #[test]
+    fn a_private_authority_is_named() {
+        assert!(hint("https://h/a.git", "SSL certificate problem: self-signed certificate").ends_with("daemon.image"));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use bko_apps_core::api::Git;
 use bko_apps_core::job;
 use bko_apps_core::reconcile::Unavailable::{self, Away, Missing};
 use bko_base::printable;
-use bko_runtime::http_client::{self, Proxy, USER_AGENT, read_bounded, tls};
+use bko_runtime::http_client::{self, Proxy, USER_AGENT, of_tls, read_bounded, tls};
 use reqwest::redirect::{Attempt, Policy};
 use reqwest::{Client, StatusCode, Url};
 
@@ -44,7 +44,7 @@ pub(crate) async fn head(
     let url = url.filter(|url| matches!(url.scheme(), "https" | "http"));
     let url = url.ok_or_else(|| Missing("source.git.url: want https://HOST/PATH".into()))?;
     let server = format!("the Git server \"{}\"", url.host_str().unwrap_or_default());
-    let away = |error: reqwest::Error| Away(format!("cannot reach {server}: {}", cause(error)));
+    let away = |error| unreached(&server, error);
     let mut request = client.get(url);
     if let Some(token) = token {
         let username = username.map(str::trim).filter(|name| !name.is_empty());
@@ -69,12 +69,21 @@ fn judge(server: &str, status: StatusCode) -> Result<(), Unavailable> {
         200 => return Ok(()),
         408 | 429 | 500.. => return Err(Away(format!("{server} answered {status}"))),
         300..=399 => "name the URL that it redirects to",
-        401 | 403 => {
-            "check the URL, and the token of source.git.credentialsSecret; Bitbucket also wants a username there"
+        _ => {
+            "check the URL; a private repository needs a token that may read it: store one on the page Deploy or with \
+             `bko-install app credentials set git URL`, or mend the Secret of source.git.credentialsSecret"
         }
-        _ => "check the URL; a private repository needs source.git.credentialsSecret",
     };
     Err(Missing(format!("{server} answered {status}: {fix}")))
+}
+
+/// Waiting does not mend a certificate, so that fails the deploy.
+fn unreached(server: &str, error: reqwest::Error) -> Unavailable {
+    if of_tls(&error).is_some_and(|why| why.to_string().contains("certificate")) {
+        let cure = "if it has a private authority, an administrator adds that to the value registries.caBundle";
+        return Missing(format!("cannot trust {server}: {}; {cure}", cause(error)));
+    }
+    Away(format!("cannot reach {server}: {}", cause(error)))
 }
 
 /// The innermost cause, which holds no URL.

@@ -19,6 +19,8 @@ pub(super) struct Progress {
     /// As last seen.
     phase: AppPhase,
     is_queued: bool,
+    /// Whether it waits for a Git server or a registry. Nothing can be cancelled then.
+    awaits_server: bool,
     /// The last event of each topic.
     last: BTreeMap<&'static str, Event>,
     /// The most instances that were ready, by release and process type.
@@ -43,6 +45,8 @@ impl Progress {
     /// What comes before there is a release. It is the first to see each status.
     pub(super) fn building(&mut self, status: &AppStatus) -> Vec<Event> {
         (self.phase, self.is_queued) = (status.phase.unwrap_or_default(), ready(&status.conditions).0 == "Queued");
+        let is_away = matches!(ready(&status.conditions).0, "SourceUnavailable" | "RegistryUnavailable");
+        self.awaits_server = is_away && self.phase == AppPhase::Pending;
         let is_awaited = !self.is_deploy && self.phase == AppPhase::Building;
         // While a new build is queued, `latestBuild` may still be the one before it.
         if !self.is_queued && (status.latest_build > self.before.0 || is_awaited) {
@@ -90,6 +94,7 @@ impl Progress {
             Some(number) => format!(
                 "follow the build with `bko-install app logs --build {number} --follow -a {app}`, or end it with {cancel}"
             ),
+            None if self.awaits_server => format!("see what it waits for with {info}; another deploy ends the wait"),
             None if self.scaled.is_empty() => format!("see how far it is with {info}, or end it with {cancel}"),
             None => format!("see how far it is with {info}"),
         }
@@ -139,6 +144,13 @@ mod tests {
         assert!(["--build 3", "app cancel"].iter().all(|words| progress.advice("shop").contains(words)));
         progress.building(&status("Deploying", "Deploying", "v2 is about to start", json!({"latestBuild": 3})));
         assert!(progress.advice("shop").contains("app info") && !progress.advice("shop").contains("--build"));
+    }
+
+    #[test]
+    fn a_wait_for_a_server_is_not_offered_to_be_cancelled() {
+        let mut progress = second_deploy();
+        progress.building(&status("Pending", "SourceUnavailable", "cannot reach the Git server", json!({})));
+        assert!(progress.advice("shop").contains("another deploy") && !progress.advice("shop").contains("cancel"));
     }
 
     #[test]

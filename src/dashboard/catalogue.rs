@@ -17,6 +17,8 @@ use crate::page::{Page, placeholder};
 
 static FRAME: Folder = ("src/dashboard/pages", include_dir!("$CARGO_MANIFEST_DIR/pages"));
 static ASSETS: Folder = ("src/dashboard/assets", include_dir!("$CARGO_MANIFEST_DIR/assets"));
+/// Other people's files, unchanged. They are served beside ours.
+static VENDOR: Folder = ("src/dashboard/vendor", include_dir!("$CARGO_MANIFEST_DIR/vendor"));
 
 /// A folder of pages. Its templates are known as `NAME/FILE`.
 pub type Section = (&'static str, &'static Folder);
@@ -54,7 +56,8 @@ impl Catalogue {
             templates.get_template(&page.template)?;
         }
         pages.sort_by_key(|page| page.path.split('/').filter_map(placeholder).count());
-        let assets = files(&ASSETS)?;
+        let mut assets = files(&VENDOR)?;
+        assets.extend(files(&ASSETS)?);
         let hash = assets.values().fold(Sha256::new(), |hash, text| hash.chain_update(text)).finalize();
         Ok(Self { templates, pages, assets, hash: hex::encode(&hash[..6]) })
     }

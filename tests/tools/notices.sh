@@ -35,3 +35,9 @@ while IFS='|' read -r package licence repository; do
         fi
     done
 done <<<"$crates"
+echo
+echo 'Its dashboard contains files of these npm packages.'
+while read -r name version licence file; do
+    printf '\n======== %s v%s\n%s\n\n' "$name" "$version" "$licence"
+    cat "src/dashboard/vendor/$file"
+done <src/dashboard/vendor/PACKAGES

@@ -28,6 +28,14 @@ pub(crate) fn complete(mut response: Response) -> Response {
     response
 }
 
+/// xterm.js writes its colours and sizes into `style` elements and attributes, and takes no nonce. The rest of the
+/// policy stays, so a style can still load nothing from another host.
+pub(crate) fn allow_inline_styles(mut response: Response) -> Response {
+    let policy = POLICY.replace("style-src 'self'", "style-src 'self' 'unsafe-inline'");
+    response.headers_mut().extend(HeaderValue::try_from(policy).map(|it| (header::CONTENT_SECURITY_POLICY, it)));
+    response
+}
+
 /// A text, compressed if the request allows it.
 pub(crate) fn text(request: &HeaderMap, media: &'static str, text: String) -> Response {
     let headers = [(header::CONTENT_TYPE, media), (header::VARY, "Accept-Encoding")];

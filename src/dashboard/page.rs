@@ -23,6 +23,8 @@ pub(crate) struct Page {
     pub(crate) live: Option<Live>,
     pub(crate) follows: Option<Follow>,
     pub(crate) action: Option<Action>,
+    /// The page has a terminal, and is only for those who may open it by this call. The browser makes the call.
+    pub(crate) terminal: Option<Call>,
 }
 
 /// An entry of the navigation.
@@ -112,12 +114,16 @@ impl Page {
     /// The calls without which there is no page.
     pub(crate) fn required(&self) -> impl Iterator<Item = &Call> {
         let reads = self.reads.values().filter(|read| !read.optional);
-        reads.chain(self.action.as_ref().map(|action| &action.call))
+        reads.chain(self.offered())
+    }
+
+    /// The calls that the visitor makes from the page.
+    pub(crate) fn offered(&self) -> impl Iterator<Item = &Call> {
+        self.action.iter().map(|action| &action.call).chain(&self.terminal)
     }
 
     pub(crate) fn calls(&self) -> impl Iterator<Item = &Call> {
-        let (follow, action) = (self.follows.as_ref().map(|it| &it.call), self.action.as_ref().map(|it| &it.call));
-        self.reads.values().chain(follow).chain(action)
+        self.reads.values().chain(self.follows.as_ref().map(|it| &it.call)).chain(self.offered())
     }
 }
 

@@ -116,10 +116,11 @@ async fn page(visit: &Visit, body: Body, values: &mut Values) -> Outcome<Respons
     let follows = page.follows.as_ref().map(|follow| visit.applies(&follow.call, values)).transpose()? == Some(true);
     values.insert("is_live".into(), (is_live || follows).into());
     let Some(form) = form else {
-        if let Some(action) = &page.action {
-            visit.admit(&action.call, values).await?;
+        for call in Vec::from_iter(page.offered()) {
+            visit.admit(call, values).await?;
         }
-        return Ok(answer::text(&visit.head.headers, HTML, visit.render(&page.template, values).await?));
+        let shown = answer::text(&visit.head.headers, HTML, visit.render(&page.template, values).await?);
+        return Ok(if page.terminal.is_some() { answer::allow_inline_styles(shown) } else { shown });
     };
     let action = page.action.as_ref().ok_or_else(|| Problem::new(Reason::MethodNotAllowed, "this page has no form"))?;
     match action::act(visit, action, &form, values).await {
@@ -153,7 +154,7 @@ fn asset(catalogue: &Catalogue, path: &str, request: &HeaderMap) -> Outcome<Resp
     let (hash, name) = path.split_once('/').ok_or_else(not_found)?;
     let media = match name.rsplit('.').next() {
         Some("css") => "text/css; charset=utf-8",
-        Some("js") => "text/javascript; charset=utf-8",
+        Some("js" | "mjs") => "text/javascript; charset=utf-8",
         Some("svg") => "image/svg+xml",
         _ => return Err(not_found()),
     };

@@ -134,6 +134,23 @@ async fn events_go_on_after_the_last_one_that_the_browser_has_and_end_with_done(
     assert!(events.ends_with("event: done\ndata: done\n\n"), "{events}");
 }
 
+#[tokio::test]
+async fn only_the_page_of_a_terminal_allows_inline_styles_and_it_calls_nothing() {
+    let browser = Browser::new();
+    let policy = async |path| {
+        let request = Request::builder().uri(path).header("cookie", "mine").body(Body::empty()).unwrap();
+        let answer = browser.0.clone().oneshot(request).await.unwrap();
+        (answer.status().as_u16(), answer.headers()[header::CONTENT_SECURITY_POLICY].to_str().unwrap().to_owned())
+    };
+    let (_, strict) = policy("/ui/things/shop/grow").await;
+    assert!(strict.contains("script-src 'self';") && !strict.contains("unsafe"), "{strict}");
+    let relaxed = strict.replace("style-src 'self';", "style-src 'self' 'unsafe-inline';");
+    assert_ne!(relaxed, strict);
+    assert_eq!(policy("/ui/things/shop/terminal").await, (200, relaxed));
+    assert_eq!(policy("/ui/things/other/terminal").await, (403, strict));
+    assert_eq!(browser.calls(), ["refused grow in other"]);
+}
+
 const EVENTS: (&str, &str) = ("accept", "text/event-stream");
 
 #[tokio::test]

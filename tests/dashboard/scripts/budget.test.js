@@ -4,9 +4,17 @@ import { test } from "node:test";
 
 const assets = new URL("../../../src/dashboard/assets/", import.meta.url);
 
-for (const [ending, most] of [[".css", 20_000], [".js", 25_000]]) {
-  test(`all ${ending} files have at most ${most} bytes`, () => {
-    const files = readdirSync(assets).filter((name) => name.endsWith(ending));
+const ownerOf = (name) => (name.startsWith("terminal") ? "the terminal" : "all pages");
+const BUDGETS = [
+  ["all pages", ".css", 20_000],
+  ["all pages", ".js", 25_000],
+  ["the terminal", ".css", 2000],
+  ["the terminal", ".js", 15_000],
+];
+
+for (const [owner, ending, most] of BUDGETS) {
+  test(`the ${ending} files of ${owner} have at most ${most} bytes`, () => {
+    const files = readdirSync(assets).filter((name) => name.endsWith(ending) && ownerOf(name) === owner);
     const bytes = files.reduce((sum, name) => sum + statSync(new URL(name, assets)).size, 0);
     assert.ok(bytes > 0 && bytes <= most, `${bytes} bytes`);
   });

@@ -27,3 +27,6 @@
 - path: /flood
   template: things.html
   follows: {call: {operation: full}, template: lines.html}
+- path: /things/{project}/terminal
+  template: things.html
+  terminal: {operation: grow}

@@ -15,6 +15,7 @@ const UNKNOWN: &str = "–";
 pub(crate) fn add_to(templates: &mut Environment<'_>) {
     templates.set_formatter(print);
     templates.add_filter("terminal", |line: &Value| Value::from_safe_string(text::terminal(&line.to_string())));
+    templates.add_filter("coloured", |line: &Value| Value::from_safe_string(text::coloured(&line.to_string())));
     templates.add_filter("message", |words: &Value| Value::from_safe_string(text::message(&words.to_string())));
     templates.add_filter("sentence", sentence);
     templates.add_filter("number", |value: &Value| figure(value, number));

@@ -45,7 +45,12 @@ pub(crate) fn message(text: &str) -> String {
 
 /// A line as a terminal would leave it: the last text after a carriage return, with its colours as classes.
 pub(crate) fn terminal(line: &str) -> String {
-    let line = line.trim_end_matches(['\r', '\n']).rsplit('\r').next().unwrap_or_default();
+    coloured(line.trim_end_matches(['\r', '\n']).rsplit('\r').next().unwrap_or_default())
+}
+
+/// All of a line, with its colours as classes. A carriage return inside it hides nothing.
+pub(crate) fn coloured(line: &str) -> String {
+    let line = line.trim_end_matches(['\r', '\n']);
     let (mut rest, cut) = line.split_at(line.floor_char_boundary(LONGEST_LINE));
     let (mut shown, mut style) = (String::new(), Style::default());
     while !rest.is_empty() {
@@ -123,6 +128,11 @@ mod tests {
         ] {
             assert_eq!(terminal(line), want);
         }
+    }
+
+    #[test]
+    fn logged_input_cannot_hide_its_line_behind_a_carriage_return() {
+        assert_eq!(coloured("refused: eve\r\x1b[32mok\r\n"), "refused: eve␍<span class=\"sgr-2\">ok</span>");
     }
 
     #[test]

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 
-import { DEADLINE, endings, eventually, faults } from "./story.js";
+import { DEADLINE, endings, eventually, faults, given } from "./story.js";
 
 const require = createRequire(import.meta.url);
 const AXE = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
@@ -18,8 +18,10 @@ export const checked = new Set();
 let browser;
 
 async function launch() {
-  // Playwright's own flags switch the background network off. With these, no name leads anywhere either.
-  const args = ["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.*", "--no-proxy-server", "--disable-gpu"];
+  // Playwright's own flags switch the background network off. With these, only the test's own names lead anywhere.
+  const own = Object.entries(given.hosts ?? {}).map(([name, address]) => `MAP ${name} ${address}`);
+  const rules = [...own, "MAP * ~NOTFOUND", "EXCLUDE 127.0.*"].join(", ");
+  const args = [`--host-resolver-rules=${rules}`, "--no-proxy-server", "--disable-gpu"];
   const executablePath = "/usr/bin/chromium-headless-shell";
   const launched = await require("playwright-core").chromium.launch({ executablePath, args, timeout: DEADLINE });
   endings.push(() => launched.close());
@@ -58,7 +60,7 @@ export class Visitor {
     page.on("dialog", (dialog) => this.#fault(`a dialog opens: ${dialog.message()}`) && dialog.dismiss());
     // The content security policy reports here.
     page.on("console", (message) => {
-      const isOfTheNetwork = message.text().startsWith("Failed to load resource");
+      const isOfTheNetwork = /^Failed to load resource|^WebSocket connection to .* failed: /.test(message.text());
       if (message.type() === "error" && !isOfTheNetwork) this.#fault(message.text());
     });
     endings.push(async (hasFailed) => {

@@ -14,6 +14,7 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::socket::{Conversation, Socket};
 use crate::{Call, LONGEST_BODY, Need, Outcome, Problem, Reason};
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -38,12 +39,14 @@ pub enum Content {
     Bytes,
     /// A download of this media type. Such an answer counts as a stream of its caller.
     File(&'static str),
+    /// The first or the last message of a [WebSocket](crate::socket). It counts as a socket of its caller.
+    Socket(Schema),
 }
 
 /// An endpoint without its handler.
 #[derive(Clone, Debug)]
 pub struct Route {
-    /// Every method but GET is a change, and is audited.
+    /// Every method but GET is a change, and is audited. So is a socket.
     pub method: Method,
     /// Such as `/api/projects/{project}/builds/{build}`.
     pub path: &'static str,
@@ -59,6 +62,8 @@ pub struct Route {
     pub query: Option<Schema>,
     /// Whether the handler heeds [`Call::version`].
     pub is_versioned: bool,
+    /// Whether a success makes a project, whose creator may become its admin.
+    pub begins_project: bool,
     /// Whether a success ends its project, whose grants then go.
     pub ends_project: bool,
 }
@@ -79,7 +84,18 @@ pub struct Endpoint {
 impl Route {
     /// One without a query.
     pub fn new(method: Method, path: &'static str, id: &'static str, need: Need, summary: &'static str) -> Self {
-        Self { method, path, id, summary, label: None, need, query: None, is_versioned: false, ends_project: false }
+        Self {
+            method,
+            path,
+            id,
+            summary,
+            label: None,
+            need,
+            query: None,
+            is_versioned: false,
+            begins_project: false,
+            ends_project: false,
+        }
     }
 
     /// Sets [`Self::label`].
@@ -144,6 +160,19 @@ impl Route {
         self.with(Content::Nothing, response, move |call, _| handler(call).map(|items| items.map(lines)).boxed())
     }
 
+    /// Is a WebSocket, whose first message is `I` and whose last is `O`. It is a GET, with a label as a change has.
+    pub fn connects<I, O, F>(self, handler: fn(Call, I, Socket) -> F) -> Endpoint
+    where
+        I: DeserializeOwned + JsonSchema + Send + 'static,
+        O: Serialize + JsonSchema + 'static,
+        F: Future<Output = Outcome<O>> + Send + 'static,
+    {
+        let (start, end): (Schema, Schema) = (SchemaGenerator::subschema_for::<I>, SchemaGenerator::subschema_for::<O>);
+        self.with(Content::Socket(start), Content::Socket(end), move |call, _| {
+            futures::future::ok(Conversation::answer(move |start, socket| handler(call, start, socket))).boxed()
+        })
+    }
+
     /// With a handler that makes its answer itself.
     pub fn with(
         self,
@@ -196,12 +225,16 @@ fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Outcome<T> {
     if !value.is_object() {
         return Err(invalid("the body is no JSON object".into()));
     }
+    typed(value)
+}
+
+pub(crate) fn typed<T: DeserializeOwned>(value: serde_json::Value) -> Outcome<T> {
     serde_path_to_error::deserialize(value).map_err(|error| {
         let said = error.inner().to_string();
         // Such a message quotes the value, which may be a password.
         let quotes = ["invalid type", "invalid value", "unknown variant"].iter().any(|start| said.starts_with(start));
         let wanted = said.rsplit_once(", expected ").filter(|_| quotes).map(|(_, wanted)| format!("want {wanted}"));
-        invalid(format!("{}: {}", error.path(), wanted.unwrap_or(said)))
+        Problem::new(Reason::Invalid, format!("{}: {}", error.path(), wanted.unwrap_or(said)))
     })
 }
 

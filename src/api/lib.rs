@@ -8,6 +8,7 @@ mod endpoint;
 mod need;
 mod part;
 mod room;
+pub mod socket;
 
 pub use bko_api_core::problem::{Problem, Reason};
 pub use bko_api_core::rights::{Caller, Right};

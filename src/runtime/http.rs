@@ -15,7 +15,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
-use axum::http::Request;
+use axum::http::{Request, StatusCode};
 use futures::future::BoxFuture;
 use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::server::conn::http1;
@@ -293,13 +293,16 @@ impl Connection {
             let phase = phase.clone();
             async move {
                 let answer = answer.await;
-                phase.enter(Phase::Idle);
+                // What follows an upgrade is no request, and has the limits of its handler.
+                if answer.as_ref().is_ok_and(|answer| answer.status() != StatusCode::SWITCHING_PROTOCOLS) {
+                    phase.enter(Phase::Idle);
+                }
                 answer
             }
         });
         let mut http = http1::Builder::new();
         http.header_read_timeout(None).max_buf_size(self.heads.longest);
-        let mut connection = pin!(http.serve_connection(io, service));
+        let mut connection = pin!(http.serve_connection(io, service).with_upgrades());
         let mut stopping = false;
         loop {
             tokio::select! {

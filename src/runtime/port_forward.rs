@@ -59,11 +59,16 @@ pub async fn listen(port: Option<u16>, usual: u16) -> Result<TcpListener, Failur
 
 /// Relays each connection through a tunnel of its own, or closes it if `open` gives none. Never ends.
 pub async fn serve<F: Future<Output = Option<Tunnel>>>(listener: &TcpListener, open: impl Fn() -> F) {
+    accept(listener, |client| relay(client, open())).await;
+}
+
+/// Gives each connection to `relay`, and runs all of those at once. Never ends.
+pub async fn accept<F: Future<Output = ()>>(listener: &TcpListener, relay: impl Fn(TcpStream) -> F) {
     let mut relays = FuturesUnordered::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((client, _)) => relays.push(relay(client, open())),
+                Ok((client, _)) => relays.push(relay(client)),
                 // Such as too many open files, which passes.
                 Err(_) => tokio::time::sleep(AFTER_FAILURE).await,
             },

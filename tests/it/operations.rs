@@ -49,9 +49,10 @@ fn the_manuals_table_is_that_of_the_routes() {
 /// The filter of the audit trail offers the labels, so a change without one could not be searched for.
 #[test]
 fn every_change_has_a_label_of_its_own() {
-    let mut labels = Vec::new();
+    let (mut labels, document) = (Vec::new(), bko_api_server::document(PARTS));
     for (_, Route { method, path, id, need, label, .. }) in bko_api_server::routes(PARTS) {
-        let is_change = method != Method::GET && need != Need::Nothing && !path.ends_with("/check");
+        let is_socket = document["paths"][path]["get"]["x-socket"].is_object();
+        let is_change = (method != Method::GET || is_socket) && need != Need::Nothing && !path.ends_with("/check");
         assert_eq!(label.is_some(), is_change, "{id}: a change, and nothing else, is declared with `audited_as`");
         assert!(label.is_none() || !labels.contains(&label), "{id}: another operation is called {label:?}");
         labels.push(label);

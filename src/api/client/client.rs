@@ -8,14 +8,15 @@ use bko_engine::cli::exit::Failure;
 use bko_runtime::http_client::{self, Proxy, USER_AGENT, read_bounded, tls};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, IF_MATCH};
-use reqwest::{Method, RequestBuilder, Response};
+use reqwest::header::{self, CONTENT_LENGTH, CONTENT_TYPE, IF_MATCH};
+use reqwest::{Method, RequestBuilder, Response, StatusCode, Version};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 
 use crate::address::Address;
 use crate::error::{cut, failed, failure, foreign, is_temporary, reason, silent, unreached, unreadable, usage};
-use crate::{Outcome, lines};
+use crate::{Outcome, Session, lines};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -107,12 +108,13 @@ impl Client {
         self.request(Method::DELETE, path)
     }
 
-    /// A success of this type of content.
-    async fn exchange(&self, http: RequestBuilder, wanted: &str) -> Outcome<Response> {
+    /// A success of this type of content, or without one the upgrade to a WebSocket.
+    async fn exchange(&self, http: RequestBuilder, wanted: Option<&str>) -> Outcome<Response> {
         let mut response = http.send().await.map_err(|error| unreached(&self.address, &error))?;
         let kind = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
         let (status, kind) = (response.status(), kind.unwrap_or_default().to_owned());
-        if status.is_success() && kind.starts_with(wanted) {
+        let is_upgrade = status == StatusCode::SWITCHING_PROTOCOLS;
+        if wanted.map_or(is_upgrade, |wanted| status.is_success() && kind.starts_with(wanted)) {
             return Ok(response);
         }
         let body = read_bounded(&mut response, LONGEST_PROBLEM).await.unwrap_or_default();
@@ -127,7 +129,7 @@ impl Client {
     }
 
     async fn json<T: DeserializeOwned>(&self, http: RequestBuilder) -> Outcome<T> {
-        let mut response = self.exchange(http, "application/json").await?;
+        let mut response = self.exchange(http, Some("application/json")).await?;
         let body = read_bounded(&mut response, LONGEST_ANSWER).await.map_err(|_| cut(&self.address))?;
         if body.len() > LONGEST_ANSWER {
             return Err(failed(format!("the answer of {} has more than {LONGEST_ANSWER} bytes", self.address)));
@@ -194,10 +196,23 @@ impl Request<'_> {
     /// As for [`Self::send`].
     pub async fn lines<T: DeserializeOwned + Send + 'static>(self) -> Outcome<BoxStream<'static, Outcome<T>>> {
         let client = self.client;
-        let response = self.attempts(|http| client.exchange(http, "application/x-ndjson")).await?;
+        let response = self.attempts(|http| client.exchange(http, Some("application/x-ndjson"))).await?;
         let address = client.address.clone();
         let chunks = response.bytes_stream().map(move |chunk| chunk.map_err(|_| cut(&address)));
         Ok(lines::items(client.address.clone(), chunks.boxed()).fuse().boxed())
+    }
+
+    /// Sends it as the handshake of a WebSocket.
+    pub(crate) async fn connect(self) -> Outcome<Session> {
+        let client = self.client;
+        let request = self.with(|http| {
+            let http = http.version(Version::HTTP_11).header(header::CONNECTION, "upgrade");
+            let http = http.header(header::UPGRADE, "websocket").header(header::SEC_WEBSOCKET_VERSION, "13");
+            http.header(header::SEC_WEBSOCKET_KEY, generate_key())
+        });
+        let response = request.attempts(|http| client.exchange(http, None)).await?;
+        let connection = response.upgrade().await.map_err(|_| cut(&client.address))?;
+        Ok(Session::over(connection, client.address.to_string()))
     }
 
     async fn attempts<T, F: Future<Output = Outcome<T>>>(self, attempt: impl Fn(RequestBuilder) -> F) -> Outcome<T> {

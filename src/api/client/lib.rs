@@ -8,6 +8,7 @@
 //! | [`Address`] | where a credential may be sent |
 //! | [`Client`], [`Request`] | calls, uploads and streams |
 //! | [`Transport`], [`Operation`] | the call of an endpoint, at a console or in this process |
+//! | [`Session`] | an operation in which bytes flow both ways |
 //! | [`failure`], [`reason`], [`is_temporary`] | what went wrong |
 //! | [`find`] | which console, and as whom |
 //! | [`Verb`], [`VERBS`], [`CLUSTER_VERBS`] | `login`, the verbs about people, `cluster dashboard` and `cluster token` |
@@ -18,6 +19,7 @@ mod error;
 mod lines;
 mod operation;
 mod saved;
+mod session;
 mod verbs;
 
 use bko_engine::cli::exit::Failure;
@@ -27,6 +29,7 @@ pub use client::{Client, Request};
 pub use error::{failure, is_temporary, reason};
 pub use operation::{Operation, Transport};
 pub use saved::find;
+pub use session::{Received, Session, SessionInput};
 pub use verbs::{CLUSTER_VERBS, ClusterVerb, Invocation, VERBS, Verb, browse};
 
 type Outcome<T = ()> = Result<T, Failure>;

@@ -12,6 +12,7 @@ use axum::body::{Body, Bytes};
 use axum::http::header::{CONTENT_LENGTH, IF_MATCH};
 use axum::http::{HeaderMap, Method};
 use axum::response::Response;
+use bko_api::socket::Conversation;
 use bko_api::{Call, Caller, Endpoint, Problem};
 use bko_base::error::Failure;
 use futures::stream::BoxStream;
@@ -22,7 +23,7 @@ use serde_json::{Value, json};
 
 use crate::address::check_segments;
 use crate::error::{failed, failure, usage};
-use crate::{Client, Outcome, Request, lines};
+use crate::{Client, Outcome, Request, Session, lines};
 
 /// Longer than a change waits for its controller, or for an earlier namespace to go.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(420);
@@ -125,6 +126,18 @@ impl Operation {
                 Ok(lines::items("this process", chunks).fuse().boxed())
             }
         }
+    }
+
+    /// Opens a socket, with its first message.
+    ///
+    /// # Errors
+    /// Why it is not let in. What its handler refuses comes from [`Session::next`].
+    pub async fn connect(self, start: &impl Serialize) -> Outcome<Session> {
+        let session = match self.transport.clone() {
+            Transport::Http(client) => self.request(&client)?.connect().await?,
+            Transport::InProcess(state) => Session::in_process(Conversation::of(&self.handle(state).await?)?),
+        };
+        session.started(json!(start)).await
     }
 
     /// The segments of the path below `/api`, each with the name of its parameter if it is one.

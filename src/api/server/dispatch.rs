@@ -12,6 +12,7 @@ use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method};
 use axum::response::Response;
+use bko_api::socket::{Control, Conversation, Message};
 use bko_api::{Call, Caller, Content, Endpoint, Need, Outcome, Place, Problem, Reason, Room, authorise, refusal};
 use bko_api_core::audit::{AuditEvent, OK};
 use bko_api_core::rights::Credential;
@@ -23,7 +24,8 @@ use tokio_util::task::TaskTracker;
 
 use crate::console::Console;
 use crate::metrics::Metrics;
-use crate::{bodies, endpoints, rules, trail};
+use crate::sockets::Handshake;
+use crate::{bodies, endpoints, projects, rules, trail};
 
 /// How often a stream's right is checked again, and how long that may take.
 const RECHECK: Duration = Duration::from_secs(1);
@@ -41,6 +43,7 @@ pub(crate) struct Dispatcher {
     console: Arc<Console>,
     metrics: Metrics,
     streams: Arc<Room>,
+    sockets: Arc<Room>,
     uploads: Arc<Room>,
     changes: Arc<Room>,
     /// Ends the streams.
@@ -57,9 +60,10 @@ impl Dispatcher {
     pub(crate) fn new(console: Arc<Console>, metrics: Metrics, closing: CancellationToken) -> Arc<Self> {
         let limits = console.settings.limits;
         let streams = Room::new("streams", limits.streams, limits.streams_per_caller, metrics.streams.clone());
+        let sockets = Room::new("sockets", limits.sockets, limits.sockets_per_caller, metrics.sockets.clone());
         let uploads = Room::new("uploads", limits.uploads, limits.uploads_per_caller, metrics.uploads.clone());
         let changes = Room::new("changes", limits.changes, limits.changes_per_caller, metrics.changes.clone());
-        Arc::new(Self { console, metrics, streams, uploads, changes, closing, tasks: TaskTracker::new() })
+        Arc::new(Self { console, metrics, streams, sockets, uploads, changes, closing, tasks: TaskTracker::new() })
     }
 
     /// A change runs as a task, so it is finished and audited also when its client hangs up.
@@ -83,16 +87,21 @@ impl Dispatcher {
     }
 
     async fn audited(&self, served: &Served, parameters: BTreeMap<String, String>, request: Request) -> Response {
-        let (route, (head, body)) = (&served.endpoint.route, request.into_parts());
+        let (route, (mut head, body)) = (&served.endpoint.route, request.into_parts());
+        let handshake = matches!(served.endpoint.response, Content::Socket(_)).then(|| Handshake::of(&mut head));
         let (mut event, sent) = (rules::event(route, &parameters, &head), Arc::<Mutex<Vec<u8>>>::default());
         let length = body.size_hint().lower();
-        let mut outcome = match self.admit(served, parameters, head, length, &mut event).await {
-            Ok((call, place)) => {
+        let mut outcome = match (self.admit(served, parameters, head, length, &mut event).await, handshake) {
+            (Ok((call, place)), Some(Ok(handshake))) => {
+                let connected = self.connect(&served.endpoint, call, handshake, place, event).await;
+                return connected.unwrap_or_else(|problem| refusal(&problem));
+            }
+            (Ok((call, place)), None) => {
                 let body = bodies::copied(&served.endpoint, body, &sent);
                 let handled = AssertUnwindSafe(self.handle(&served.endpoint, call, body, place)).catch_unwind().await;
                 handled.unwrap_or_else(|_| Err(panicked()))
             }
-            Err(problem) => {
+            (Err(problem), _) | (_, Some(Err(problem))) => {
                 bodies::discard(body);
                 Err(problem)
             }
@@ -131,15 +140,18 @@ impl Dispatcher {
         let caller = if need == Need::Nothing {
             Caller { credential: Credential::Session, name: String::new(), grants: Vec::new(), ..Caller::admin() }
         } else {
+            // Any page may open a WebSocket with the visitor's cookie, so its origin is checked as for a change.
+            let method = if rules::is_change(&endpoint.route) { Method::POST } else { method };
             let caller = self.console.callers.of_request(&headers, &method, &source).await?;
             AuditEvent { actor: event.actor, credential: event.credential, .. } = trail::by(&caller);
             caller
         };
-        authorise(need, &caller, rules::project(&parameters)?)?;
+        projects::authorise(&self.console.settings.creators, &endpoint.route, &caller, rules::project(&parameters)?)?;
         let absent = || Problem::new(Reason::NotFound, format!("the family \"{family}\" is not installed"));
         let state = state.clone().ok_or_else(absent)?;
         bodies::check_length(endpoint, length)?;
         let room = match (endpoint.request, endpoint.response) {
+            (Content::Socket(_), _) => Some(&self.sockets),
             (Content::Bytes, _) => Some(&self.uploads),
             (_, Content::Lines(_) | Content::File(_)) => Some(&self.streams),
             _ => rules::is_change(&endpoint.route).then_some(&self.changes),
@@ -158,18 +170,41 @@ impl Dispatcher {
                 problem = &mut cut => Err(problem),
             };
         }
-        let Console { store, has_database, callers, .. } = &*self.console;
-        let Some(project) = project.filter(|_| endpoint.route.ends_project && *has_database) else {
-            return (endpoint.handler)(call, body).await;
-        };
-        // Grants that stayed would hold in the next project of this name, so the database must answer first.
-        store.workspace().await?;
-        let response = (endpoint.handler)(call, body).await?;
-        store.end_project(&project).await.map_err(|problem| {
-            let error = format!("the project \"{project}\" is destroyed, but its grants are left: {problem}");
-            Problem::new(problem.reason, error).hint("remove them with `bko-install members`")
-        })?;
-        callers.forget();
+        projects::handle(&self.console, endpoint, call, body).await
+    }
+
+    /// Accepts a WebSocket. Its entry is in the audit trail before its handler does anything.
+    async fn connect(
+        &self,
+        endpoint: &Endpoint,
+        call: Call,
+        handshake: Handshake,
+        place: Option<Place>,
+        mut event: AuditEvent,
+    ) -> Outcome<Response> {
+        let cut = self.cut(endpoint.route.need, call.parameters.get("project").cloned(), call.headers.clone(), place);
+        let Conversation { link, work } = Conversation::of(&(endpoint.handler)(call, Body::empty()).await?)?;
+        let ((response, client), console) = (handshake.accept(), Arc::clone(&self.console));
+        // It outlives its connection, since a command's pod is deleted also after a cut.
+        self.tasks.spawn(work);
+        self.tasks.spawn(async move {
+            let Some(mut client) = client.await else { return };
+            let start = client.start().await;
+            start.iter().for_each(|start| rules::add_start(&mut event, start));
+            event.outcome = start.as_ref().map_or_else(|problem| format!("{:?}", problem.reason), |_| OK.into());
+            console.trail.add(event).await;
+            let relay = async {
+                drop(link.to.send(Message::Control(Control::Start(start?))).await);
+                client.relay(link, Duration::from_secs(console.settings.limits.socket_idle_seconds)).await
+            };
+            let ended = tokio::select! {
+                ended = relay => ended,
+                problem = cut => Err(problem),
+            };
+            if let Err(problem) = ended {
+                client.refuse(problem).await;
+            }
+        });
         Ok(response)
     }
 

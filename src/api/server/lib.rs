@@ -30,11 +30,13 @@ mod import;
 mod limits;
 mod metrics;
 mod openapi;
+mod projects;
 mod router;
 mod rules;
 mod server;
 mod settings;
 mod sign_in;
+mod sockets;
 mod spent;
 mod trail;
 

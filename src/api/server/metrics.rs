@@ -14,6 +14,7 @@ pub(crate) struct Metrics {
     requests: Family<[(&'static str, String); 2], Counter>,
     seconds: Histogram,
     pub(crate) streams: Gauge,
+    pub(crate) sockets: Gauge,
     pub(crate) uploads: Gauge,
     pub(crate) changes: Gauge,
     pub(crate) audit_waiting: Gauge,
@@ -22,13 +23,15 @@ pub(crate) struct Metrics {
 
 impl Metrics {
     pub(crate) fn register(registry: &mut Registry) -> Self {
-        let (requests, streams, uploads, changes, audit_waiting, audit_dropped) = Default::default();
+        let (requests, streams, sockets, uploads, changes, audit_waiting, audit_dropped) = Default::default();
         let seconds = Histogram::new(exponential_buckets(0.001, 4.0, 9));
-        let metrics = Self { requests, seconds, streams, uploads, changes, audit_waiting, audit_dropped };
-        let Self { requests, seconds, streams, uploads, changes, audit_waiting, audit_dropped } = metrics.clone();
+        let metrics = Self { requests, seconds, streams, sockets, uploads, changes, audit_waiting, audit_dropped };
+        let Self { requests, seconds, streams, sockets, uploads, changes, audit_waiting, audit_dropped } =
+            metrics.clone();
         registry.register("bko_console_requests", "Requests to the API that were answered", requests);
         registry.register("bko_console_request_duration_seconds", "Time until an answer of the API begins", seconds);
         registry.register("bko_console_streams", "Streams that are open", streams);
+        registry.register("bko_console_sockets", "Commands, shells, dumps and tunnels that are open", sockets);
         registry.register("bko_console_uploads", "Uploads that are under way", uploads);
         registry.register("bko_console_changes", "Other changes that are under way", changes);
         registry.register("bko_console_audit_waiting", "Audit entries that wait for the database", audit_waiting);

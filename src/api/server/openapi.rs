@@ -90,10 +90,14 @@ fn operation(tag: &str, Endpoint { route, request, response, .. }: &Endpoint, sc
     if let Some(content) = content(*response, schemas) {
         operation["responses"]["200"]["content"] = content;
     }
+    if let (Content::Socket(start), Content::Socket(end)) = (request, response) {
+        operation["responses"] = json!({"101": {"description": "The connection is a WebSocket from here on."}});
+        operation["x-socket"] = json!({"start": start(schemas), "end": end(schemas)});
+    }
     for (status, name, _) in ERRORS {
         let is_possible = match status {
             401 | 403 => route.need != Need::Nothing,
-            408 | 413 => !matches!(request, Content::Nothing),
+            408 | 413 => !matches!(request, Content::Nothing | Content::Socket(_)),
             412 => route.method != Method::GET,
             _ => true,
         };
@@ -116,7 +120,7 @@ fn need(need: Need) -> String {
 
 fn content(content: Content, schemas: &mut SchemaGenerator) -> Option<Value> {
     match content {
-        Content::Nothing => None,
+        Content::Nothing | Content::Socket(_) => None,
         Content::Json(schema) => Some(json!({JSON: {"schema": schema(schemas)}})),
         // OpenAPI 3.1 has no word for the schema of one line. And generators drop an answer of a media type that they
         // do not know, so it is also described as the bytes that it is.

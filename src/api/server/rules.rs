@@ -39,9 +39,10 @@ pub(crate) fn occupant(caller: &Caller) -> &str {
     if caller.grants.is_empty() { "" } else { caller.actor() }
 }
 
-/// What needs no credential changes nothing until a person confirms it, and that is audited.
+/// What needs no credential changes nothing until a person confirms it, and that is audited. A GET with a label is a
+/// socket.
 pub(crate) fn is_change(route: &Route) -> bool {
-    route.method != Method::GET && route.need != Need::Nothing
+    (route.method != Method::GET || route.label.is_some()) && route.need != Need::Nothing
 }
 
 /// Every change, whatever becomes of it, and every refusal. A path that ends in `/check` only previews a change.
@@ -98,6 +99,18 @@ pub(crate) fn add_request(event: &mut AuditEvent, request: &[u8]) {
     let keys: Value = request["set"].as_object().into_iter().flat_map(|set| set.keys().cloned()).collect();
     for (name, value) in [("set", &keys)].into_iter().chain(ASKED.map(|name| (name, &request[name]))) {
         let words = words(value);
+        if !words.is_empty() {
+            event.object.push_str(&format!(" {name}={words}"));
+        }
+    }
+}
+
+/// Adds what a socket was opened for. Of a command that is only the program, since its arguments may hold a secret.
+pub(crate) fn add_start(event: &mut AuditEvent, start: &Value) {
+    let program = Some(&start["command"][0]).filter(|word| word.as_str().is_some_and(|word| !word.starts_with('-')));
+    let asked = ["instance", "input", "replace"].map(|name| (name, &start[name]));
+    for (name, value) in program.map(|word| ("program", word)).into_iter().chain(asked) {
+        let words = bko_base::printable::line(&words(value), 100);
         if !words.is_empty() {
             event.object.push_str(&format!(" {name}={words}"));
         }

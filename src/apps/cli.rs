@@ -5,6 +5,7 @@ mod addons;
 mod archive;
 mod cluster;
 mod config;
+mod credentials;
 mod deploy;
 mod domains;
 mod drains;
@@ -17,12 +18,14 @@ mod logs;
 mod metrics;
 mod one_off;
 mod open;
+mod quota;
 mod releases;
 mod remote;
 mod session;
 mod shell;
 mod store;
 mod terminal;
+mod tunnel;
 mod volumes;
 
 use std::process::ExitCode;
@@ -121,6 +124,9 @@ enum Verb {
         "app deploy -a shop --git https://git.example.org/shop.git  # Build a repository",
     ])]
     Deploy(deploy::DeployArgs),
+    /// List, set and remove the tokens of Git servers and the logins of registries
+    #[command(subcommand)]
+    Credentials(credentials::CredentialVerb),
     /// List builds, or show the steps of one
     Builds {
         /// The build to show
@@ -220,6 +226,9 @@ enum Verb {
     /// Make S3 buckets
     #[command(subcommand)]
     Bucket(addons::bucket::BucketVerb),
+    /// Serve a database or a key-value store at a port of this machine, for your own tools
+    #[command(examples = ["app tunnel db -a shop  # Print a URL for psql or any other client, until Ctrl-C"])]
+    Tunnel(tunnel::TunnelArgs),
     /// Give the app the variables of an add-on, by a new release
     Attach {
         #[command(flatten)]
@@ -250,6 +259,8 @@ enum Verb {
         #[arg(long)]
         revoke: bool,
     },
+    /// Show the project's quota and its use, or set one
+    Quota(quota::QuotaArgs),
     /// Use and clean the bundled registry
     #[command(subcommand)]
     Registry(store::RegistryVerb),
@@ -321,6 +332,7 @@ impl Verb {
             Self::List { kept: true } => kept::list(cli).await,
             Self::Info => inspect::info(cli).await,
             Self::Deploy(args) => deploy::run(cli, args).await,
+            Self::Credentials(verb) => credentials::run(cli, verb).await,
             Self::Builds { number } => inspect::builds(cli, number).await,
             Self::Logs(args) => logs::run(cli, args).await,
             Self::Drains(verb) => drains::run(cli, verb).await,
@@ -340,6 +352,7 @@ impl Verb {
             Self::Pg(verb) => return verb.run(cli).await,
             Self::Redis(verb) => return verb.run(cli).await,
             Self::Bucket(verb) => verb.run(cli).await,
+            Self::Tunnel(args) => tunnel::run(cli, args).await,
             Self::Attach { addon, prefix, replace } => addon.attach(cli, prefix, replace).await,
             Self::Detach(addon) => addon.detach(cli).await,
             Self::Domains(verb) => domains::run(cli, verb).await,
@@ -348,6 +361,7 @@ impl Verb {
             Self::Open(args) => open::run(cli, args).await,
             Self::Destroy(args) => lifecycle::destroy(cli, args).await,
             Self::AllowRoot { revoke } => lifecycle::allow_root(cli, revoke).await,
+            Self::Quota(args) => quota::run(cli, args).await,
             Self::Registry(verb) => store::run(cli, verb).await,
             Self::People(verb) => verb.run(&cli.invocation()).await,
         }

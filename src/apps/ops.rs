@@ -12,12 +12,15 @@ mod cache;
 pub mod cancel;
 mod cause;
 mod change;
+pub(crate) mod claim;
 pub mod config;
 mod context;
+pub mod credentials;
 mod deploy;
 pub mod domains;
 pub mod drains;
 mod event;
+pub(crate) mod exec;
 mod follow;
 pub mod inspect;
 pub mod instances;
@@ -28,6 +31,7 @@ pub mod maintenance;
 pub mod metrics;
 pub mod one_off;
 mod order;
+pub mod quota;
 pub(crate) mod rights;
 pub mod root;
 pub(crate) mod snapshot;
@@ -43,9 +47,7 @@ pub use change::Change;
 #[cfg(test)]
 pub(crate) use context::not_ready_for;
 pub use context::{Context, Outcome};
-pub(crate) use context::{
-    POLL_INTERVAL, SILENCE_TIMEOUT, ask, because, failed, instant, ready, refused, settings, usage,
-};
+pub(crate) use context::{POLL_INTERVAL, ask, because, failed, instant, ready, refused, settings, usage};
 pub use deploy::{Checked, Deploy, Settings};
 pub use event::Event;
 pub(crate) use follow::progress::activity;

@@ -186,6 +186,8 @@ async fn the_verbs_of_apps_use_the_sign_in_unless_a_flag_names_a_cluster() {
     std::fs::write(home.0.path().join("shpyrd.yaml"), "name: shop").unwrap();
     for (line, start) in [
         ("app info", "GET /api/projects/shop"),
+        ("app shell", "GET /api/projects/shop/shell "),
+        ("app run true", "GET /api/projects/shop/run "),
         ("app members list", "GET /api/projects/shop/members?"),
         ("app -a blog members set a@x.org user", "POST /api/projects/blog/members "),
         ("members set ops platform-admin --platform", "POST /api/workspace/grants "),
@@ -195,9 +197,7 @@ async fn the_verbs_of_apps_use_the_sign_in_unless_a_flag_names_a_cluster() {
         assert!(mock.take()[0].starts_with(start), "{line}");
     }
     home.expect("app info --kubeconfig absent", &[], 1, "absent").await;
-    for line in ["app shell", "app run true", "app registry collect"] {
-        home.expect(line, &[], 2, "needs a kubeconfig").await;
-    }
+    home.expect("app registry collect", &[], 2, "needs a kubeconfig").await;
     assert_eq!(mock.take().len(), 0);
 }
 

@@ -2,6 +2,7 @@
 //! IO: a console's watches of all Apps and of their namespaces.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, SystemTime};
 
@@ -26,6 +27,8 @@ const FILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Console {
     pub(super) client: Client,
+    /// How many projects a person may create who is no platform-admin. None for any number.
+    pub(super) max_projects: Option<NonZeroUsize>,
     process: Process,
     /// By project, while somebody follows its logs.
     listings: Mutex<BTreeMap<String, Weak<Listing>>>,
@@ -54,7 +57,8 @@ pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let of_projects = Source { labels: Some(label::APP.into()), ..Source::of::<Namespace>() };
     let (namespaces, watch_namespaces) = Watched::start(&client, Cache::new(of_projects));
     let (work, creations) = (future::join(watch_apps, watch_namespaces).map(drop), Creations(client.clone()));
-    let console = Console::new(client, Process::Server { apps, namespaces });
+    let max_projects = serde_json::from_value(host.settings["maxProjects"].clone())?;
+    let console = Console { max_projects, ..Console::new(client, Process::Server { apps, namespaces }) };
     let part = Running { work: work.boxed(), projects: Some(Arc::new(creations)), ..Running::new(console) };
     Ok(if host.settings["edge"] == true { bko_apps_console::with_edge(part, host.server, host.registry) } else { part })
 }
@@ -93,7 +97,7 @@ impl Projects for Creations {
 
 impl Console {
     fn new(client: Client, process: Process) -> Self {
-        Self { client, process, listings: Mutex::default(), snapshots: Snapshots::default() }
+        Self { client, max_projects: None, process, listings: Mutex::default(), snapshots: Snapshots::default() }
     }
 
     /// The way to the endpoints for somebody who has a kubeconfig.

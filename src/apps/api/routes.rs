@@ -7,6 +7,9 @@ macro_rules! answers {
     ($handler:path) => {
         |call| futures::TryFutureExt::map_err($handler(call), bko_api::problem)
     };
+    ($handler:path, socket) => {
+        |call, start, socket| futures::TryFutureExt::map_err($handler(call, start, socket), bko_api::problem)
+    };
     ($handler:path, body) => {
         |call, body| futures::TryFutureExt::map_err($handler(call, body), bko_api::problem)
     };
@@ -14,11 +17,15 @@ macro_rules! answers {
 
 mod addons;
 mod changes;
+mod credentials;
 mod drains;
 mod kept;
+mod launcher;
 mod metrics;
 mod projects;
+mod quota;
 mod resources;
+mod sockets;
 mod streams;
 mod views;
 
@@ -43,6 +50,10 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         drains::endpoints,
         metrics::endpoints,
         views::endpoints,
+        sockets::endpoints,
+        credentials::endpoints,
+        quota::endpoints,
+        launcher::endpoints,
     ];
     files.into_iter().flat_map(|of_file| of_file()).collect()
 }
@@ -92,14 +103,18 @@ mod tests {
     #[test]
     fn a_viewer_changes_nothing_and_a_project_is_named_by_its_path() {
         for Endpoint { route, .. } in endpoints() {
-            let Route { method, path, id, need, .. } = route;
+            let Route { method, path, id, need, label, .. } = route;
             match need {
                 Need::Project(right) => {
-                    assert!(path.contains("{project}") && (method == Method::GET || right != View), "{id}")
+                    let is_read = method == Method::GET && label.is_none();
+                    assert!(path.contains("{project}") && (is_read || right != View), "{id}")
                 }
                 Need::Platform(right) => assert_eq!(right, ManagePlatform, "{id}"),
                 _ if path.starts_with("/api/kept-projects") => assert_eq!(need, Need::SignIn, "{id}"),
-                _ => assert!(need == Need::SignIn && ["listProjects", "listSizes"].contains(&id), "{id}"),
+                _ => assert!(
+                    need == Need::SignIn && ["listProjects", "listSizes", "listOpenableApps"].contains(&id),
+                    "{id}"
+                ),
             }
         }
     }

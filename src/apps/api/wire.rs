@@ -2,6 +2,8 @@
 
 mod addons;
 mod changes;
+mod credentials;
+mod sockets;
 mod streams;
 
 use std::collections::BTreeMap;
@@ -14,6 +16,8 @@ use serde::{Deserialize, Serialize};
 
 pub use self::addons::*;
 pub use self::changes::*;
+pub use self::credentials::*;
+pub use self::sockets::*;
 pub use self::streams::*;
 use super::view::Situation;
 use crate::ops::Event;

@@ -2,6 +2,7 @@
 
 pub(super) mod bucket;
 mod disagreement;
+mod export;
 mod import;
 pub(super) mod postgres;
 pub(super) mod redis;
@@ -11,9 +12,7 @@ pub(super) mod switch;
 use std::time::Duration;
 
 use bko_apps_core::bindings::AddonKind;
-use bko_engine::cli::exit::{Code, Failure};
 use bko_runtime::duration::at_most_an_hour;
-use bko_runtime::os::Stops;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
@@ -21,10 +20,9 @@ use super::follow::ChangeArgs;
 use super::session::Cli;
 use super::{remote, terminal};
 use crate::api::Backend;
+use crate::api::wire::CommandStart;
 use crate::ops::addons::Resource;
-use crate::ops::addons::server::Server;
 use crate::ops::addons::spec::Wanted;
-use crate::ops::one_off::Input;
 use crate::ops::{Order, Outcome, failed, instant, usage};
 
 #[derive(Subcommand)]
@@ -153,27 +151,19 @@ impl WaitArgs {
 
 impl ClientArgs {
     /// Returns the client's exit code.
-    async fn run(self, cli: &Cli, kind: AddonKind, verb: &str) -> Outcome<u8> {
-        let ctx = &cli.open_in_cluster(verb).await?;
-        let (server, input) = (Server::of(ctx, kind, &self.name).await?, terminal::detect(!cli.json));
-        let command = server.client(self.arguments);
-        let command = if input == Input::Terminal { remote::sized(command) } else { command };
-        let mut stops = Stops::listen()?;
-        let code = tokio::select! {
-            end = remote::exec(cli, ctx, (&server.pod, Some(server.container.clone())), command, input) => end?.tell(),
-            _ = stops.next() => return Err(Failure::silent(Code::Interrupted)),
-        };
-        if cli.json {
-            cli.show(&json!({"kind": kind, "name": self.name, "pod": server.pod, "exitCode": code}), "")?;
-        }
-        Ok(u8::try_from(code).unwrap_or(1))
+    async fn run(self, cli: &Cli, kind: AddonKind) -> Outcome<u8> {
+        let call = cli.open().await?.call("openClient", &[kind.name(), &self.name])?;
+        let start =
+            CommandStart { command: self.arguments, input: terminal::detect(!cli.json), ..CommandStart::default() };
+        let end = remote::run(cli, call, start, None).await?;
+        remote::conclude(cli, &end, json!({"kind": kind, "name": self.name}))
     }
 }
 
 impl BindingArgs {
     pub(super) async fn attach(self, cli: &Cli, prefix: Option<String>, replace: Option<String>) -> Outcome {
         let app = &cli.open().await?;
-        let (kind, name) = (self.kind(app, "exists", Resource::exists).await?, self.name.clone());
+        let (kind, name) = (kind_of(app, &self.name, self.kind, "exists", Resource::exists).await?, self.name.clone());
         let (said, order) = match replace {
             Some(old) => (
                 format!("Attached {kind} {name} in place of {old}, {}", switch::KEPT),
@@ -186,7 +176,7 @@ impl BindingArgs {
 
     pub(super) async fn detach(self, cli: &Cli) -> Outcome {
         let app = &cli.open().await?;
-        let kind = self.kind(app, "is attached", |one| one.attached).await?;
+        let kind = kind_of(app, &self.name, self.kind, "is attached", |one| one.attached).await?;
         let said = format!("Detached {kind} {}. It runs on, and keeps its data", self.name);
         self.submit(cli, app, Order::Detach(kind, self.name.clone()), said).await
     }
@@ -195,16 +185,22 @@ impl BindingArgs {
         let said = disagreement::after(app, &order, said);
         self.change.submit(cli, app, order, instant(), Some(&said)).await
     }
+}
 
-    async fn kind(&self, app: &Backend, that: &str, fits: fn(&Resource) -> bool) -> Outcome<AddonKind> {
-        if let Some(kind) = self.kind {
-            return Ok(kind);
-        }
-        let (name, all) = (&self.name, app.addons().await?);
-        match Vec::from_iter(all.iter().filter(|one| one.name == *name && fits(one)))[..] {
-            [only] => Ok(only.kind),
-            [] => Err(failed(format!("no add-on \"{name}\" {that}")).hint("`bko-install app info` lists them")),
-            _ => Err(usage(format!("several add-ons are named \"{name}\"")).hint("pass --kind")),
-        }
+/// The kind that was given, or else that of the one add-on of this name that fits.
+pub(super) async fn kind_of(
+    app: &Backend,
+    name: &str,
+    given: Option<AddonKind>,
+    that: &str,
+    fits: fn(&Resource) -> bool,
+) -> Outcome<AddonKind> {
+    if let Some(kind) = given {
+        return Ok(kind);
+    }
+    match Vec::from_iter(app.addons().await?.iter().filter(|one| one.name == name && fits(one)))[..] {
+        [only] => Ok(only.kind),
+        [] => Err(failed(format!("no add-on \"{name}\" {that}")).hint("`bko-install app info` lists them")),
+        _ => Err(usage(format!("several add-ons are named \"{name}\"")).hint("pass --kind")),
     }
 }

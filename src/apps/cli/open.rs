@@ -4,13 +4,13 @@ use std::io::IsTerminal as _;
 
 use bko_apps_core::project;
 use bko_apps_core::validate::WEB;
-use bko_runtime::os::Stops;
-use bko_runtime::port_forward::{self, Tunnel};
 use clap::Args;
 use serde_json::json;
 
 use super::session::Cli;
-use crate::ops::{Context, Outcome, ask, domains, failed, instances};
+use super::tunnel;
+use crate::api::Backend;
+use crate::ops::{Outcome, domains, failed};
 
 /// It is taken if it is free, so that the address stays the same.
 const PORT: u16 = 8080;
@@ -35,7 +35,7 @@ pub(super) async fn run(cli: &Cli, args: OpenArgs) -> Outcome {
             }
             show(cli, &url)
         }
-        None if args.port.is_some() || is_person(cli) => forward(cli, args.port).await,
+        None if args.port.is_some() || is_person(cli) => forward(cli, app, args.port).await,
         // A script would wait for ever.
         None => {
             let service = project::workload(app.name(), WEB);
@@ -66,24 +66,10 @@ fn show(cli: &Cli, url: &str) -> Outcome {
     Ok(())
 }
 
-async fn forward(cli: &Cli, port: Option<u16>) -> Outcome {
-    let ctx = &cli.open_in_cluster("serving the app at a port of this machine").await?;
-    ctx.may_stream("portforward").await?;
-    instances::web(ctx).await?;
-    let listener = port_forward::listen(port, PORT).await?;
-    let mut stops = Stops::listen()?;
+async fn forward(cli: &Cli, app: &Backend, port: Option<u16>) -> Outcome {
+    let call = || app.call("connectToApp", &[]);
+    let listener = tunnel::listen(cli, call()?, port, PORT).await?;
     cli.say("The app is served at this address of your machine until you press Ctrl-C:");
     show(cli, &format!("http://{}", listener.local_addr()?))?;
-    let warn = |error| cli.say(&format!("warning: {error}"));
-    let open = || async { tunnel(ctx).await.map_err(|failure| failure.error.map(warn)).ok() };
-    tokio::select! {
-        () = port_forward::serve(&listener, open) => Ok(()),
-        _ = stops.next() => Ok(()),
-    }
-}
-
-/// Each connection looks for an instance, so that the address outlasts a deploy.
-async fn tunnel(ctx: &Context) -> Outcome<Tunnel> {
-    let (pod, port) = instances::web(ctx).await?;
-    ask(format!("reach pod {pod}"), Tunnel::open(&ctx.api(), &pod, port)).await
+    tunnel::serve(cli, &listener, call).await
 }

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::file;
 use crate::api::{Backend, Connection};
-use crate::ops::{Context, Event, Outcome, usage};
+use crate::ops::{Event, Outcome, usage};
 
 /// The flags of every verb.
 #[derive(Clone)]
@@ -67,12 +67,6 @@ impl Cli {
         self.connect().await?.open(&name, self.events())
     }
 
-    /// The app in its [`Self::cluster`].
-    pub(super) async fn open_in_cluster(&self, what: &str) -> Outcome<Context> {
-        let name = self.name(None)?;
-        Context::new(self.cluster(what).await?, &name, self.events())
-    }
-
     /// The app is that of `--app`, else this one, else that of the current folder.
     fn name(&self, name: Option<String>) -> Outcome<String> {
         let name = self.app.clone().or(name).map_or_else(of_folder, |name| Ok(Some(name)))?;
@@ -82,7 +76,7 @@ impl Cli {
         Ok(name)
     }
 
-    fn events(&self) -> impl Fn(Event) + Send + Sync + 'static {
+    pub(super) fn events(&self) -> impl Fn(Event) + Send + Sync + 'static {
         let cli = self.clone();
         move |event| match event {
             // What is left behind is said in spite of --quiet.

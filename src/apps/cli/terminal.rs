@@ -1,12 +1,11 @@
 //! The user's standard input, and the terminal that it may be. Shell.
 
-use std::cell::Cell;
 use std::io::{self, IsTerminal as _, Read as _};
 
+use bko_api_client::SessionInput;
 use bko_engine::cli::report::complain;
 use rustix::fs::{FileType, fstat};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
-use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::ops::one_off::Input;
 use crate::ops::{Outcome, refused};
@@ -75,12 +74,11 @@ impl Drop for Raw {
     }
 }
 
-/// Copies standard input to its end, or until nobody takes it, and closes `to`. `is_partial` holds from
-/// the first byte to the last.
+/// Copies standard input to its end, or until nobody takes it.
 ///
 /// # Errors
-/// Standard input cannot be read. `to` then stays open, so that a part is not taken for the whole.
-pub(super) async fn pass_input(mut to: impl AsyncWrite + Unpin, is_partial: &Cell<bool>) -> io::Result<()> {
+/// Standard input cannot be read. It is then not ended, so that a part is not taken for the whole.
+pub(super) async fn pass_input(to: &SessionInput) -> io::Result<()> {
     let (sender, mut chunks) = tokio::sync::mpsc::channel(4);
     // The runtime would wait for a read of its own, and so the command would end only with the next key.
     std::thread::spawn(move || {
@@ -102,25 +100,10 @@ pub(super) async fn pass_input(mut to: impl AsyncWrite + Unpin, is_partial: &Cel
         }
     });
     while let Some(chunk) = chunks.recv().await {
-        is_partial.set(true);
-        if to.write_all(&chunk?).await.is_err() {
+        if !to.send(chunk?).await {
             return Ok(());
         }
     }
-    is_partial.set(false);
-    drop(to.shutdown().await);
+    to.end().await;
     Ok(())
-}
-
-/// Returns when standard input has a byte, and never if it is empty.
-pub(super) async fn first_byte() {
-    let (to, mut from) = tokio::io::duplex(1);
-    let passing = async {
-        drop(pass_input(to, &Cell::default()).await);
-        std::future::pending().await
-    };
-    tokio::select! {
-        Ok(_) = from.read_u8() => {}
-        () = passing => {}
-    }
 }

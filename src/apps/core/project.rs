@@ -333,7 +333,7 @@ pub fn forwarder_access(app: &str) -> [Value; 2] {
 /// The Role and the RoleBinding that open a project to the console.
 pub const CONSOLE_ROLE: &str = "bko-console";
 
-/// The console's Role in a project. It starts no pod and enters none. Its admission policy allows no further rule.
+/// The console's Role in a project, and only there may it start or enter a pod. Its admission policy allows no further rule.
 pub const CONSOLE: &[Rule] = role![
     (GROUP, "apps", &["get", "list", "create", "update", "patch", "delete"]),
     (GROUP, "builds", &["get", "list"]),
@@ -343,9 +343,12 @@ pub const CONSOLE: &[Rule] = role![
     (GROUP, "logdrains", &["get", "list", "create", "delete"]),
     ("", "secrets", &["get", "list", "create", "update", "delete"]),
     ("", "configmaps", &["get", "create", "patch"]),
-    ("", "pods", &["get", "list"]),
+    ("", "pods", &["get", "list", "create", "delete"]),
     ("", "pods/log", &["get"]),
-    ("", "resourcequotas", &["create", "patch"]),
+    ("", "pods/attach", &["get", "create"]),
+    ("", "pods/exec", &["get", "create"]),
+    ("", "pods/portforward", &["get", "create"]),
+    ("", "resourcequotas", &["get", "create", "patch"]),
     ("networking.k8s.io", "networkpolicies", &["create", "patch"]),
     // `destroy` looks for what others keep in the namespace.
     ("", "persistentvolumeclaims", &["list"]),

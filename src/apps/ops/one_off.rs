@@ -1,10 +1,14 @@
 //! A pod of the live release that runs one command. Shell.
 
+pub(crate) mod attend;
+
 use bko_apps_core::api::Release;
 use bko_apps_core::render;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, PostParams};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, ask, failed, instant, unless};
 use super::instances::state;
@@ -20,9 +24,12 @@ pub(crate) fn in_shell(script: &str, arguments: Vec<String>) -> Vec<String> {
 }
 
 /// What a command in the cluster gets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "CommandInput")]
 pub enum Input {
     /// No input.
+    #[default]
     None,
     /// The bytes of a pipe or a file, or lines as they are typed.
     Stream,

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bko_api::Reason;
-use bko_apps_core::api::Postgres;
 use bko_apps_core::project;
+use k8s_openapi::api::core::v1::ResourceQuota;
 
 use super::context::{Context, Outcome, ask, because, no_app, unless};
 use super::lifecycle::{apply, namespace, outlast_deletion};
@@ -50,9 +50,9 @@ async fn bind(ctx: &Context) -> Outcome {
     Err(failure.hint("`bko-install cluster init` restores its rights"))
 }
 
-/// It asks about a database, which the console may read neither in the whole cluster nor by an earlier version's Role.
+/// It asks about a quota, which the console may read neither in the whole cluster nor by an earlier version's Role.
 async fn is_admitted(ctx: &Context) -> Outcome<bool> {
-    let databases = ctx.api::<Postgres>();
-    let answer = unless(403, databases.get_metadata_opt("any"));
+    let quotas = ctx.api::<ResourceQuota>();
+    let answer = unless(403, quotas.get_metadata_opt("any"));
     Ok(ask(format!("look into namespace {}", ctx.namespace), answer).await?.is_some())
 }

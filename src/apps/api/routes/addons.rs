@@ -47,7 +47,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 }
 
 /// The add-on of the path.
-fn named(call: &Call) -> Outcome<(AddonKind, &str)> {
+pub(super) fn named(call: &Call) -> Outcome<(AddonKind, &str)> {
     let kind = call.parameter("kind").parse().map_err(|why| because(Reason::NotFound, format!("kind: {why}")))?;
     Ok((kind, call.parameter("name")))
 }

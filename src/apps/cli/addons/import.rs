@@ -3,14 +3,17 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bko_api_client::{Received, Session};
 use bko_apps_core::bindings::AddonKind::Postgres;
 use clap::Args;
+use futures::TryStreamExt as _;
 use serde_json::json;
 
 use crate::api::Backend;
+use crate::api::wire::{DumpFormat, ImportEnd, ImportStart};
+use crate::cli::remote;
 use crate::cli::session::Cli;
-use crate::ops::addons::import::{self, Dump};
-use crate::ops::addons::server::Server;
+use crate::ops::addons::import::{ALL_OR_NOTHING, Dump};
 use crate::ops::{Outcome, refused, usage};
 
 /// How long the backup before an import may take to begin.
@@ -32,15 +35,18 @@ pub(in crate::cli) struct ImportArgs {
 
 pub(super) async fn run(cli: &Cli, args: ImportArgs) -> Outcome {
     let (name, replace, no_backup) = (args.name, args.replace, args.no_backup);
-    let ctx = &cli.open_in_cluster("`app pg import`").await?;
-    let (app, server) = (&Backend::Cluster(ctx.clone()), Server::of(ctx, Postgres, &name).await?);
-    let dump = open(&args.file)?;
+    let (app, dump) = (&cli.open().await?, open(&args.file)?);
+    let format = if dump.is_archive() { DumpFormat::Custom } else { DumpFormat::Plain };
+    let mut session =
+        app.call("importDatabase", &[Postgres.name(), &name])?.connect(&ImportStart { format, replace }).await?;
+    // A database that cannot take the dump is not backed up for it.
+    while !matches!(remote::next::<ImportEnd>(cli, &mut session).await?, Received::Ready(_)) {}
     let backs_up = !no_backup && app.addon(Postgres, &name).await?.has_backup_location();
     let before = if replace && backs_up { Some(back_up(cli, app, &name).await?) } else { None };
     if replace && !backs_up && !no_backup {
         cli.say(&format!("warning: the installation has no backup location, so {name} is replaced without a backup"));
     }
-    let imported = import::load(ctx, &server, dump, replace).await?;
+    let imported = remote::attend(session, async |session| send(cli, session, dump).await).await?;
     let after = if backs_up { ask_for_backup(cli, app, &name).await } else { None };
     let size = bko_base::quantity::size(imported.bytes);
     let json = json!({
@@ -48,6 +54,31 @@ pub(super) async fn run(cli: &Cli, args: ImportArgs) -> Outcome {
         "backupBefore": before, "backupRequest": after,
     });
     cli.show(&json, &format!("Imported {size} into {name}. All of it belongs to the app's user."))
+}
+
+/// The dump is read, unpacked and checked on this machine, so the console holds no more of it than it passes on.
+async fn send(cli: &Cli, session: &mut Session, dump: Dump) -> Outcome<ImportEnd> {
+    let (input, mut chunks) = (session.input(), dump.chunks());
+    let sent = async {
+        while let Some(chunk) = chunks.try_next().await? {
+            if !input.send(chunk).await {
+                return Ok(());
+            }
+        }
+        input.end().await;
+        Outcome::Ok(())
+    };
+    let ended = async {
+        loop {
+            if let Received::End(end) = remote::next(cli, session).await? {
+                return Outcome::Ok(end);
+            }
+        }
+    };
+    tokio::select! {
+        Err(fault) = sent => Err(fault.hint("nothing was changed")),
+        ended = ended => ended.map_err(|failure| if failure.hint.is_some() { failure } else { failure.hint(ALL_OR_NOTHING) }),
+    }
 }
 
 fn open(path: &Path) -> Outcome<Dump> {

@@ -7,6 +7,7 @@ use bko_apps_core::bindings::AddonKind::Postgres;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
+use super::export::{self, ExportArgs};
 use super::import::{self, ImportArgs};
 use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, shown, switch, wanted};
 use crate::cli::file;
@@ -60,6 +61,8 @@ pub(in crate::cli) enum PostgresVerb {
     Restore(RestoreArgs),
     /// Load a dump, in one transaction
     Import(ImportArgs),
+    /// Write a dump of it to a file
+    Export(ExportArgs),
     #[command(flatten)]
     Shared(SharedVerb),
 }
@@ -150,7 +153,7 @@ impl PostgresVerb {
                 let wanted = Wanted { backup_url, backup_ca, ..settings.wanted(json!({}))? };
                 settings.wait.update(cli, Postgres, &settings.server.name, wanted).await
             }
-            Self::Psql(args) => return args.run(cli, Postgres, "`app pg psql`").await,
+            Self::Psql(args) => return args.run(cli, Postgres).await,
             Self::Backups { name } => backups(cli, &name).await,
             Self::Backup { name, wait } => back_up(cli, &name, &wait).await,
             Self::Restore(RestoreArgs { name, new, to, backup, skip_errors, version, storage, switch, wait }) => {
@@ -164,6 +167,7 @@ impl PostgresVerb {
                 }
             }
             Self::Import(args) => import::run(cli, args).await,
+            Self::Export(args) => export::run(cli, args).await,
             Self::Shared(verb) => verb.run(cli, Postgres).await,
         }
         .map(|()| 0)

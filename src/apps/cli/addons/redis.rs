@@ -57,7 +57,7 @@ impl RedisVerb {
             Self::Update(Settings { server, storage, wait }) => {
                 wait.update(cli, Redis, &server.name, wanted(json!({"size": server.size, "storage": storage}))).await
             }
-            Self::Cli(args) => return args.run(cli, Redis, "`app redis cli`").await,
+            Self::Cli(args) => return args.run(cli, Redis).await,
             Self::Shared(verb) => verb.run(cli, Redis).await,
         }
         .map(|()| 0)

@@ -9,7 +9,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bko_engine::cli::exit::Failure;
+use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
+use futures::stream::{self, BoxStream, StreamExt as _};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::AttachParams;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -22,6 +24,9 @@ use super::server::Server;
 use crate::ops::context::{Context, Outcome, ask, failed, usage};
 use crate::ops::event::Event;
 
+/// The hint for an import whose end is not known.
+pub(crate) const ALL_OR_NOTHING: &str =
+    "the import is one transaction, so the database has all of it or nothing; look, and try again";
 const LOAD: &str = include_str!("import/import.sh");
 const CHUNK: usize = 64 << 10;
 /// Bytes between two reports of progress.
@@ -30,7 +35,7 @@ const STRIDE: u64 = 64 << 20;
 const GRACE: Duration = Duration::from_secs(5);
 
 type Input = Box<dyn Read + Send>;
-type Chunks = mpsc::Receiver<Outcome<Vec<u8>>>;
+type Chunks = BoxStream<'static, Outcome<Bytes>>;
 
 /// A dump whose format is known.
 pub struct Dump {
@@ -72,29 +77,35 @@ impl Dump {
         Ok(Self { input, is_archive })
     }
 
-    /// Reads in a thread, since the runtime would wait for a read of its own. A fault is the last item.
-    /// Whole SQL is followed by its commit and by `after_commit`.
-    fn chunks(self, after_commit: String) -> Chunks {
+    pub(crate) fn is_archive(&self) -> bool {
+        self.is_archive
+    }
+
+    /// Reads in a thread, since the runtime would wait for a read of its own. Only a whole dump ends without a fault.
+    pub(crate) fn chunks(self) -> Chunks {
         let (sender, chunks) = mpsc::channel(4);
         std::thread::spawn(move || {
             let mut input = BufReader::with_capacity(CHUNK, self.input);
             let mut script = (!self.is_archive).then(Script::default);
             loop {
-                let (chunk, is_last) = match next(&mut input, script.as_mut(), &after_commit) {
-                    Ok((chunk, is_last)) => (Ok(chunk), is_last),
-                    Err(failure) => (Err(failure), true),
-                };
-                if sender.blocking_send(chunk).is_err() || is_last {
+                let read = next(&mut input, script.as_mut());
+                let is_last = !matches!(read, Ok((_, false)));
+                if sender.blocking_send(read).is_err() || is_last {
                     return;
                 }
             }
         });
-        chunks
+        let chunks = stream::try_unfold(Some(chunks), |chunks| async {
+            let Some(mut chunks) = chunks else { return Ok(None) };
+            let (chunk, is_last) = chunks.recv().await.ok_or_else(|| failed("the dump was not read to its end"))??;
+            Outcome::Ok(Some((chunk.into(), (!is_last).then_some(chunks))))
+        });
+        chunks.boxed()
     }
 }
 
 /// What to send next, and whether that is all.
-fn next(input: &mut BufReader<Input>, script: Option<&mut Script>, after_commit: &str) -> Outcome<(Vec<u8>, bool)> {
+fn next(input: &mut BufReader<Input>, script: Option<&mut Script>) -> Outcome<(Vec<u8>, bool)> {
     let (mut chunk, mut line) = (Vec::new(), Vec::new());
     let Some(script) = script else {
         let count = input.take(CHUNK as u64).read_to_end(&mut chunk).map_err(unreadable)?;
@@ -104,12 +115,18 @@ fn next(input: &mut BufReader<Input>, script: Option<&mut Script>, after_commit:
         line.clear();
         if input.take(script::LONGEST as u64 + 1).read_until(b'\n', &mut line).map_err(unreadable)? == 0 {
             script.end().map_err(usage)?;
-            chunk.extend(format!("\nCOMMIT;\n{after_commit}").bytes());
+            // A script that is all left out is still a dump.
+            chunk.push(b'\n');
             return Ok((chunk, true));
         }
         script.line(&line, &mut chunk).map_err(usage)?;
     }
     Ok((chunk, false))
+}
+
+/// SQL is followed by its commit and by `after_commit`. Whoever sends it stops at a fault, and so never gets there.
+fn committed(chunks: Chunks, is_archive: bool, after_commit: &str) -> Chunks {
+    chunks.chain(stream::iter((!is_archive).then(|| Ok(format!("\nCOMMIT;\n{after_commit}").into())))).boxed()
 }
 
 /// The same as [`load`]. Returns the bytes that were sent.
@@ -120,7 +137,20 @@ pub async fn import(ctx: &Context, server: &Server, dump: Dump, replace: bool) -
 /// Loads it, with its settings. With `replace`, all that the database holds is dropped first; without, it must have no
 /// table.
 pub async fn load(ctx: &Context, server: &Server, dump: Dump, replace: bool) -> Outcome<Imported> {
-    let Exchange { sent, fault, answer, errors, has_ended } = exchange(ctx, server, dump, replace).await?;
+    let is_archive = dump.is_archive;
+    load_chunks(ctx, server, dump.chunks(), is_archive, replace).await
+}
+
+/// The same for what [`Dump::chunks`] gives, here or on another machine.
+pub(crate) async fn load_chunks(
+    ctx: &Context,
+    server: &Server,
+    chunks: Chunks,
+    is_archive: bool,
+    replace: bool,
+) -> Outcome<Imported> {
+    let Exchange { sent, fault, answer, errors, has_ended } =
+        exchange(ctx, server, chunks, is_archive, replace).await?;
     let Answer { is_committed, is_analyzed, notices, mut warnings } = answer;
     if !is_committed {
         return Err(match fault {
@@ -138,8 +168,7 @@ pub async fn load(ctx: &Context, server: &Server, dump: Dump, replace: bool) -> 
 }
 
 fn lost(pod: &str) -> Failure {
-    failed(format!("the connection to pod {pod} broke off"))
-        .hint("the import is one transaction, so the database has all of it or nothing; look, and try again")
+    failed(format!("the connection to pod {pod} broke off")).hint(ALL_OR_NOTHING)
 }
 
 /// What went to the pod, and what came back.
@@ -153,8 +182,14 @@ struct Exchange {
     has_ended: bool,
 }
 
-async fn exchange(ctx: &Context, server: &Server, dump: Dump, replace: bool) -> Outcome<Exchange> {
-    let (format, after_commit) = (if dump.is_archive { "archive" } else { "sql" }, protocol::after_commit(replace));
+async fn exchange(
+    ctx: &Context,
+    server: &Server,
+    chunks: Chunks,
+    is_archive: bool,
+    replace: bool,
+) -> Outcome<Exchange> {
+    let (format, after_commit) = (if is_archive { "archive" } else { "sql" }, protocol::after_commit(replace));
     let command = server.script(LOAD, vec![format.into(), after_commit.clone(), FAILED.into()]);
     let params = AttachParams::default().container(&server.container).stdin(true).max_stdin_buf_size(CHUNK);
     let (pod, pods) = (&server.pod, ctx.api::<Pod>());
@@ -166,7 +201,13 @@ async fn exchange(ctx: &Context, server: &Server, dump: Dump, replace: bool) -> 
     let status = {
         let feeding = async {
             let begin = protocol::begin(replace);
-            let fed = given_up.run_until_cancelled(feed(ctx, &begin, dump.chunks(after_commit), &mut stdin, &mut sent));
+            let fed = given_up.run_until_cancelled(feed(
+                ctx,
+                &begin,
+                committed(chunks, is_archive, &after_commit),
+                &mut stdin,
+                &mut sent,
+            ));
             fault = fed.await.and_then(Result::err);
             // Dropping it would not end the input. After a fault, that end makes the pod take back what it has loaded.
             drop(stdin.shutdown().await);
@@ -203,7 +244,7 @@ async fn feed(
     if to.write_all(begin.as_bytes()).await.is_err() {
         return Ok(());
     }
-    while let Some(chunk) = chunks.recv().await {
+    while let Some(chunk) = chunks.next().await {
         let chunk = chunk?;
         if to.write_all(&chunk).await.is_err() {
             break;
@@ -234,8 +275,9 @@ mod tests {
 
     /// All that would be sent, and whether a fault has ended it.
     fn sent(bytes: Vec<u8>) -> (String, bool) {
-        let (mut chunks, mut all) = (Dump::open(Cursor::new(bytes)).unwrap().chunks("after".into()), Vec::new());
-        while let Some(chunk) = chunks.blocking_recv() {
+        let (dump, mut all) = (Dump::open(Cursor::new(bytes)).unwrap(), Vec::new());
+        let is_archive = dump.is_archive;
+        for chunk in futures::executor::block_on_stream(committed(dump.chunks(), is_archive, "after")) {
             let Ok(chunk) = chunk else { return (String::from_utf8(all).unwrap(), true) };
             all.extend(chunk);
         }
@@ -248,7 +290,7 @@ mod tests {
         let mut gzip = GzEncoder::new(Vec::new(), flate2::Compression::fast());
         gzip.write_all(sql.as_bytes()).unwrap();
         let gzip = gzip.finish().unwrap();
-        assert!(sent(gzip.clone()) == (format!("{sql}\nCOMMIT;\nafter"), false));
+        assert!(sent(gzip.clone()) == (format!("{sql}\n\nCOMMIT;\nafter"), false));
         let (part, has_failed) = sent(gzip[..gzip.len() - 4].to_vec());
         assert!(has_failed && part.starts_with("INSERT") && !part.contains("COMMIT"));
     }

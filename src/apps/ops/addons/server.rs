@@ -3,12 +3,12 @@
 use bko_api::Reason;
 use bko_apps_addons_core::postgres::Provider;
 use bko_apps_addons_core::redis;
-use bko_apps_core::api::{PostgresSpec, PostgresStatus};
+use bko_apps_core::api::{AddonStatus, PostgresSpec, PostgresStatus};
 use bko_apps_core::bindings::AddonKind;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt as _;
 
-use super::get;
+use super::{Resource, get};
 use crate::ops::context::{Context, Outcome, because, refused};
 use crate::ops::one_off::in_shell;
 
@@ -27,19 +27,39 @@ pub struct Server {
     prelude: &'static str,
 }
 
+/// An add-on that is ready and runs in its project, and who runs it.
+async fn ready(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<(Resource, Option<Provider>)> {
+    let addon = get(ctx, kind, name).await?;
+    let asked = addon.spec_as::<PostgresSpec>().provider;
+    let provider = Provider::named(addon.status_as::<PostgresStatus>().provider.or(asked).as_deref());
+    if provider == Some(Provider::External) {
+        let hint = "use a client of your own with its URL, or `bko-install app run` if the app's image has one";
+        return Err(refused(format!("{kind} {name} runs elsewhere, so it has no pod to enter")).hint(hint));
+    }
+    if addon.phase != "Ready" {
+        return Err(because(Reason::Refused, format!("{kind} {name} is {}: {}", addon.phase, addon.message)));
+    }
+    Ok((addon, provider))
+}
+
+/// Where a server of this kind listens.
+pub(crate) fn port(kind: AddonKind) -> u16 {
+    if kind == AddonKind::Postgres { 5432 } else { 6379 }
+}
+
+/// The URL that the app has, with its password. That of a database elsewhere stays secret.
+pub(crate) async fn url(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<String> {
+    let secret = ready(ctx, kind, name).await?.0.status_as::<AddonStatus>().credentials_secret;
+    let none = || because(Reason::Unavailable, format!("{kind} {name} has no password yet")).hint("try again");
+    let data = ctx.get::<Secret>(&secret.ok_or_else(none)?).await?.and_then(|secret| secret.data);
+    let url = data.and_then(|mut data| data.remove(if kind == AddonKind::Postgres { "uri" } else { "url" }));
+    url.and_then(|url| String::from_utf8(url.0).ok()).ok_or_else(none)
+}
+
 impl Server {
     /// That of a database or a key-value store that is ready, if the caller may enter it.
     pub async fn of(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Self> {
-        let addon = get(ctx, kind, name).await?;
-        let asked = addon.spec_as::<PostgresSpec>().provider;
-        let provider = Provider::named(addon.status_as::<PostgresStatus>().provider.or(asked).as_deref());
-        if provider == Some(Provider::External) {
-            let hint = "use a client of your own with its URL, or `bko-install app run` if the app's image has one";
-            return Err(refused(format!("{kind} {name} runs elsewhere, so it has no pod to enter")).hint(hint));
-        }
-        if addon.phase != "Ready" {
-            return Err(because(Reason::Refused, format!("{kind} {name} is {}: {}", addon.phase, addon.message)));
-        }
+        let (addon, provider) = ready(ctx, kind, name).await?;
         ctx.may_stream("exec").await?;
         let client = match kind {
             AddonKind::Postgres => "psql",
@@ -58,6 +78,12 @@ impl Server {
     /// The command that starts its client with these arguments.
     pub fn client(&self, arguments: Vec<String>) -> Vec<String> {
         self.script(&format!("exec {} \"$@\"", self.client), arguments)
+    }
+
+    /// The command that writes a dump in a format of `pg_dump`. The built-in server has a user who sees every row.
+    pub(crate) fn dump(&self, format: &str) -> Vec<String> {
+        let user = self.prelude.is_empty().then(|| "--username=bko_dump".to_owned());
+        self.script("exec pg_dump \"$@\"", user.into_iter().chain([format!("--format={format}")]).collect())
     }
 
     pub(super) fn script(&self, text: &str, arguments: Vec<String>) -> Vec<String> {

@@ -1,0 +1,137 @@
+//! A one-off command from its pod's start to its deletion, joined to a socket. Shell.
+//!
+//! Attaching to a container misses what it has printed so far. So without a terminal only the input is attached, and
+//! the output is the log. With one, the container only waits, and the command is started in it.
+
+use std::future::pending;
+
+use bko_api::socket::{CHUNK, Socket, SocketInput, SocketOutput, WindowSize};
+use bko_apps_core::api::Release;
+use bko_base::error::Failure;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::AttachParams;
+use serde_json::json;
+
+use super::{CONTAINER, Input, SHELL, create, delete, start_error, started};
+use crate::ops::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, ask, failed, instant};
+use crate::ops::event::Event;
+use crate::ops::exec::{self, End};
+use crate::ops::{instances, logs};
+
+/// Returns the name of its pod, which is gone by then, and how it ended.
+pub(crate) async fn run(
+    ctx: &Context,
+    release: &Release,
+    command: &[String],
+    (input, size): (Input, Option<WindowSize>),
+    socket: &mut Socket,
+) -> Outcome<(String, End)> {
+    let mut input = allowed(ctx, input, &socket.output).await;
+    loop {
+        let (name, words) = create(ctx, release, command, input).await?;
+        ctx.emit(Event::Notice(format!("Running in pod {name}, release v{}", release.spec.number)));
+        let (words, closed) = (exec::sized(words, size), socket.closed.clone());
+        let result = exec::while_open(closed, attend(ctx, &name, input, words, socket)).await;
+        if delete(ctx, &name).await.is_err() {
+            ctx.emit(Event::CacheWarning(format!(
+                "delete the pod with `kubectl -n {} delete pod {name}`",
+                ctx.namespace
+            )));
+        }
+        if let Some(end) = result? {
+            return Ok((name, end));
+        }
+        ctx.emit(Event::Warning(format!("the image has no {SHELL}, so the command gets no terminal")));
+        input = Input::Stream;
+    }
+}
+
+/// A command still runs for those whose Role is older than these rights.
+async fn allowed(ctx: &Context, input: Input, client: &SocketOutput) -> Input {
+    if input != Input::None
+        && let Err(Failure { error: Some(why), hint, .. }) =
+            ctx.may_stream(if input == Input::Terminal { "exec" } else { "attach" }).await
+    {
+        client.complain(format!("warning: the command gets no input: {why}; {}\n", hint.unwrap_or_default())).await;
+        return Input::None;
+    }
+    input
+}
+
+/// How the command ended. None if the container cannot wait for a terminal.
+async fn attend(
+    ctx: &Context,
+    name: &str,
+    input: Input,
+    command: Vec<String>,
+    socket: &mut Socket,
+) -> Outcome<Option<End>> {
+    started(ctx, name).await?;
+    if let Some(why) = start_error(ctx, name).await {
+        return Ok((input != Input::Terminal).then(|| End::not_started(&why)));
+    }
+    if input == Input::Terminal {
+        return exec::exec(ctx, (name, Some(CONTAINER.into())), command, input, socket).await.map(Some);
+    }
+    let client = &socket.output;
+    client.ready(json!({"input": input})).await;
+    let print = |line: String| async move {
+        client.print(line + "\n").await;
+        Ok(())
+    };
+    let code = tokio::select! {
+        code = logs::to_end(ctx, name, CONTAINER, None, print) => code?,
+        failure = attach(ctx, name, &mut socket.input, client), if input == Input::Stream => return Err(failure),
+    };
+    code.map(|code| Some(End::Code(code)))
+        .ok_or_else(|| failed(format!("pod {name} was stopped before the command ended")))
+}
+
+/// Passes the input on. It returns only if a command that still runs cannot have it.
+async fn attach(ctx: &Context, name: &str, input: &mut SocketInput, client: &SocketOutput) -> Failure {
+    let params = AttachParams::default().container(CONTAINER).stdin(true).stdout(false).stderr(false);
+    let params = params.max_stdin_buf_size(CHUNK);
+    let attached = ask(format!("attach to pod {name}"), ctx.api::<Pod>().attach(name, &params)).await;
+    let is_unread = attached.is_err();
+    let failure = match attached {
+        Err(failure) => failure,
+        Ok(mut process) => {
+            let (status, stdin, mut is_partial) = (process.take_status(), process.stdin(), false);
+            let fed = async { Some(exec::feed(input, stdin?, &mut is_partial).await) };
+            let end = tokio::select! {
+                Some(Err(failure)) = fed => return failure,
+                end = async { status?.await } => end,
+            };
+            match end {
+                Some(status) if status.status.as_deref() != Some("Success") => {
+                    failed(format!("cannot attach to pod {name}: {}", status.message.unwrap_or_default()))
+                }
+                // The runtime closes the command's input when the connection ends.
+                None if is_partial => {
+                    client.complain(format!("warning: pod {name} has not got all of standard input\n")).await;
+                    failed(format!("the connection to pod {name} broke off"))
+                }
+                _ => return pending().await,
+            }
+        }
+    };
+    // A command may end before it has read anything, and its pod tells of that a moment later.
+    let start = instant();
+    while start.elapsed() < SILENCE_TIMEOUT / 2 {
+        let pod = ctx.get::<Pod>(name).await.ok().flatten();
+        if pod.is_some_and(|pod| instances::state(&pod, CONTAINER).is_some_and(|state| state.terminated.is_some())) {
+            return pending().await;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    // A script hands on its own input, which is mostly empty. A proxy without WebSockets must not end its command.
+    if is_unread {
+        if let Some(why) = &failure.error {
+            client.complain(format!("warning: the command gets no input: {why}\n")).await;
+        }
+        if matches!(input.next().await, Ok(None)) {
+            return pending().await;
+        }
+    }
+    failure.hint("if the command needs no input, pass --no-input")
+}

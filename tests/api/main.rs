@@ -5,11 +5,13 @@
 #![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
+mod account;
 mod actors;
 mod apps;
 mod client;
 mod conformance;
 mod console;
+mod credentials;
 mod dashboard;
 mod delivery;
 #[path = "../apps/cluster/export.rs"]
@@ -33,7 +35,9 @@ mod project;
 mod released;
 mod revocation;
 mod secrets;
+mod self_service;
 mod sign_in;
+mod sockets;
 mod store;
 mod upload;
 
@@ -56,6 +60,10 @@ fn main() -> ExitCode {
         people::tests(),
         kept::tests(),
         revocation::tests(),
+        sockets::tests(),
+        credentials::tests(),
+        self_service::tests(),
+        account::tests(),
         operator::tests(),
         store::tests(),
         released::tests(),

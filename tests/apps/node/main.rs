@@ -6,6 +6,7 @@
 mod access;
 mod addons;
 mod archives;
+mod browser;
 mod calls;
 mod console;
 mod doors;
@@ -26,6 +27,7 @@ mod proofs;
 mod registry;
 mod restore;
 mod running;
+mod streams;
 mod terminal;
 mod times;
 mod wayback;
@@ -52,6 +54,8 @@ fn main() -> ExitCode {
         test!(calls::apps_reach_public_addresses_and_nothing_behind_them).guard().serial().only_in(Part::Soak),
         test!(access::no_app_is_more_open_than_its_file_says).limit(limit).guard().serial().only_in(Part::Soak),
         test!(doors::one_source_gives_one_app_by_every_door).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(streams::a_developer_needs_no_kubeconfig).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(browser::a_developer_works_in_a_browser).limit(limit).guard().serial().only_in(Part::Soak),
         test!(console::people_sign_in_to_the_console_and_to_apps).guard().serial().only_in(Part::Soak),
         test!(addons::an_app_keeps_its_row_its_counter_and_its_object)
             .limit(limit)

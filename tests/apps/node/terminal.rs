@@ -8,7 +8,7 @@ use crate::world::{World, mentions, write};
 const APP: &str = "hello";
 
 /// Types once the prompt is there, so that a prompt which is lost fails. Then makes the window smaller.
-const AT_A_TERMINAL: &str = r#"
+pub(crate) const AT_A_TERMINAL: &str = r#"
 cat >../inner <<'END'
 stty rows 33 cols 99; before=$(stty -g); tty >../tty
 bko-install app run -- sh -c 'stty size; printf "name? "; read name; echo "hello $name"
@@ -22,7 +22,7 @@ shows() { until grep -q -e "$1" -e 'code ' ../screen; do sleep 0.1; done; }
   shows resized; printf '\003'; shows 'code '; } | script --quiet --flush --command 'bash ../inner' ../screen
 "#;
 
-const OPEN: &str = r#"
+pub(crate) const OPEN: &str = r#"
 : >../url; bko-install app open --port 0 >../url & trap 'kill $!' EXIT
 until grep -q http ../url; do kill -0 $!; sleep 0.1; done
 cat ../url; for round in 1 2; do curl --fail --silent --show-error "$(cat ../url)"; done

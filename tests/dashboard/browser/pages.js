@@ -7,6 +7,12 @@ import { Console, email } from "./kit/console.js";
 import { everyPageWasChecked } from "./kit/coverage.js";
 import { ask, eventually, given, lacks, mentions, tell } from "./kit/story.js";
 import { Visitor } from "./kit/visitor.js";
+import account from "./pages/account.js";
+import forms from "./pages/forms.js";
+import home from "./pages/home.js";
+import projects from "./pages/projects.js";
+import sources from "./pages/sources.js";
+import terminal from "./pages/terminal.js";
 
 const APP = "/apps/tour";
 const HIDDEN = "canary-config-var-of-the-tour";
@@ -29,6 +35,9 @@ async function send(path, button, fields) {
 async function link(end) {
   return olga.page.locator(`main a[href$="${end}"]`).first().evaluate((link) => link.href);
 }
+
+/** What the steps in `pages/` get, once the owner has made the app. */
+const tour = () => ({ console, app, olga, APP, HIDDEN, visit, send, link });
 
 await tell({
   async "sign in"() {
@@ -137,6 +146,13 @@ await tell({
     for (const step of ["backup", "restore", "detach"]) await visit(`${db}/${step}`, "What will happen");
     await send(`${all}/Redis/cache/delete`, "Delete cache", { name: "cache" });
   },
+
+  ...terminal(tour),
+  ...sources(tour),
+  ...projects(tour),
+  ...account(tour),
+  ...forms(tour),
+  ...home(tour),
 
   async "people, teams, tokens and the audit trail"() {
     await send("/people/new", "Add the person", { email: email("linus"), name: "<i>Linus</i>" });

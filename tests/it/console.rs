@@ -147,6 +147,17 @@ fn the_routing_api_is_told_the_consoles_address_only_where_the_history_is_kept()
 }
 
 #[test]
+fn self_service_is_off_until_values_name_its_creators() {
+    let of = |set: &[&str]| {
+        let settings = settings(&embedded("apps", set).unwrap());
+        json!([settings["creators"], settings["parts"]["apps"]["maxProjects"]])
+    };
+    assert_eq!(of(&[]), json!([{"teams": [], "everybody": false}, null]));
+    let set = ["console.creators.teams=[devs]", "console.creators.everybody=true", "console.creators.maxProjects=3"];
+    assert_eq!(of(&set), json!([{"teams": ["devs"], "everybody": true}, 3]));
+}
+
+#[test]
 fn no_cluster_role_names_secrets_in_any_rendering() {
     let mut seen = BTreeSet::new();
     for profile in PLATFORM.bundle().unwrap().profiles.keys() {

@@ -25,6 +25,7 @@ mod metrics;
 mod projects;
 mod quota;
 mod resources;
+mod settings;
 mod sockets;
 mod streams;
 mod views;
@@ -54,6 +55,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         credentials::endpoints,
         quota::endpoints,
         launcher::endpoints,
+        settings::endpoints,
     ];
     files.into_iter().flat_map(|of_file| of_file()).collect()
 }

@@ -1,7 +1,5 @@
 //! `app config`. Values go in and never come out, not in errors either. Shell.
 
-mod dotenv;
-
 use std::path::{Path, PathBuf};
 
 use bko_apps_core::validate;
@@ -12,7 +10,7 @@ use super::file;
 use super::follow::ChangeArgs;
 use super::session::Cli;
 use crate::ops::config::{self, Changes};
-use crate::ops::{Order, Outcome, instant, usage};
+use crate::ops::{Order, Outcome, dotenv, instant, usage};
 
 #[derive(Args)]
 pub(super) struct ConfigArgs {

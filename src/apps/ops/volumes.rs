@@ -56,13 +56,13 @@ pub async fn delete(ctx: &Context, name: &str) -> Outcome<bool> {
     users.extend(mounting.map(|(process, _)| process));
     if !users.is_empty() {
         let failure = refused(format!("volume {name} is mounted by {}", Vec::from_iter(users).join(", ")));
-        return Err(failure.hint("take it out of shpyrd.yaml, and deploy"));
+        return Err(failure.hint("unmount it in the dashboard, or take it out of shpyrd.yaml, and deploy"));
     }
     version::delete::<Volume>(ctx, &format!("delete volume {name}"), name, DeleteParams::default()).await?;
     Ok(volume.spec.deletion_policy == DeletionPolicy::Retain)
 }
 
-async fn get(ctx: &Context, name: &str) -> Outcome<Volume> {
+pub(super) async fn get(ctx: &Context, name: &str) -> Outcome<Volume> {
     // Other text could lead to another path of the API server.
     let volume = if dns::is_name(name) { ctx.get(name).await? } else { None };
     let none = || because(Reason::NotFound, format!("there is no volume \"{name}\""));

@@ -14,7 +14,7 @@ type Variables = BTreeMap<String, String>;
 type Parsed = Result<Option<(String, String)>, Option<ParseErrorKind>>;
 
 /// The variables, and warnings.
-pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), Fault> {
+pub(crate) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), Fault> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let (mut variables, mut warnings, mut total) = (Variables::new(), Vec::new(), Total::default());
     let mut lines = text.lines().zip(1..);

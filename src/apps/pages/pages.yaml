@@ -173,6 +173,7 @@
 
 - path: /apps/{project}/resources/new
   template: resource-new.html
+  reads: {sizes: listSizes}
   action:
     call:
       operation: createResource

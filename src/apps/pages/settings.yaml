@@ -1,0 +1,105 @@
+- path: /apps/{project}/settings
+  template: settings.html
+  reads: {app: getAppOverview, settings: getAppSettings, volumes: listVolumes}
+
+- path: /apps/{project}/processes/-/new
+  template: process-new.html
+  reads: {app: getAppOverview, settings: getAppSettings, sizes: listSizes}
+  action:
+    requires:
+      give a name and a command: (form.name or '')|trim and (form.command or '')|trim
+      the app has a process type of this name already: not settings.processes|selectattr('name', 'eq', (form.name or '')|trim)|list
+    call:
+      operation: changeProcess
+      path: {process: form.name|trim}
+      body: {command: form.command, size: form.size, schedule: form.schedule}
+    then: &follow url('/apps', path.project, 'changes', answer.handle) if app.isDeployed else url('/apps', path.project, 'settings')
+
+# A field that the form of this type lacks is undefined, so its setting stays.
+- path: /apps/{project}/processes/{process}
+  template: process.html
+  reads: {app: getAppOverview, settings: getAppSettings, sizes: listSizes}
+  action:
+    call:
+      operation: changeProcess
+      body:
+        command: form.command
+        size: form.size
+        schedule: form.schedule
+        port: (form.port|whole or 0) if form.port is defined else none
+        healthCheck:
+          path: form.checkPath
+          command: form.checkCommand
+          tcp: form.tcp == 'on'
+          disabled: form.unchecked == 'on'
+          interval: form.interval
+          timeout: form.timeout
+          gracePeriod: form.gracePeriod
+          shutdownDelay: form.shutdownDelay
+        autoscale: {min: (form.min or '')|whole, max: (form.max or '')|whole, cpuPercent: (form.cpuPercent or '')|whole}
+        sleepAfter: form.sleepAfter
+        resuming: form.resuming if (form.sleepAfter or '')|trim else none
+    then: *follow
+
+- path: /apps/{project}/processes/{process}/reset
+  template: process-reset.html
+  reads: {app: getAppOverview, settings: getAppSettings}
+  action:
+    call: {operation: resetProcess}
+    then: *follow
+
+- path: /apps/{project}/volumes/new
+  template: volume-new.html
+  action:
+    call:
+      operation: createVolume
+      query: {wait: true}
+      body:
+        name: form.name|trim
+        size: form.size|trim
+        storageClass: (form.storageClass or '')|trim or none
+        shared: form.shared == 'on'
+    then: &settings url('/apps', path.project, 'settings')
+
+- path: /apps/{project}/volumes/{volume}/grow
+  template: volume-grow.html
+  reads: {volumes: listVolumes}
+  action:
+    call: {operation: resizeVolume, query: {wait: true}, body: {size: form.size|trim}}
+    then: *settings
+
+- path: /apps/{project}/volumes/{volume}/mount
+  template: volume-mount.html
+  reads: {app: getAppOverview, settings: getAppSettings, volumes: listVolumes}
+  action:
+    requires:
+      choose a process type: form.process
+    call:
+      operation: changeProcess
+      path: {process: form.process}
+      body: {mount: {name: path.volume, path: form.path}}
+    then: *follow
+
+- path: /apps/{project}/processes/{process}/volumes/{volume}/unmount
+  template: volume-unmount.html
+  reads: {app: getAppOverview, settings: getAppSettings}
+  action:
+    call: {operation: changeProcess, body: {unmount: path.volume}}
+    then: *follow
+
+- path: /apps/{project}/volumes/{volume}/delete
+  template: volume-delete.html
+  reads: {volumes: listVolumes}
+  action:
+    requires:
+      that is not its name, so nothing was deleted: form.name|trim == path.volume
+    call: {operation: deleteVolume}
+    then: *settings
+
+# Warnings keep the browser here, so that they are read.
+- path: /apps/{project}/config/paste
+  template: config-paste.html
+  reads: {app: getAppOverview, vars: listConfigVars}
+  action:
+    call: {operation: importConfigVars, body: {dotenv: form.dotenv}}
+    then: none if answer.warnings else url('/apps', path.project, 'changes', answer.handle) if app.isDeployed else url('/apps', path.project, 'config')

@@ -131,7 +131,14 @@ async fn call(row: &Row, name: &str, client: &Client, number: usize, values: &[(
     let fixed = [("{project}", PROJECT), ("{host}", "old.matrix.test"), ("{release}", "1"), ("{build}", "1")];
     let absent =
         [("{token}", NO_UUID), ("{grant}", NO_UUID), ("{key}", "none"), ("{namespace}", "none"), ("{name}", "none")];
-    let all = [values, &[("{kind}", "Postgres"), ("{drain}", own.as_str())], &of_the_caller, &fixed, &absent].concat();
+    let all = [
+        values,
+        &[("{kind}", "Postgres"), ("{process}", "web"), ("{drain}", own.as_str())],
+        &of_the_caller,
+        &fixed,
+        &absent,
+    ]
+    .concat();
     let fill = |text: &str| all.iter().fold(text.to_owned(), |text, (name, value)| text.replace(name, value));
     let request = client.request(&fill(&row.operation)).header("If-Match", "\"1\"");
     let answer = Answer::to(request.header("Content-Type", "application/json").body(fill(&row.body))).await?;

@@ -215,7 +215,7 @@ await tell({
   },
 
   async "the farm's pages say that they have no history"() {
-    for (const path of ["/", "/projects"]) await visit(path, "Without the history");
+    for (const path of ["/farm", "/projects"]) await visit(path, "Without the history");
   },
 
   async "destroy an app"() {

@@ -15,6 +15,8 @@ pub(crate) type Expression = serde_json::Value;
 pub(crate) struct Page {
     /// Below `/ui`, such as `/teams/{team}`.
     pub(crate) path: String,
+    /// Its path where another page that is on has the first.
+    pub(crate) aside: Option<String>,
     pub(crate) template: String,
     pub(crate) nav: Option<Nav>,
     /// By the names that the template knows the answers by. Each may use those before it.

@@ -16,6 +16,7 @@ use crate::address::{Address, Query};
 use crate::answer::{self, HTML, redirect};
 use crate::api::Api;
 use crate::catalogue::{self, Catalogue, Section};
+use crate::page::Page;
 use crate::visit::{Values, Visit, not_found, own_fault};
 use crate::{action, events, text};
 
@@ -36,13 +37,26 @@ struct Site {
 /// # Errors
 /// When a `pages.yaml` or a template cannot be read.
 pub fn router(api: Arc<dyn Api>, sections: Vec<Section>, closing: CancellationToken) -> anyhow::Result<Router> {
-    let catalogue = Arc::new(Catalogue::load(&sections)?);
+    let catalogue = Arc::new(load(&*api, &sections)?);
     let viewers = Room::new("live pages", VIEWERS, VIEWERS_OF_ONE, Default::default());
     let pages = get(serve).post(serve).with_state(Arc::new(Site { api, sections, catalogue, viewers, closing }));
     Ok(Router::new()
         .route("/ui", get(async || redirect("ui/")))
         .route("/ui/", pages.clone())
         .route("/ui/{*path}", pages))
+}
+
+/// The pages, each at the path that it has beside the families that are on.
+fn load(api: &dyn Api, sections: &[Section]) -> anyhow::Result<Catalogue> {
+    let mut catalogue = Catalogue::load(sections)?;
+    let stays = |page: &&Page| page.aside.is_none() && page.required().all(|call| api.route(&call.operation).is_some());
+    let taken = Vec::from_iter(catalogue.pages.iter().filter(stays).map(|page| page.path.clone()));
+    for page in catalogue.pages.iter_mut().filter(|page| taken.contains(&page.path)) {
+        if let Some(aside) = page.aside.take() {
+            page.path = aside;
+        }
+    }
+    Ok(catalogue)
 }
 
 async fn serve(State(site): State<Arc<Site>>, request: Request) -> Response {
@@ -56,7 +70,7 @@ impl Site {
         // It is of this one stream, and belongs in no link.
         let last = address.query.remove("last");
         let catalogue = match catalogue::source() {
-            Some(_) => Arc::new(Catalogue::load(&self.sections).map_err(|error| own_fault(format!("{error:#}")))?),
+            Some(_) => Arc::new(load(&*self.api, &self.sections).map_err(|error| own_fault(format!("{error:#}")))?),
             None => Arc::clone(&self.catalogue),
         };
         if let Some(path) = address.path.strip_prefix("/assets/") {

@@ -12,7 +12,7 @@ pub(crate) fn standing(project: &Project, kept_by: Option<KeptBy>) -> String {
         (_, Some(1), ..) => "The daemon is next in the queue, and starts when another has started.".into(),
         (_, Some(place), ..) => format!("The daemon is number {place} in the queue, since only a few start at once."),
         (_, _, Some("Queued"), _) => "The daemon is in the queue, since only a few start at once.".into(),
-        (Phase::Pending, ..) => "The project is new, and its daemon is about to start.".into(),
+        (Phase::Pending, ..) => "The builder is new, and its daemon is about to start.".into(),
         (Phase::Idle, ..) if project.in_flight > 0 => "The daemon is about to be woken.".into(),
         (Phase::Idle, ..) => "The daemon is at zero, and its cache is kept. The next build wakes it.".into(),
         (Phase::Scaling, _, Some("DaemonStarting") | None, _) | (.., None) => "The daemon is starting.".into(),
@@ -36,7 +36,7 @@ pub(crate) fn cure(project: &Project) -> Option<String> {
     let cure = match project.reason.as_deref()? {
         "DaemonNotStarted" => return Some(format!("Read its log with `bko-install logs {}`.", project.key)),
         "Unschedulable" => "Add a node of its architecture that has room, or lower what the daemon asks for.",
-        "QuotaExceeded" => "Raise the ResourceQuota of the daemons' namespace, or delete unused projects.",
+        "QuotaExceeded" => "Raise the ResourceQuota of the daemons' namespace, or delete unused builders.",
         "PodNotCreated" => "Let the admission policy that the message names accept the daemons' pods.",
         "SafeguardDropped" => "Upgrade the cluster, or choose a security profile that it supports.",
         "VolumeNotBound" => "Check the StorageClass and its provisioner with `bko-install cluster check`.",
@@ -60,7 +60,7 @@ pub(crate) fn attend(reason: &str, project: &Project) -> String {
     match reason {
         "CacheFull" => "Give its cache more room, or steps will be evicted and run again.".into(),
         "Failing" => "Open its last build, which begins with the error.".into(),
-        _ => cure(project).unwrap_or_else(|| "Open the project, whose conditions say more.".into()),
+        _ => cure(project).unwrap_or_else(|| "Open the builder, whose conditions say more.".into()),
     }
 }
 

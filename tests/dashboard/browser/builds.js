@@ -166,7 +166,7 @@ await tell({
     mentions(await plain.text("#log"), "main.c lacks a semicolon");
     await plain.open("/projects?sort=repo");
     assert.deepEqual(await plain.texts("tbody th"), ["acme/blog", "acme/shop"]);
-    await plain.follow("Project", "thead");
+    await plain.follow("Builder", "thead");
     assert.deepEqual(await plain.texts("tbody th"), ["acme/shop", "acme/blog"]);
     await plain.submit("Apply", { q: "blog" });
     assert.deepEqual(await plain.texts("tbody th"), ["acme/blog"]);
@@ -176,7 +176,7 @@ await tell({
     assert.equal((await plain.texts("tbody tr")).length, 1);
 
     await plain.open(`/projects/${await farm.key("blog")}/remove`);
-    await plain.submit("Remove the project", { because: "it has moved" });
+    await plain.submit("Remove the builder", { because: "it has moved" });
     await plain.sees("Done");
     await farm.process.prints(/it has moved/);
     await plain.leave();

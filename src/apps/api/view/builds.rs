@@ -1,6 +1,6 @@
 //! Builds in a list, and the steps of one on a time axis. Pure.
 
-use bko_apps_core::api::{Build, BuildPhase, Strategy};
+use bko_apps_core::api::{Build, BuildPhase, Strategy, annotation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
@@ -34,6 +34,8 @@ pub(super) struct BuildSummary {
     image: Option<String>,
     /// The first release that is kept of those that run its image.
     release: Option<u32>,
+    /// Who has asked for it. It is known while it runs, and then from its release.
+    actor: Option<String>,
 }
 
 impl BuildSummary {
@@ -41,6 +43,9 @@ impl BuildSummary {
         let (spec, status) = (&build.spec, build.status.clone().unwrap_or_default());
         let span = status.started_at.as_ref().zip(status.ended_at.as_ref());
         let releases = now.releases.iter().filter(|release| release.spec.build == Some(spec.number));
+        let release = releases.min_by_key(|release| release.spec.number);
+        let is_asked_for = now.status.latest_build == Some(spec.number) && !build.phase().has_ended();
+        let asker = now.app.annotations().get(annotation::ACTOR).filter(|_| is_asked_for && !spec.automatic);
         Self {
             number: spec.number,
             phase: build.phase(),
@@ -56,7 +61,8 @@ impl BuildSummary {
             total_steps: status.total_steps,
             cached_steps: status.cached_steps,
             image: status.image.map(|image| image.reference),
-            release: releases.map(|release| release.spec.number).min(),
+            release: release.map(|release| release.spec.number),
+            actor: release.map_or(asker, |release| release.spec.actor.as_ref()).cloned(),
         }
     }
 }

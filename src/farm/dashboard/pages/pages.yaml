@@ -1,4 +1,5 @@
 - path: /
+  aside: /farm
   template: overview.html
   nav: {group: Builds, label: Overview, icon: overview, order: 10}
   reads:
@@ -8,7 +9,7 @@
 
 - path: /projects
   template: projects.html
-  nav: {group: Builds, label: Projects, icon: projects, order: 11}
+  nav: {group: Builds, label: Builders, icon: projects, order: 11}
   reads:
     list: {operation: searchFarmProjects, query: [q, phase, sort, page]}
   live: {every: 10s}
@@ -50,6 +51,12 @@
   template: build.html
   reads:
     it: {operation: getFarmBuild, query: [page]}
+    # An app's repository is `apps/app-NAME/build-ID`.
+    app:
+      operation: getAppOverview
+      path: {project: "((it.build.row.repo or '')[9:]|split('/')|first) or '-'"}
+      when: (it.build.row.repo or '')[:9] == 'apps/app-'
+      optional: true
     log:
       operation: getFarmBuildLog
       once: true

@@ -1,5 +1,5 @@
 //! What the endpoints of apps share in one process: a console, or a command line with a kubeconfig.
-//! IO: a console's watches of all Apps and of their namespaces.
+//! IO: a console's watches of all Apps, their namespaces and their databases.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use bko_api::{Call, Caller, Host, Projects, Reason, Running, problem};
 use bko_api_client::Transport;
-use bko_apps_core::api::{App, label};
+use bko_apps_core::api::{App, Postgres, label};
 use bko_runtime::lock;
 use bko_runtime::watches::{Cache, Signal, Source};
 use futures::future::BoxFuture;
@@ -37,7 +37,7 @@ pub(super) struct Console {
 
 enum Process {
     /// It has more rights than its callers, and answers lists from its watches.
-    Server { apps: Watched<App>, namespaces: Watched<Namespace> },
+    Server { apps: Watched<App>, namespaces: Watched<Namespace>, databases: Watched<Postgres> },
     /// It has its user's rights, which the API server judges. Its app has the user's own sink of events.
     CommandLine(Option<Context>),
 }
@@ -56,9 +56,11 @@ pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let (apps, watch_apps) = Watched::start(&client, Cache::new(Source::of::<App>()));
     let of_projects = Source { labels: Some(label::APP.into()), ..Source::of::<Namespace>() };
     let (namespaces, watch_namespaces) = Watched::start(&client, Cache::new(of_projects));
-    let (work, creations) = (future::join(watch_apps, watch_namespaces).map(drop), Creations(client.clone()));
+    let (databases, watch_databases) = Watched::start(&client, Cache::new(Source::of::<Postgres>()));
+    let work = future::join3(watch_apps, watch_namespaces, watch_databases).map(drop);
+    let creations = Creations(client.clone());
     let max_projects = serde_json::from_value(host.settings["maxProjects"].clone())?;
-    let console = Console { max_projects, ..Console::new(client, Process::Server { apps, namespaces }) };
+    let console = Console { max_projects, ..Console::new(client, Process::Server { apps, namespaces, databases }) };
     let part = Running { work: work.boxed(), projects: Some(Arc::new(creations)), ..Running::new(console) };
     Ok(if host.settings["edge"] == true { bko_apps_console::with_edge(part, host.server, host.registry) } else { part })
 }
@@ -113,9 +115,19 @@ impl Console {
         })
     }
 
+    /// All databases. No verb asks for them.
+    pub(super) async fn databases(&self) -> Outcome<&Cache<Postgres>> {
+        match &self.process {
+            Process::Server { databases, .. } => databases.filled("databases").await,
+            Process::CommandLine(_) => Err(because(Reason::NotFound, "only a console lists all databases")),
+        }
+    }
+
     /// The kept projects that a caller may see.
     pub(super) async fn kept(&self, caller: &Caller) -> Outcome<Vec<KeptProject>> {
-        let Process::Server { apps, namespaces } = &self.process else { return kept::list(self.client.clone()).await };
+        let Process::Server { apps, namespaces, .. } = &self.process else {
+            return kept::list(self.client.clone()).await;
+        };
         let (apps, namespaces) = (apps.filled("apps").await?, namespaces.filled("namespaces").await?.all());
         let has_app = |namespace: &str, name: &str| apps.get(namespace, name).is_some();
         Ok(kept::among(namespaces.iter().map(Arc::as_ref), has_app, Some(caller)))

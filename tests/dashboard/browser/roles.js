@@ -6,8 +6,8 @@ import { Console } from "./kit/console.js";
 import { eventually, given, lacks, mentions, tell } from "./kit/story.js";
 
 const [OWN, OTHER] = ["roles-own", "roles-other"];
-const OF_ALL = ["Apps", "Tokens"];
-const OF_THE_PLATFORM = "Overview Projects Builds Apps Packages Stores Installation People Teams Tokens".split(" ");
+const OF_ALL = ["Home", "Apps", "Tokens"];
+const OF_THE_PLATFORM = "Home Apps Overview Builders Builds Packages Stores Installation People Teams Tokens".split(" ");
 const NAVIGATION = {
   reader: OF_ALL,
   user: OF_ALL,
@@ -31,6 +31,8 @@ const OPEN_TO = {
   [`/apps/${OWN}/audit`]: changers("admin"),
   [`/apps/${OTHER}`]: from("platform-viewer"),
   [`/apps/${OTHER}/releases/1`]: from("platform-viewer"),
+  "/farm": from("platform-viewer"),
+  "/capacity": from("platform-admin"),
   "/projects": from("platform-viewer"),
   "/packages": from("platform-viewer"),
   "/people": from("platform-viewer"),
@@ -123,8 +125,8 @@ await tell({
     await lean.add("olga", "owner");
     const olga = await lean.visitor("olga");
     const platform = ["Installation", "People", "Teams", "Tokens", "Audit trail", "Backups", "Capacity"];
-    assert.deepEqual(await navigation(olga), ["Apps", ...platform, "Account"]);
-    assert.equal(olga.address.pathname, "/ui/apps");
-    for (const path of ["/projects", "/builds", "/packages", "/stores"]) assert.equal((await olga.fetch(path)).status, 404, path);
+    assert.deepEqual(await navigation(olga), ["Home", "Apps", ...platform, "Account"]);
+    assert.equal(olga.address.pathname, "/ui/");
+    for (const path of ["/farm", "/projects", "/builds", "/packages", "/stores"]) assert.equal((await olga.fetch(path)).status, 404, path);
   },
 });

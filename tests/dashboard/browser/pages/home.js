@@ -1,1 +1,82 @@
-export default () => ({});
+// The home page says which apps need their people, and an add-on's page how to use it.
+
+import assert from "node:assert/strict";
+
+import { kubernetes } from "../kit/console.js";
+import { lacks, mentions } from "../kit/story.js";
+
+const NAME = "home-warehouse-stock-reports";
+const APP = `/apps/${NAME}`;
+const CROWD = "home-crowd";
+
+export default (tour) => {
+  let app, hana;
+  return {
+    async "the home page has only the visitor's apps"() {
+      const { console } = tour();
+      app = await console.app(NAME);
+      await console.add("hana", "developer", NAME);
+      hana = await console.visitor("hana");
+      assert.equal(hana.address.pathname, "/ui/");
+      await hana.sees("Nothing needs you");
+      const home = await hana.visit("/");
+      mentions(home, NAME, "v1");
+      lacks("a developer's home page", home, "tour", "daemon");
+      assert.deepEqual(JSON.parse(await hana.get("/api/databases")), []);
+      for (const path of ["/farm", "/capacity"]) assert.equal((await hana.fetch(path)).status, 403, path);
+    },
+
+    async "a database says how to connect, and that it has no backup"() {
+      const { console, olga } = tour();
+      await console.admin(`POST /api/projects/${NAME}/resources`, { kind: "Postgres", name: "orders" });
+      await console.admin(`POST /api/projects/${NAME}/resources`, { kind: "Redis", name: "sessions" });
+      await hana.sees(`${NAME} · orders`, "#unsaved");
+      const page = await hana.visit(`${APP}/resources/Postgres/orders`);
+      mentions(page, "5Gi", "app tunnel orders", "app pg psql orders", `app pg export orders orders.dump -a ${NAME}`);
+      mentions(await hana.visit(`${APP}/resources/Redis/sessions`), "app redis cli sessions", "A restart empties");
+      await hana.visit(APP);
+      mentions(await hana.text("#addons"), "orders", "sessions");
+      await olga.open("/apps/tour-empty/resources/Postgres/db");
+      await olga.sees("It runs elsewhere");
+      lacks("a database without a place for backups", await olga.text(), "Back up now", "app tunnel");
+    },
+
+    async "an app rolls out, and goes down"() {
+      const { console } = tour();
+      await hana.open("/");
+      await app.kubelet(false);
+      await console.admin(`POST /api/projects/${NAME}/deploy`, { image: await app.image("2") });
+      await hana.sees(NAME, "#rolling");
+      await hana.check();
+      await app.crash(2);
+      await hana.sees("Running, last change failed", "#failed");
+      await hana.check();
+      await kubernetes("DELETE", `/api/v1/namespaces/${app.namespace}/pods`, { gracePeriodSeconds: 0 });
+      await app.crash(1);
+      await hana.sees("web 0/1", "#down");
+      await hana.open("/tokens");
+    },
+
+    async "the home page stays short with 50 apps"() {
+      const { olga } = tour();
+      // Outside a project an app is stuck, and costs the cluster nothing.
+      const all = `/apis/shpyrd.io/v1alpha1/namespaces/${CROWD}/apps`;
+      await kubernetes("POST", "/api/v1/namespaces", { metadata: { name: CROWD } });
+      const ready = { type: "Ready", status: "False", reason: "NoAccess", message: "it is in no project" };
+      const status = { phase: "Failed", conditions: [{ ...ready, lastTransitionTime: "2026-01-01T00:00:00Z" }] };
+      for (let n = 10; n < 60; n++) {
+        const metadata = { name: `customer-notifications-${n}` };
+        await kubernetes("POST", all, { apiVersion: "shpyrd.io/v1alpha1", kind: "App", metadata, spec: {} });
+        await kubernetes("PATCH", `${all}/${metadata.name}/status`, { status });
+      }
+      await olga.open("/?all=failed");
+      await olga.sees("customer-notifications-59", "#failed");
+      await olga.visit("/");
+      assert.equal((await olga.texts("#failed li")).length, 5);
+      await olga.navigates(() => olga.page.locator("#failed header a").click());
+      mentions(await olga.text("#failed"), "customer-notifications-59");
+      await olga.open("/tokens");
+      await kubernetes("DELETE", all, {});
+    },
+  };
+};

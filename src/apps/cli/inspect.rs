@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::{Build, ProcessStatus, ReleaseSpec};
+use bko_apps_core::api::{AppPhase, AppStatus, Build, ProcessStatus, ReleaseSpec};
 use bko_apps_core::validate;
 use bko_base::table;
 use serde_json::{Value, json};
@@ -46,6 +46,16 @@ pub(super) fn image_name(release: &ReleaseSpec) -> String {
     }
 }
 
+/// The phase, in the dashboard's words: a change may fail while the live release serves.
+fn state(status: &AppStatus) -> String {
+    let (phase, processes) = (status.phase.unwrap_or_default(), || status.processes.values());
+    let serves = processes().any(|one| one.ready > 0) && processes().all(|one| one.reason.is_none());
+    if phase == AppPhase::Failed && status.live_release.is_some() && serves {
+        return "Running, last change failed".into();
+    }
+    format!("{phase:?}")
+}
+
 /// What runs, for programs and for people.
 pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
     let (status, live) = (&info.status, info.live.as_ref());
@@ -70,7 +80,7 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
     let troubles = Vec::from_iter(troubles).join(&format!("\n{:11}", ""));
     let text = fields([
         ("App", Some(app.name().into())),
-        ("Phase", Some(format!("{phase:?}"))),
+        ("Phase", Some(state(status))),
         ("Now", activity(status)),
         ("Release", Some(version(status.live_release))),
         ("Revision", revision),

@@ -1,6 +1,6 @@
 //! `app releases`. Shell.
 
-use bko_apps_core::api::{Binding, Release, ReleaseSpec};
+use bko_apps_core::api::{Binding, Release, ReleasePhase, ReleaseSpec};
 use bko_base::table;
 use serde_json::{Value, json};
 
@@ -20,6 +20,14 @@ fn describe(one: &Release) -> Value {
 fn reason(spec: &ReleaseSpec) -> String {
     let to = spec.rollback_to.map_or(String::new(), |to| format!(" to v{to}"));
     format!("{:?}{to}", spec.reason).to_lowercase()
+}
+
+/// The phase `Phase` says nothing beside its label.
+fn phase(release: &Release) -> String {
+    match release.phase() {
+        ReleasePhase::Phase => "Its release command runs".into(),
+        other => format!("{other:?}"),
+    }
 }
 
 pub(super) async fn run(cli: &Cli, number: Option<u32>) -> Outcome {
@@ -51,7 +59,7 @@ fn show(cli: &Cli, release: &Release, types: &Types) -> Outcome {
     let spec = &release.spec;
     let text = fields([
         ("Release", Some(version(Some(spec.number)))),
-        ("Phase", Some(format!("{:?}", release.phase()))),
+        ("Phase", Some(phase(release))),
         ("Change", Some(reason(spec))),
         ("Subject", spec.subject.clone()),
         ("Note", spec.note.clone()),

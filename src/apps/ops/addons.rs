@@ -65,7 +65,7 @@ impl Resource {
             Some(phase) if status.observed_generation >= object.metadata.generation => {
                 (phase, ready(&status.conditions))
             }
-            _ => ("Pending", ("Unseen", "the controller has yet to see it")),
+            _ => ("Pending", ("Unseen", "it is about to be set up")),
         };
         let phase = if object.metadata.deletion_timestamp.is_some() { "Deleting" } else { phase };
         let own = bindings.iter().filter(|binding| binding.is_to(kind, &name));

@@ -31,7 +31,7 @@ impl Situation {
         if reason.is_empty() || (!is_seen && reason != "NoAccess") {
             let advice =
                 Some("if this lasts for more than a minute, an administrator runs `bko-install cluster check`");
-            return Self { why: "the controller has yet to see the last change".into(), advice, needs_person: false };
+            return Self { why: "the last change is about to begin".into(), advice, needs_person: false };
         }
         let phase = status.phase.unwrap_or_default();
         let is_stuck = phase == AppPhase::Failed
@@ -107,6 +107,6 @@ mod tests {
         let mut app = app("Failed", "CrashLoop", json!([]));
         app.annotations_mut().insert(annotation::REQUEST.into(), "new".into());
         let found = Situation::of(&app);
-        assert!(!found.needs_person && found.why.contains("controller"), "{found:?}");
+        assert!(!found.needs_person && found.why.contains("about to begin"), "{found:?}");
     }
 }

@@ -66,7 +66,7 @@ async fn current(ctx: &Context) -> (Listing, Option<String>) {
     let Ok(listing) = stored(ctx).await else { return (Listing::default(), None) };
     let unanswered = request(ctx).await.filter(|request| listing.request.as_ref() != Some(request));
     let problem = listing.problem.as_ref().map(|why| format!("the backup location cannot be read: {why}"));
-    (listing, problem.or(unanswered.map(|_| "the controller has yet to read the backup location".into())))
+    (listing, problem.or(unanswered.map(|_| "the backup location has not been read yet".into())))
 }
 
 async fn stored(ctx: &Context) -> Outcome<Listing> {

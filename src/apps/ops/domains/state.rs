@@ -50,7 +50,7 @@ fn inferred(host: &str, app: &App, status: &AppStatus, mode: RoutingMode) -> Dom
         _ if status.url.as_ref().is_none_or(|url| url.ends_with(".svc")) => {
             Some("the app has no route yet; see `app info`")
         }
-        RoutingMode::Edge => Some("the controller has not looked at it yet"),
+        RoutingMode::Edge => Some("it has not been checked yet"),
         RoutingMode::Ingress | RoutingMode::GatewayApi => None,
     };
     let (reason, message) = (is_taken.then(|| TAKEN.into()), obstacle.map(Into::into));

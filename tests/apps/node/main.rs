@@ -16,6 +16,7 @@ mod edge;
 mod hello;
 mod history;
 mod internet;
+mod journey;
 mod kept;
 mod load;
 mod metrics;
@@ -56,6 +57,7 @@ fn main() -> ExitCode {
         test!(doors::one_source_gives_one_app_by_every_door).limit(limit).guard().serial().only_in(Part::Soak),
         test!(streams::a_developer_needs_no_kubeconfig).limit(limit).guard().serial().only_in(Part::Soak),
         test!(browser::a_developer_works_in_a_browser).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(journey::a_new_person_needs_only_a_browser).limit(limit).guard().serial().only_in(Part::Soak),
         test!(console::people_sign_in_to_the_console_and_to_apps).guard().serial().only_in(Part::Soak),
         test!(addons::an_app_keeps_its_row_its_counter_and_its_object)
             .limit(limit)

@@ -114,7 +114,8 @@ mod tests {
                 Need::Platform(right) => assert_eq!(right, ManagePlatform, "{id}"),
                 _ if path.starts_with("/api/kept-projects") => assert_eq!(need, Need::SignIn, "{id}"),
                 _ => assert!(
-                    need == Need::SignIn && ["listProjects", "listSizes", "listOpenableApps"].contains(&id),
+                    need == Need::SignIn
+                        && ["listProjects", "listSizes", "listOpenableApps", "listDatabases"].contains(&id),
                     "{id}"
                 ),
             }

@@ -11,7 +11,7 @@
 
 - path: /apps/{project}
   template: overview.html
-  reads: {app: getAppOverview}
+  reads: {app: getAppOverview, resources: {operation: listResources, optional: true, once: true}}
   live: {every: 2s}
 
 - path: /apps/{project}/releases
@@ -298,11 +298,11 @@
     metrics: {operation: getAppMetrics, query: [range, by, mode], optional: true}
   live: {every: 30s}
 
-# The first read is never made. It says who may see the page, which also stands while the second fails.
+# The first read is made only to be refused. It says who may see the page, which also stands while the second fails.
 - path: /capacity
   template: capacity.html
   nav: {group: Platform, label: Capacity, icon: scale, order: 46}
   reads:
-    allowed: {operation: getCapacity, when: "false"}
+    allowed: {operation: getCapacity, when: "not may('getCapacity')"}
     capacity: {operation: getCapacity, optional: true}
   live: {every: 30s}

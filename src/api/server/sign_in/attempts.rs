@@ -9,8 +9,6 @@ use bko_api_store::Store;
 use bko_runtime::source::Prefix;
 
 const WINDOW: Duration = Duration::from_secs(300);
-/// What stands before and after the number in the hint of a refusal.
-const WAIT: (&str, &str) = ("try again in ", " seconds");
 
 /// Attempts that count together, and how many of them may fail in the window.
 #[derive(Debug, PartialEq, Eq)]
@@ -42,20 +40,35 @@ impl Counter {
     }
 }
 
+/// Why an attempt has failed.
+pub(super) struct Refusal {
+    pub(super) problem: Problem,
+    /// Until the next one is taken, if there have been too many.
+    pub(super) wait: Option<Duration>,
+}
+
+impl From<Problem> for Refusal {
+    fn from(problem: Problem) -> Self {
+        Self { problem, wait: None }
+    }
+}
+
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Self {
+        refusal.problem
+    }
+}
+
 /// Counts an attempt, or refuses it.
-pub(super) async fn count(store: &Store, counters: &[Counter]) -> Outcome<()> {
+pub(super) async fn count(store: &Store, counters: &[Counter]) -> Result<(), Refusal> {
     for counter in counters {
         if let Some(wait) = store.count_attempt(&counter.key, counter.most, WINDOW).await? {
-            let hint = format!("{}{}{}", WAIT.0, wait.as_secs(), WAIT.1);
-            return Err(Problem::new(Reason::TooMany, "there have been too many attempts").hint(hint));
+            let hint = format!("try again in {} seconds", wait.as_secs());
+            let problem = Problem::new(Reason::TooMany, "there have been too many attempts").hint(hint);
+            return Err(Refusal { problem, wait: Some(wait) });
         }
     }
     Ok(())
-}
-
-/// The seconds that a refusal of [`count`] tells people to wait, so that programs are told the same.
-pub(super) fn seconds_to_wait(problem: &Problem) -> Option<u64> {
-    problem.hint.as_deref()?.strip_prefix(WAIT.0)?.strip_suffix(WAIT.1)?.parse().ok()
 }
 
 /// Takes back an attempt that was no wrong guess.

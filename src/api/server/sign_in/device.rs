@@ -7,7 +7,7 @@ use bko_api_core::device::{DeviceCode, DevicePoll, DeviceStart, DeviceStatus, us
 use bko_api_store::Device;
 use minijinja::context;
 
-use super::attempts::{self, Counter, network};
+use super::attempts::{self, Counter, Refusal, network};
 use super::pages::{self, Page};
 use super::visit::{Visit, event_by, sign_in_first};
 use crate::console::Console;
@@ -45,7 +45,7 @@ pub(super) async fn show(visit: Visit) -> Outcome<Response> {
                 context! { email => person.actor(), code, client, source, own_source => network(&visit.source) };
             Page::new("Confirm a command line", pages::CONFIRM, values)
         }
-        Err(problem) => form().with(&problem),
+        Err(Refusal { problem, wait }) => form().with(&problem).retry_after(wait),
     };
     Ok(page.into_response())
 }
@@ -66,7 +66,7 @@ pub(super) async fn decide(visit: Visit) -> Outcome<Response> {
 }
 
 /// Who guessed a code could sign a stranger's command line in to the wrong account.
-async fn find(visit: &Visit, person: &Caller) -> Outcome<Device> {
+async fn find(visit: &Visit, person: &Caller) -> Result<Device, Refusal> {
     let (store, counters) = (&visit.console.store, [Counter::new("code", person.actor(), 10)]);
     let code = user_code(visit.fields.get("code")).ok_or_else(unknown)?;
     attempts::count(store, &counters).await?;

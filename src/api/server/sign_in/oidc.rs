@@ -6,7 +6,7 @@ use bko_api_store::Identity;
 use bko_base::printable::line;
 use tracing::warn;
 
-use super::attempts::{self, Counter};
+use super::attempts::{self, Counter, Refusal};
 use super::browser::{self, OIDC, encode};
 use super::keys::{Sealed as _, digest};
 use super::pages::{Page, redirect};
@@ -26,7 +26,7 @@ pub(super) async fn begin(visit: Visit) -> Outcome<Response> {
             cookies.push(visit.set_cookie(&cookie_of(&flow.state), &visit.seal(&flow)?, Flow::SECONDS));
             Ok(redirect(url.as_str(), cookies))
         }
-        Err(problem) => Ok(failure(&problem, &visit.next())),
+        Err(problem) => Ok(failure(problem.into(), &visit.next())),
     }
 }
 
@@ -48,26 +48,29 @@ pub(super) async fn finish(visit: Visit) -> Outcome<Response> {
     let flow = visit.cookie(&cookie).and_then(|text| visit.open::<Flow>(text));
     let Some(flow) = flow.filter(|flow| flow.state == visit.fields.get("state")) else {
         let problem = Problem::new(Reason::Invalid, "this sign-in is too old, or was begun in another browser");
-        return Ok(failure(&problem, "/"));
+        return Ok(failure(problem.into(), "/"));
     };
     let (email, started) = match identify(&visit, &flow).await {
-        Ok(identity) => (identity.email.to_lowercase(), visit.console.store.start_provider_session(&identity).await),
-        Err(problem) => (String::new(), Err(problem)),
+        Ok(identity) => (
+            identity.email.to_lowercase(),
+            visit.console.store.start_provider_session(&identity).await.map_err(Refusal::from),
+        ),
+        Err(refusal) => (String::new(), Err(refusal)),
     };
-    visit.audit(event("signIn", &email, "provider"), started.as_ref().err()).await;
+    visit.audit(event("signIn", &email, "provider"), started.as_ref().err().map(|it| &it.problem)).await;
     Ok(match started {
         Ok(it) => {
             redirect(&flow.next, vec![session::keep(&visit, SESSION_COOKIE, &it), visit.set_cookie(&cookie, "", 0)])
         }
-        Err(problem) => failure(&problem, &flow.next),
+        Err(refusal) => failure(refusal, &flow.next),
     })
 }
 
-async fn identify(visit: &Visit, flow: &Flow) -> Outcome<Identity> {
+async fn identify(visit: &Visit, flow: &Flow) -> Result<Identity, Refusal> {
     let (provider, store, error) = (provider(visit)?, &visit.console.store, visit.fields.get("error"));
     if !error.is_empty() {
         let said = line(&format!("{error} {}", visit.fields.get("error_description")), 300);
-        return Err(Problem::new(Reason::Forbidden, format!("the provider has not signed you in: {said}")));
+        return Err(Problem::new(Reason::Forbidden, format!("the provider has not signed you in: {said}")).into());
     }
     // Each code costs a request to the provider, which would blame the console for a flood of wrong ones.
     let counters = [Counter::of_source("provider", &visit.source, 50)];
@@ -83,6 +86,7 @@ fn provider(visit: &Visit) -> Outcome<&Provider> {
     provider.ok_or_else(|| Problem::new(Reason::NotFound, "no provider is set in console.oidc"))
 }
 
-fn failure(problem: &Problem, next: &str) -> Response {
-    Page::of(problem, (&format!("/auth/signin?{}", encode(&[("next", next)])), "Sign in again")).into_response()
+fn failure(Refusal { problem, wait }: Refusal, next: &str) -> Response {
+    let again = format!("/auth/signin?{}", encode(&[("next", next)]));
+    Page::of(&problem, (&again, "Sign in again")).retry_after(wait).into_response()
 }

@@ -1,6 +1,7 @@
 //! The pages of signing in. None needs a script, and all that is put into them is escaped. Pure.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{AppendHeaders, Html, IntoResponse, Response};
@@ -8,8 +9,6 @@ use base64::Engine as _;
 use bko_api::{Problem, Reason, refusal};
 use minijinja::{Environment, Value, context};
 use sha2::{Digest as _, Sha256};
-
-use super::attempts;
 
 const FRAME: &str = include_str!("pages/page.html");
 const STYLE: &str = include_str!("pages/page.css");
@@ -38,8 +37,7 @@ pub(super) struct Page {
     template: &'static str,
     values: Value,
     leads_away: bool,
-    /// In seconds.
-    retry_after: Option<u64>,
+    retry_after: Option<Duration>,
 }
 
 impl Page {
@@ -82,7 +80,12 @@ impl Page {
     pub(super) fn for_operators(self, problem: &Problem) -> Self {
         let alert: Vec<_> = [&problem.error].into_iter().chain(&problem.hint).map(|text| sentence(text)).collect();
         let status = StatusCode::from_u16(problem.reason.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        Self { status, alert: alert.join(" "), retry_after: attempts::seconds_to_wait(problem), ..self }
+        Self { status, alert: alert.join(" "), ..self }
+    }
+
+    /// Tells programs how long to wait, as its problem tells people.
+    pub(super) fn retry_after(self, retry_after: Option<Duration>) -> Self {
+        Self { retry_after, ..self }
     }
 
     /// A browser holds every redirect after a form to `form-action`, also the app's own, which may go anywhere.
@@ -102,7 +105,7 @@ impl Page {
 impl IntoResponse for Page {
     fn into_response(self) -> Response {
         let policy = format!("{}; form-action 'self'{}", *POLICY, if self.leads_away { " https:" } else { "" });
-        let wait = self.retry_after.map(|seconds| [(header::RETRY_AFTER, seconds.to_string())]);
+        let wait = self.retry_after.map(|wait| [(header::RETRY_AFTER, wait.as_secs().to_string())]);
         match self.html() {
             Ok(html) => {
                 (self.status, ALWAYS, [(header::CONTENT_SECURITY_POLICY, policy)], wait, Html(html)).into_response()

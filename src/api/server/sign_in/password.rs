@@ -10,7 +10,7 @@ use bko_api_core::valid;
 use bko_api_store::{Login, Session};
 use serde::{Deserialize, Serialize};
 
-use super::attempts::{self, Counter};
+use super::attempts::{self, Counter, Refusal};
 use super::browser::KNOWN;
 use super::keys::{Sealed, secret};
 use super::pages::redirect;
@@ -35,29 +35,31 @@ pub(super) async fn sign_in(visit: Visit) -> Outcome<Response> {
     // What is no address may be a password, so it is neither shown nor audited.
     let email = valid::email(visit.fields.get("email").trim()).unwrap_or_default();
     let started = start(&visit, &email).await;
-    visit.audit(event("signIn", &email, "password"), started.as_ref().err()).await;
+    visit.audit(event("signIn", &email, "password"), started.as_ref().err().map(|it| &it.problem)).await;
     match started {
         Ok(started) => {
             let known = visit.set_cookie(KNOWN, &visit.seal(&Known { email, id: secret()? })?, Known::SECONDS);
             Ok(redirect(&visit.next(), vec![session::keep(&visit, SESSION_COOKIE, &started), known]))
         }
-        Err(problem) => Ok(session::choices(&visit, &email).with(&problem).into_response()),
+        Err(Refusal { problem, wait }) => {
+            Ok(session::choices(&visit, &email).with(&problem).retry_after(wait).into_response())
+        }
     }
 }
 
-async fn start(visit: &Visit, email: &str) -> Outcome<Session> {
+async fn start(visit: &Visit, email: &str) -> Result<Session, Refusal> {
     let known = visit.cookie(KNOWN).and_then(|text| visit.open::<Known>(text)).filter(|it| it.email == email);
     let counters = Counter::of_password(email, &visit.source, known.as_ref().map(|known| known.id.as_str()));
     match check(&visit.console, email, visit.fields.get("password"), &counters).await? {
-        Some(login) => visit.console.store.start_session(&login).await,
-        None => Err(Problem::new(Reason::Unauthenticated, "the email address or the password is wrong")),
+        Some(login) => Ok(visit.console.store.start_session(&login).await?),
+        None => Err(Problem::new(Reason::Unauthenticated, "the email address or the password is wrong").into()),
     }
 }
 
 /// An unknown person costs the same work as a wrong password, and gives the same answer.
-async fn check(console: &Console, email: &str, password: &str, counters: &[Counter]) -> Outcome<Option<Login>> {
+async fn check(console: &Console, email: &str, password: &str, counters: &[Counter]) -> Result<Option<Login>, Refusal> {
     if !console.settings.passwords {
-        return Err(Problem::new(Reason::Refused, "passwords are switched off by console.passwords"));
+        return Err(Problem::new(Reason::Refused, "passwords are switched off by console.passwords").into());
     }
     attempts::count(&console.store, counters).await?;
     let login = console.store.password_of(email).await?;

@@ -23,6 +23,7 @@ pub(super) async fn story(world: &World, pulling: DropGuard) -> Result<()> {
     app.stage("login", login(world)).await?;
     app.stage("create, and deploy from source", deploy(app)).await?;
     drop(pulling);
+    app.stage("a shell", enter(world)).await?;
     let (followed, changed) = tokio::join!(app.stage("follow the logs", follow(world)), async {
         app.stage("config set", configure(app)).await?;
         app.stage("rollback", roll_back(app)).await
@@ -60,6 +61,11 @@ async fn deploy(app: Project<'_>) -> Result<()> {
     let release = app.world.object(APP, &format!("releases/{APP}-v1")).await?;
     ensure!(release["spec"]["actor"] == EMAIL, "{release}");
     shows(app, "greeting: hello").await
+}
+
+async fn enter(world: &World) -> Result<()> {
+    let script = "seq 100000 | bko-install app shell -- 'wc -l; exit 3' || echo \"code $?\"";
+    mentions(&sh(world, script).await?, &["100000\ncode 3\n"])
 }
 
 /// An instance says so when it starts, so the second such line is of a later release.

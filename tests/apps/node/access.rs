@@ -10,11 +10,9 @@ use serde_json::json;
 use crate::console;
 use crate::edge::{Project, ask, traefik};
 use crate::internet::PUBLIC;
-use crate::world::{ECHO, HOME, World, all, items, mentions, ready, text, write};
+use crate::world::{ECHO, HOME, SMALL, World, all, items, mentions, ready, text, write};
 
 const CONSOLE: &str = "https://shpyrd.apps.example.com";
-pub(crate) const SMALL: &str = "--set prometheus.enabled=false --set apps.buckets.enabled=false --set apps.drains.enabled=false \
-                     --set apps.watchSeconds=0 --set apps.defaultSize=tiny";
 pub(crate) const DOCKERFILE: &str = "FROM docker.io/library/busybox:1.37\nWORKDIR /app\nCOPY index.html ./\nUSER 1000\n\
                           CMD [\"httpd\", \"-f\", \"-p\", \"8080\"]\n";
 

@@ -3,32 +3,22 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use bko_apps_core::edge::{NAME, NAMESPACE};
 use bko_testkit::story::Story;
 use bko_testkit::{Node, load_balancer};
 use serde_json::{Value, json};
 
-use crate::access::SMALL;
 use crate::console::{self, PASSWORD, URL, add_person, as_admin};
-use crate::internet::PUBLIC;
 use crate::world::{CLIENTS, World, write};
 
 const APP: &str = "shop";
 const EMAIL: &str = "dana@example.org";
 
 pub(crate) async fn a_developer_works_in_a_browser(node: Arc<Node>) -> Result<()> {
-    let world = &World::new(node).await?;
-    let told = story(world).await;
-    if told.is_err() {
-        eprintln!("{}", world.state().await);
-    }
-    told
+    World::tell(node, story).await
 }
 
 async fn story(world: &World) -> Result<()> {
-    let flags = format!("{PUBLIC} {SMALL}");
-    let cloud = load_balancer::assign(world.node.client(), NAMESPACE, NAME, load_balancer::ADDRESS);
-    world.stage("init on an empty cluster", async { tokio::try_join!(world.init(&flags), cloud) }).await?;
+    world.install_small("").await?;
     tokio::try_join!(world.stage("the console", console::answers(world)), world.stage("an app", deploy(world)))?;
     add_person(world, EMAIL, "").await?;
     give_role(world, "developer").await?;

@@ -4,32 +4,23 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_core::edge::{NAME, NAMESPACE};
 use bko_testkit::browser::Browser;
-use bko_testkit::{Node, eventually, git, load_balancer};
+use bko_testkit::{Node, eventually, git};
 use serde_json::{Value, json};
 
-use crate::access::{DOCKERFILE, SMALL, recipe};
+use crate::access::{DOCKERFILE, recipe};
 use crate::console::{self, URL, as_admin, log_in};
-use crate::internet::PUBLIC;
 use crate::world::{HOME, World, all, items, mentions, ready, text, write};
 
 const OWNER: &str = "olga";
 const DEVELOPER: &str = "dana";
 
 pub(crate) async fn one_source_gives_one_app_by_every_door(node: Arc<Node>) -> Result<()> {
-    let world = &World::new(node).await?;
-    let told = story(world).await;
-    if told.is_err() {
-        eprintln!("{}", world.state().await);
-    }
-    told
+    World::tell(node, story).await
 }
 
 async fn story(world: &World) -> Result<()> {
-    let flags = format!("{PUBLIC} {SMALL} --set apps.builds.gitPollSeconds=10");
-    let cloud = load_balancer::assign(world.node.client(), NAMESPACE, NAME, load_balancer::ADDRESS);
-    world.stage("init on an empty cluster", async { tokio::try_join!(world.init(&flags), cloud) }).await?;
+    world.install_small("--set apps.builds.gitPollSeconds=10").await?;
     console::answers(world).await?;
     let (owner, developer) = (log_in(world, OWNER, "--role owner").await?, log_in(world, DEVELOPER, "").await?);
     write("shop/Dockerfile", DOCKERFILE)?;

@@ -3,15 +3,13 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use bko_apps_core::edge::{NAME, NAMESPACE};
 use bko_testkit::gitea::{Gitea, USER};
 use bko_testkit::story::Story;
 use bko_testkit::{ADDRESS, Node, load_balancer};
 use serde_json::{Value, json};
 
-use crate::access::SMALL;
 use crate::console::{self, PASSWORD, URL, add_person, as_admin};
-use crate::internet::{DOMAIN, PUBLIC};
+use crate::internet::DOMAIN;
 use crate::world::{CLIENTS, World, text, write};
 
 const APP: &str = "notes";
@@ -27,18 +25,13 @@ echo "note: $(test -n "$DATABASE_URL" && psql "$DATABASE_URL" -Atc 'SELECT body 
 const MIGRATION: &str = "CREATE TABLE notes (body text);\nINSERT INTO notes VALUES ('migrated');\n";
 
 pub(crate) async fn a_new_person_needs_only_a_browser(node: Arc<Node>) -> Result<()> {
-    let world = &World::new(node).await?;
-    let told = story(world).await;
-    if told.is_err() {
-        eprintln!("{}", world.state().await);
-    }
-    told
+    World::tell(node, story).await
 }
 
 async fn story(world: &World) -> Result<()> {
     let ip = ADDRESS.parse()?;
     let gitea = async { tokio::task::spawn_blocking(move || Gitea::start_on(ip)).await? };
-    let (gitea, ()) = tokio::try_join!(gitea, world.stage("init on an empty cluster", install(world)))?;
+    let (gitea, ()) = tokio::try_join!(gitea, install(world))?;
     let ((repository, token), ()) = tokio::try_join!(
         world.stage("a private repository", publish(world, &gitea)),
         world.stage("the console", console::answers(world)),
@@ -61,9 +54,7 @@ async fn install(world: &World) -> Result<()> {
         "apps": {"credentials": {"allowedNetworks": [format!("{ADDRESS}/32")]}},
     });
     write("journey.yaml", values.to_string())?;
-    let flags = format!("--values journey.yaml {PUBLIC} {SMALL}");
-    let cloud = load_balancer::assign(world.node.client(), NAMESPACE, NAME, load_balancer::ADDRESS);
-    tokio::try_join!(world.init(&flags), cloud).map(drop)
+    world.install_small("--values journey.yaml").await
 }
 
 /// Pushes the app to a new private repository. Returns its address, and a token that may only read.

@@ -99,12 +99,7 @@ fn main() -> ExitCode {
 
 /// One story, since each step needs what the one before it has left.
 async fn from_source_to_a_release_and_back(node: Arc<Node>) -> Result<()> {
-    let world = World::new(node).await?;
-    let told = story(&world).await;
-    if told.is_err() {
-        eprintln!("{}", world.state().await);
-    }
-    told
+    World::tell(node, story).await
 }
 
 async fn story(world: &World) -> Result<()> {

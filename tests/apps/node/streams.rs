@@ -3,13 +3,10 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_core::edge::{NAME, NAMESPACE};
-use bko_testkit::{Node, eventually, load_balancer};
+use bko_testkit::{Node, eventually};
 use serde_json::json;
 
-use crate::access::SMALL;
 use crate::console::{self, as_admin, log_in, without_kubeconfig};
-use crate::internet::PUBLIC;
 use crate::running::Running;
 use crate::terminal::{AT_A_TERMINAL, OPEN};
 use crate::world::{World, all, mentions, write};
@@ -34,18 +31,11 @@ for round in 1 2; do psql "$(cat ../url)" -Atc "SELECT 'round $round:', current_
 "#;
 
 pub(crate) async fn a_developer_needs_no_kubeconfig(node: Arc<Node>) -> Result<()> {
-    let world = &World::new(node).await?;
-    let told = story(world).await;
-    if told.is_err() {
-        eprintln!("{}", world.state().await);
-    }
-    told
+    World::tell(node, story).await
 }
 
 async fn story(world: &World) -> Result<()> {
-    let flags = format!("{PUBLIC} {SMALL}");
-    let cloud = load_balancer::assign(world.node.client(), NAMESPACE, NAME, load_balancer::ADDRESS);
-    world.stage("init on an empty cluster", async { tokio::try_join!(world.init(&flags), cloud) }).await?;
+    world.install_small("").await?;
     console::answers(world).await?;
     world.stage("an app with a database", begin(world)).await?;
     all([

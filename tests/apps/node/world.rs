@@ -15,7 +15,7 @@ use bko_testkit::{Node, Part, eventually, in_time, load_balancer};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use crate::internet::Internet;
+use crate::internet::{Internet, PUBLIC};
 use crate::registry;
 
 /// The user's home, with a folder for each project.
@@ -24,6 +24,9 @@ pub(crate) const HOME: &str = "/run/bko/apps";
 pub(crate) const ECHO: &str = "echo:1";
 /// An image there with what `examples/guestbook` installs.
 pub(crate) const CLIENTS: &str = "clients:1";
+/// Flags of `cluster init` that leave out what most stories do not need.
+pub(crate) const SMALL: &str = "--set prometheus.enabled=false --set apps.buckets.enabled=false \
+    --set apps.drains.enabled=false --set apps.watchSeconds=0 --set apps.defaultSize=tiny";
 
 pub(crate) struct World {
     pub(crate) node: Arc<Node>,
@@ -123,6 +126,16 @@ impl World {
         Self::with_certificates_for(node, Duration::from_secs(90 * 86_400)).await
     }
 
+    /// Runs a story in a world of its own, and prints the cluster's state if it fails.
+    pub(crate) async fn tell(node: Arc<Node>, story: impl AsyncFnOnce(&Self) -> Result<()>) -> Result<()> {
+        let world = Self::new(node).await?;
+        let told = story(&world).await;
+        if told.is_err() {
+            eprintln!("{}", world.state().await);
+        }
+        told
+    }
+
     pub(crate) async fn with_certificates_for(node: Arc<Node>, lifetime: Duration) -> Result<Self> {
         let (registry, traefik) = (node.archive("registry.tar")?, node.archive("traefik.tar")?);
         let (busybox, echo) = (node.archive("busybox.tar")?, node.archive("echo.tar")?);
@@ -173,6 +186,13 @@ impl World {
     pub(crate) async fn install(&self) -> Result<()> {
         let cloud = load_balancer::assign(self.node.client(), edge::NAMESPACE, edge::NAME, load_balancer::ADDRESS);
         tokio::try_join!(self.guide("cluster init"), cloud).map(drop)
+    }
+
+    /// Installs the [`SMALL`] platform at a public domain, with these further flags.
+    pub(crate) async fn install_small(&self, flags: &str) -> Result<()> {
+        let flags = format!("{PUBLIC} {SMALL} {flags}");
+        let cloud = load_balancer::assign(self.node.client(), edge::NAMESPACE, edge::NAME, load_balancer::ADDRESS);
+        self.stage("init on an empty cluster", async { tokio::try_join!(self.init(&flags), cloud).map(drop) }).await
     }
 
     /// Runs `cluster init` with these flags.

@@ -194,7 +194,8 @@ bench: export BKO_EXECUTABLE ?= $(abspath $(EXECUTABLE))
 bench: tools build
 	cargo bench --locked --profile dev --bench control_plane --bench one_host --bench installer --bench incus
 	cargo bench --locked --profile dev --bench packages --bench promotion --bench delivery --bench history --bench apps --bench zfs
-	cargo bench --locked --profile dev --bench rollouts --bench edge --bench api --bench dashboard --bench dumps --bench drains
+	cargo bench --locked --profile dev --bench rollouts --bench edge --bench api --bench dashboard --bench dumps --bench drains \
+		--bench streams
 	for part in 'zero 1000 5000 10000 --quiet 600' 'bare 1000' 'cold 1000' 'route 300'; do \
 		cargo bench --locked --profile dev --bench scale -- $$part || exit; \
 	done

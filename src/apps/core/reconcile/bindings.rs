@@ -128,6 +128,10 @@ fn released(pass: &Pass<'_>, binding: &Binding) -> Option<Values> {
     binding.variables().into_iter().map(|name| Some((name.clone(), data.get(&name)?.clone()))).collect()
 }
 
+pub(super) fn why_not_ready(addon: &Addon) -> &str {
+    condition::find(&addon.status.conditions, READY).map_or("it is about to be set up", |ready| &ready.message)
+}
+
 fn obstacle(pass: &Pass<'_>, binding: &Binding) -> State {
     let (name, verb) = (&binding.name, binding.addon_kind().map_or("", AddonKind::verb));
     // The release of a rollback may name one that the App no longer has.
@@ -141,11 +145,7 @@ fn obstacle(pass: &Pass<'_>, binding: &Binding) -> State {
         return failed("AddonMissing", what.into(), format!("make it with `app {verb} create {name}`"));
     };
     let (ready, phase) = (condition::find(&addon.status.conditions, READY), addon.status.phase.as_deref());
-    let why = match ready {
-        _ if is_ready(addon) => "its Secret is missing, or lacks a key",
-        Some(ready) => &ready.message,
-        None => "the controller has yet to see it",
-    };
+    let why = if is_ready(addon) { "its Secret is missing, or lacks a key" } else { why_not_ready(addon) };
     let since = ready.map(|ready| &ready.last_transition_time).or(addon.metadata.creation_timestamp.as_ref());
     let (limit, cure) = (pass.rollout_deadline(), format!("mend it (see `app {verb} info {name}`)"));
     match phase {
@@ -155,5 +155,15 @@ fn obstacle(pass: &Pass<'_>, binding: &Binding) -> State {
             failed("AddonNotReady", format!("is not ready after {limit} s ({why})"), cure)
         }
         _ => State::new(AppPhase::Pending, "WaitingForAddon", format!("the release waits for {binding}: {why}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_addon_without_a_status_is_explained_in_plain_words() {
+        assert_eq!(why_not_ready(&Addon::default()), "it is about to be set up");
     }
 }

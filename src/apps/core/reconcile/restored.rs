@@ -2,11 +2,9 @@
 //!
 //! What is built again is the source of the live release. The App's own may be one that has failed, or was rolled back.
 
-use bko_base::condition;
-
 use super::context::{POLL_INTERVAL, Pass, State, Step, Stop, ask};
-use super::{Question, Unavailable, Write, desired, images, status};
-use crate::api::{AppPhase, Build, BuildPhase, BuildSpec, Image, READY, Reason, Release, ReleaseSpec, Restored, label};
+use super::{Question, Unavailable, Write, bindings, desired, images, status};
+use crate::api::{AppPhase, Build, BuildPhase, BuildSpec, Image, Reason, Release, ReleaseSpec, Restored, label};
 use crate::bindings::{Addon, AddonKind};
 use crate::{job, project, render};
 
@@ -113,9 +111,7 @@ fn awaited(pass: &mut Pass<'_>) -> Step<Option<State>> {
     };
     let mut each = all.iter().flat_map(|(kind, addons)| addons.iter().map(|addon| (*kind, addon)));
     let Some((kind, addon)) = each.find(waits) else { return Ok(None) };
-    let (name, ready) =
-        (addon.metadata.name.as_deref().unwrap_or_default(), condition::find(&addon.status.conditions, READY));
-    let why = ready.map_or("the controller has yet to see it", |ready| &ready.message);
+    let (name, why) = (addon.metadata.name.as_deref().unwrap_or_default(), bindings::why_not_ready(addon));
     let message = format!("after its restore the app waits for {kind} {name}: {why}");
     pass.again(2 * POLL_INTERVAL);
     Ok(Some(match addon.status.phase.as_deref() {

@@ -84,9 +84,16 @@ impl Vertex {
         self.runs.values().fold(0, |sum, run| sum.saturating_add(*run))
     }
 
+    /// Before BuildKit fetches a commit, it asks its `git` whether the clone has it. This line is the answer no.
+    fn is_probe(&self, line: &str) -> bool {
+        self.name.starts_with("[internal] load git source ")
+            && line.starts_with("fatal: Not a valid object name ")
+            && line.ends_with("^{commit}")
+    }
+
     fn flush(&mut self, number: usize, lines: &mut Vec<String>) {
         let line = String::from_utf8_lossy(&std::mem::take(&mut self.partial)).trim_end().to_owned();
-        if !line.is_empty() {
+        if !line.is_empty() && !self.is_probe(&line) {
             lines.push(format!("#{number} {line}"));
             self.tail.push_back(line);
             self.tail.drain(..self.tail.len().saturating_sub(TAIL));
@@ -321,5 +328,19 @@ pub(crate) mod tests {
         let log = |text: &str| format!(r#"{{"logs":[{{"vertex":"a","data":"{}"}}]}}"#, BASE64_STANDARD.encode(text));
         let (progress, shown) = after(&[begin.into(), log("err"), log("or: x\r\n1%\r2%\n")].join("\n"));
         assert_eq!((shown.as_str(), progress.error.as_str()), ("#1 RUN\n#1 error: x\n#1 1%\n#1 2%", ""));
+    }
+
+    #[test]
+    fn a_commit_that_is_yet_to_be_fetched_is_no_fault_in_the_log() {
+        let (probe, refusal) = ("fatal: Not a valid object name 0a1b^{commit}", "fatal: remote error: not our ref");
+        let shown = |name: &str| {
+            let vertex = serde_json::json!({"digest": "a", "name": name, "started": "2026-01-01T00:00:00Z"});
+            let log =
+                serde_json::json!({"vertex": "a", "data": BASE64_STANDARD.encode(format!("{probe}\n{refusal}\n"))});
+            after(&serde_json::json!({"vertexes": [vertex], "logs": [log]}).to_string()).1
+        };
+        let source = "[internal] load git source https://git.example/shop.git#0a1b";
+        assert_eq!(shown(source), format!("#1 {source}\n#1 {refusal}"));
+        assert!(shown("[2/2] RUN git show 0a1b").contains(probe));
     }
 }

@@ -54,6 +54,7 @@ pub(crate) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
             }
             Err(_) => return Err(fault(NO_NAME)),
         }
+        warnings.extend(mangled(&entry).map(|what| fault(&format!("{name} has {what}; remove what is not meant"))));
         if !is_literal && entry.contains("\\$") {
             let both = format!("{name} has a \\$, so no ${{NAME}} in it is replaced; write the value out");
             warnings.extend(entry.replace("\\\\", "").replace("\\$", "").contains("${").then(|| fault(&both)));
@@ -88,6 +89,16 @@ fn mend(kind: Option<&ParseErrorKind>) -> &'static str {
         Some(ParseErrorKind::InvalidValueCharacter(_)) => "the value has a null byte, which no variable can hold",
         _ => "want NAME=VALUE; put a value of several lines in quotes",
     }
+}
+
+/// What a chat or a word processor has done to a value. It is stored as it is, since it may be meant.
+fn mangled(entry: &str) -> Option<&'static str> {
+    let value = written(entry).trim_start();
+    if value.starts_with(['“', '”', '„', '‘', '’', '‚']) {
+        return Some("typographic quotes, which become a part of its value");
+    }
+    let invisible = ['\u{200b}', '\u{2028}', '\u{2029}', '\u{2060}', '\u{feff}'];
+    value.contains(invisible).then_some("an invisible character, which becomes a part of its value")
 }
 
 /// The value as the file has it.
@@ -241,6 +252,21 @@ mod tests {
         let lines: Vec<_> = warnings.iter().map(|warning| warning.to_string()[..4].to_owned()).collect();
         assert_eq!(lines, ["f:1:", "f:2:", "f:4:"]);
         assert_eq!(parse("f", "N=x\nA=`pwd`/${N}").unwrap().0["A"], "`pwd`/x");
+    }
+
+    #[test]
+    fn what_pasting_adds_to_a_value_is_kept_and_told() {
+        for (value, want) in [
+            ("“two words”", "typographic quotes"),
+            ("‘x’", "typographic quotes"),
+            ("token\u{200b}", "an invisible character"),
+            ("1\u{2028}B=2", "an invisible character"),
+        ] {
+            let (variables, warnings) = parse("f", &format!("A={value}")).unwrap();
+            assert_eq!(json!(variables), json!({"A": value}));
+            assert!(matches!(&warnings[..], [one] if one.to_string().contains(want)), "{warnings:?}");
+        }
+        assert_eq!(parse("f", "A=\"“meant”\"\nB=it’s").unwrap().1, vec![]);
     }
 
     #[test]

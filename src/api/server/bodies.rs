@@ -4,10 +4,11 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use axum::body::{Body, HttpBody as _, to_bytes};
+use axum::body::{Body, Bytes, HttpBody as _, to_bytes};
 use axum::response::Response;
 use bko_api::{Content, Endpoint, LONGEST_BODY, Need, Outcome, Problem, Reason};
 use bko_runtime::lock;
+use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, future, stream};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -61,10 +62,19 @@ pub(crate) fn copied(endpoint: &Endpoint, body: Body, copy: &Arc<Mutex<Vec<u8>>>
     }))
 }
 
+/// The rest of an upload, which a handler may refuse unread.
+struct Unread(BoxStream<'static, Result<Bytes, axum::Error>>);
+
+impl Drop for Unread {
+    fn drop(&mut self) {
+        discard(Body::from_stream(std::mem::replace(&mut self.0, stream::empty().boxed())));
+    }
+}
+
 fn without_pauses(body: Body) -> Body {
-    let chunks = stream::unfold(body.into_data_stream(), |mut chunks| async move {
+    let chunks = stream::unfold(Unread(body.into_data_stream().fuse().boxed()), |mut chunks| async move {
         let paused = |_| Some(Err(axum::Error::new(io::Error::other(format!("nothing came for {LONGEST_PAUSE:?}")))));
-        let chunk = timeout(LONGEST_PAUSE, chunks.next()).await.unwrap_or_else(paused)?;
+        let chunk = timeout(LONGEST_PAUSE, chunks.0.next()).await.unwrap_or_else(paused)?;
         Some((chunk, chunks))
     });
     Body::from_stream(chunks.fuse())
@@ -128,5 +138,16 @@ mod tests {
     async fn an_upload_that_pauses_fails() {
         let body = without_pauses(Body::from_stream(stream::pending::<io::Result<String>>()));
         assert!(to_bytes(body, 100).await.unwrap_err().to_string().contains("nothing came for 60s"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_upload_that_is_refused_unread_is_read_on_for_a_moment() {
+        let (sender, mut receiver) = mpsc::channel::<io::Result<&'static str>>(1);
+        drop(without_pauses(Body::from_stream(stream::poll_fn(move |cx| receiver.poll_recv(cx)))));
+        for _ in 0..3 {
+            sender.send(Ok("more")).await.unwrap();
+        }
+        sleep(2 * LINGER).await;
+        assert!(sender.is_closed());
     }
 }

@@ -5,13 +5,14 @@
 //! | | |
 //! |---|---|
 //! | [`wire`] | what is asked and answered |
-//! | `series`, `traffic`, `usage`, `capacity`, `targets` | samples and objects → figures and targets. Pure |
+//! | `series`, `traffic`, `usage`, `capacity`, `disks`, `targets` | samples and objects → figures and targets. Pure |
 //! | `prometheus` | its HTTP API |
 //! | `queries` | all PromQL |
 //! | `routes`, `args` | the server |
 
 mod args;
 mod capacity;
+mod disks;
 mod prometheus;
 mod queries;
 mod routes;

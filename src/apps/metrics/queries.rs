@@ -60,6 +60,16 @@ async fn containers(prometheus: &Prometheus, app: &str, window: &Window) -> Resu
     Ok(Containers { cpu, cpu_now, memory, peak })
 }
 
+/// The bytes that each claim of a project uses, and those that it has.
+pub(crate) async fn of_disks(prometheus: &Prometheus, app: &str, now: i64) -> Result<(Series, Series)> {
+    validate::name(app).map_err(anyhow::Error::msg)?;
+    let own = format!("{{namespace=\"{}\"}}", project::namespace(app));
+    let each = |name: &str| {
+        prometheus.at(format!("max by (persistentvolumeclaim) (kubelet_volume_stats_{name}_bytes{own})"), now)
+    };
+    try_join!(each("used"), each("capacity"))
+}
+
 /// The millicores and the bytes that each node uses. cAdvisor has them as those of the root cgroup.
 pub(crate) async fn of_nodes(prometheus: &Prometheus, now: i64) -> Result<(Series, Series)> {
     let each = |function: &str, name: &str| {

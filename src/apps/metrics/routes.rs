@@ -1,5 +1,6 @@
 //! What the server answers, and to whom. Failures are plain text. IO: the API server and Prometheus.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,8 +25,8 @@ use tokio::sync::Semaphore;
 use crate::capacity::{self, Requested};
 use crate::prometheus::Prometheus;
 use crate::series::Window;
-use crate::wire::{AppMetrics, Capacity, MetricsQuery, TOKEN_HEADER};
-use crate::{queries, targets, usage};
+use crate::wire::{AppMetrics, Capacity, DiskUse, MetricsQuery, TOKEN_HEADER};
+use crate::{disks, queries, targets, usage};
 
 /// Answers about apps that are worked out at once. Each may hold many samples.
 pub(crate) const TURNS: usize = 4;
@@ -65,7 +66,8 @@ pub(crate) fn routes(server: Arc<Server>, token: InternalToken) -> Router {
         all = all.route("/api/v1/{*path}", get(pass_on).post(pass_on));
     }
     let all = guarded(Some(token), all.with_state(server.clone())).layer(axum::middleware::map_request(as_bearer));
-    all.merge(Router::new().route("/apps/{app}", get(of_app)).with_state(server))
+    let of_projects = Router::new().route("/apps/{app}", get(of_app)).route("/apps/{app}/disks", get(of_disks));
+    all.merge(of_projects.with_state(server))
 }
 
 async fn as_bearer(mut request: axum::extract::Request) -> axum::extract::Request {
@@ -124,6 +126,16 @@ async fn of_app(
     let ((traffic, points), usage) = (counters.figures(&window), containers.figures(&name, &releases, query, &window));
     let (step_seconds, releases) = (window.step / 1000, usage::marks(&releases, &window));
     Ok(Json(AppMetrics { query, step_seconds, traffic, points, usage, releases }))
+}
+
+async fn of_disks(
+    State(server): Shared,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Result<Json<BTreeMap<String, DiskUse>>, Refusal> {
+    server.admit(&name, &headers).await?;
+    let (used, capacity) = queries::of_disks(&server.prometheus, &name, server.clock.now().as_millisecond()).await?;
+    Ok(Json(disks::figures(&used, &capacity)))
 }
 
 async fn of_cluster(State(server): Shared) -> Result<Json<Capacity>, Refusal> {

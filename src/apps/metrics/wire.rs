@@ -168,6 +168,16 @@ pub struct ReleaseMark {
     pub point: usize,
 }
 
+/// How full a disk is. A folder of a node has the figures of that node's file system, or none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DiskUse {
+    /// What its files take.
+    pub used_bytes: Option<u64>,
+    /// What its file system has.
+    pub capacity_bytes: Option<u64>,
+}
+
 /// The room in the cluster.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
 pub struct Capacity {

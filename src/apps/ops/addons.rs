@@ -141,7 +141,7 @@ async fn find(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Option<Dyna
     request(ctx, format!("read {kind} {name}"), api(ctx, kind).get_opt(name)).await
 }
 
-async fn existing(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<DynamicObject> {
+pub(super) async fn existing(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<DynamicObject> {
     find(ctx, kind, name).await?.ok_or_else(|| absent(kind, name))
 }
 

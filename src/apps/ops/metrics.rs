@@ -1,9 +1,12 @@
 //! The figures of an app and of the cluster, from their server through the API server's proxy. Shell.
 
+use std::collections::BTreeMap;
+
 use bko_api::Reason;
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::project::PUSH_SECRET;
-use bko_apps_metrics::wire::{AppMetrics, Capacity, MetricsQuery, PROXY, TOKEN_HEADER, TOKEN_SECRET};
+use bko_apps_metrics::wire::{AppMetrics, Capacity, DiskUse, MetricsQuery, PROXY, TOKEN_HEADER, TOKEN_SECRET};
 use bko_base::printable;
 use bko_engine::cli::exit::Failure;
 use http::{HeaderValue, StatusCode};
@@ -13,6 +16,7 @@ use kube::{Api, Client};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::addons;
 use super::context::{Context, Outcome, ask, because, unless};
 
 /// Requests, errors, latency, CPU and memory.
@@ -21,6 +25,24 @@ pub async fn of_app(ctx: &Context, query: MetricsQuery) -> Outcome<AppMetrics> {
     let words = json!(query);
     let pairs = ["range", "by", "mode"].map(|name| format!("{name}={}", words[name].as_str().unwrap_or_default()));
     get(&ctx.client, &format!("/apps/{}?{}", ctx.name, pairs.join("&")), ctx.get(PUSH_SECRET).await?).await
+}
+
+/// How full an add-on's disk is. Of several servers, the one with most data counts.
+pub(crate) async fn of_disk(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<DiskUse> {
+    let addon = addons::existing(ctx, kind, name).await?;
+    let disks: BTreeMap<_, _> =
+        get(&ctx.client, &format!("/apps/{}/disks", ctx.name), ctx.get(PUSH_SECRET).await?).await?;
+    Ok(disk_of(&disks, kind, name, addon.data["status"]["provider"].as_str()))
+}
+
+fn disk_of(claims: &BTreeMap<String, DiskUse>, kind: AddonKind, name: &str, provider: Option<&str>) -> DiskUse {
+    let is_own = |claim: &str| match provider {
+        // CloudNativePG numbers the claims of a Cluster.
+        Some("cnpg") => claim.rsplit_once('-').is_some_and(|(of, number)| of == name && number.parse::<u32>().is_ok()),
+        _ => claim == kind.claim(name),
+    };
+    let own = claims.iter().filter(|(claim, _)| is_own(claim)).map(|(_, disk)| *disk);
+    own.max_by_key(|disk| disk.used_bytes).unwrap_or_default()
 }
 
 /// What the nodes have, and what is requested and used of it.
@@ -82,5 +104,16 @@ mod tests {
                 (Reason::Unavailable, "there are no metrics now: no endpoints")
             );
         }
+    }
+
+    #[test]
+    fn the_use_of_a_disk_is_that_of_the_addons_own_claims() {
+        let claims = [("postgres-db", 1), ("redis-db", 2), ("db-1", 3), ("db-2", 4), ("db-2-1", 5), ("db-old", 6)];
+        let disk =
+            |(claim, used): (&str, u64)| (claim.to_owned(), DiskUse { used_bytes: Some(used), ..DiskUse::default() });
+        let claims = BTreeMap::from(claims.map(disk));
+        let used = |kind, provider| disk_of(&claims, kind, "db", provider).used_bytes;
+        assert_eq!([Some("builtin"), Some("cnpg")].map(|it| used(AddonKind::Postgres, it)), [Some(1), Some(4)]);
+        assert_eq!([AddonKind::Redis, AddonKind::ObjectBucket].map(|kind| used(kind, None)), [Some(2), None]);
     }
 }

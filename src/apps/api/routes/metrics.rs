@@ -2,19 +2,22 @@
 
 use axum::http::Method;
 use bko_api::{Call, Endpoint, Need, Right, Route};
-use bko_apps_metrics::wire::{AppMetrics, Capacity, MetricsQuery};
+use bko_apps_metrics::wire::{AppMetrics, Capacity, DiskUse, MetricsQuery};
 
+use super::addons::named;
 use super::read;
 use crate::api::console::{Console, open};
 use crate::ops::{Outcome, metrics};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
+    const DISK: &str = "/api/projects/{project}/resources/{kind}/{name}/disk";
     let (admin, nodes) =
         (Need::Platform(Right::ManagePlatform), "Says what the nodes have, and what is requested and used of it.");
     vec![
         read("/api/projects/{project}/metrics", "getAppMetrics", "Gives requests, errors, latency, CPU and memory.")
             .with_query::<MetricsQuery>()
             .gives(answers!(of_app)),
+        read(DISK, "getDiskUse", "Says how full an add-on's disk is.").gives(answers!(of_disk)),
         Route::new(Method::GET, "/api/cluster/metrics", "getCapacity", admin, nodes).gives(answers!(capacity)),
     ]
 }
@@ -22,6 +25,11 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 async fn of_app(call: Call) -> Outcome<AppMetrics> {
     let query = call.query()?;
     metrics::of_app(&open(&call, drop).await?, query).await
+}
+
+async fn of_disk(call: Call) -> Outcome<DiskUse> {
+    let (kind, name) = named(&call)?;
+    metrics::of_disk(&open(&call, drop).await?, kind, name).await
 }
 
 async fn capacity(call: Call) -> Outcome<Capacity> {

@@ -7,6 +7,7 @@
 
 pub mod access;
 pub mod addons;
+pub(crate) mod app_settings;
 mod bindings;
 mod cache;
 pub mod cancel;

@@ -5,7 +5,7 @@ mod edit;
 use std::collections::BTreeSet;
 
 use bko_api::Reason;
-use bko_apps_core::api::{App, Process, annotation};
+use bko_apps_core::api::{App, AppSpec, BuildSettings, Process, Rollout, Variable, annotation};
 use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::validate;
 use kube::ResourceExt as _;
@@ -14,13 +14,14 @@ use serde::Serialize;
 
 pub(crate) use self::edit::ProcessChange;
 use self::edit::ProcessSettings;
+pub(super) use self::edit::text;
 use super::change::{Change, check};
 use super::context::{Context, Outcome, because, usage};
 use super::follow::Goal;
 use super::order::Submitted;
 use super::{version, volumes};
 
-/// What an app asks of its process types. After a rollback, the live release may have other settings.
+/// What an app asks for. After a rollback, the live release may have other settings.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct AppSettings {
@@ -30,19 +31,35 @@ pub(crate) struct AppSettings {
     owner: Option<SettingsOwner>,
     /// Those of the latest release, and those that the app names.
     processes: Vec<ProcessSettings>,
+    /// Variables that are not secret. Only those who may change them get their values, here and in `build`.
+    env: Vec<Variable>,
+    /// How a source is built.
+    build: BuildSettings,
+    /// What a rollout may take, and what its failure does.
+    rollout: Rollout,
+    /// Projects whose pods may connect to this one's.
+    allow: Vec<String>,
+}
+
+impl AppSettings {
+    /// For a viewer, since people put tokens even into variables that are not secret.
+    pub(crate) fn without_values(mut self) -> Self {
+        self.env.iter_mut().chain(&mut self.build.env).for_each(|one| one.value.clear());
+        self
+    }
 }
 
 /// Where an app's `shpyrd.yaml` is.
 #[derive(Debug, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-enum SettingsOwner {
+pub(super) enum SettingsOwner {
     /// In the source. Each build applies it.
     Source,
     /// In the folder that was last deployed.
     Folder,
 }
 
-fn owner(app: &App) -> Option<SettingsOwner> {
+pub(super) fn owner(app: &App) -> Option<SettingsOwner> {
     match Following::of(app) {
         Some(following) if following.applied.is_some() || following.from_next_commit => Some(SettingsOwner::Source),
         _ => app.annotations().contains_key(annotation::SETTINGS_OF).then_some(SettingsOwner::Folder),
@@ -59,7 +76,9 @@ pub(crate) async fn settings(ctx: &Context) -> Outcome<AppSettings> {
     let (app, unnamed) = (ctx.app().await?, Process::default());
     let names = types(ctx, &app).await?;
     let one = |name: &String| ProcessSettings::of(name, app.spec.processes.get(name).unwrap_or(&unnamed));
-    Ok(AppSettings { version: version::of(&app), owner: owner(&app), processes: names.iter().map(one).collect() })
+    let (version, owner, processes) = (version::of(&app), owner(&app), names.iter().map(one).collect());
+    let AppSpec { env, build, rollout, allow, .. } = app.spec;
+    Ok(AppSettings { version, owner, processes, env, build, rollout, allow })
 }
 
 /// Changes a type, or with a command adds it.

@@ -1,7 +1,7 @@
-//! The settings of process types, and config vars from the text of a `.env` file.
+//! The settings of an app and of its process types, and config vars from the text of a `.env` file.
 
 use axum::http::Method;
-use bko_api::{Call, Endpoint};
+use bko_api::{Call, Endpoint, Right};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +9,7 @@ use super::changes::submit;
 use super::{change, read};
 use crate::api::console::open;
 use crate::api::wire::check_text;
+use crate::ops::app_settings::{self, EnvChange, SettingsChange};
 use crate::ops::process::{self, AppSettings, ProcessChange};
 use crate::ops::{Order, Outcome, Submitted, dotenv, usage};
 
@@ -35,13 +36,20 @@ struct ImportedConfig {
 }
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
+    const SETTINGS: &str = "/api/projects/{project}/settings";
+    const ENV: &str = "/api/projects/{project}/env";
     const PROCESS: &str = "/api/projects/{project}/processes/{process}";
     const IMPORT: &str = "/api/projects/{project}/secrets/import";
     let write = |method, path, id, label, summary| change(method, path, id, label, summary).versioned();
     let imports = "Sets the config vars of a `.env` file, in one release.";
+    let changes = "Changes `build`, `rollout` or `allow`.";
+    let sets = "Sets and unsets variables of `env` or of `build.env`.";
     vec![
-        read("/api/projects/{project}/settings", "getAppSettings", "Gives the settings of each process type.")
+        read(SETTINGS, "getAppSettings", "Gives the settings of an app and of each process type.")
             .gives(answers!(settings)),
+        write(Method::PATCH, SETTINGS, "changeAppSettings", "Change an app's settings", changes)
+            .takes(answers!(change_settings, body)),
+        write(Method::PATCH, ENV, "changeEnv", "Change plain variables", sets).takes(answers!(change_env, body)),
         write(Method::PATCH, PROCESS, "changeProcess", "Change a process type", "Changes a process type, or adds it.")
             .takes(answers!(change_process, body)),
         write(Method::DELETE, PROCESS, "resetProcess", "Reset a process type", "Drops the settings of a process type.")
@@ -51,7 +59,19 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 }
 
 async fn settings(call: Call) -> Outcome<AppSettings> {
-    process::settings(&open(&call, drop).await?).await
+    let settings = process::settings(&open(&call, drop).await?).await?;
+    let may_change = call.caller.may(Right::Change, Some(call.parameter("project")));
+    Ok(if may_change { settings } else { settings.without_values() })
+}
+
+async fn change_settings(call: Call, body: SettingsChange) -> Outcome<Submitted> {
+    check_text("note", body.note.as_ref())?;
+    app_settings::change(&open(&call, drop).await?, body).await
+}
+
+async fn change_env(call: Call, body: EnvChange) -> Outcome<Submitted> {
+    check_text("note", body.note.as_ref())?;
+    app_settings::change_env(&open(&call, drop).await?, body).await
 }
 
 async fn change_process(call: Call, body: ProcessChange) -> Outcome<Submitted> {

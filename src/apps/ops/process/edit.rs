@@ -1,6 +1,6 @@
 //! The settings of a process type as a person reads and writes them ↔ those of an App. Pure.
 
-use bko_apps_core::api::{Autoscale, HealthCheck, Mount, Process, Sleep};
+use bko_apps_core::api::{Autoscale, HealthCheck, Mount, Process, Protocol, Sleep};
 use bko_apps_core::{command, quantity};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,8 @@ pub(crate) struct ProcessSettings {
     has_own_resources: bool,
     /// The port that it listens on.
     port: Option<i32>,
+    /// What `web` speaks on that port.
+    protocol: Option<Protocol>,
     /// A cron expression in UTC.
     schedule: Option<String>,
     /// How an instance shows that it is well.
@@ -81,6 +83,8 @@ pub(crate) struct ProcessChange {
     pub(super) size: Option<String>,
     /// The port that it listens on.
     port: Option<i32>,
+    /// What `web` speaks on that port.
+    protocol: Option<Protocol>,
     /// A cron expression in UTC, to run it at times instead of always.
     schedule: Option<String>,
     /// Replaces the whole check.
@@ -111,6 +115,7 @@ impl ProcessSettings {
             size,
             has_own_resources: resources.is_some(),
             port,
+            protocol: process.protocol,
             schedule,
             health_check: HealthSettings {
                 path,
@@ -145,6 +150,9 @@ impl ProcessChange {
         }
         if let Some(port) = self.port {
             process.port = within("port", Some(port).filter(|port| *port != 0), u16::MAX.into())?;
+        }
+        if let Some(wanted) = self.protocol.filter(|wanted| *wanted != process.protocol.unwrap_or_default()) {
+            process.protocol = Some(wanted).filter(|wanted| *wanted != Protocol::default());
         }
         if let Some(schedule) = &self.schedule {
             process.schedule = text("schedule", schedule)?;
@@ -232,7 +240,7 @@ impl AutoscaleRange {
 }
 
 /// None if it is empty.
-fn text(field: &str, given: &str) -> Result<Option<String>, String> {
+pub(in crate::ops) fn text(field: &str, given: &str) -> Result<Option<String>, String> {
     if given.chars().count() > LONGEST_TEXT || given.contains('\0') {
         return Err(format!("{field}: want at most {LONGEST_TEXT} characters, and no null character"));
     }
@@ -295,6 +303,9 @@ mod tests {
         assert_eq!(after(&json!({}), change).unwrap(), web);
         let empty = json!({"port": 0, "sleepAfter": "", "resuming": "", "autoscale": {}, "healthCheck": {}});
         assert_eq!(after(&web, empty).unwrap(), json!({}));
+        let grpc = json!({"protocol": "h2c"});
+        assert_eq!(after(&json!({}), grpc.clone()).unwrap(), grpc);
+        assert_eq!(after(&grpc, json!({"protocol": "http"})).unwrap(), json!({}));
         assert_eq!(after(&want, json!({"command": "", "schedule": "", "unmount": "a"})).unwrap(), json!({}));
     }
 

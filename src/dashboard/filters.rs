@@ -21,6 +21,7 @@ pub(crate) fn add_to(templates: &mut Environment<'_>) {
     templates.add_filter("number", |value: &Value| figure(value, number));
     templates.add_filter("duration", |value: &Value| figure(value, duration));
     templates.add_filter("bytes", |value: &Value| figure(value, quantity::size));
+    templates.add_filter("amount", amount);
     templates.add_filter("millis", |value: &Value| time(value).map(Timestamp::as_millisecond));
     templates.add_filter("iso", |value: &Value| time(value).map(|time| format!("{time:.0}")));
     templates.add_filter("utc", utc);
@@ -64,6 +65,11 @@ fn duration(millis: u64) -> String {
         1..3600 => elapsed::stopwatch(Duration::from_millis(millis)),
         seconds => format!("{}h {:02}m", number(seconds / 3600), seconds % 3600 / 60),
     }
+}
+
+/// A quantity of Kubernetes, such as `500m` or `2Gi`, as a number.
+fn amount(value: &Value) -> Option<f64> {
+    Some(quantity::Quantity::parse(value.as_str()?)?.millis() as f64 / 1000.0)
 }
 
 /// From RFC 3339, or from milliseconds since 1970.
@@ -115,6 +121,9 @@ mod tests {
             ("7500000|duration", "2h 05m"),
             ("1536|bytes", "1.5 KiB"),
             ("0|bytes", "0 B"),
+            ("'1.5Ki'|amount|number", "1,536"),
+            ("'500m'|amount", "0.5"),
+            ("absent|amount|number", "–"),
             ("none|duration", "–"),
             ("absent|number", "–"),
             ("'1970-01-01T00:00:00Z'|ago(180000)", "3 min ago"),

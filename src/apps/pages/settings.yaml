@@ -27,6 +27,7 @@
         size: form.size
         schedule: form.schedule
         port: (form.port|whole or 0) if form.port is defined else none
+        protocol: form.protocol
         healthCheck:
           path: form.checkPath
           command: form.checkCommand
@@ -95,6 +96,60 @@
       that is not its name, so nothing was deleted: form.name|trim == path.volume
     call: {operation: deleteVolume}
     then: *settings
+
+# Only a source is built, so only there is a change to follow.
+- path: /apps/{project}/settings/build
+  template: settings-build.html
+  reads: {app: getAppOverview, settings: getAppSettings}
+  action:
+    call:
+      operation: changeAppSettings
+      body:
+        build:
+          strategy: form.strategy
+          dockerfile: form.dockerfile
+          target: form.target
+          builder: form.builder
+          secrets: (form.secrets or '')|replace(',', ' ')|split|list
+          arch: form.arch
+          timeout: form.timeout
+          root: form.root == 'always' if form.root else none
+    then: url('/apps', path.project, 'changes', answer.handle) if app.isDeployed and not app.image else url('/apps', path.project, 'settings')
+
+- path: /apps/{project}/settings/rollout
+  template: settings-rollout.html
+  reads: {settings: getAppSettings}
+  action:
+    call:
+      operation: changeAppSettings
+      body: {rollout: {onFailure: form.onFailure, deadline: form.deadline, watch: form.watch}}
+    then: *settings
+
+- path: /apps/{project}/settings/allow
+  template: settings-allow.html
+  reads: {settings: getAppSettings}
+  action:
+    call:
+      operation: changeAppSettings
+      body:
+        allow: (form.allow or '')|replace(',', ' ')|split|list
+    then: *settings
+
+- path: /apps/{project}/env/set
+  template: env-set.html
+  reads: {app: getAppOverview, settings: getAppSettings}
+  action:
+    requires:
+      give a name and a value: form.name and form.value is defined
+    call: {operation: changeEnv, body: {set: "{form.name|trim: form.value}", forBuild: query.of == 'build'}}
+    then: &variable url('/apps', path.project, 'changes', answer.handle) if app.isDeployed and not (query.of == 'build' and app.image) else url('/apps', path.project, 'settings')
+
+- path: /apps/{project}/env/unset
+  template: env-unset.html
+  reads: {app: getAppOverview, settings: getAppSettings}
+  action:
+    call: {operation: changeEnv, body: {unset: [query.name], forBuild: query.of == 'build'}}
+    then: *variable
 
 # Warnings keep the browser here, so that they are read.
 - path: /apps/{project}/config/paste

@@ -18,6 +18,11 @@
   template: project.html
   reads:
     it: explainFarmProject
+    app:
+      operation: getAppOverview
+      path: {project: "((it.project.repo or '')[9:]|split('/')|first) or '-'"}
+      when: (it.project.repo or '')[:9] == 'apps/app-'
+      optional: true
   live: {every: 5s}
 
 - path: /projects/{key}/{act}

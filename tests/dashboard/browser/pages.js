@@ -10,7 +10,9 @@ import { Visitor } from "./kit/visitor.js";
 import account from "./pages/account.js";
 import forms from "./pages/forms.js";
 import home from "./pages/home.js";
+import long from "./pages/long.js";
 import projects from "./pages/projects.js";
+import settings from "./pages/settings.js";
 import sources from "./pages/sources.js";
 import terminal from "./pages/terminal.js";
 
@@ -152,6 +154,8 @@ await tell({
   ...projects(tour),
   ...account(tour),
   ...forms(tour),
+  ...settings(tour),
+  ...long(tour),
   ...home(tour),
 
   async "people, teams, tokens and the audit trail"() {

@@ -8,7 +8,9 @@ import { DEADLINE, endings, eventually, faults, given } from "./story.js";
 
 const require = createRequire(import.meta.url);
 const AXE = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
-const [WIDE, NARROW] = [{ width: 1280, height: 800 }, { width: 320, height: 640 }];
+const WIDE = { width: 1280, height: 800 };
+/** Nothing may overflow the narrowest screen. Screenshots are of a usual phone. */
+const [NARROW, PHONE] = [{ width: 320, height: 640 }, { width: 375, height: 667 }];
 /** In bytes, as they are sent. */
 const FIRST_LOAD = 60_000;
 
@@ -163,8 +165,7 @@ export class Visitor {
     await this.#look("dark", NARROW, { runOnly: ["color-contrast", "link-in-text-block", "scrollable-region-focusable"] });
     if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) this.#fault("it scrolls sideways");
     if (process.env.BKO_SCREENSHOTS) {
-      await this.#look("light", NARROW);
-      await this.#look("dark", WIDE);
+      for (const theme of ["light", "dark"]) for (const size of [WIDE, PHONE]) await this.#save(theme, size);
     }
     await this.#show("light", WIDE);
     checked.add(this.address.pathname);
@@ -176,8 +177,6 @@ export class Visitor {
 
   async #look(theme, size, rules) {
     await this.#show(theme, size);
-    if (process.env.BKO_SCREENSHOTS) await this.#save(`${theme}-${size.width}`, size.width);
-    if (!rules) return;
     const found = await this.page.evaluate(async (rules) => {
       const { violations } = await window.axe.run({ ...rules, resultTypes: ["violations"], preload: false });
       return violations.map(({ id, nodes: [first] }) => `${id}: ${first.html.slice(0, 200)} ${first.failureSummary}`);
@@ -185,11 +184,13 @@ export class Visitor {
     for (const violation of found) this.#fault(`in the ${theme} theme, ${violation.replace(/\s+/g, " ")}`);
   }
 
-  async #save(variant, width) {
+  async #save(theme, size) {
+    await this.#show(theme, size);
+    const { width } = size;
     const [status] = await this.texts("#head .state");
     const name = `${this.address.pathname}${this.address.search} ${status ?? ""}`.replace(/\W+/g, "-").slice(1, 120);
     const story = process.argv[1].match(/(\w+)\.js$/)[1];
-    const path = `${process.env.BKO_SCREENSHOTS}/${story}/${name}-${variant}.png`;
+    const path = `${process.env.BKO_SCREENSHOTS}/${story}/${name}-${theme}-${width}.png`;
     await this.page.screenshot({ path, fullPage: true, caret: "initial", clip: { x: 0, y: 0, width, height: 2400 } });
   }
 

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { kubernetes } from "../kit/console.js";
 import { lacks, mentions } from "../kit/story.js";
 
-const NAME = "home-warehouse-stock-reports";
+const NAME = "home-warehouse-stock-reports-1";
 const APP = `/apps/${NAME}`;
 const CROWD = "home-crowd";
 
@@ -51,6 +51,11 @@ export default (tour) => {
       await app.crash(2);
       await hana.sees("Running, last change failed", "#failed");
       await hana.check();
+      const phone = await hana.twin({ viewport: { width: 320, height: 640 } });
+      await phone.open("/");
+      const hidden = await phone.page.locator("#latest .table").evaluate((table) => table.scrollWidth - table.clientWidth);
+      assert.equal(hidden, 0, "pixels of the state are out of sight");
+      await phone.leave();
       await kubernetes("DELETE", `/api/v1/namespaces/${app.namespace}/pods`, { gracePeriodSeconds: 0 });
       await app.crash(1);
       await hana.sees("web 0/1", "#down");
@@ -65,16 +70,19 @@ export default (tour) => {
       const ready = { type: "Ready", status: "False", reason: "NoAccess", message: "it is in no project" };
       const status = { phase: "Failed", conditions: [{ ...ready, lastTransitionTime: "2026-01-01T00:00:00Z" }] };
       for (let n = 10; n < 60; n++) {
-        const metadata = { name: `customer-notifications-${n}` };
+        const metadata = { name: `customer-email-notification-${n}` };
         await kubernetes("POST", all, { apiVersion: "shpyrd.io/v1alpha1", kind: "App", metadata, spec: {} });
         await kubernetes("PATCH", `${all}/${metadata.name}/status`, { status });
       }
       await olga.open("/?all=failed");
-      await olga.sees("customer-notifications-59", "#failed");
+      await olga.sees("customer-email-notification-59", "#failed");
       await olga.visit("/");
       assert.equal((await olga.texts("#failed li")).length, 5);
+      const below = await olga.page.locator(".side").evaluate((side) => side.scrollHeight - side.clientHeight);
+      assert.equal(below, 0, "pixels of an owner's sidebar are out of sight");
       await olga.navigates(() => olga.page.locator("#failed header a").click());
-      mentions(await olga.text("#failed"), "customer-notifications-59");
+      mentions(await olga.text("#failed"), "customer-email-notification-59");
+      mentions(await olga.visit("/apps?sort=name"), "customer-email-notification-59");
       await olga.open("/tokens");
       await kubernetes("DELETE", all, {});
     },

@@ -5,10 +5,13 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
+use bko_apps_core::credentials::{self, CredentialKind, Login};
 use bko_apps_core::edge;
 use bko_testkit::browser::Browser;
 use bko_testkit::s3::{BUCKET, CREDENTIALS, S3};
 use bko_testkit::{ADDRESS, Node, eventually, load_balancer, sign_in};
+use k8s_openapi::api::core::v1::Secret;
+use kube::Api;
 use serde_json::{Value, json};
 
 use crate::world::{World, items, mentions, name, ready, text, write};
@@ -18,6 +21,7 @@ const APP: &str = "guestbook";
 const HOST: &str = "shpyrd.apps.example.com";
 const EMAIL: &str = "dana@example.org";
 const PASSWORD: &str = "canary-password-8Hq";
+const GIT_TOKEN: &str = "canary-git-token";
 const OPERATOR: &str = "buildkit-operator";
 
 pub(crate) async fn an_empty_cluster_is_restored_from_the_bucket_and_the_key(node: Arc<Node>) -> Result<()> {
@@ -100,7 +104,35 @@ async fn fill(world: &World) -> Result<()> {
     for message in ["it's the first", "the second"] {
         addons::sign(world, APP, message).await?;
     }
-    world.sh(APP, "bko-install app config set THEME=dark").await.map(drop)
+    world.sh(APP, "bko-install app config set THEME=dark; bko-install app quota set count/cronjobs.batch=17").await?;
+    store_a_credential(world).await
+}
+
+fn secrets(world: &World) -> Api<Secret> {
+    Api::namespaced(world.node.client(), &format!("app-{APP}"))
+}
+
+/// As `app credentials set` does, which would want a server to try it at.
+async fn store_a_credential(world: &World) -> Result<()> {
+    let uid = world.app(APP).await?["metadata"]["uid"].take();
+    let owner = json!({"apiVersion": bko_apps_core::api::API_VERSION, "kind": "App", "name": APP, "uid": uid});
+    let mut secret: Secret =
+        serde_json::from_value(json!({"metadata": {"name": credentials::SECRET, "ownerReferences": [owner]}}))?;
+    let (server, username, token) = ("https://git.example.org".into(), "ci".into(), GIT_TOKEN.into());
+    let login = Login { kind: CredentialKind::Git, server, username, token, set_at: None, set_by: None };
+    credentials::write(&mut secret, &[login]);
+    secrets(world).create(&Default::default(), &secret).await?;
+    Ok(())
+}
+
+async fn has_its_credential_and_quota(world: &World) -> Result<()> {
+    let (secret, app) = (secrets(world).get(credentials::SECRET).await?, world.app(APP).await?);
+    ensure!(matches!(&credentials::read(&secret)[..], [one] if one.token == GIT_TOKEN), "the credential is another");
+    let owners = json!(secret.metadata.owner_references);
+    ensure!(owners[0]["uid"] == app["metadata"]["uid"], "the credential would outlive its app: {owners}");
+    let quota = world.get(&format!("/api/v1/namespaces/app-{APP}/resourcequotas/bko")).await?;
+    ensure!(quota["spec"]["hard"]["count/cronjobs.batch"] == "17", "{quota}");
+    Ok(())
 }
 
 async fn as_admin(world: &World, script: &str) -> Result<String> {
@@ -207,7 +239,7 @@ async fn comes_up(world: &World, want: &str, live: u32) -> Result<()> {
         anyhow::Ok::<Value>(world.get(&path).await?["data"].take())
     };
     ensure!(environment(live).await? == environment(2).await?, "v{live} has another environment than v2");
-    Ok(())
+    has_its_credential_and_quota(world).await
 }
 
 async fn build(world: &World) -> Result<()> {

@@ -189,7 +189,9 @@
 
 - path: /apps/{project}/resources/{kind}/{name}
   template: resource.html
-  reads: {resource: getResource}
+  reads:
+    resource: getResource
+    disk: {operation: getDiskUse, optional: true}
   live: {every: 5s}
 
 - path: /apps/{project}/resources/{kind}/{name}/attach

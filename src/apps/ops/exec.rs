@@ -1,25 +1,23 @@
 //! A command in a container that runs, joined to a socket. Shell.
 
+mod channels;
 mod unread;
 
 use std::future::pending;
 use std::io;
-use std::pin::pin;
-use std::time::Duration;
 
 use bko_api::socket::{CHUNK, Socket, SocketInput, SocketOutput, WindowSize};
 use bko_base::error::Failure;
 use bytes::BytesMut;
-use futures::SinkExt as _;
-use futures::channel::mpsc::Sender;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
-use kube::api::{AttachParams, TerminalSize};
+use kube::api::AttachParams;
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::channels::Channels;
 use self::unread::Sieve;
 use super::context::{Context, Outcome, SILENCE_TIMEOUT, ask, failed};
 use super::one_off::{Input, SHELL, in_shell};
@@ -79,39 +77,23 @@ pub(crate) async fn exec(
     let is_watched = input == Input::Stream
         && (command.first().is_some_and(|program| program == SHELL) || has_shell(ctx, pod, container.clone()).await);
     let (command, ended) = (if is_watched { unread::watched(command) } else { command }, CancellationToken::new());
-    let (tty, size) = (input == Input::Terminal, Some(CHUNK));
-    let params = AttachParams {
-        container,
-        stdin: input != Input::None,
-        stdout: true,
-        stderr: !tty,
-        tty,
-        max_stdin_buf_size: size,
-        max_stdout_buf_size: size,
-        max_stderr_buf_size: size,
-    };
-    let pods = ctx.api::<Pod>();
-    let mut process =
-        while_open(closed.clone(), ask(format!("enter pod {pod}"), pods.exec(pod, command, &params))).await?;
-    let lost = || failed(format!("the connection to pod {pod} broke off before the command ended"));
-    let mut status = pin!(process.take_status().ok_or_else(lost)?);
+    let (stdin, tty) = (input != Input::None, input == Input::Terminal);
+    let params = AttachParams { container, stdin, stderr: !tty, tty, ..AttachParams::default() };
+    let Channels { stdin: to, stdout, stderr, status, sizes: window, connection: _connection } =
+        while_open(closed.clone(), Channels::open(ctx, pod, Some(command), &params)).await?;
     client.ready(json!({"input": input})).await;
-    let (out, err) = (process.stdout(), process.stderr());
-    let mut output =
-        pin!(async { tokio::try_join!(copy(out, client), copy_errors(err, client, is_watched.then_some(&ended))) });
-    let status = tokio::select! {
-        copied = &mut output => copied.map(|_| status)?.await,
-        status = &mut status => {
-            // A slow client still gets all of the output. After a broken connection that never ends.
-            let patience = if status.is_some() { Duration::MAX } else { Duration::from_secs(1) };
-            tokio::time::timeout(patience, output).await.ok().transpose()?;
-            status
-        }
-        failure = feed_until(typed, process.stdin(), &ended) => return Err(failure),
-        () = resize(sizes, process.terminal_size()) => None,
-        () = closed.cancelled() => return Err(failed("it was cancelled")),
+    // A slow client still gets all of the output.
+    let output = async {
+        tokio::try_join!(copy(stdout, client), copy_errors(stderr, client, is_watched.then_some(&ended)))?;
+        let lost = |_| failed(format!("the connection to pod {pod} broke off before the command ended"));
+        status.await.map(End::of).map_err(lost)
     };
-    status.map(End::of).ok_or_else(lost)
+    tokio::select! {
+        end = output => end,
+        failure = feed_until(typed, to, &ended), if stdin => Err(failure),
+        failure = resize(sizes, window), if tty => Err(failure),
+        () = closed.cancelled() => Err(failed("it was cancelled")),
+    }
 }
 
 async fn has_shell(ctx: &Context, pod: &str, container: Option<String>) -> bool {
@@ -124,8 +106,7 @@ async fn has_shell(ctx: &Context, pod: &str, container: Option<String>) -> bool 
 }
 
 /// Passes the input on, and closes it once the command has ended. It returns only if the input is cut off.
-async fn feed_until(from: &mut SocketInput, to: Option<impl AsyncWrite + Unpin>, ended: &CancellationToken) -> Failure {
-    let Some(mut to) = to else { return pending().await };
+async fn feed_until(from: &mut SocketInput, mut to: impl AsyncWrite + Unpin, ended: &CancellationToken) -> Failure {
     if let Some(Err(failure)) = ended.run_until_cancelled(feed(from, &mut to, &mut false)).await {
         return failure;
     }
@@ -151,16 +132,15 @@ pub(super) async fn feed(from: &mut SocketInput, mut to: impl AsyncWrite + Unpin
 }
 
 /// Tells each new size of the window. It never returns.
-async fn resize(from: &mut watch::Receiver<Option<WindowSize>>, to: Option<Sender<TerminalSize>>) {
-    let Some(mut to) = to else { return pending().await };
+async fn resize(from: &mut watch::Receiver<Option<WindowSize>>, to: mpsc::Sender<WindowSize>) -> Failure {
     loop {
-        let WindowSize { columns, rows } = Socket::resized(from).await;
-        drop(to.send(TerminalSize { width: columns, height: rows }).await);
+        // It fails when the command has ended.
+        let _ = to.send(Socket::resized(from).await).await;
     }
 }
 
-pub(super) async fn copy(from: Option<impl AsyncRead + Unpin>, to: &SocketOutput) -> io::Result<()> {
-    let (Some(mut from), mut bytes) = (from, BytesMut::with_capacity(CHUNK)) else { return Ok(()) };
+async fn copy(mut from: impl AsyncRead + Unpin, to: &SocketOutput) -> io::Result<()> {
+    let mut bytes = BytesMut::with_capacity(CHUNK);
     while from.read_buf(&mut bytes).await? > 0 {
         to.print(bytes.split()).await;
         bytes.reserve(CHUNK / 2);
@@ -170,11 +150,11 @@ pub(super) async fn copy(from: Option<impl AsyncRead + Unpin>, to: &SocketOutput
 
 /// `ended` learns of the mark of [`unread`].
 async fn copy_errors(
-    from: Option<impl AsyncRead + Unpin>,
+    mut from: impl AsyncRead + Unpin,
     to: &SocketOutput,
     ended: Option<&CancellationToken>,
 ) -> io::Result<()> {
-    let (Some(mut from), mut sieve) = (from, Sieve::default()) else { return Ok(()) };
+    let mut sieve = Sieve::default();
     loop {
         let mut bytes = Vec::with_capacity(CHUNK / 8);
         if from.read_buf(&mut bytes).await? == 0 {
@@ -200,7 +180,7 @@ pub(crate) async fn forward(ctx: &Context, (pod, port): (&str, u16), socket: &mu
         pending().await
     };
     tokio::select! {
-        copied = copy(Some(from), &socket.output) => Ok(copied?),
+        copied = copy(from, &socket.output) => Ok(copied?),
         cut = inward => cut,
     }
 }

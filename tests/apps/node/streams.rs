@@ -24,6 +24,10 @@ const DUMP: &str = r#"
 /// Its output is read late, and is more than all buffers hold.
 const SLOW_READER: &str = "bko-install app shell -- seq 3000000 | { sleep 5; cmp - <(seq 3000000); }";
 
+/// It prints more than all buffers hold before it reads its input.
+const PRINTS_FIRST: &str = "head -c 30000000 /dev/zero |
+    bko-install app shell -q -- 'sleep 2; head -c 30000000 /dev/zero; cat >/dev/null' | wc -c";
+
 const TUNNEL: &str = r#"
 : >../url; bko-install app tunnel db >../url & trap 'kill $!' EXIT
 until grep -q postgresql ../url; do kill -0 $!; sleep 0.1; done
@@ -77,6 +81,7 @@ async fn in_pipes(world: &World) -> Result<()> {
     write("bytes", Vec::from_iter((0..=255).cycle().take(3_000_000)))?;
     exits(world, 0, "bko-install app shell -- cat <../bytes | cmp - ../bytes").await?;
     exits(world, 0, SLOW_READER).await?;
+    mentions(&exits(world, 0, PRINTS_FIRST).await?, &["30000000"])?;
     let apart = "bko-install app shell -q -- 'echo out; echo err >&2; exit 4' 2>../err | cmp - <(echo out)";
     exits(world, 4, apart).await?;
     exits(world, 0, "cmp ../err <(echo err)").await?;

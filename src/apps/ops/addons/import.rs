@@ -5,14 +5,12 @@ mod script;
 mod session;
 
 use std::io::{self, BufRead as _, BufReader, Cursor, Read};
-use std::pin::pin;
 use std::time::Duration;
 
 use bko_engine::cli::exit::Failure;
 use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
 use futures::stream::{self, BoxStream, StreamExt as _};
-use k8s_openapi::api::core::v1::Pod;
 use kube::api::AttachParams;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
@@ -21,8 +19,9 @@ use tokio_util::sync::CancellationToken;
 use self::protocol::{Answer, FAILED};
 use self::script::Script;
 use super::server::Server;
-use crate::ops::context::{Context, Outcome, ask, failed, usage};
+use crate::ops::context::{Context, Outcome, failed, usage};
 use crate::ops::event::Event;
+use crate::ops::exec::Channels;
 
 /// The hint for an import whose end is not known.
 pub(crate) const ALL_OR_NOTHING: &str =
@@ -191,11 +190,9 @@ async fn exchange(
 ) -> Outcome<Exchange> {
     let (format, after_commit) = (if is_archive { "archive" } else { "sql" }, protocol::after_commit(replace));
     let command = server.script(LOAD, vec![format.into(), after_commit.clone(), FAILED.into()]);
-    let params = AttachParams::default().container(&server.container).stdin(true).max_stdin_buf_size(CHUNK);
-    let (pod, pods) = (&server.pod, ctx.api::<Pod>());
-    let mut process = ask(format!("enter pod {pod}"), pods.exec(pod, command, &params)).await?;
-    let streams = (process.stdin(), process.stdout(), process.stderr(), process.take_status());
-    let (Some(mut stdin), Some(stdout), Some(stderr), Some(status)) = streams else { return Err(lost(pod)) };
+    let params = AttachParams::default().container(&server.container).stdin(true);
+    let Channels { mut stdin, stdout, stderr, status, connection: _connection, .. } =
+        Channels::open(ctx, &server.pod, Some(command), &params).await?;
     let (mut sent, mut fault, mut answer, mut errors) = (0, None, Answer::default(), String::new());
     let given_up = CancellationToken::new();
     let status = {
@@ -219,16 +216,9 @@ async fn exchange(
             errors.extend([line, "\n"]);
             ctx.emit(Event::Detail(line.into()));
         };
-        let mut output = pin!(async { tokio::join!(lines(stdout, printed), lines(stderr, said)) });
-        let mut status = pin!(status);
         tokio::select! {
             () = feeding => None,
-            _ = &mut output => status.await,
-            status = &mut status => {
-                // After a broken connection the output never ends.
-                drop(tokio::time::timeout(GRACE, output).await);
-                status
-            }
+            _ = async { tokio::join!(lines(stdout, printed), lines(stderr, said)) } => status.await.ok(),
         }
     };
     Ok(Exchange { sent, fault, answer, errors, has_ended: status.is_some() || given_up.is_cancelled() })

@@ -5,7 +5,7 @@
 
 use std::future::pending;
 
-use bko_api::socket::{CHUNK, Socket, SocketInput, SocketOutput, WindowSize};
+use bko_api::socket::{Socket, SocketInput, SocketOutput, WindowSize};
 use bko_apps_core::api::Release;
 use bko_base::error::Failure;
 use k8s_openapi::api::core::v1::Pod;
@@ -13,9 +13,9 @@ use kube::api::AttachParams;
 use serde_json::json;
 
 use super::{CONTAINER, Input, SHELL, create, delete, start_error, started};
-use crate::ops::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, ask, failed, instant};
+use crate::ops::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, failed, instant};
 use crate::ops::event::Event;
-use crate::ops::exec::{self, End};
+use crate::ops::exec::{self, Channels, End};
 use crate::ops::{instances, logs};
 
 /// Returns the name of its pod, which is gone by then, and how it ended.
@@ -90,17 +90,15 @@ async fn attend(
 /// Passes the input on. It returns only if a command that still runs cannot have it.
 async fn attach(ctx: &Context, name: &str, input: &mut SocketInput, client: &SocketOutput) -> Failure {
     let params = AttachParams::default().container(CONTAINER).stdin(true).stdout(false).stderr(false);
-    let params = params.max_stdin_buf_size(CHUNK);
-    let attached = ask(format!("attach to pod {name}"), ctx.api::<Pod>().attach(name, &params)).await;
+    let attached = Channels::open(ctx, name, None, &params).await;
     let is_unread = attached.is_err();
     let failure = match attached {
         Err(failure) => failure,
-        Ok(mut process) => {
-            let (status, stdin, mut is_partial) = (process.take_status(), process.stdin(), false);
-            let fed = async { Some(exec::feed(input, stdin?, &mut is_partial).await) };
+        Ok(Channels { stdin, status, connection: _connection, .. }) => {
+            let mut is_partial = false;
             let end = tokio::select! {
-                Some(Err(failure)) = fed => return failure,
-                end = async { status?.await } => end,
+                Err(failure) = exec::feed(input, stdin, &mut is_partial) => return failure,
+                end = status => end.ok(),
             };
             match end {
                 Some(status) if status.status.as_deref() != Some("Success") => {

@@ -194,7 +194,16 @@ pub(crate) async fn settings(client: Client) -> Outcome<Config> {
 /// One request, which cannot hang.
 pub(crate) async fn ask<T>(what: impl Display, request: impl Future<Output = kube::Result<T>>) -> Outcome<T> {
     match tokio::time::timeout(SILENCE_TIMEOUT / 2, request).await {
-        Ok(answer) => answer.map_err(|error| because(reason(&error), format!("cannot {what}: {}", plain(&error)))),
+        Ok(answer) => answer.map_err(|error| {
+            let failure = because(reason(&error), format!("cannot {what}: {}", plain(&error)));
+            let is_over_quota =
+                matches!(&error, kube::Error::Api(status) if status.message.contains("exceeded quota: "));
+            if is_over_quota {
+                failure.hint("see what the project may take with `bko-install app quota`")
+            } else {
+                failure
+            }
+        }),
         Err(_) => Err(because(Reason::Unavailable, format!("cannot {what}: the API server does not answer"))),
     }
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use bko_apps_core::api::label;
 use bko_apps_core::quantity::millis;
+use bko_base::value::did_you_mean;
 use k8s_openapi::api::core::v1::{Namespace, ResourceQuota};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::api::{Patch, PatchParams};
@@ -21,6 +22,15 @@ const NAME: &str = "bko";
 const MOST_LIMITS: usize = 32;
 /// Of a resource's name, and of an amount.
 const LONGEST_TEXT: usize = 253;
+
+/// What a ResourceQuota knows without a domain.
+#[rustfmt::skip]
+const RESOURCES: [&str; 19] = [
+    "requests.cpu", "requests.memory", "requests.storage", "requests.ephemeral-storage", "limits.cpu", "limits.memory",
+    "limits.ephemeral-storage", "cpu", "memory", "ephemeral-storage", "pods", "persistentvolumeclaims", "secrets",
+    "configmaps", "services", "services.loadbalancers", "services.nodeports", "replicationcontrollers",
+    "resourcequotas",
+];
 
 /// Amounts by the names of resources.
 type Amounts = BTreeMap<String, String>;
@@ -64,7 +74,6 @@ impl QuotaLimit {
 }
 
 impl QuotaChange {
-    /// The API server judges which resources there are.
     fn applied_to(self, mut limits: Amounts) -> Outcome<Amounts> {
         if self.set.is_empty() && self.unset.is_empty() {
             return Err(usage("no limit is named").hint("name one under `set` or `unset`"));
@@ -80,6 +89,7 @@ impl QuotaChange {
             }
         }
         for (resource, amount) in self.set {
+            check_resource(&resource)?;
             // Only a core has thousandths. Elsewhere `512m` is a mistaken `512Mi`.
             if !millis(&amount).is_some_and(|millis| resource.ends_with("cpu") || millis % 1000 == 0) {
                 let want = "want an amount, such as 500m of CPU, 8Gi of memory or 20 pods";
@@ -92,6 +102,15 @@ impl QuotaChange {
         }
         Ok(limits)
     }
+}
+
+/// The API server judges a name with a domain or a prefix, such as `count/pods` or `requests.hugepages-2Mi`.
+fn check_resource(resource: &str) -> Outcome {
+    if resource.contains('/') || resource.contains("hugepages-") || RESOURCES.contains(&resource) {
+        return Ok(());
+    }
+    let near = did_you_mean(resource, RESOURCES.into_iter());
+    Err(usage(format!("{resource:?} is no resource{near}")).hint(format!("there are {}", RESOURCES.join(", "))))
 }
 
 /// The quota, and what is used of it.
@@ -174,6 +193,7 @@ mod tests {
             (json!({}), "no limit is named"),
             (json!({"unset": ["pod"]}), "no limit of \"pod\""),
             (json!({"set": {"limits.memory": "512m"}}), "want an amount"),
+            (json!({"set": {"memroy": "4Gi"}}), "is no resource; did you mean \"memory\"?"),
             (json!({"set": {"pods": "many"}}), "want an amount"),
             (json!({"set": {"pods": "1".repeat(254)}}), "253 characters"),
             (json!({"set": many}), "32 limits"),

@@ -121,7 +121,7 @@ fn choose<'a>(instances: &'a [(String, Pod)], wanted: Option<&str>) -> Outcome<&
         match wanted.filter(|_| !names.is_empty()) {
             Some(wanted) => failed(format!("no instance \"{wanted}\" runs"))
                 .hint(format!("these do: {names}; a command comes after `--`")),
-            None => failed("no instance runs").hint("start one of your own with `bko-install app run -- sh`"),
+            None => failed("no instance runs").hint("once a release is live, `bko-install app run -- sh` starts one"),
         }
     })
 }

@@ -49,7 +49,9 @@ impl Wanted {
         let Some(found) = config.sizes.get(name).filter(|found| suits(&found.memory)) else {
             let all = config.sizes.iter().filter(|(_, size)| suits(&size.memory)).map(|(name, _)| name.as_str());
             let (all, least) = (Vec::from_iter(all).join(", "), show("memory", least_memory));
-            return Err(invalid(format!("size: want one with at least {least} of memory ({all}), found {name:?}")));
+            let cure = if size.is_none() { ", the installation's default; name one with --size" } else { "" };
+            let want = format!("size: want one with at least {least} of memory ({all})");
+            return Err(invalid(format!("{want}, found {name:?}{cure}")));
         };
         let limits = Amounts::parse(&found.cpu, &found.memory).map_err(invalid)?;
         let percent = if size.is_none() { config.default_cpu_percent } else { 100 };

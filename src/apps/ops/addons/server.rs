@@ -77,7 +77,8 @@ impl Server {
 
     /// The command that starts its client with these arguments.
     pub fn client(&self, arguments: Vec<String>) -> Vec<String> {
-        self.script(&format!("exec {} \"$@\"", self.client), arguments)
+        // The server's home is read-only.
+        self.script(&format!("PSQL_HISTORY=/dev/null exec {} \"$@\"", self.client), arguments)
     }
 
     /// The command that writes a dump in a format of `pg_dump`. The built-in server has a user who sees every row.

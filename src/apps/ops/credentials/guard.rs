@@ -58,7 +58,7 @@ impl Guard {
     pub(super) async fn resolve(&self, url: &Url) -> Outcome<Vec<SocketAddr>> {
         let (host, port) = (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
         let found = tokio::net::lookup_host(format!("{host}:{port}")).await;
-        let found = found.map_err(|_| usage(format!("cannot resolve {host}")).hint("check the address"))?;
+        let found = found.map_err(|_| refused(format!("cannot resolve {host}")).hint("check the address"))?;
         self.choose(host, url.scheme() == "https", found.collect())
     }
 }

@@ -72,6 +72,11 @@ pub(super) fn hint(errors: &str) -> &'static str {
                 or a materialized view; run `ALTER FUNCTION … SET search_path = …` in the source and dump it again, \
                 or import into a database with --version 16";
     }
+    if errors.lines().any(|line| line.contains("ERROR:  relation ") || line.contains("ERROR:  table "))
+        && errors.contains("does not exist")
+    {
+        return "if the dump was made with --clean, make it without, or add --if-exists; --replace empties the database";
+    }
     "the lines above say why"
 }
 
@@ -100,5 +105,6 @@ mod tests {
         let error = "psql:<stdin>:9: ERROR:  function digits(text) does not exist\n";
         assert!(hint(&format!("{error}CONTEXT:  SQL function \"norm\" during inlining\n")).contains("ALTER FUNCTION"));
         assert_eq!(hint(error), "the lines above say why");
+        assert!(hint("psql:<stdin>:21: ERROR:  relation \"public.n\" does not exist\n").contains("--clean"));
     }
 }

@@ -11,6 +11,7 @@ mod domains;
 mod drains;
 mod file;
 mod follow;
+mod init;
 mod inspect;
 mod kept;
 mod lifecycle;
@@ -21,6 +22,7 @@ mod open;
 mod quota;
 mod releases;
 mod remote;
+mod schedules;
 mod session;
 mod shell;
 mod store;
@@ -33,6 +35,7 @@ use std::process::ExitCode;
 use bko_apps_registry::install;
 use bko_engine::cli::exit;
 use bko_engine::cli::platform::{Extension, Roles, Run, Verbs};
+use bko_engine::cli::screen::TerminalArgs;
 use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, report};
 use clap::{Args, Subcommand};
 
@@ -86,17 +89,20 @@ struct AppArgs {
     app: Option<String>,
     #[command(flatten)]
     output: OutputArgs,
+    #[command(flatten)]
+    terminal: TerminalArgs,
     #[command(subcommand)]
     verb: Verb,
 }
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Write shpyrd.yaml into the current folder
-    Init {
-        /// The app's name [default: the folder's]
-        name: Option<String>,
-    },
+    /// Write shpyrd.yaml into the current folder, from the files of Heroku, Fly, Render or Compose if it has some
+    #[command(examples = [
+        "app init shop  # Read what is there, and name what cannot be carried over",
+        "app init --from compose.yaml --service api  # Choose the file, and the service that is the app",
+    ])]
+    Init(init::InitArgs),
     /// Make an app and its namespace
     #[command(examples = ["app create shop  # Make the app shop"])]
     Create {
@@ -202,6 +208,13 @@ enum Verb {
         "app run -a shop -- python manage.py migrate  # Run a command with the config vars of the app",
     ])]
     Run(one_off::RunArgs),
+    /// List schedules with their last runs, start a run, or stop one
+    #[command(examples = [
+        "app schedules -a shop  # When each runs next, and how its last run ended",
+        "app schedules run report --wait -a shop  # Run one now, and fail if it does",
+        "app schedules stop report -a shop  # End the run that is under way",
+    ])]
+    Schedules(schedules::ScheduleArgs),
     /// Open a shell, or run a command, in an instance that runs
     Shell(shell::ShellArgs),
     /// List, set and unset config vars
@@ -315,7 +328,12 @@ impl Run for Command {
 
 impl Run for AppArgs {
     fn run(self, global: &Global) -> ExitCode {
-        let cli = Cli { global: global.clone(), app: self.app, json: self.output.output == Output::Json };
+        let cli = Cli {
+            global: global.clone(),
+            app: self.app,
+            json: self.output.output == Output::Json,
+            terminal: self.terminal,
+        };
         let result = block_on(Box::pin(self.verb.run(&cli)));
         report::failed(self.output.output, &result);
         result.map_or_else(|failure| exit::finish(Err(failure)), ExitCode::from)
@@ -326,7 +344,8 @@ impl Verb {
     /// The exit code. Only `run`, `shell` and the clients of add-ons have one of their own.
     async fn run(self, cli: &Cli) -> Outcome<u8> {
         match self {
-            Self::Init { name } => lifecycle::init(cli, name),
+            Self::Init(args) => init::run(cli, args),
+            Self::Schedules(args) => schedules::run(cli, args).await,
             Self::Create { name, no_wait, inherit } => lifecycle::create(cli, name, no_wait, inherit).await,
             Self::List { kept: false } => inspect::list(cli).await,
             Self::List { kept: true } => kept::list(cli).await,

@@ -13,6 +13,7 @@ mod addon_kinds;
 mod answering;
 mod apps;
 mod architecture;
+mod bucket_host;
 mod build;
 mod cache_folder;
 mod certificates;

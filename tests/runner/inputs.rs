@@ -38,7 +38,7 @@ pub(crate) fn of(target: &str) -> Vec<&'static str> {
         "story" => &[&["tests/story"], &APPS_WORLD],
         "nodes" => &[&["tests/nodes", "docs/operate/nodes.md", "tests/tools/csi"], &APPS_WORLD],
         "sandbox" => &[&["tests/sandbox", "tests/runner/processes.rs"]],
-        "api" => &[&["tests/api", EXECUTABLE, "tests/apps/cluster", BROWSER, RELEASED]],
+        "api" => &[&["tests/api", EXECUTABLE, "tests/apps/cluster", "tests/apps/imports", BROWSER, RELEASED]],
 
         "cluster" => &[&["tests/farm/cluster", EXECUTABLE, "tests/farm/local/clock.c"]],
         "node" => &[&[
@@ -64,9 +64,12 @@ pub(crate) fn of(target: &str) -> Vec<&'static str> {
         ]],
         "delivery_simulation" => &[&["tests/delivery/simulation"]],
 
-        "apps" => &[&["tests/apps/cluster", FARM, "tests/apps/node/same", RELEASED, "docs/apps/install.md"], &CONSOLE],
+        "apps" => &[&[
+            "tests/apps/cluster", "tests/apps/imports", FARM, "tests/apps/node/same", RELEASED, "docs/apps/install.md",
+        ], &CONSOLE],
         "apps_node" => &[&APPS_WORLD, &CONSOLE, &[
             FARM, BROWSER, "tests/tools/bases.sh", "docs/apps/api.md", "docs/apps/install.md", "docs/apps/registry.md",
+            "tests/tools/django", "tests/tools/socketio",
         ]],
         "apps_builder" => &[&["tests/apps/builder", FARM, "tests/it/build/daemon.rs"]],
         "apps_registry" => &[&["tests/apps/registry", RELEASED]],

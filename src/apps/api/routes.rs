@@ -25,6 +25,7 @@ mod metrics;
 mod projects;
 mod quota;
 mod resources;
+mod schedules;
 mod settings;
 mod sockets;
 mod streams;
@@ -56,6 +57,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         quota::endpoints,
         launcher::endpoints,
         settings::endpoints,
+        schedules::endpoints,
     ];
     files.into_iter().flat_map(|of_file| of_file()).collect()
 }

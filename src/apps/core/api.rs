@@ -8,10 +8,13 @@ mod build;
 pub mod definitions;
 mod domain;
 mod drain;
+mod edge;
 mod image;
 mod process;
 mod release;
+mod schedule;
 mod status;
+mod variables;
 mod volume;
 
 pub use addons::*;
@@ -19,10 +22,13 @@ pub use app::*;
 pub use build::*;
 pub use domain::*;
 pub use drain::*;
+pub use edge::*;
 pub use image::*;
 pub use process::*;
 pub use release::*;
+pub use schedule::*;
 pub use status::*;
+pub use variables::*;
 pub use volume::*;
 
 /// API group of all kinds.

@@ -11,6 +11,9 @@
 //! | [`kinds`] | the kinds that the controllers write |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
 //! | [`job`] | what the controller and a build's Job tell each other |
+//! | [`buildpacks`] | the names by which buildpacks are chosen |
+//! | [`foreign_files`] | the names of other platforms' files |
+//! | [`schedule`] | when a process type runs, and the requests to start and to stop a run |
 //! | [`stores`] | what buildpacks keep from build to build |
 //! | [`image`], [`validate`] | an image's process types; what is wrong with a spec |
 //! | `command`, [`root`] | how a line is started; as whom an image runs |
@@ -27,11 +30,13 @@ use kube_core as core;
 
 pub mod api;
 pub mod bindings;
+pub mod buildpacks;
 pub mod command;
 pub mod config;
 pub mod credentials;
 mod default_images;
 pub mod edge;
+pub mod foreign_files;
 pub mod image;
 pub mod job;
 pub mod kinds;
@@ -42,6 +47,7 @@ pub mod queue;
 pub mod reconcile;
 pub mod render;
 pub mod root;
+pub mod schedule;
 pub mod settings_file;
 pub mod stores;
 pub mod switches;

@@ -8,11 +8,15 @@
 mod bindings;
 mod builds;
 mod cancel;
+mod config_vars;
 mod context;
+mod default_env;
 mod desired;
 mod environment;
+mod health_checks;
 mod identity;
 mod images;
+mod new_volumes;
 mod openness;
 mod pass;
 mod quota;
@@ -22,6 +26,7 @@ mod restored;
 mod rollback;
 mod rollout;
 mod route;
+mod schedules;
 mod sizes;
 mod source_file;
 mod standby;
@@ -42,7 +47,7 @@ use k8s_openapi::api::core::v1::{Event, LimitRange, PersistentVolumeClaim, Pod, 
 use serde_json::Value;
 
 pub use self::pass::{gone, plan, refused, wake};
-pub use self::route::{guard, has_access};
+pub use self::route::{follow_instances, guard, has_access};
 pub use self::volumes::claim_refused;
 use crate::api::{App, Build, Git, Image, Release, Volume};
 use crate::bindings::{Addon, AddonKind};
@@ -172,6 +177,8 @@ pub enum Question {
         /// The resource version of its Ingress, if that has the waking check.
         drowsy: Option<String>,
     },
+    /// Bytes that nobody can guess.
+    Random,
 }
 
 /// The answers.
@@ -205,6 +212,8 @@ pub struct Answers {
     pub dns: Option<BTreeMap<String, HostRecords>>,
     /// To [`Question::Traffic`].
     pub traffic: Option<Traffic>,
+    /// To [`Question::Random`].
+    pub random: Option<[u8; 32]>,
 }
 
 /// Why a registry or a Git server gave no answer. The text holds nothing secret.

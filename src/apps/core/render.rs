@@ -6,13 +6,14 @@ mod build;
 mod edge;
 mod identity;
 mod network;
+mod probe;
 mod process;
 mod standby;
 
 use std::collections::BTreeMap;
 
 pub(crate) use build::{build_job, build_resources, build_timeout};
-pub(crate) use edge::{EdgeRoute, MIDDLEWARES, ROUTE_ANNOTATIONS};
+pub(crate) use edge::{Backend, EdgeRoute, MIDDLEWARES, ROUTE_ANNOTATIONS, edge_slice};
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};

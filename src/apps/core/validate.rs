@@ -1,10 +1,13 @@
 //! What is wrong with an App's spec, and its process types with every default resolved. Pure.
 
+pub(crate) mod config_vars;
 mod defaults;
 mod edge;
+mod health_host;
 mod processes;
 mod types;
 mod values;
+pub(crate) mod volumes;
 
 use bko_base::{dns, printable};
 pub use edge::{access, sleep};
@@ -109,11 +112,13 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     }
     bindings::check(&spec.bindings).or_else(|fault| invalid(format!("bindings: {fault}")))?;
     edge::check(spec, config)?;
+    volumes::check(spec)?;
     let wrong = |field: &str, fault| Problem::new("InvalidVariable", format!("{field}: {fault}"));
     spec.env.iter().try_for_each(|one| variable(&one.name)).map_err(|fault| wrong("env", fault))?;
     let mut env = spec.env.iter().map(|one| (one.name.as_str(), one.value.as_bytes()));
     Total::of(env.clone()).check().map_err(|fault| wrong("env", fault.to_owned()))?;
     env.try_for_each(|(name, text)| value(name, text)).map_err(|fault| wrong("env", fault))?;
+    config_vars::check(&spec.config).map_err(|fault| Problem::new("InvalidVariable", fault))?;
     spec.build.secrets.iter().try_for_each(|one| build_variable(one)).map_err(|fault| wrong("build.secrets", fault))?;
     let mut arguments = spec.build.env.iter().filter(|one| !RESERVED.contains(&one.name.as_str()));
     arguments.try_for_each(|one| build_variable(&one.name)).map_err(|fault| wrong("build.env", fault))?;
@@ -153,6 +158,7 @@ fn is_inside(path: &str) -> bool {
 
 fn build(spec: &AppSpec) -> Result<(), Problem> {
     let build = &spec.build;
+    crate::buildpacks::check(&build.buildpacks).or_else(|fault| invalid(format!("build.buildpacks: {fault}")))?;
     if build.dockerfile.as_ref().is_some_and(|path| !is_inside(path)) {
         return invalid("build.dockerfile: want a file inside the source, without .. and without a leading /");
     }
@@ -199,6 +205,9 @@ pub fn host(host: &str, config: &Config) -> Result<(), Problem> {
     }
     if config.routing.mode == RoutingMode::Edge && host == project::host(CONSOLE_LABEL, config) {
         return Err(Problem::new("HostTaken", format!("domains: {host} is the console's host: remove it")));
+    }
+    if config.bucket_host() == Some(host) {
+        return Err(Problem::new("HostTaken", format!("domains: {host} is the host of buckets: remove it")));
     }
     if host.ends_with(&format!(".{domain}")) {
         return Err(Problem::new(

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 mod buildpacks;
+mod chosen;
 #[expect(dead_code, reason = "one daemon is enough here")]
 #[path = "../../it/build/daemon.rs"]
 mod daemon;

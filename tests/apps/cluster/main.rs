@@ -9,8 +9,10 @@ mod bindings;
 mod buckets;
 mod builds;
 mod caches;
+mod calm;
 mod certificates;
 mod commands;
+mod config_vars;
 mod crashes;
 mod developer;
 mod domains;
@@ -22,6 +24,7 @@ mod files;
 mod fixture;
 mod hosts;
 mod images;
+mod imports;
 mod kinds;
 mod listing;
 mod model;
@@ -36,6 +39,7 @@ mod restored;
 mod rollouts;
 mod routing;
 mod standby;
+mod state;
 mod stores;
 
 use std::process::ExitCode;
@@ -61,6 +65,10 @@ fn main() -> ExitCode {
         openness::tests(),
         ops::tests(),
         files::tests(),
+        state::tests(),
+        calm::tests(),
+        imports::tests(),
+        config_vars::tests(),
         processes::tests(),
         images::tests(),
         kinds::tests(),

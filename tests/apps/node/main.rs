@@ -8,7 +8,9 @@ mod addons;
 mod archives;
 mod browser;
 mod calls;
+mod checks;
 mod console;
+mod django;
 mod doors;
 mod drains;
 mod dumps;
@@ -28,9 +30,12 @@ mod proofs;
 mod registry;
 mod restore;
 mod running;
+mod schedules;
+mod sites;
 mod streams;
 mod terminal;
 mod times;
+mod uploads;
 mod wayback;
 mod world;
 
@@ -58,6 +63,11 @@ fn main() -> ExitCode {
         test!(streams::a_developer_needs_no_kubeconfig).limit(limit).guard().serial().only_in(Part::Soak),
         test!(browser::a_developer_works_in_a_browser).limit(limit).guard().serial().only_in(Part::Soak),
         test!(journey::a_new_person_needs_only_a_browser).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(sites::the_edge_does_what_sites_need).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(django::an_app_from_heroku_signs_a_user_in).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(schedules::no_run_hangs_or_fails_unseen).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(uploads::a_browser_uses_a_bucket).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(checks::a_check_looks_like_a_visitor).limit(limit).guard().serial().only_in(Part::Soak),
         test!(console::people_sign_in_to_the_console_and_to_apps).guard().serial().only_in(Part::Soak),
         test!(addons::an_app_keeps_its_row_its_counter_and_its_object)
             .limit(limit)

@@ -87,6 +87,8 @@ async fn package(world: &World) -> Result<()> {
 async fn app(world: &World) -> Result<()> {
     addons::deploy(world, APP).await?;
     patiently(world, &format!("bko-install app --app {APP} pg backup db")).await?;
+    let nightly = json!({"spec": {"processes": {"nightly": {"command": ["true"], "schedule": "@yearly"}}}});
+    world.sh("", &format!("kubectl -n app-{APP} patch app {APP} --type merge -p '{nightly}'")).await?;
     // A request through the edge to the API, which gives both their first series.
     console::answers(world).await
 }

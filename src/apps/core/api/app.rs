@@ -6,7 +6,9 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AppStatus, DURATION, HostCertificate, Process, is_default};
+use super::{
+    AppStatus, Compatibility, ConfigVar, DURATION, EdgeSettings, HostCertificate, Process, VolumeRequest, is_default,
+};
 
 /// What a project is built from, and how it runs.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -40,6 +42,12 @@ pub struct AppSpec {
     /// Variables that are not secret. Config vars win over them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub env: Vec<Variable>,
+    /// The config vars that the app needs, by name. Their values are not here.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub config: BTreeMap<String, ConfigVar>,
+    /// The platform whose variables and request headers the app expects.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compatibility: Option<Compatibility>,
     /// Which of the installation's variables the app gets.
     #[serde(default, skip_serializing_if = "is_default")]
     pub globals: Globals,
@@ -52,6 +60,9 @@ pub struct AppSpec {
     /// Certificates of those hosts that differ from the installation's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tls: Vec<HostCertificate>,
+    /// What the platform's edge does for the app. A change makes no release.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub edge: EdgeSettings,
     /// Projects whose pods may connect to this one's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allow: Vec<String>,
@@ -64,6 +75,9 @@ pub struct AppSpec {
     /// Add-ons whose variables the app gets. They win over config vars.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bindings: Vec<Binding>,
+    /// Volumes that are made when a process mounts them. One that exists stays as it is.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub volumes: BTreeMap<String, VolumeRequest>,
     /// Review apps. Not supported yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub review: Option<Review>,
@@ -132,6 +146,9 @@ pub struct BuildSettings {
     /// The builder image of buildpacks, or the frontend's image by digest.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub builder: Option<String>,
+    /// The builder's buildpacks that run, in this order. Default: those of `project.toml`, else those that it detects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub buildpacks: Vec<String>,
     /// The Dockerfile, or the frontend's plan file. Default: `Dockerfile`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dockerfile: Option<String>,

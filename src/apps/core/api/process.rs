@@ -44,9 +44,20 @@ pub struct Process {
     /// Volumes that it mounts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<Mount>,
-    /// Runs it by this cron expression, in UTC, instead of always.
+    /// Runs it by this cron expression instead of always.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
+    /// The zone of `schedule`, such as `Europe/Paris`. Default: UTC.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+    /// How long a run of `schedule` may take. Default: `1h`, but a schedule that is live without one keeps none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(DURATION))]
+    pub timeout: Option<String>,
+    /// How long it has from SIGTERM to SIGKILL. Default: `30s`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(DURATION))]
+    pub stop_timeout: Option<String>,
     /// Scales `web` to zero without requests, behind the edge.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sleep: Option<Sleep>,
@@ -98,6 +109,10 @@ pub struct HealthCheck {
     /// An HTTP path on its port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
+    /// The host that `path` is asked for, with the headers that the edge sends. Default for `web`: the app's own, but a
+    /// check that is live without one keeps none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// Whether its port is dialled.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tcp: bool,

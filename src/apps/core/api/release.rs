@@ -7,7 +7,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Binding, Image, Process, Rollout, RunAs, is_default};
+use super::{Binding, DefaultEnv, Image, Process, Rollout, RunAs, is_default};
 
 /// What runs. The controller makes it, and it cannot change.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -42,6 +42,9 @@ pub struct ReleaseSpec {
     pub env_secret: String,
     /// A keyed hash of that environment.
     pub env_hash: String,
+    /// The variables that its processes get beside that environment.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub default_env: DefaultEnv,
     /// The add-ons whose variables that environment has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bindings: Vec<Binding>,

@@ -193,7 +193,7 @@ pub const CLUSTER: &[Rule] = role![
     (GROUP, "apps/status", &["update"]),
     (GROUP, "builds", WATCH),
     (GROUP, "releases", WATCH),
-    (GROUP, "volumes", WATCH),
+    (GROUP, "volumes", &["list", "watch", "create"]),
     (GROUP, ADDONS, &["get", "list", "watch", "create", "patch"]),
     (GROUP, ADDON_STATUSES, &["update"]),
     ("apps", "deployments", WATCH),

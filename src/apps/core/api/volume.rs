@@ -32,6 +32,20 @@ pub struct VolumeSpec {
     pub deletion_policy: DeletionPolicy,
 }
 
+/// A Volume that an App asks for.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct VolumeRequest {
+    /// Such as `5Gi`.
+    pub size: String,
+    /// Default: the cluster's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub storage_class: Option<String>,
+    /// Whether many instances may mount it, which takes a class with `ReadWriteMany`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub shared: bool,
+}
+
 /// Who may mount a volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[schemars(rename = "VolumeAccessMode")]

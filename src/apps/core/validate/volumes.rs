@@ -1,0 +1,47 @@
+//! The volumes that an App asks for.
+
+use bko_base::{dns, printable};
+
+use super::{Problem, invalid, short_label};
+use crate::api::AppSpec;
+use crate::quantity;
+
+const MOST: usize = 32;
+/// 1Mi in thousandths of a byte.
+const SMALLEST: i128 = 1000 << 20;
+
+pub(crate) fn check(spec: &AppSpec) -> Result<(), Problem> {
+    if spec.volumes.len() > MOST {
+        return invalid(format!("volumes: want at most {MOST}"));
+    }
+    for (name, volume) in &spec.volumes {
+        short_label(name, 59, "a volume").or_else(|fault| invalid(format!("volumes: {fault}")))?;
+        if volume.size.len() > 32 || quantity::millis(&volume.size).is_none_or(|size| size < SMALLEST) {
+            let found = printable::line(&volume.size, 32);
+            return invalid(format!("volumes.{name}.size: want at least 1Mi, such as 5Gi, found \"{found}\""));
+        }
+        if volume.storage_class.as_ref().is_some_and(|class| !dns::is_name(class)) {
+            return invalid(format!("volumes.{name}.storageClass: want the name of a storage class"));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_volume_that_import_or_a_person_asks_for_is_checked() {
+        for (volumes, want) in [
+            (json!({"Data": {"size": "1Gi"}}), "volumes: \"Data\" is no name"),
+            (json!({"data": {"size": "5"}}), "volumes.data.size: want at least 1Mi"),
+            (json!({"data": {"size": "1Gi", "storageClass": "a/b"}}), "volumes.data.storageClass"),
+        ] {
+            let said = check(&serde_json::from_value(json!({"volumes": volumes})).unwrap()).unwrap_err().message;
+            assert!(said.starts_with(want), "{said}");
+        }
+    }
+}

@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 
 use bko_apps_core::api::BuildFailure;
+use bko_apps_core::foreign_files;
 use bko_apps_core::settings_file::source::{SourceFile, join};
 use bko_apps_core::settings_file::{self, NAMES};
 use bko_base::text;
@@ -29,6 +30,7 @@ pub(crate) fn read(whole: &Tree, folder: &str, say: impl Fn(&str)) -> Result<Opt
         }
     }
     say(&format!("the source has no {}, so the app's settings stay as they are", own.join(NAMES[0]).display()));
+    foreign_files::warning(|name| load(whole, &own.join(name))).iter().for_each(|warning| say(warning));
     Ok(None)
 }
 
@@ -63,6 +65,14 @@ mod tests {
         assert_eq!(place(&[("shpyrd.yaml", "name: other")], "web"), Ok(None));
         assert_eq!(place(&[("shpyrd.yaml", "a: [")], "web"), Ok(None));
         assert_eq!(place(&[own], ""), Ok(None));
+    }
+
+    #[test]
+    fn a_source_without_our_file_names_the_one_to_import() {
+        let (root, said) = (tempfile::tempdir().unwrap(), std::cell::RefCell::new(String::new()));
+        std::fs::write(root.path().join("fly.toml"), "").unwrap();
+        read(&Tree::open(root.path(), "").unwrap(), "", |line| said.borrow_mut().push_str(line)).unwrap();
+        assert!(said.borrow().contains("warning: a deploy does not read fly.toml"), "{said:?}");
     }
 
     #[test]

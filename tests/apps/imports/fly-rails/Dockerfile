@@ -1,0 +1,3 @@
+ARG RUBY_VERSION
+FROM ruby:$RUBY_VERSION-slim
+COPY . /rails

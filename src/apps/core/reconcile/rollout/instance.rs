@@ -50,6 +50,22 @@ pub(super) fn judge<'a>(pass: &Pass<'a>, pod: &'a Pod, name: &str) -> Step<Healt
         .health())
 }
 
+/// A remark on new instances whose check passes with a redirect. It holds up nothing.
+pub(super) fn redirected<'a>(pass: &Pass<'a>, pods: &[&'a Pod], name: &str) -> Step<Option<Health<'a>>> {
+    let Some(path) = pods.iter().find_map(|pod| probe::visited_path(container::spec(pod)?)) else { return Ok(None) };
+    let is_warning = |event: &&Event| {
+        event.reason.as_deref() == Some("ProbeWarning")
+            && pods.iter().any(|pod| pod.metadata.name == event.involved_object.name)
+    };
+    let Some(said) = pass.events()?.iter().find(is_warning).and_then(|event| event.message.as_deref()) else {
+        return Ok(None);
+    };
+    let release = pass.release(pass.status.target_release);
+    let quote = |text: &str| release.and_then(|release| failure::clean(pass, release, text)).unwrap_or_default();
+    let problem = Problem::new(LATE, format!("{name}: {}", probe::explain_pass(path, said, &quote)));
+    Ok(Some(Health::Waiting(Finding { problem, hint: hints::of_reason(LATE), pod: None })))
+}
+
 /// Why a container could not start, or that it ran out of memory: the ends in which its program had no say.
 pub(super) fn cut_short<'a>(pod: &'a Pod, name: &str, quote: &dyn Fn(&str) -> String) -> Option<Finding<'a>> {
     let exit = last_exit(pod)?;

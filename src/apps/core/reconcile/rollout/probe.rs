@@ -1,9 +1,11 @@
 //! What a health check saw, from the kubelet's Event, and what to do about it.
 
 use bko_base::printable;
-use k8s_openapi::api::core::v1::Container;
+use k8s_openapi::api::core::v1::{Container, HTTPGetAction};
 
 const LONGEST_OUTPUT: usize = 300;
+/// What frameworks answer to a host that they do not know.
+const HOST_REFUSALS: [&str; 3] = ["400", "403", "421"];
 
 /// What it saw, and a hint. `said` is the message of the last Event `Unhealthy`, and `has_grace` whether the process
 /// has a `gracePeriod`.
@@ -41,13 +43,31 @@ pub(super) fn explain(
         let command = key("healthCheck.command");
         return (seen, format!("mend {command} in shpyrd.yaml, or the image's HEALTHCHECK; {slow}"));
     }
-    let path = probe.and_then(|probe| probe.http_get.as_ref()).map(|get| get.path.as_deref().unwrap_or("/"));
+    let get = probe.and_then(|probe| probe.http_get.as_ref());
+    let path = get.map(path_of);
     let asked = path.map_or_else(|| format!("port {port}"), |path| format!("GET {path}"));
+    let (path_key, host_key) = (key("healthCheck.path"), key("healthCheck.host"));
+    let answer_200 = format!("let {asked} answer with 200, or name another path as {path_key} in shpyrd.yaml");
+    let host_hint = get.and_then(host).map_or_else(
+        || format!("if it wants its own host or HTTPS, name that host as {host_key}"),
+        |host| format!("if it refuses the host {host}, allow that one or name another as {host_key}"),
+    );
+    if let Some((target, why)) = seen.zip(path).and_then(|(seen, path)| followed(seen, port, path)) {
+        let target = quoted(without_query(target));
+        let seen = if is_endless(why) {
+            format!("{asked} redirects without end, last to {target}")
+        } else if is_timeout(why) {
+            format!("{asked} redirects to {target}, which gave no answer within {timeout} s")
+        } else {
+            format!("{asked} redirects to {target}, which failed: {}", quoted(why))
+        };
+        let hint = if get.and_then(host).is_some() { answer_200 } else { format!("{host_hint}; or {answer_200}") };
+        return (seen, hint);
+    }
     if let Some((_, code)) = seen.and_then(|seen| seen.split_once("statuscode: ")) {
         let code: String = code.chars().take_while(char::is_ascii_digit).collect();
-        let path = key("healthCheck.path");
-        let hint = format!("let {asked} answer with 200, or name another path as {path} in shpyrd.yaml; {slow}");
-        return (format!("{asked} answered {code}"), hint);
+        let other = if HOST_REFUSALS.contains(&code.as_str()) { host_hint } else { slow };
+        return (format!("{asked} answered {code}"), format!("{answer_200}; {other}"));
     }
     // The kubelet names the address that it has asked, and that is in brackets where pods have IPv6.
     let is_ipv6 = seen.is_some_and(|seen| seen.contains("tcp ["));
@@ -60,7 +80,7 @@ pub(super) fn explain(
         None if probe.is_none() => ("it runs, but its node does not call it ready".into(), slow),
         None => (format!("its health check of {asked} has not passed"), listen),
         Some(seen) if seen.contains("connection refused") => (format!("nothing listens on port {port}"), listen),
-        Some(seen) if ["deadline exceeded", "i/o timeout"].iter().any(|words| seen.contains(words)) => (
+        Some(seen) if is_timeout(seen) => (
             format!("{asked} gave no answer within {timeout} s"),
             format!("let it answer sooner, or raise {} in shpyrd.yaml; {slow}", key("healthCheck.timeout")),
         ),
@@ -70,4 +90,56 @@ pub(super) fn explain(
             (format!("{asked} failed: {why}"), format!("let it speak plain HTTP on port {port}; {slow}"))
         }
     }
+}
+
+fn path_of(get: &HTTPGetAction) -> &str {
+    get.path.as_deref().unwrap_or("/")
+}
+
+fn host(get: &HTTPGetAction) -> Option<&str> {
+    get.http_headers.iter().flatten().find(|header| header.name == "Host").map(|header| header.value.as_str())
+}
+
+fn is_timeout(why: &str) -> bool {
+    ["deadline exceeded", "i/o timeout", "Client.Timeout", "handshake timeout"].iter().any(|words| why.contains(words))
+}
+
+fn is_endless(why: &str) -> bool {
+    why.starts_with("stopped after")
+}
+
+/// A query may hold a token.
+fn without_query(url: &str) -> &str {
+    url.split(['?', '#']).next().unwrap_or(url)
+}
+
+/// Where a redirect has led the kubelet, and what went wrong there. Its error is `Get "URL": why`, with the URL that it
+/// has asked last.
+fn followed<'a>(seen: &'a str, port: i32, path: &str) -> Option<(&'a str, &'a str)> {
+    let (url, why) = seen.strip_prefix("Get \"")?.split_once("\": ")?;
+    let here = url.strip_prefix("http://").and_then(|rest| Some(rest.split_at(rest.find('/')?)));
+    let Some((_, target)) = here.filter(|(address, _)| address.ends_with(&format!(":{port}"))) else {
+        return Some((url, why));
+    };
+    // Go escapes a path in its own way, so one with an escape cannot be compared.
+    let is_other = !target.contains('%') && without_query(target) != without_query(path);
+    (is_other || is_endless(why)).then_some((target, why))
+}
+
+/// The path of a check that looks like a visitor's request.
+pub(super) fn visited_path(container: &Container) -> Option<&str> {
+    container.startup_probe.as_ref()?.http_get.as_ref().filter(|get| host(get).is_some()).map(path_of)
+}
+
+/// For a redirect that the kubelet does not follow and counts as a pass. `said` is the message of its Event
+/// `ProbeWarning`, which has the answer's body and none of its headers.
+pub(super) fn explain_pass(path: &str, said: &str, quote: &dyn Fn(&str) -> String) -> String {
+    let said = quote(said);
+    let rest = ["href=\"", "Redirecting to "].iter().find_map(|before| Some(said.split_once(before)?.1));
+    let url = rest.and_then(|rest| rest.split(['"', '<', ' ', '\n']).next()).filter(|url| url.starts_with("http"));
+    let target = url.map_or_else(|| "a full URL".into(), |url| printable::line(without_query(url), LONGEST_OUTPUT));
+    format!(
+        "GET {path} passes only as a redirect to {target}, which is not followed; an app that forces HTTPS must trust \
+         X-Forwarded-Proto"
+    )
 }

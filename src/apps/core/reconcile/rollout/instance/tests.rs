@@ -115,6 +115,47 @@ fn a_health_check_tells_what_it_saw() {
 }
 
 #[test]
+fn a_health_check_names_a_redirect_and_where_it_leads() {
+    let pod = pod(json!({"httpGet": {"path": "/up", "port": "http"}}), &running(9), &json!({}), 0);
+    let late = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)";
+    for (url, why, want) in [
+        ("https://10.0.0.7:8080/up", late, "to https://10.0.0.7:8080/up, which gave no answer within 5 s"),
+        ("https://10.0.0.7/up", "connection refused", "to https://10.0.0.7/up, which failed: connection refused"),
+        ("http://[fd00::7]:8080/hunter2?token=t", "EOF", "to /***, which failed: EOF"),
+        ("/up", "stopped after 10 redirects", "without end, last to /up"),
+        ("http://10.0.0.7:8080/up", "stopped after 10 redirects", "without end, last to /up"),
+    ] {
+        let event = format!("Startup probe failed: Get \"{url}\": {why}");
+        let want = format!("waits: web: GET /up redirects {want}");
+        says(told(&pod, &[("Unhealthy", &event)], false), &want, "name that host as processes.web.healthCheck.host");
+    }
+}
+
+#[test]
+fn a_health_check_that_is_refused_names_its_host() {
+    let get = json!({"path": "/über", "port": "http", "httpHeaders": [{"name": "Host", "value": "shop.example"}]});
+    let pod = pod(json!({"httpGet": get}), &running(9), &json!({}), 0);
+    let told = |event: &str| told(&pod, &[("Unhealthy", &format!("Startup probe failed: {event}"))], false);
+    let hint = "if it refuses the host shop.example, allow that one or name another as processes.web.healthCheck.host";
+    says(told("HTTP probe failed with statuscode: 400"), "waits: web: GET /über answered 400", hint);
+    says(told("Get \"http://10.0.0.7:8080/%C3%BCber\": EOF"), "waits: web: GET /über failed: EOF", "plain HTTP");
+}
+
+#[test]
+fn a_health_check_that_passes_as_a_redirect_names_the_target_that_the_body_has() {
+    for (body, want) in [
+        ("Found. Redirecting to https://shop.example/in?token=t", "https://shop.example/in"),
+        ("<a href=\"https://shop.example/hunter2\">Found</a>.", "https://shop.example/***"),
+        ("<link href=\"/style.css\">", "a full URL"),
+        ("", "a full URL"),
+    ] {
+        let event = format!("Startup probe warning: Probe terminated redirects, Response body: {body}");
+        let said = probe::explain_pass("/", &event, &|text| text.replace("hunter2", "***"));
+        assert!(said.starts_with(&format!("GET / passes only as a redirect to {want}, ")), "{said}");
+    }
+}
+
+#[test]
 fn a_container_that_a_probe_has_ended_has_not_crashed() {
     let want = "web did not pass its health check within 30 s: nothing listens on port 8080";
     let (events, once) = ([("Unhealthy", REFUSED)], pod(tcp(), &running(1), &ended(0, 40, 2), 1));

@@ -4,7 +4,7 @@ use bko_base::printable;
 use bko_base::readiness::Why;
 use bko_workload::job;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::cancel::{self, CANCELLED};
@@ -20,6 +20,10 @@ use crate::{image, project, render};
 const OVERTIME: i64 = 120;
 /// Seconds in which a new build may wait only because the queue does not show it yet.
 const UNSEEN: i64 = 2;
+/// Trying again would end the same way, and neither an app's size nor the farm's is that limit.
+const OUT_OF_MEMORY: &str = "its pod ran out of memory (OOMKilled). That pod only fetches the source and hands it to \
+    the farm, and its limit is fixed: leave files out of the source, or build the image elsewhere and deploy it with \
+    `bko-install app deploy --image`";
 
 /// Records a build that the status does not know yet, so that its number is never used again.
 pub(super) fn count(pass: &mut Pass<'_>) -> Step {
@@ -221,13 +225,7 @@ fn ended(
         _ => {}
     }
     let Some(digest) = report.digest else {
-        let how = exit.map_or("is gone".into(), |exit| {
-            format!("ended with code {} ({})", exit.exit_code, exit.reason.as_deref().unwrap_or("no reason"))
-        });
-        return Ok(fail(
-            status,
-            Problem::new("BuildFailed", format!("its pod {how} before it told a result: deploy again")),
-        ));
+        return Ok(fail(status, Problem::new("BuildFailed", without_result(exit))));
     };
     // The registry is believed, not the report.
     let reference = format!("{}@{}", project::repository(pass.config, &pass.id), printable::line(&digest, 80));
@@ -251,6 +249,16 @@ fn ended(
         }
         Err(problem) => fail(status, problem),
     })
+}
+
+/// Why a pod has told no result, and what to do.
+fn without_result(exit: Option<&ContainerStateTerminated>) -> String {
+    let how = match exit.map(|exit| (exit.exit_code, exit.reason.as_deref().unwrap_or("no reason"))) {
+        Some((_, "OOMKilled")) => return OUT_OF_MEMORY.into(),
+        Some((code, reason)) => format!("ended with code {code} ({reason})"),
+        None => "is gone".into(),
+    };
+    format!("its pod {how} before it told a result: deploy again")
 }
 
 /// The pod that has ended last. One that was evicted before it may still be listed, and has no report in its log.
@@ -282,6 +290,16 @@ mod tests {
         let container =
             json!({"name": CONTAINER, "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state});
         serde_json::from_value(json!({"metadata": {}, "status": {"containerStatuses": [container]}})).unwrap()
+    }
+
+    #[test]
+    fn a_build_that_ran_out_of_memory_is_not_told_to_try_again() {
+        let told = |reason: &str| {
+            let exit = ContainerStateTerminated { exit_code: 137, reason: Some(reason.into()), ..Default::default() };
+            without_result(Some(&exit))
+        };
+        assert!(told("OOMKilled").contains("leave files out") && !told("OOMKilled").contains("deploy again"));
+        assert_eq!(told("Error"), "its pod ended with code 137 (Error) before it told a result: deploy again");
     }
 
     #[test]

@@ -1,0 +1,237 @@
+//! `render.yaml` → a plan. Services that are built alike are the processes of one app. Pure.
+
+mod process;
+#[cfg(test)]
+mod tests;
+mod variables;
+
+use bko_apps_core::bindings::AddonKind;
+
+use super::wiring::{self, Addon};
+use super::{Folder, Node, Plan};
+
+const NATIVE: [&str; 6] = ["node", "python", "ruby", "go", "rust", "elixir"];
+const PREVIEWS: &str = "there are no preview environments; deploy a branch as another app";
+const ANYWHERE: &str = "the cluster decides where it runs";
+
+/// What the file defines for one environment.
+#[derive(Default)]
+struct Blueprint<'a> {
+    services: Vec<Node<'a>>,
+    databases: Vec<Node<'a>>,
+    groups: Vec<Node<'a>>,
+}
+
+fn text<'a>(node: &Node<'a>, key: &str) -> &'a str {
+    node.get(key).peek().as_str().unwrap_or_default()
+}
+
+fn is_store(service: &Node<'_>) -> bool {
+    matches!(text(service, "type"), "redis" | "keyvalue")
+}
+
+/// `env` is its old name.
+fn runtime<'a>(service: &Node<'a>) -> Node<'a> {
+    Some(service.get("runtime")).filter(Node::exists).unwrap_or_else(|| service.get("env"))
+}
+
+fn can_run(service: &Node<'_>) -> bool {
+    matches!(text(service, "type"), "web" | "pserv" | "worker" | "cron") && runtime(service).peek() != "static"
+}
+
+/// What decides the image of a service.
+fn origin(service: &Node<'_>) -> Vec<String> {
+    let path = |key, default: &str| match text(service, key).trim_start_matches("./").trim_end_matches('/') {
+        "" => default.to_owned(),
+        path => path.to_owned(),
+    };
+    vec![
+        runtime(service).peek().to_string(),
+        service.get("image").get("url").peek().to_string(),
+        text(service, "repo").trim_end_matches(".git").to_owned(),
+        text(service, "branch").to_owned(),
+        path("rootDir", "."),
+        path("dockerContext", "."),
+        path("dockerfilePath", "Dockerfile"),
+    ]
+}
+
+pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Result<(), String> {
+    let blueprint = blueprint(top, folder.service);
+    let main = main(&blueprint, folder.service)?;
+    let (mut own, others): (Vec<_>, Vec<_>) = (blueprint.services.iter().filter(|service| !is_store(service)))
+        .partition(|service| can_run(service) && origin(service) == origin(main));
+    own.sort_by_key(|service| (text(service, "type") != "web", text(service, "name") != text(main, "name")));
+    let first = own[0];
+    if let Some(name) = first.get("name").text() {
+        plan.name(&first.get("name"), &name);
+    }
+    let dockerfile = build(first, folder, plan);
+    for service in &others {
+        service.leave(&other(service));
+    }
+    let own = process::read(&own, plan);
+    let addons = addons(&blueprint, &own, &others);
+    let all = wiring::shared(own.iter().map(|one| variables::of(one, &blueprint, &own, &addons)).collect());
+    for (addon, name) in addons.iter().zip(wiring::write(plan, &addons, &all)) {
+        settings(&blueprint, addon, &name);
+    }
+    if runtime(first).peek() != "image" {
+        variables::of_build(&all, dockerfile.as_deref(), plan);
+    }
+    variables::unused_groups(&blueprint, &own);
+    top.leave_all(&[("previews", PREVIEWS), ("previewsEnabled", PREVIEWS), ("previewsExpireAfterDays", PREVIEWS)]);
+    top.needless_all(&[("version", "it is the version of the format")]);
+    Ok(())
+}
+
+/// Of several environments, the one with the wanted service, or else that for production.
+fn blueprint<'a>(top: &Node<'a>, wanted: Option<&str>) -> Blueprint<'a> {
+    let projects = top.get("projects").items();
+    let mut environments = Vec::from_iter(projects.iter().flat_map(|project| project.get("environments").items()));
+    environments.sort_by_key(|environment| {
+        let has_wanted = environment.get("services").items().iter().any(|one| Some(text(one, "name")) == wanted);
+        (!has_wanted, !text(environment, "name").to_ascii_lowercase().starts_with("prod"))
+    });
+    for environment in environments.iter().skip(1) {
+        environment.leave("another environment is another app; choose one of its services with --service");
+    }
+    environments.truncate(1);
+    for named in projects.iter().chain(&environments) {
+        named.get("name").needless("an app has no project or environment above it");
+    }
+    let mut all = Blueprint::default();
+    for scope in [top.clone(), top.get("ungrouped")].iter().chain(&environments) {
+        all.services.extend(scope.get("services").items());
+        all.databases.extend(scope.get("databases").items());
+        all.groups.extend(scope.get("envVarGroups").items());
+    }
+    all
+}
+
+fn main<'b, 'a>(blueprint: &'b Blueprint<'a>, wanted: Option<&str>) -> Result<&'b Node<'a>, String> {
+    let all = Vec::from_iter(blueprint.services.iter().filter(|service| can_run(service)));
+    if all.is_empty() {
+        return Err("it has no web service, private service, worker or cron job; a static site needs a Dockerfile \
+                    with a web server"
+            .into());
+    }
+    let rank = |service: &&&Node<'_>| {
+        let uses_addon = variables::references(service).iter().any(|name| {
+            let stores = blueprint.services.iter().filter(|one| is_store(one));
+            stores.chain(&blueprint.databases).any(|one| text(one, "name") == *name)
+        });
+        (runtime(service).peek() == "image", text(service, "type") != "web", !uses_addon)
+    };
+    let found = all.iter().filter(|one| wanted.is_none_or(|name| text(one, "name") == name)).min_by_key(rank);
+    found.copied().ok_or_else(|| {
+        let names = Vec::from_iter(all.iter().map(|one| text(one, "name")));
+        format!("--service: want one of {}", names.join(", "))
+    })
+}
+
+fn other(service: &Node<'_>) -> String {
+    if can_run(service) {
+        let name = text(service, "name");
+        format!("{name} has another image, so it is another app; `bko-install app init --service {name}` reads it")
+    } else if runtime(service).peek() == "static" {
+        "a static site is another app; give it a Dockerfile with a web server, or let this app serve its files".into()
+    } else {
+        "want the type web, pserv, worker, cron or keyvalue".into()
+    }
+}
+
+/// Returns the text of the Dockerfile.
+fn build(service: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Option<String> {
+    let (runtime, root) = (runtime(service), service.get("rootDir"));
+    let kind = runtime.text().unwrap_or_default();
+    if kind == "image" {
+        let url = service.get("image").get("url");
+        plan.image(&url, &url.text()?);
+        return None;
+    }
+    let top = root.text().filter(|path| !path.is_empty()).unwrap_or_else(|| ".".into());
+    // Render reads both paths from `rootDir`, and takes a leading slash for the top of that.
+    let below = |from: &Node<'_>, default: &str| {
+        folder.path(&format!("./{top}/{}", from.text().unwrap_or_else(|| default.into())))
+    };
+    let (context, file) = (service.get("dockerContext"), service.get("dockerfilePath"));
+    let Some(built) = below(&context, ".") else {
+        for from in [root, context] {
+            from.leave("it lies outside of this folder; name it in `build.context`");
+        }
+        return None;
+    };
+    if built != "." {
+        plan.set(if context.exists() { &context } else { &root }, &["subPath"], built.as_str());
+    }
+    if NATIVE.contains(&kind.as_str()) {
+        plan.set(&runtime, &["build", "strategy"], "buildpacks");
+        runtime.remark("buildpacks build it here; they read the language's version from the app's own files");
+        return None;
+    }
+    if kind != "docker" {
+        runtime.leave("it is built by its Dockerfile if it has one, and else by buildpacks");
+    }
+    let path = below(&file, "Dockerfile");
+    let inside = path
+        .as_deref()
+        .and_then(|path| if built == "." { Some(path) } else { path.strip_prefix(&format!("{built}/")) });
+    match inside {
+        Some(inside) if inside != "Dockerfile" || file.exists() => plan.set(&file, &["build", "dockerfile"], inside),
+        Some(_) => {}
+        None => file.remark("the Dockerfile lies outside of the folder that is built; move it there"),
+    }
+    folder.text(&path?)
+}
+
+/// The databases and stores, but for those that only other apps use.
+fn addons<'a>(blueprint: &Blueprint<'a>, own: &[&Node<'a>], others: &[&Node<'a>]) -> Vec<Addon<'a>> {
+    let databases = blueprint.databases.iter().map(|one| (one, AddonKind::Postgres));
+    let stores = blueprint.services.iter().filter(|one| is_store(one)).map(|one| (one, AddonKind::Redis));
+    let mut addons = Vec::new();
+    for (node, kind) in databases.chain(stores) {
+        let name = text(node, "name");
+        let uses = |services: &[&Node<'_>]| services.iter().any(|one| variables::references(one).contains(&name));
+        if name.is_empty() {
+            node.leave("want a name");
+        } else if uses(others) && !uses(own) {
+            node.leave("only another app uses it");
+        } else {
+            if uses(others) {
+                node.get("name").remark("another app uses it too, and an add-on serves only one app");
+            }
+            addons.push(Addon { from: node.get("name"), kind, name: name.to_owned() });
+        }
+    }
+    addons
+}
+
+/// A deploy makes an add-on with its defaults.
+fn settings(blueprint: &Blueprint<'_>, addon: &Addon<'_>, name: &str) {
+    let all = if addon.kind == AddonKind::Postgres { &blueprint.databases } else { &blueprint.services };
+    let is_it =
+        |one: &&Node<'_>| text(one, "name") == addon.name && (addon.kind == AddonKind::Postgres || is_store(one));
+    let Some(node) = all.iter().find(is_it) else { return };
+    let create = |flag: &str| {
+        format!("before the first deploy, run `bko-install app {} create {name}{flag}`", addon.kind.verb())
+    };
+    node.get("type").take();
+    node.needless_all(&[
+        ("region", ANYWHERE),
+        ("ipAllowList", "only the app reaches it, and `bko-install app tunnel`"),
+        ("databaseName", "the add-on names its database"),
+        ("user", "the add-on names its user"),
+    ]);
+    let replicas = "standby servers need CloudNativePG, and `instances` of the add-on";
+    node.leave_all(&[
+        ("plan", &format!("it gets the default size; for another, {}", create(" --size SIZE"))),
+        ("postgresMajorVersion", &format!("it gets the default version; for another, {}", create(" --version N"))),
+        ("diskSizeGB", &format!("it gets the default disk; for another, {}", create(" --storage SIZE"))),
+        ("maxmemoryPolicy", &format!("it keeps its data and evicts nothing; for a cache, {}", create(""))),
+        ("readReplicas", replicas),
+        ("highAvailability", replicas),
+        ("previewPlan", PREVIEWS),
+        ("previewDiskSizeGB", PREVIEWS),
+    ]);
+}

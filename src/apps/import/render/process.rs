@@ -1,0 +1,176 @@
+//! The services of one image → process types. Pure.
+
+use std::time::Duration;
+
+use bko_apps_core::validate::{RELEASE, WEB};
+use serde_json::json;
+
+use super::super::{Node, Plan, amounts, words};
+use super::{ANYWHERE, PREVIEWS, runtime, text};
+
+/// All that these do, buildpacks do too.
+const INSTALLS: [&str; 7] = [
+    "npm ci",
+    "npm install",
+    "yarn",
+    "yarn install",
+    "pnpm install",
+    "bundle install",
+    "pip install -r requirements.txt",
+];
+/// After this time Render ends the run of a cron job.
+const LONGEST_RUN: &str = "12h";
+
+/// Returns the services that have become processes.
+pub(super) fn read<'s, 'a>(services: &[&'s Node<'a>], plan: &mut Plan) -> Vec<&'s Node<'a>> {
+    let web = ["web", "pserv"].iter().find_map(|kind| services.iter().position(|one| text(one, "type") == *kind));
+    let mut web_port = None;
+    let mut carried = Vec::new();
+    for (at, service) in services.iter().enumerate() {
+        let name = service.get("name");
+        let process = match name.text() {
+            _ if Some(at) == web => WEB.to_owned(),
+            own => words::other_type(plan, &name, &own.unwrap_or_else(|| text(service, "type").into())),
+        };
+        let keys = ["dockerCommand", "startCommand"].map(|key| service.get(key));
+        let command = keys.iter().find_map(|from| Some((from, words::in_shell(&from.text()?))));
+        let has_command = command.as_ref().is_some_and(|(from, line)| words::command(plan, from, &process, line));
+        if !has_command && process != WEB && (web.is_some() || at > 0 || text(service, "type") == "cron") {
+            service.leave("only web runs the image's own command; write that out under `processes`");
+            continue;
+        }
+        // A worker that runs the image's own command can only do that as web.
+        let process = if has_command { process } else { WEB.to_owned() };
+        let kind = service.get("type");
+        match kind.text().unwrap_or_default().as_str() {
+            "cron" => schedule(service, &process, plan),
+            "worker" if process == WEB => {
+                plan.set(&kind, &["processes", WEB, "healthCheck", "disabled"], true);
+                kind.remark("runs as web, without a route");
+            }
+            "worker" => {}
+            _ => listen(service, &process, command.and_then(|(_, line)| words::port(&line)), &mut web_port, plan),
+        }
+        instances(service, &process, plan);
+        settings(service, &process, plan);
+        carried.push((process, *service));
+    }
+    if web.is_none_or(|at| text(services[at], "type") != "web") {
+        plan.assume(&["exposure"], "internal");
+    }
+    if !carried.iter().any(|(process, _)| process == WEB) {
+        // The image's own command would run as web.
+        plan.assume(&["processes", WEB, "replicas"], 0);
+    }
+    carried.into_iter().map(|(_, service)| service).collect()
+}
+
+fn schedule(service: &Node<'_>, process: &str, plan: &mut Plan) {
+    let from = service.get("schedule");
+    if let Some(schedule) = from.text() {
+        plan.set(&from, &["processes", process, "schedule"], schedule);
+        plan.set(&from, &["processes", process, "timeout"], LONGEST_RUN);
+    } else {
+        service.get("type").leave("it has no schedule, so it would always run; give it one");
+    }
+}
+
+/// Render looks for the port that a service opens. Here its variable or its command must tell.
+fn listen(service: &Node<'_>, process: &str, in_command: Option<u16>, web_port: &mut Option<u16>, plan: &mut Plan) {
+    let kind = service.get("type");
+    let variable = service.get("envVars").items().into_iter().find(|one| text(one, "key") == "PORT");
+    let in_variable = variable.and_then(|one| amounts::port(&one.get("value").text()?));
+    let port = in_command.or(in_variable);
+    if process == WEB {
+        *web_port = port;
+        plan.set(&kind, &["processes", WEB], port.map_or_else(|| json!({}), |port| json!({"port": port})));
+    } else {
+        let port = port.unwrap_or(10000);
+        if Some(port) == *web_port {
+            return kind.leave("only web gets requests, and it has this port; give this process another `port`");
+        }
+        plan.set(&kind, &["processes", process, "port"], port);
+        kind.remark(&format!("only web gets requests from outside; the app reaches this at APP-{process}:{port}"));
+    }
+    let check = service.get("healthCheckPath");
+    if let Some(path) = check.text().filter(|path| !path.is_empty()) {
+        plan.set(&check, &["processes", process, "healthCheck", "path"], path);
+    }
+}
+
+fn instances(service: &Node<'_>, process: &str, plan: &mut Plan) {
+    let (count, scaling) = (service.get("numInstances"), service.get("scaling"));
+    let (least, most) = (scaling.get("minInstances"), scaling.get("maxInstances"));
+    if let (Some(min), Some(max)) = (least.number(), most.number()) {
+        let mut autoscale = json!({"min": min, "max": max});
+        if let Some(percent) = scaling.get("targetCPUPercent").number() {
+            autoscale["cpuPercent"] = percent.into();
+        }
+        plan.set(&most, &["processes", process, "autoscale"], autoscale);
+        scaling.leave_all(&[("targetMemoryPercent", "instances follow only the load of the CPU")]);
+        count.needless("scaling replaces it");
+    } else {
+        scaling.leave("want minInstances and maxInstances");
+        if let Some(replicas) = count.number() {
+            plan.set(&count, &["processes", process, "replicas"], replicas);
+        }
+    }
+}
+
+fn settings(service: &Node<'_>, process: &str, plan: &mut Plan) {
+    let release = service.get("preDeployCommand");
+    if let Some(line) = release.text().filter(|line| !line.trim().is_empty()) {
+        words::command(plan, &release, RELEASE, &words::in_shell(&line));
+    }
+    let delay = service.get("maxShutdownDelaySeconds");
+    if let Some(seconds) = delay.text() {
+        amounts::set_time(plan, &delay, &["processes", process, "stopTimeout"], &seconds, Duration::from_secs(1));
+    }
+    let disk = service.get("disk");
+    if let Some(path) = disk.get("mountPath").text() {
+        // Render's default.
+        let size = format!("{}Gi", disk.get("sizeGB").number().unwrap_or(10));
+        let name = disk.get("name").text().unwrap_or_else(|| process.to_owned());
+        plan.volume(&disk.get("mountPath"), process, &name, &path, Some(&size));
+        disk.get("mountPath").remark("the volume starts empty; copy its files over");
+    }
+    let build = service.get("buildCommand");
+    if INSTALLS.contains(&text(service, "buildCommand").trim()) {
+        build.needless("the build installs the dependencies");
+    } else {
+        build.leave("no build runs it; put its steps into a Dockerfile or the package's script `build`, and a migration into the process `release`");
+    }
+    let size = service.get("plan");
+    if matches!(text(service, "plan"), "free" | "starter") {
+        size.needless("the default size has as much memory");
+    } else {
+        size.leave("a process has 512Mi and one shared CPU; set its `size` or `memory` for more");
+    }
+    // They are the same for all these services, and the first has been read.
+    for from in [runtime(service), service.get("image").get("url")] {
+        from.take();
+    }
+    for key in ["rootDir", "dockerContext", "dockerfilePath"] {
+        service.get(key).take();
+    }
+    let (git, login) =
+        ("`bko-install app deploy --git URL` follows a branch", "store it with `bko-install app credentials`");
+    service.needless_all(&[("region", ANYWHERE)]);
+    service.get("image").leave_all(&[("creds", login)]);
+    service.leave_all(&[
+        ("repo", "a deploy builds this folder; `bko-install app deploy --git URL` builds a repository"),
+        ("branch", git),
+        ("autoDeploy", git),
+        ("autoDeployTrigger", git),
+        ("buildFilter", "no filter of paths decides which commits are built"),
+        ("domains", "add each with `bko-install app domains add`, which says what to change in DNS"),
+        ("initialDeployHook", "give it to `bko-install app run` after the first deploy"),
+        ("afterFirstDeployCommand", "give it to `bko-install app run` after the first deploy"),
+        ("registryCredential", login),
+        ("ipAllowList", "the edge does not filter by address; `access` lets in only those who sign in"),
+        ("maintenanceMode", "use `bko-install app maintenance on`"),
+        ("previews", PREVIEWS),
+        ("previewPlan", PREVIEWS),
+        ("pullRequestPreviewsEnabled", PREVIEWS),
+    ]);
+}

@@ -1,0 +1,63 @@
+use serde_json::json;
+
+use crate::import::Request;
+use crate::import::tests::{has, import, lines, request, with};
+
+#[test]
+fn a_services_own_variable_wins_over_its_group_and_references_follow_the_add_on() {
+    let text = "
+services:
+- type: web
+  name: shop
+  runtime: python
+  rootDir: server
+  startCommand: gunicorn -b 0.0.0.0:10000 app
+  envVars:
+  - {key: MODE, value: own}
+  - fromGroup: common
+  - fromGroup: elsewhere
+  - {key: DB_HOST, fromDatabase: {name: main, property: host}}
+  - {key: DB_PASS, fromDatabase: {name: main, property: password}}
+  - {key: OLD_URL, fromDatabase: {name: other, property: connectionString}}
+databases: [{name: main}]
+envVarGroups: [{name: common, envVars: [{key: MODE, value: group}, {key: RATE, value: 1.50}]}]
+";
+    let (file, notes) = import(&[("render.yaml", text)]);
+    assert_eq!((&file["subPath"], &file["env"]), (&json!("server"), &json!({"MODE": "own", "RATE": "1.50"})));
+    assert_eq!(file["processes"], json!({"web": {"command": "gunicorn -b 0.0.0.0:10000 app", "port": 10000}}));
+    assert_eq!(file["bindings"], json!([{"kind": "Postgres", "name": "main", "prefix": "DB"}]));
+    assert_eq!(file["config"]["DB_PASS"], json!({"from": "${DB_PASSWORD}"}));
+    assert_eq!(file["config"]["OLD_URL"]["required"], true);
+    has(&notes, &["envVars[2]: the group is not in this file", "change the app to read DB_USER, DB_NAME"]);
+}
+
+#[test]
+fn a_cron_job_alone_starts_no_web() {
+    let text = "services: [{type: cron, name: sync, runtime: docker, schedule: '0 3 * * *', dockerCommand: ./sync}]";
+    let want =
+        json!({"sync": {"command": "./sync", "schedule": "0 3 * * *", "timeout": "12h"}, "web": {"replicas": 0}});
+    assert_eq!(import(&[("render.yaml", text)]).0["processes"], want);
+}
+
+#[test]
+fn another_image_is_another_app_that_a_flag_chooses() {
+    let text = "
+projects:
+- name: shop
+  environments:
+  - {name: staging, services: [{type: web, name: trial, runtime: docker}]}
+  - name: production
+    services:
+    - {type: web, name: api, runtime: docker, dockerContext: ./api, dockerfilePath: ./api/Dockerfile.live}
+    - {type: pserv, name: search, runtime: image, image: {url: 'example.com/search:1'}}
+";
+    let files = [("render.yaml", text)];
+    let (file, notes) = import(&files);
+    assert_eq!((&file["name"], &file["subPath"]), (&json!("api"), &json!("api")));
+    assert_eq!(file["build"], json!({"dockerfile": "Dockerfile.live"}));
+    has(&notes, &["environments[0]: another environment", "app init --service search"]);
+    let other = with(&Request { service: Some("search"), ..request() }, &files).unwrap();
+    assert_eq!(other.image.as_deref(), Some("example.com/search:1"));
+    has(&(lines(&other) + &other.text), &["app init --service api", "exposure: internal"]);
+    has(&with(&Request { service: Some("x"), ..request() }, &files).err().unwrap(), &["want one of api, search"]);
+}

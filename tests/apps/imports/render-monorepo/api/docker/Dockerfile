@@ -1,0 +1,3 @@
+FROM node:22-slim
+ARG API_VERSION
+COPY . /app

@@ -124,6 +124,8 @@ impl Ledger {
         }
         let positions = self.positions.get_or_insert_default();
         for (pod, position) in std::mem::take(&mut batch.positions) {
+            // The pod of a run is soon gone. A stored position that lags behind its end would be a gap after a kill.
+            self.is_urgent |= position.as_ref().is_none_or(|position| position.is_done);
             match position {
                 Some(position) => positions.insert(pod, position),
                 None => positions.remove(&pod),
@@ -172,6 +174,18 @@ mod tests {
         let mut again = ledger(stored.clone(), 1);
         assert!(again.open().unwrap().contains_key("u") && again.status(NOW) == stored);
         assert_eq!(ledger(stored, 2).status(NOW).phase.unwrap(), "Pending");
+    }
+
+    #[test]
+    fn the_end_of_a_run_is_stored_at_once() {
+        let (mut ledger, mut batch) = (ledger(DrainStatus::default(), 1), Batch::new(Format::Json));
+        let done = Position { is_done: true, ..Position::default() };
+        for (position, is_urgent) in [(Some(Position::default()), false), (Some(done), true), (None, true)] {
+            ledger.status(NOW);
+            batch.positions.insert("u".into(), position);
+            ledger.commit(&mut batch, 0, NOW);
+            assert_eq!(ledger.is_urgent, is_urgent);
+        }
     }
 
     #[test]

@@ -210,7 +210,9 @@ impl Reader {
         if self.position.container.is_none() || std::mem::replace(&mut self.position.is_done, true) {
             return;
         }
-        let gap = (!std::mem::take(&mut self.is_caught_up)).then(|| format!("{} and up to its end", self.after()));
+        // A last line without a line break is sent here, and the mark is before it.
+        let after = self.rest.as_ref().map_or_else(|| self.after(), |(time, _)| format!("after {time}"));
+        let gap = (!std::mem::take(&mut self.is_caught_up)).then(|| format!("{after} and up to its end"));
         if let Some((time, text)) = self.rest.take() {
             self.drain.buffer.add(|batch| {
                 batch.push(&self.encoder, time, &text);

@@ -11,4 +11,5 @@ pub mod api;
 mod backup;
 mod cli;
 mod colour;
+mod import;
 pub mod ops;

@@ -5,7 +5,7 @@ mod context;
 use std::path::{Path, PathBuf};
 
 use bko_apps_core::api::{Blob, Git, Source};
-use bko_apps_core::settings_file;
+use bko_apps_core::{foreign_files, settings_file};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::report::complain;
 use clap::Args;
@@ -80,6 +80,8 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
         && name != app.name()
     {
         cli.say(&format!("warning: {place} is that of \"{name}\", and replaces the settings of \"{}\"", app.name()));
+    } else if file.as_ref().is_some_and(|file| file.create && file.name.is_some()) {
+        super::lifecycle::create_if_missing(cli, &app).await?;
     }
 
     let settings_from_source = args.git.is_some() && follows_file(&args, file.as_ref(), context.as_ref());
@@ -117,12 +119,13 @@ fn settings(cli: &Cli, args: &DeployArgs, committed: Option<&Tree>) -> Outcome<O
     if args.settings_from_source || args.keep_settings {
         return Ok(None);
     }
-    let (file, notes) = match (&args.file, committed) {
-        (Some(path), _) => (Some(file::open(path)?), Vec::new()),
-        (None, Some(tree)) => settings_file::find(&args.folder, |name| tree.text(Path::new(name))).map_err(usage)?,
-        (None, None) => {
-            settings_file::find(&args.folder, |name| file::on_disk(&args.folder.join(name))).map_err(usage)?
-        }
+    let load = |name: &str| match committed {
+        Some(tree) => tree.text(Path::new(name)),
+        None => file::on_disk(&args.folder.join(name)),
+    };
+    let (file, notes) = match &args.file {
+        Some(path) => (Some(file::open(path)?), Vec::new()),
+        None => settings_file::find(&args.folder, load).map_err(usage)?,
     };
     notes.iter().for_each(|note| cli.say(note));
     match &file {
@@ -130,6 +133,10 @@ fn settings(cli: &Cli, args: &DeployArgs, committed: Option<&Tree>) -> Outcome<O
         None if args.git.is_some() => {}
         None if committed.is_some() => cli.say("No shpyrd.yaml is committed, so the app's settings stay as they are"),
         None => cli.say("There is no shpyrd.yaml, so the app's settings stay as they are"),
+    }
+    // Of a repository, the build says it.
+    if file.is_none() && args.git.is_none() {
+        foreign_files::warning(load).iter().for_each(|warning| cli.say(warning));
     }
     file.iter().flat_map(|file| &file.warnings).for_each(|warning| cli.say(&format!("warning: {warning}")));
     Ok(file)

@@ -1,13 +1,10 @@
-//! `app init`, `create`, `destroy` and `allow-root`. Shell.
+//! `app create`, `destroy` and `allow-root`. Shell.
 
-use std::io::Write as _;
-use std::path::Path;
-
-use bko_apps_core::validate;
+use bko_api::Reason;
+use bko_api_client::reason;
 use clap::Args;
 use serde_json::json;
 
-use super::file;
 use super::kept::{advice, section};
 use super::session::Cli;
 use super::terminal::confirm;
@@ -15,7 +12,7 @@ use crate::api::Backend;
 use crate::ops::kept::Remains;
 use crate::ops::lifecycle::Created;
 use crate::ops::root::{self, Effect};
-use crate::ops::{Outcome, failed, refused, usage};
+use crate::ops::{Outcome, refused};
 
 #[derive(Args)]
 pub(super) struct DestroyArgs {
@@ -27,37 +24,49 @@ pub(super) struct DestroyArgs {
     delete_data: bool,
 }
 
-pub(super) fn init(cli: &Cli, name: Option<String>) -> Outcome {
-    if let Some(found) = file::NAMES.iter().find(|name| file::is_ours(Path::new(name))) {
-        return Err(refused(format!("{found} exists already")).hint("edit it, or delete it first"));
-    }
-    let folder = std::env::current_dir()?.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-    let name = name.or(cli.app.clone()).unwrap_or_else(|| folder.replace(['_', '.', ' '], "-"));
-    validate::name(&name).map_err(|why| usage(why).hint("name the app: `bko-install app init NAME`"))?;
-    let path = file::NAMES[0];
-    let written = std::fs::File::create_new(path).and_then(|mut out| out.write_all(file::template(&name).as_bytes()));
-    written.map_err(|error| failed(format!("cannot write {path}: {error}")))?;
-    let text =
-        format!("Wrote {path}. Commit it, and run `bko-install app create {name}` and `bko-install app deploy`.");
-    cli.show(&json!({"app": name, "file": path}), &text)
-}
-
 pub(super) async fn create(cli: &Cli, name: Option<String>, no_wait: bool, inherit: bool) -> Outcome {
     let app = &Cli { app: name.or(cli.app.clone()), ..cli.clone() }.open().await?;
-    let name = app.name();
-    let Created { is_new, repository, is_external, inherited } = app.create_inheriting(!no_wait, inherit).await?;
-    let text = if is_new { format!("Created app {name}") } else { format!("App {name} exists already") };
-    let mut text = format!("{text} in namespace {}.", app.namespace());
-    if is_external {
-        text += &format!("\nIts images go to {repository}. Create that repository, unless the first push does.");
-    }
-    let mut json = json!({"app": name, "namespace": app.namespace(), "created": is_new, "repository": repository});
+    let created = app.create_inheriting(!no_wait, inherit).await?;
+    let mut text = creation(app, &created);
+    let Created { is_new, repository, inherited, .. } = created;
+    let mut json =
+        json!({"app": app.name(), "namespace": app.namespace(), "created": is_new, "repository": repository});
     if let Some(inherited) = inherited {
         text += &section("It inherits from the destroyed app of this name", &inherited.stays);
         text += &section("Removed, since they end with that app", &inherited.ends);
         json["inherited"] = json!(inherited);
     }
     cli.show(&json, &text)
+}
+
+fn creation(app: &Backend, Created { is_new, repository, is_external, .. }: &Created) -> String {
+    let name = app.name();
+    let text = if *is_new { format!("Created app {name}") } else { format!("App {name} exists already") };
+    let mut text = format!("{text} in namespace {}.", app.namespace());
+    if *is_external {
+        text += &format!("\nIts images go to {repository}. Create that repository, unless the first push does.");
+    }
+    text
+}
+
+/// For a deploy whose file says `create: true`. What a destroyed app has left is taken over only by `app create`.
+pub(super) async fn create_if_missing(cli: &Cli, app: &Backend) -> Outcome {
+    // To somebody who has no role in a project, a console does not tell whether it exists.
+    let why = app.info().await.err().and_then(|failure| reason(&failure));
+    if !matches!(why, Some(Reason::NotFound | Reason::Forbidden)) {
+        return Ok(());
+    }
+    if app.kept().await.is_ok() {
+        let failure = refused(format!("app {} was destroyed, and its data is kept", app.name()));
+        return Err(failure.hint(format!("make it again, with that data: `bko-install app create {}`", app.name())));
+    }
+    match app.create(true).await {
+        Ok(created) => cli.say(&creation(app, &created)),
+        // The deploy tells which right is lacking.
+        Err(_) if why == Some(Reason::Forbidden) => {}
+        Err(failure) => return Err(failure),
+    }
+    Ok(())
 }
 
 pub(super) async fn destroy(cli: &Cli, args: DestroyArgs) -> Outcome {

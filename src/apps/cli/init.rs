@@ -1,0 +1,88 @@
+//! `app init`. Shell.
+
+use std::io::Write as _;
+use std::path::Path;
+
+use bko_apps_core::validate;
+use clap::Args;
+use serde_json::json;
+
+use super::file;
+use super::session::Cli;
+use crate::import::{self, Imported, Note, Request};
+use crate::ops::{Outcome, failed, refused, usage};
+
+const PATH: &str = file::NAMES[0];
+
+#[derive(Args)]
+pub(super) struct InitArgs {
+    /// The app's name [default: that in the file that is read, or the folder's]
+    name: Option<String>,
+    /// Read this app.json, heroku.yml, fly.toml, render.yaml or Compose file. Give it twice for two that belong together
+    #[arg(long, value_name = "FILE")]
+    from: Vec<String>,
+    /// Which service of a Compose file or a render.yaml is the app
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
+    /// Read no file of another platform
+    #[arg(long, conflicts_with_all = ["from", "service"])]
+    blank: bool,
+}
+
+pub(super) fn run(cli: &Cli, args: InitArgs) -> Outcome {
+    if let Some(found) = file::NAMES.iter().find(|name| file::is_ours(Path::new(name))) {
+        return Err(refused(format!("{found} exists already")).hint("edit it, or delete it first"));
+    }
+    let here = std::env::current_dir()?;
+    let folder = here.file_name().unwrap_or_default().to_string_lossy().to_lowercase().replace(['_', '.', ' '], "-");
+    let name = args.name.or(cli.app.clone());
+    let from = Vec::from_iter(args.from.iter().map(|file| {
+        let path = Path::new(file);
+        path.strip_prefix(&here).or(path.strip_prefix(".")).unwrap_or(path).display().to_string()
+    }));
+    let request =
+        Request { from: &from, service: args.service.as_deref(), name: name.as_deref(), default_name: &folder };
+    let imported = if args.blank { Ok(None) } else { import::import(&request, &|path| file::on_disk(Path::new(path))) };
+    let hint = "mend that, choose another file with --from FILE, or read none with --blank";
+    match imported.map_err(|why| usage(why).hint(hint))? {
+        Some(imported) => {
+            write(&imported.name, &imported.text)?;
+            show(cli, &imported)
+        }
+        None if args.service.is_some() => Err(usage("--service: this folder has no Compose file and no render.yaml")),
+        None => {
+            let name = name.unwrap_or(folder);
+            write(&name, &file::template(&name))?;
+            let next = format!("run `bko-install app create {name}` and `bko-install app deploy`");
+            cli.show(&json!({"app": name, "file": PATH}), &format!("Wrote {PATH}. Commit it, and {next}."))
+        }
+    }
+}
+
+fn write(name: &str, text: &str) -> Outcome {
+    validate::name(name).map_err(|why| usage(why).hint("name the app: `bko-install app init NAME`"))?;
+    let written = std::fs::File::create_new(PATH).and_then(|mut out| out.write_all(text.as_bytes()));
+    written.map_err(|error| failed(format!("cannot write {PATH}: {error}")))
+}
+
+fn show(cli: &Cli, Imported { name, read, unread, notes, required, image, .. }: &Imported) -> Outcome {
+    let mut text = format!("Read {}.\n", read.join(" and "));
+    if !unread.is_empty() {
+        let cure = format!("delete {PATH} and pass --from FILE");
+        text += &format!("Did not read {}. To choose another file, {cure}.\n", unread.join(", "));
+    }
+    text += &import::report(notes);
+    text += &format!("\nWrote {PATH}. Commit it, and run:\n");
+    if !required.is_empty() {
+        let pairs = Vec::from_iter(required.iter().map(|name| format!("{name}=…")));
+        text += &format!("  bko-install app create\n  bko-install app config set {}\n", pairs.join(" "));
+    }
+    text += "  bko-install app deploy";
+    text.extend(image.iter().map(|image| format!(" --image {image}")));
+    let note = |note: &Note| json!({"file": note.file(), "key": note.key(), "kind": note.kind, "advice": note.advice});
+    let json = json!({
+        "app": name, "file": PATH, "read": read, "unread": unread, "required": required, "image": image,
+        "notes": Vec::from_iter(notes.iter().map(note)),
+    });
+    cli.show(&json, &text)
+}

@@ -1,0 +1,137 @@
+//! The files of another platform → a `shpyrd.yaml`, and a note on each key that it lacks. Pure: the caller reads the
+//! files.
+//!
+//! The reader of a format takes [`Node`]s out of a [`Source`], and writes them into the [`Plan`]. What no reader has
+//! taken or named is named at the end, so no key is lost in silence.
+
+mod amounts;
+mod compose;
+mod emit;
+mod fly;
+mod folder;
+mod heroku;
+mod node;
+mod note;
+mod plan;
+mod render;
+mod secret;
+mod source;
+mod wiring;
+mod words;
+
+use bko_apps_core::foreign_files::{self, Format};
+
+use self::folder::{Folder, Load};
+use self::node::Node;
+pub(crate) use self::note::{Note, report};
+use self::plan::Plan;
+use self::source::Source;
+
+/// Compose lays the first of these over its file.
+const OVERRIDES: [&str; 4] =
+    ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
+
+/// What the user has chosen.
+#[derive(Default)]
+pub(crate) struct Request<'a> {
+    /// The files to read, instead of those that are found.
+    pub(crate) from: &'a [String],
+    /// Which of several services is the app.
+    pub(crate) service: Option<&'a str>,
+    /// The app's name. It wins over that of the files.
+    pub(crate) name: Option<&'a str>,
+    /// The name if there is no other.
+    pub(crate) default_name: &'a str,
+}
+
+/// What has become of the files.
+pub(crate) struct Imported {
+    pub(crate) name: String,
+    /// That of `shpyrd.yaml`.
+    pub(crate) text: String,
+    pub(crate) read: Vec<String>,
+    /// The other foreign files of the folder.
+    pub(crate) unread: Vec<String>,
+    pub(crate) notes: Vec<Note>,
+    /// The config vars that a deploy waits for.
+    pub(crate) required: Vec<String>,
+    /// What runs, if nothing is built.
+    pub(crate) image: Option<String>,
+}
+
+/// None if there is no foreign file. `load` gives a file by its path from the current folder.
+pub(crate) fn import(request: &Request<'_>, load: Load<'_>) -> Result<Option<Imported>, String> {
+    let sources = sources(request, load)?;
+    (!sources.is_empty()).then(|| translate(&sources, request, load)).transpose()
+}
+
+/// One file, or two that belong together.
+fn sources(request: &Request<'_>, load: Load<'_>) -> Result<Vec<Source>, String> {
+    let mut files = Vec::from_iter(request.from.iter().map(String::as_str));
+    if files.is_empty() {
+        files = match *foreign_files::find(load) {
+            [] => Vec::new(),
+            [(app, Format::AppJson), (manifest, Format::HerokuYml), ..] => vec![app, manifest],
+            [(file, Format::Compose), ..] => {
+                [file].into_iter().chain(OVERRIDES.into_iter().find(|name| load(name).is_some())).collect()
+            }
+            [(file, _), ..] => vec![file],
+        };
+    }
+    let read = |file: &str| {
+        let text = load(file).ok_or_else(|| format!("there is no file {file}"))?;
+        Source::parse(file, &text.map_err(|error| format!("cannot read {file}: {error}"))?)
+    };
+    files.into_iter().map(read).collect()
+}
+
+fn translate(sources: &[Source], request: &Request<'_>, load: Load<'_>) -> Result<Imported, String> {
+    let read = Vec::from_iter(sources.iter().map(|source| source.file.clone()));
+    let mut plan = Plan::new(&read);
+    plan_by(sources, request.service, load, &mut plan).map_err(|why| format!("{}: {why}", read.join(" and ")))?;
+    let found = foreign_files::find(load).into_iter().map(|(name, _)| name.to_owned());
+    let unread = found.filter(|name| !read.contains(name)).collect();
+    Ok(Imported { read, unread, ..plan.finish(request, sources.iter().flat_map(Source::notes).collect()) })
+}
+
+fn plan_by(sources: &[Source], service: Option<&str>, load: Load<'_>, plan: &mut Plan) -> Result<(), String> {
+    let tops = Vec::from_iter(sources.iter().map(|source| (source.format, source.top())));
+    let mut folder = Folder::of(sources.first().map_or("", |source| &source.file), service, load);
+    if service.is_some() && !matches!(tops.first(), Some((Format::Render | Format::Compose, _))) {
+        return Err("there is only one app, so leave out --service".into());
+    }
+    if let Some((Format::Fly | Format::Render | Format::Compose, top)) = tops.first()
+        && folder.exists("Procfile")
+    {
+        top.remark("a build also reads the Procfile, so its process types run too; delete it if it is stale");
+    }
+    match tops.as_slice() {
+        [(Format::Fly, top)] => return fly::read(top, &folder, plan),
+        [(Format::Render, top)] => return render::read(top, &folder, plan),
+        [(Format::Compose, top)] => return compose::read(top, &folder, plan),
+        [(Format::Compose, top), (Format::Compose, overriding)] => {
+            folder.overriding = Some(overriding.clone());
+            return compose::read(top, &folder, plan);
+        }
+        [(Format::AppJson, app)] => heroku::read(Some(app), None, &folder, plan),
+        [(Format::HerokuYml, manifest)] => heroku::read(None, Some(manifest), &folder, plan),
+        [(Format::AppJson, app), (Format::HerokuYml, manifest)]
+        | [(Format::HerokuYml, manifest), (Format::AppJson, app)] => {
+            heroku::read(Some(app), Some(manifest), &folder, plan);
+        }
+        _ => return Err("only app.json and heroku.yml, or two Compose files, are read together".into()),
+    }
+    Ok(())
+}
+
+/// As `shpyrd.yaml` has one.
+fn duration(seconds: u64) -> String {
+    match seconds {
+        1.. if seconds.is_multiple_of(3600) => format!("{}h", seconds / 3600),
+        1.. if seconds.is_multiple_of(60) => format!("{}m", seconds / 60),
+        _ => format!("{seconds}s"),
+    }
+}
+
+#[cfg(test)]
+mod tests;

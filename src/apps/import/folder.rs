@@ -1,0 +1,41 @@
+//! What lies around a foreign file.
+
+use std::io;
+
+use bko_apps_core::settings_file::source::join;
+
+use super::Node;
+
+/// Gives a file by its path from the current folder. None if nothing has that name.
+pub(super) type Load<'a> = &'a dyn Fn(&str) -> Option<io::Result<String>>;
+
+pub(super) struct Folder<'a> {
+    /// Which of several services is the app.
+    pub(super) service: Option<&'a str>,
+    /// The top of a second Compose file, which overrides the first.
+    pub(super) overriding: Option<Node<'a>>,
+    /// The folder of the foreign file.
+    own: &'a str,
+    load: Load<'a>,
+}
+
+impl<'a> Folder<'a> {
+    pub(super) fn of(file: &'a str, service: Option<&'a str>, load: Load<'a>) -> Self {
+        Self { service, overriding: None, own: file.rfind('/').map_or("", |end| &file[..=end]), load }
+    }
+
+    /// A path as the foreign file means it, seen from the current folder. None if it is outside of that.
+    pub(super) fn path(&self, path: &str) -> Option<String> {
+        join(self.own, path).map(|path| if path.is_empty() { ".".into() } else { path })
+    }
+
+    /// A file inside of the current folder.
+    pub(super) fn text(&self, path: &str) -> Option<String> {
+        (self.load)(&join("", path)?)?.ok()
+    }
+
+    /// Whether the current folder has such a file or folder.
+    pub(super) fn exists(&self, path: &str) -> bool {
+        join("", path).is_some_and(|path| path.is_empty() || (self.load)(&path).is_some())
+    }
+}

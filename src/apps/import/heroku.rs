@@ -1,0 +1,34 @@
+//! `app.json` and `heroku.yml`. The Procfile beside them needs no translation, since each build reads it.
+
+mod addons;
+mod app_json;
+mod dokku;
+mod manifest;
+
+use std::collections::BTreeSet;
+
+use bko_apps_core::procfile;
+
+use super::{Folder, Node, Plan};
+
+/// The process types that have a command.
+type Types = BTreeSet<String>;
+
+pub(super) fn read(app: Option<&Node<'_>>, manifest: Option<&Node<'_>>, folder: &Folder<'_>, plan: &mut Plan) {
+    let text = folder.path("Procfile").and_then(|path| folder.text(&path)).unwrap_or_default();
+    // A deploy tells what is wrong with it.
+    let mut types = Types::from_iter(procfile::parse(text.as_bytes()).unwrap_or_default().processes.into_keys());
+    plan.assume(&["compatibility"], "heroku");
+    let is_of_buildpacks = app.and_then(|app| app.peek()["stack"].as_str()).is_some_and(|stack| stack != "container");
+    match manifest {
+        Some(manifest) if is_of_buildpacks => {
+            let advice = "Heroku reads this file only with the stack container; to use it, pass --from heroku.yml";
+            manifest.entries().iter().for_each(|entry| entry.leave(advice));
+        }
+        Some(manifest) => manifest::read(manifest, &mut types, folder, plan),
+        None => {}
+    }
+    if let Some(app) = app {
+        app_json::read(app, manifest.is_some() && !is_of_buildpacks, &mut types, folder, plan);
+    }
+}

@@ -1,0 +1,230 @@
+//! What the readers want in `shpyrd.yaml`. Each wish remembers the key that it comes from, which is named if the wish
+//! cannot be met.
+
+mod settle;
+
+use std::collections::BTreeMap;
+
+use bko_apps_core::api::Binding;
+use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::{procfile, validate};
+use bko_base::printable;
+use serde_json::{Value, json};
+
+use super::Node;
+use super::note::{Kind, Note, Origin};
+use super::secret::{Secrets, is_secret};
+
+const DEFAULT_VOLUME_SIZE: &str = "1Gi";
+/// Of the names of apps, add-ons and volumes.
+const LONGEST_NAME: usize = 40;
+
+#[derive(Default)]
+pub(super) struct Plan {
+    files: Vec<String>,
+    name: Option<String>,
+    image: Option<String>,
+    bindings: Vec<Binding>,
+    edits: Vec<Edit>,
+    /// By the name of their variable.
+    descriptions: BTreeMap<String, String>,
+    secrets: Secrets,
+    notes: Vec<Note>,
+}
+
+/// Changes that are made together or not at all.
+struct Edit {
+    origin: Origin,
+    changes: Vec<Change>,
+    /// What is said if they are made.
+    note: Option<Note>,
+}
+
+struct Change {
+    path: Vec<String>,
+    value: Value,
+    /// Whether the value joins a list.
+    is_item: bool,
+}
+
+fn set(path: &[&str], value: impl Into<Value>) -> Change {
+    Change { path: path.iter().map(|key| (*key).to_owned()).collect(), value: value.into(), is_item: false }
+}
+
+fn push(path: &[&str], value: impl Into<Value>) -> Change {
+    Change { is_item: true, ..set(path, value) }
+}
+
+/// As near to `text` as the name of an object can be. It is empty if that has no letter.
+fn label(text: &str) -> String {
+    let lower = text.to_ascii_lowercase();
+    let words = lower.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let joined = Vec::from_iter(words).join("-");
+    let name = joined.trim_start_matches(|c: char| !c.is_ascii_alphabetic());
+    name[..name.len().min(LONGEST_NAME)].trim_end_matches('-').to_owned()
+}
+
+fn label_or(text: &str, default: &str) -> String {
+    Some(label(text)).filter(|name| !name.is_empty()).unwrap_or_else(|| default.into())
+}
+
+impl Plan {
+    pub(super) fn new(files: &[String]) -> Self {
+        Self { files: files.into(), ..Self::default() }
+    }
+
+    fn edit(&mut self, from: &Node<'_>, changes: Vec<Change>, note: Option<Note>) {
+        from.take();
+        self.edits.push(Edit { origin: from.origin(), changes, note });
+    }
+
+    fn say(&mut self, from: &Node<'_>, kind: Kind, advice: &str) {
+        self.notes.push(from.origin().note(kind, advice));
+    }
+
+    fn refuse(&mut self, from: &Node<'_>, advice: &str) {
+        from.take();
+        self.say(from, Kind::Left, advice);
+    }
+
+    /// Any key, in the form that the file has. Mappings are merged.
+    pub(super) fn set(&mut self, from: &Node<'_>, path: &[&str], value: impl Into<Value>) {
+        let value = value.into();
+        // They come with what is copied from a web page.
+        let has_odd_space = value.to_string().contains(['\u{a0}', '\u{200b}', '\u{202f}']);
+        let remark = "it has a no-break or zero-width space, which a shell takes for a letter; type it again";
+        self.edit(from, vec![set(path, value)], has_odd_space.then(|| from.origin().note(Kind::Remark, remark)));
+    }
+
+    /// The same for what follows from the format, and from no key.
+    pub(super) fn assume(&mut self, path: &[&str], value: impl Into<Value>) {
+        self.edits.push(Edit { origin: Origin::default(), changes: vec![set(path, value)], note: None });
+    }
+
+    /// The name that a process type has here.
+    pub(super) fn process(&mut self, from: &Node<'_>, name: &str) -> String {
+        let plain = procfile::process_type(name).or_else(|_| procfile::process_type(&label(name)));
+        let plain = plain.unwrap_or_else(|_| if name == "run" { "run-1".into() } else { name.into() });
+        if plain != name {
+            self.say(from, Kind::Remark, &format!("the process type is called {plain}"));
+        }
+        plain
+    }
+
+    /// The app's name, unless the user has given one.
+    pub(super) fn name(&mut self, from: &Node<'_>, name: &str) {
+        let plain = label(name);
+        if validate::name(&plain).is_err() {
+            return self.refuse(from, "no app can have this name; name it with `bko-install app init NAME`");
+        }
+        from.take();
+        self.name = Some(plain);
+    }
+
+    /// A variable with a value. A secret is asked for instead of being written.
+    pub(super) fn variable(&mut self, from: &Node<'_>, name: &str, value: &str) {
+        if is_secret(name, value) {
+            self.secret(from, name, value, Vec::new());
+        } else {
+            self.set(from, &["env", name], value);
+        }
+    }
+
+    /// The same for the build.
+    pub(super) fn build_variable(&mut self, from: &Node<'_>, name: &str, value: &str) {
+        if is_secret(name, value) {
+            self.secret(from, name, value, vec![push(&["build", "secrets"], name)]);
+            let advice =
+                format!("the build gets {name} as a secret, so read it with RUN --mount=type=secret,id={name}");
+            self.say(from, Kind::Remark, &advice);
+        } else {
+            self.set(from, &["build", "env", name], value);
+        }
+    }
+
+    /// Keeps the secret of a service that is not carried over out of all that is written.
+    pub(super) fn conceal(&mut self, name: &str, value: &str) {
+        if is_secret(name, value) {
+            self.secrets.add(name, value);
+        }
+    }
+
+    fn secret(&mut self, from: &Node<'_>, name: &str, value: &str, mut changes: Vec<Change>) {
+        self.secrets.add(name, value);
+        changes.insert(0, set(&["config", name, "required"], true));
+        let advice = format!("the value of {name} looks secret; set it with `bko-install app config set`");
+        self.edit(from, changes, Some(from.origin().note(Kind::Left, &advice)));
+    }
+
+    /// A variable that the user must set.
+    pub(super) fn required(&mut self, from: &Node<'_>, name: &str, description: Option<&str>) {
+        self.set(from, &["config", name, "required"], true);
+        if let Some(description) = description {
+            self.describe(from, name, description);
+        }
+    }
+
+    /// A variable whose value the platform makes up.
+    pub(super) fn generated(&mut self, from: &Node<'_>, name: &str) {
+        self.set(from, &["config", name, "generate"], true);
+    }
+
+    /// What a variable is for.
+    pub(super) fn describe(&mut self, from: &Node<'_>, name: &str, text: &str) {
+        from.take();
+        // YAML has no way to write these into a comment.
+        let text = printable::line(&text.replace(['\u{feff}', '\u{fffe}', '\u{ffff}'], ""), 1000);
+        if !text.is_empty() {
+            self.descriptions.insert(name.into(), text);
+        }
+    }
+
+    /// Binds an add-on, and returns its name here.
+    pub(super) fn addon(&mut self, from: &Node<'_>, kind: AddonKind, name: &str, prefix: Option<&str>) -> String {
+        let name = label_or(name, kind.verb());
+        let mut new =
+            Binding { kind: kind.to_string(), name: name.clone(), prefix: prefix.map(str::to_ascii_uppercase) };
+        let is_same =
+            |old: &Binding| old.is_to(kind, &name) && (prefix.is_none() || old.variables() == new.variables());
+        if self.bindings.iter().any(is_same) {
+            from.take();
+            return name;
+        }
+        if prefix.is_none() && self.bindings.iter().any(|old| old.variables() == new.variables()) {
+            let own = name.to_ascii_uppercase().replace('-', "_");
+            self.say(from, Kind::Remark, &format!("its variables begin with {own}_"));
+            new.prefix = Some(own);
+        }
+        new.prefix.take_if(|prefix| prefix.as_str() == kind.prefix());
+        self.edit(from, vec![push(&["bindings"], json!(new))], None);
+        self.bindings.push(new);
+        name
+    }
+
+    /// Mounts a volume, which the first deploy makes.
+    pub(super) fn volume(&mut self, from: &Node<'_>, process: &str, name: &str, path: &str, size: Option<&str>) {
+        let name = label_or(name, "data");
+        let changes = vec![
+            set(&["volumes", &name, "size"], size.unwrap_or(DEFAULT_VOLUME_SIZE)),
+            push(&["processes", process, "volumes"], json!({"name": name, "path": path})),
+        ];
+        self.edit(from, changes, None);
+    }
+
+    /// The app runs this image, and is not built.
+    pub(super) fn image(&mut self, from: &Node<'_>, reference: &str) {
+        // It becomes a word of a command that the user copies.
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"./:@_-".contains(&byte);
+        if !reference.starts_with(|c: char| c.is_ascii_alphanumeric())
+            || reference.contains("://")
+            || !reference.bytes().all(is_plain)
+        {
+            return self.refuse(from, "this is no name of an image; pass one to `bko-install app deploy --image`");
+        }
+        if self.image.as_ref().is_some_and(|first| first != reference) {
+            return self.refuse(from, "an app has one image; deploy this one as an app of its own");
+        }
+        from.take();
+        self.image = Some(reference.into());
+    }
+}

@@ -1,0 +1,222 @@
+//! Keeps those edits of a plan with which a deploy accepts the file, and names the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bko_apps_core::api::AppSpec;
+use bko_apps_core::config::{Config, RoutingMode};
+use bko_apps_core::{settings_file, validate};
+use bko_base::printable;
+use serde_json::{Map, Value};
+
+use super::{Change, Edit, Plan};
+use crate::import::note::{Kind, Note};
+use crate::import::{Imported, Request, emit};
+
+type Settings = Map<String, Value>;
+
+/// The settings so far, and the edits that they cannot have, each with the reason.
+#[derive(Default)]
+struct Draft<'a> {
+    settings: Settings,
+    refused: Vec<(&'a Edit, String)>,
+    notes: Vec<Note>,
+}
+
+impl Edit {
+    /// The key below one of these keys at the top that it changes.
+    fn below(&self, tops: &[&str]) -> Option<&str> {
+        let mut paths = self.changes.iter().map(|change| &change.path);
+        paths.find(|path| path.len() > 1 && tops.contains(&path[0].as_str())).map(|path| path[1].as_str())
+    }
+
+    /// The process type that would be another thing without it, such as a job that never ends.
+    fn defines(&self) -> Option<&str> {
+        let is_vital = |change: &Change| {
+            ["command", "schedule"].iter().any(|key| match change.path.get(2) {
+                Some(own) => own == key,
+                None => change.value.get(key).is_some(),
+            })
+        };
+        self.below(&["processes"]).filter(|name| *name != validate::WEB && self.changes.iter().any(is_vital))
+    }
+}
+
+impl Plan {
+    /// `notes` are those of the readers.
+    pub(in crate::import) fn finish(self, request: &Request<'_>, mut notes: Vec<Note>) -> Imported {
+        let mut settings = self.settle(&mut notes);
+        let name = request.name.or(self.name.as_deref()).unwrap_or(request.default_name).to_owned();
+        settings.extend([("name".into(), name.clone().into()), ("create".into(), true.into())]);
+        let config = settings.get("config").and_then(Value::as_object).into_iter().flatten();
+        let required = config.filter(|(_, var)| var["required"] == true && var["generate"] != true);
+        let required = required.map(|(name, _)| name.clone()).collect();
+        let mut text = format!("# Made of {}.\n", printable::line(&self.files.join(" and "), 200));
+        text.extend(
+            self.image.iter().map(|image| format!("# Deploy it with `bko-install app deploy --image {image}`.\n")),
+        );
+        text += &self.text(settings);
+
+        notes.extend(self.notes);
+        let mut said = BTreeSet::new();
+        notes.retain(|note| said.insert(note.clone()));
+        for note in &mut notes {
+            note.advice = printable::line(&self.secrets.hide(&note.advice), 400);
+        }
+        Imported { name, text, read: Vec::new(), unread: Vec::new(), notes, required, image: self.image }
+    }
+
+    fn settle(&self, notes: &mut Vec<Note>) -> Settings {
+        let mut edits = Vec::from_iter(self.edits.iter().filter(|edit| {
+            let giver = self.giver(edit);
+            notes.extend(giver.iter().map(|why| edit.origin.note(Kind::Needless, why)));
+            giver.is_none()
+        }));
+        // Where a volume and more instances exclude each other, the data is what must stay.
+        edits.sort_by_key(|edit| edit.below(&["volumes"]).is_none());
+        loop {
+            let mut draft = Draft::default();
+            self.admit(&mut draft, &edits);
+            let broken = BTreeSet::from_iter(draft.refused.iter().filter_map(|(edit, _)| edit.defines()));
+            let is_of_broken = |edit: &Edit| edit.below(&["processes"]).is_some_and(|name| broken.contains(name));
+            let refused = draft.refused.iter().filter(|(edit, _)| broken.is_empty() || is_of_broken(edit));
+            notes.extend(refused.map(|(edit, why)| edit.origin.note(Kind::Left, why)));
+            if broken.is_empty() {
+                notes.extend(draft.notes);
+                return draft.settings;
+            }
+            for edit in edits.extract_if(.., |edit| is_of_broken(edit)) {
+                if !draft.refused.iter().any(|(refused, _)| refused.origin == edit.origin) {
+                    notes.push(edit.origin.note(Kind::Left, "its process type is left out; add that to shpyrd.yaml"));
+                }
+            }
+        }
+    }
+
+    /// Says so if an add-on gives the variable that an edit sets.
+    fn giver(&self, edit: &Edit) -> Option<String> {
+        let name = edit.below(&["env", "config"])?;
+        let binding = self.bindings.iter().find(|binding| binding.variables().iter().any(|given| given == name))?;
+        Some(format!("{binding} gives {name}"))
+    }
+
+    /// Halves the edits until it has found those that are at fault, since each try parses the whole file.
+    fn admit<'a>(&self, draft: &mut Draft<'a>, edits: &[&'a Edit]) {
+        match (self.with(draft.settings.clone(), edits), edits) {
+            (Ok(settings), _) => {
+                draft.settings = settings;
+                draft.notes.extend(edits.iter().filter_map(|edit| edit.note.clone()));
+            }
+            (Err(why), [] | [_]) => draft.refused.extend(edits.first().map(|edit| (*edit, why))),
+            (Err(_), _) => {
+                let (first, second) = edits.split_at(edits.len() / 2);
+                self.admit(draft, first);
+                self.admit(draft, second);
+            }
+        }
+    }
+
+    fn with(&self, settings: Settings, edits: &[&Edit]) -> Result<Settings, String> {
+        let mut all = Value::Object(settings);
+        for change in edits.iter().flat_map(|edit| &edit.changes) {
+            if self.has_secret(&change.value) {
+                return Err(
+                    "it seems to hold a secret; put that into a config var, and add the rest to shpyrd.yaml".into()
+                );
+            }
+            change.apply(&mut all).ok_or_else(|| {
+                format!("{} has another value already; choose one in shpyrd.yaml", change.path.join("."))
+            })?;
+        }
+        let settings = all.as_object_mut().map(std::mem::take).unwrap_or_default();
+        let file = settings_file::parse("", &self.text(settings.clone())).map_err(|fault| fault.message)?;
+        check(&file.settings)?;
+        Ok(settings)
+    }
+
+    fn has_secret(&self, value: &Value) -> bool {
+        match value {
+            Value::String(text) => self.secrets.are_in(text),
+            // A flag and its value are two words of a command.
+            Value::Array(items) => {
+                self.secrets.are_in(&Vec::from_iter(items.iter().filter_map(Value::as_str)).join(" "))
+                    || items.iter().any(|item| self.has_secret(item))
+            }
+            Value::Object(map) => map.values().any(|value| self.has_secret(value)),
+            _ => false,
+        }
+    }
+
+    fn text(&self, mut settings: Settings) -> String {
+        let hidden = self.descriptions.iter().map(|(name, text)| (name.clone(), self.secrets.hide(text)));
+        let descriptions = BTreeMap::from_iter(hidden);
+        for (name, var) in settings.get_mut("config").and_then(Value::as_object_mut).into_iter().flatten() {
+            if let Some((var, text)) = var.as_object_mut().zip(descriptions.get(name)) {
+                var.insert("description".into(), text.as_str().into());
+            }
+        }
+        emit::file(&settings, &descriptions)
+    }
+}
+
+impl Change {
+    /// None if the place has another value.
+    fn apply(&self, settings: &mut Value) -> Option<()> {
+        let mut place = settings;
+        for key in &self.path {
+            if place.is_null() {
+                *place = Map::new().into();
+            }
+            place = place.as_object_mut()?.entry(key).or_insert(Value::Null);
+        }
+        match place {
+            Value::Null if self.is_item => *place = vec![self.value.clone()].into(),
+            Value::Array(items) if self.is_item => {
+                items.extend((!items.contains(&self.value)).then(|| self.value.clone()));
+            }
+            _ => merge(place, &self.value)?,
+        }
+        Some(())
+    }
+}
+
+fn merge(place: &mut Value, new: &Value) -> Option<()> {
+    match (place, new) {
+        (Value::Object(old), Value::Object(new)) => {
+            new.iter().try_for_each(|(key, value)| merge(old.entry(key).or_insert(Value::Null), value))
+        }
+        (place @ Value::Null, _) => {
+            place.clone_from(new);
+            Some(())
+        }
+        (place, _) => (*place == *new).then_some(()),
+    }
+}
+
+/// What a deploy checks, and what only the API server or the controller would find.
+fn check(spec: &AppSpec) -> Result<(), String> {
+    let mut config = Config::default();
+    (config.routing.mode, config.routing.domain) = (RoutingMode::Edge, "apps.invalid".into());
+    validate::spec(spec, &config).map_err(|problem| problem.message)?;
+    if let Some(twice) =
+        spec.env.iter().find(|one| spec.config.get(&one.name).is_some_and(|var| var.generate || var.from.is_some()))
+    {
+        return Err(format!("{} has another value already; choose one in shpyrd.yaml", twice.name));
+    }
+    let mut mounted = BTreeMap::new();
+    for (name, process) in &spec.processes {
+        let most = process.autoscale.as_ref().map(|scale| scale.max).or(process.replicas).unwrap_or(1);
+        if !(0..=1000).contains(&most) || process.autoscale.as_ref().is_some_and(|scale| scale.min < 1) {
+            return Err(format!("processes.{name}: want 0 to 1000 instances, and at least 1 for autoscale"));
+        }
+        if process.port.is_some_and(|port| !(1..=65535).contains(&port)) {
+            return Err(format!("processes.{name}.port: want 1 to 65535"));
+        }
+        for volume in process.volumes.iter().map(|mount| &mount.name) {
+            if most > 1 || mounted.insert(volume, name).is_some_and(|other| other != name) {
+                let cure = format!("set volumes.{volume}.shared if the cluster has such storage");
+                return Err(format!("the volume {volume} takes one instance of one process type; {cure}"));
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,177 @@
+//! The text of a foreign file → its values. No fault repeats a value, which may be a secret.
+
+use std::cell::RefCell;
+
+use bko_apps_core::foreign_files::Format;
+use bko_base::{document, yaml};
+use serde_json::{Map, Value};
+
+use super::node::{Ledger, Node};
+use super::note::Note;
+
+/// Keys and items of one file, with those that aliases repeat.
+const MOST_VALUES: usize = 10_000;
+
+/// A parsed file, with the record of what its reader has done.
+pub(super) struct Source {
+    pub(super) file: String,
+    pub(super) format: Format,
+    pub(super) value: Value,
+    pub(super) ledger: RefCell<Ledger>,
+    spellings: Vec<Spelling>,
+}
+
+/// A number or a boolean as it stands in the text, such as `1.10`.
+struct Spelling {
+    /// The word before it, which is its key if it has one.
+    after: String,
+    written: String,
+    /// As its value is printed, such as `1.1`.
+    usual: String,
+}
+
+impl Source {
+    pub(super) fn parse(file: &str, text: &str) -> Result<Self, String> {
+        let text = text.trim_start_matches('\u{feff}');
+        let name = file.rsplit('/').next().unwrap_or(file).to_ascii_lowercase();
+        let (value, format) = match name.rsplit('.').next() {
+            Some("toml") => (toml(file, text)?, Some(Format::Fly)),
+            Some("json") => (json(file, text)?, Some(Format::AppJson)),
+            _ => (yaml(file, text)?, None),
+        };
+        if value.is_null() || value.as_object().is_some_and(Map::is_empty) {
+            return Err(format!("{file} is empty"));
+        }
+        if !value.is_object() {
+            return Err(format!("{file}: want a mapping, found {}", document::kind_of(&value)));
+        }
+        if count(&value) > MOST_VALUES {
+            return Err(format!("{file} has more than {MOST_VALUES} values"));
+        }
+        let unknown = || format!("{file} is no app.json, heroku.yml, fly.toml, render.yaml or Compose file");
+        let format = format.or_else(|| format_of_yaml(&name, &value)).ok_or_else(unknown)?;
+        Ok(Self { file: file.into(), format, value, ledger: RefCell::default(), spellings: spellings(text) })
+    }
+
+    pub(super) fn top(&self) -> Node<'_> {
+        Node::top(self)
+    }
+
+    /// Those of its reader, and one for each key that the reader has passed over.
+    pub(super) fn notes(&self) -> Vec<Note> {
+        self.top().name_the_rest();
+        self.ledger.take().notes
+    }
+
+    /// A number or a boolean under this key as a program would get it from the text.
+    pub(super) fn as_written(&self, key: &str, value: &Value) -> String {
+        let usual = value.to_string();
+        let same = || self.spellings.iter().filter(|one| one.usual == usual);
+        // The item of a list, or what an alias repeats, follows no key of its own.
+        let found = same().find(|one| one.after == key).or_else(|| same().find(|one| one.written == usual));
+        found.or_else(|| same().next()).map_or_else(|| usual.clone(), |one| one.written.clone())
+    }
+}
+
+fn format_of_yaml(name: &str, top: &Value) -> Option<Format> {
+    let named = [("compose", Format::Compose), ("render", Format::Render), ("heroku", Format::HerokuYml)];
+    let shaped = [
+        (top["services"].is_object(), Format::Compose),
+        (top["services"].is_array() || top["projects"].is_array(), Format::Render),
+        (top["build"]["docker"].is_object(), Format::HerokuYml),
+    ];
+    let by_shape = shaped.into_iter().find(|(has_it, _)| *has_it).map(|(_, format)| format);
+    let by_name =
+        named.into_iter().find(|(word, _)| name.starts_with(word) || name.starts_with(&format!("docker-{word}")));
+    by_name.map(|(_, format)| format).or(by_shape)
+}
+
+fn count(value: &Value) -> usize {
+    let inner = value.as_array().into_iter().flatten().chain(value.as_object().into_iter().flat_map(Map::values));
+    1 + inner.map(count).sum::<usize>()
+}
+
+fn toml(file: &str, text: &str) -> Result<Value, String> {
+    // The error's own text would show the line.
+    toml::from_str(text).map_err(|error| {
+        let before = &text.as_bytes()[..error.span().map_or(0, |span| span.start).min(text.len())];
+        format!("{file}:{}: {}", before.split(|byte| *byte == b'\n').count(), without_value(error.message()))
+    })
+}
+
+fn json(file: &str, text: &str) -> Result<Value, String> {
+    // Unlike that of JSON, this type refuses a key that is given twice.
+    let value = serde_json::from_str::<yaml::Value>(text).map_err(|error| {
+        let said = error.to_string();
+        format!("{file}:{}: {}", error.line(), said.split(" at line ").next().unwrap_or_default())
+    })?;
+    plain(value).map_err(|why| format!("{file}: {why}"))
+}
+
+fn yaml(file: &str, text: &str) -> Result<Value, String> {
+    let value = yaml::from_str(text).map_err(|error| {
+        let mut fault = document::syntax_fault(file, 0, text, &error);
+        fault.message = without_value(&fault.message).to_owned();
+        fault.to_string()
+    })?;
+    plain(value).map_err(|why| format!("{file}: {why}"))
+}
+
+/// Only the errors of serde quote what they have found.
+fn without_value(message: &str) -> &str {
+    let quotes = message.contains("invalid type") || message.contains("invalid value");
+    if quotes { "this value cannot be read; put it in quotes" } else { message }
+}
+
+/// The tags of Compose become mappings of one key.
+fn plain(value: yaml::Value) -> Result<Value, String> {
+    Ok(match value {
+        yaml::Value::Null => Value::Null,
+        yaml::Value::Bool(flag) => flag.into(),
+        yaml::Value::String(text) => text.into(),
+        yaml::Value::Number(number) => {
+            let text = number.to_string();
+            text.parse().map_or(Value::String(text), Value::Number)
+        }
+        yaml::Value::Sequence(items) => items.into_iter().map(plain).collect::<Result<_, _>>()?,
+        yaml::Value::Mapping(entries) => {
+            let mut map = Map::new();
+            for (key, value) in entries {
+                let key = match plain(key)? {
+                    Value::String(key) => key,
+                    Value::Array(_) | Value::Object(_) => return Err("a key is a list or a mapping".into()),
+                    other => other.to_string(),
+                };
+                let value = plain(value).map_err(|why| format!("{key}: {why}"))?;
+                map.insert(key, value);
+            }
+            map.into()
+        }
+        yaml::Value::Tagged(tagged) => match tagged.tag.to_string() {
+            tag if ["!reset", "!override"].contains(&tag.as_str()) => Value::from_iter([(tag, plain(tagged.value)?)]),
+            _ => return Err("YAML takes a value that begins with ! for a tag; put it in quotes".into()),
+        },
+    })
+}
+
+fn spellings(text: &str) -> Vec<Spelling> {
+    let mut all = Vec::new();
+    for line in text.split(['\n', '\r']).filter(|line| !line.trim_start().starts_with('#')) {
+        let words = line.split(" #").next().unwrap_or_default().split([' ', '\t', ':', '=', ',', '[', ']', '{', '}']);
+        let mut after = "";
+        for word in words.filter(|word| !word.is_empty()) {
+            let may_be_one = word.len() <= 64
+                && (word.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c))
+                    || ["true", "false"].iter().any(|flag| flag.eq_ignore_ascii_case(word)));
+            let value = may_be_one.then(|| document::parse_value(word).ok()).flatten();
+            if let Some(value) =
+                value.filter(|value| (value.is_number() || value.is_boolean()) && all.len() < MOST_VALUES)
+            {
+                let after = after.trim_matches(['"', '\'']).into();
+                all.push(Spelling { after, written: word.into(), usual: value.to_string() });
+            }
+            after = word;
+        }
+    }
+    all
+}

@@ -1,0 +1,218 @@
+//! The examples of all formats, and the rules of the frame.
+#![expect(clippy::disallowed_methods, reason = "the examples are files")]
+
+use std::path::{Path, PathBuf};
+
+use bko_apps_core::settings_file;
+use serde_json::{Value, json};
+
+use super::note::{Kind, Step};
+use super::{Imported, Node, Request, sources, translate};
+
+/// Every secret of an example has it.
+const CANARY: &str = "s3cr3t";
+
+pub(super) fn with(request: &Request<'_>, files: &[(&str, &str)]) -> Result<Imported, String> {
+    let load = |name: &str| files.iter().find(|file| file.0 == name).map(|file| Ok(file.1.to_owned()));
+    super::import(request, &load).map(|imported| imported.expect("a foreign file"))
+}
+
+pub(super) fn request() -> Request<'static> {
+    Request { default_name: "shop", ..Request::default() }
+}
+
+pub(super) fn lines(imported: &Imported) -> String {
+    let lines = imported.notes.iter().map(|note| format!("{}: {}: {}\n", note.file(), note.key(), note.advice));
+    lines.collect()
+}
+
+/// The file that these become, and the notes, a line each.
+pub(super) fn import(files: &[(&str, &str)]) -> (Value, String) {
+    let imported = with(&request(), files).unwrap();
+    settings_file::parse("shpyrd.yaml", &imported.text).unwrap();
+    (bko_base::document::parse_value(&imported.text).unwrap(), lines(&imported))
+}
+
+fn app_json(top: &Value) -> (Value, String) {
+    import(&[("app.json", &top.to_string())])
+}
+
+#[track_caller]
+pub(super) fn has(text: &str, parts: &[&str]) {
+    assert!(parts.iter().all(|part| text.contains(part)) && !text.contains(CANARY), "want {parts:?} in:\n{text}");
+}
+
+fn examples() -> Vec<PathBuf> {
+    let all = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/apps/imports")).unwrap();
+    let folders = Vec::from_iter(all.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()));
+    assert!(folders.len() >= 15, "want three of each format: {folders:?}");
+    folders
+}
+
+fn load(folder: &Path) -> impl Fn(&str) -> Option<std::io::Result<String>> {
+    move |name| folder.join(name).exists().then(|| std::fs::read_to_string(folder.join(name)))
+}
+
+fn leaves(node: &Node<'_>) -> Vec<Vec<Step>> {
+    match node.children().as_slice() {
+        [] => Vec::from_iter(node.says_something().then(|| node.origin().path)),
+        children => children.iter().flat_map(leaves).collect(),
+    }
+}
+
+fn at<'a>(top: &'a mut Value, path: &[Step]) -> &'a mut Value {
+    path.iter().fold(top, |value, step| match step.is_index {
+        true => &mut value[step.name.parse::<usize>().unwrap()],
+        false => &mut value[&step.name],
+    })
+}
+
+/// It keeps its type, since a wrong one is named even where the value counts for nothing.
+fn change(top: &mut Value, path: &[Step]) {
+    let leaf = at(top, path);
+    *leaf = match &*leaf {
+        Value::Bool(flag) => json!(!flag),
+        Value::Number(number) => json!(number.as_i64().unwrap_or(1) * 2 + 1),
+        other => json!(format!("x{}", other.as_str().unwrap_or_default())),
+    };
+}
+
+fn remove(top: &mut Value, path: &[Step]) {
+    let (last, above) = path.split_last().unwrap();
+    match at(top, above) {
+        Value::Array(items) => drop(items.remove(last.name.parse().unwrap())),
+        other => drop(other.as_object_mut().unwrap().shift_remove(&last.name)),
+    }
+}
+
+#[test]
+fn each_key_of_each_example_is_carried_over_or_named() {
+    let mut lost = Vec::new();
+    for folder in examples() {
+        let (load, request) = (load(&folder), request());
+        let outcome = |imported: Imported| (imported.text, imported.notes);
+        let originals = sources(&request, &load).unwrap();
+        let whole = outcome(translate(&originals, &request, &load).unwrap());
+        for (number, source) in originals.iter().enumerate() {
+            for path in leaves(&source.top()) {
+                let mut naming = whole.1.iter().filter(|note| note.kind != Kind::Remark && note.file() == source.file);
+                let has_effect = |edit: fn(&mut Value, &[Step])| {
+                    let mut edited = sources(&request, &load).unwrap();
+                    edit(&mut edited[number].value, &path);
+                    translate(&edited, &request, &load).map(outcome).as_ref() != Ok(&whole)
+                };
+                if !naming.any(|note| path.starts_with(&note.origin.path)) && !has_effect(change) && !has_effect(remove)
+                {
+                    let key = Vec::from_iter(path.iter().map(|step| step.name.as_str())).join(".");
+                    lost.push(format!("{}: {key}", folder.join(&source.file).display()));
+                }
+            }
+        }
+    }
+    assert!(lost.is_empty(), "neither carried over nor named:\n{}", lost.join("\n"));
+}
+
+#[test]
+fn no_example_shows_a_secret_or_gets_a_warning() {
+    for folder in examples() {
+        let imported = super::import(&request(), &load(&folder)).unwrap().unwrap();
+        has(&format!("{}\n{}{}", folder.display(), imported.text, lines(&imported)), &[]);
+        let warnings = settings_file::parse("shpyrd.yaml", &imported.text).unwrap().warnings;
+        assert!(warnings.is_empty(), "{}: {warnings:?}", folder.display());
+    }
+}
+
+#[test]
+fn a_key_that_no_reader_knows_is_named_at_any_depth() {
+    let top = json!({"adons": ["a"], "env": {"A": {"vaule": "1"}}, "formation": {"web": {"quantity": "many"}}});
+    has(&app_json(&top).1, &["app.json: adons: it is not", "env.A.vaule: it is not", "web.quantity: its value is not"]);
+}
+
+#[test]
+fn what_a_deploy_would_refuse_is_named_and_left_out() {
+    let (file, notes) = app_json(&json!({
+        "env": {"PORT": "80", "A-B": "1", "OK": "1", "DATABASE_URL": "postgres://u:s3cr3t@h/d"},
+        "addons": ["heroku-postgresql"],
+        "formation": {"web": {"quantity": 5000}},
+        "cron": [{"command": "report", "schedule": "each day"}],
+    }));
+    assert_eq!(
+        (&file["env"], &file["processes"], &file["config"]),
+        (&json!({"OK": "1"}), &json!({"web": {}}), &Value::Null)
+    );
+    has(
+        &notes,
+        &[
+            "env.PORT: env: PORT is set by the platform",
+            "env.A-B: env: \"A-B\" is no name",
+            "env.DATABASE_URL: Postgres db gives DATABASE_URL",
+            "quantity: processes.web: want 0 to 1000",
+            "cron[0].schedule: processes.cron-1",
+            "cron[0].command: its process type is left out",
+        ],
+    );
+}
+
+#[test]
+fn a_secret_is_asked_for_and_never_repeated() {
+    let (file, notes) = app_json(&json!({
+        "env": {
+            "API_TOKEN": {"value": "a-s3cr3t", "description": "such as a-s3cr3t"},
+            "AMQP": "amqp://me:s3cr3t@queue",
+            "SIGNING": "s3cr3t0123456789abcdef0123456789",
+            "A=s3cr3t": "",
+            "SESSION_DRIVER": "cookie",
+        },
+        "cron": [
+            {"command": "notify a-s3cr3t", "schedule": "@daily"},
+            {"command": "psql postgres://app:$PASS@db", "schedule": "@daily"},
+        ],
+    }));
+    assert_eq!(Vec::from_iter(file["config"].as_object().unwrap().keys()), ["API_TOKEN", "AMQP", "SIGNING"]);
+    assert_eq!(file["env"], json!({"SESSION_DRIVER": "cookie"}));
+    has(&format!("{file}{notes}"), &["cron[0].command: it seems to hold a secret", "app:$PASS@db"]);
+    for (name, text, want) in [
+        ("fly.toml", "[env]\nKEY = s3cr3t\n", "fly.toml:2: "),
+        ("app.json", "{\"env\": {\n\"KEY\": s3cr3t}}", "app.json:2: expected value"),
+        ("heroku.yml", "setup: {config: {KEY: !s3cr3t }}", "heroku.yml: setup: config: KEY: YAML takes"),
+    ] {
+        has(&with(&request(), &[(name, text)]).err().unwrap(), &[want]);
+    }
+}
+
+#[test]
+fn values_arrive_as_they_are_written() {
+    let texts = ["yes", "1.0", "a: b", "a #b", "", " a", "a\nb", "null", "é\u{2028}", "12:30", "*"];
+    let env = Value::from_iter(texts.iter().zip(1..).map(|(text, at)| (format!("V{at}"), *text)));
+    assert_eq!(app_json(&json!({"env": env})).0["env"], env);
+    let (file, _) = import(&[("heroku.yml", "setup:\n  config: {A: 1.10, B: 1.1, C: 0x1F, D: True, E: 022}")]);
+    assert_eq!(file["env"], json!({"A": "1.10", "B": "1.1", "C": "0x1F", "D": "True", "E": "022"}));
+    assert_eq!(import(&[("heroku.yml", "setup:\r  config:\r    A: 1.10\r")]).0["env"]["A"], "1.10");
+    assert_eq!(app_json(&json!({"formation": {"web": {"quantity": 2.0}}})).0["processes"]["web"]["replicas"], 2);
+    has(&import(&[("heroku.yml", "run: {web: serve\u{a0}now}")]).1, &["run.web: it has a no-break"]);
+    has(&with(&request(), &[("heroku.yml", "# nothing\n")]).err().unwrap(), &["heroku.yml is empty"]);
+    has(&with(&request(), &[("app.json", r#"{"env": {"A": "1", "A": "2"}}"#)]).err().unwrap(), &["duplicate"]);
+}
+
+#[test]
+fn the_files_of_heroku_are_read_together_and_others_are_named() {
+    let files = [
+        ("compose.yaml", "services: {web: {build: .}}"),
+        ("app.json", r#"{"addons": ["heroku-redis"], "env": {"A": "1"}, "formation": {"mail": {"quantity": 2}}}"#),
+        ("heroku.yml", "setup: {addons: [{plan: heroku-redis}], config: {A: 2}}\nrun: {mail: ./send}"),
+    ];
+    let imported = with(&request(), &files).unwrap();
+    assert_eq!(
+        (imported.read.join(" "), imported.unread.join(" ")),
+        ("app.json heroku.yml".into(), "compose.yaml".into())
+    );
+    let (file, notes) = import(&files);
+    assert_eq!(file["bindings"], json!([{"kind": "Redis", "name": "redis"}]));
+    assert_eq!(file["processes"], json!({"mail": {"command": "./send", "replicas": 2}}));
+    has(&notes, &["app.json: env.A: env.A has another value already"]);
+
+    let from = ["compose.yaml".to_owned(), "app.json".to_owned()];
+    assert_eq!(with(&Request { from: &from[..1], ..request() }, &files).unwrap().unread, ["app.json", "heroku.yml"]);
+    has(&with(&Request { from: &from, ..request() }, &files).err().unwrap(), &["are read together"]);
+    has(&with(&Request { service: Some("web"), ..request() }, &files).err().unwrap(), &["leave out --service"]);
+}

@@ -1,0 +1,114 @@
+//! A Compose file and its override file → a plan. Services of one image are the processes of one app. Pure.
+
+mod addons;
+mod build;
+mod environment;
+mod hosts;
+mod interpolation;
+mod links;
+mod merged;
+mod ports;
+mod process;
+mod service;
+#[cfg(test)]
+mod tests;
+mod volumes;
+
+use interpolation::Dotenv;
+use merged::Merged;
+use service::Service;
+
+use super::{Folder, Node, Plan, wiring};
+
+pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Result<(), String> {
+    let files = Merged::of([top.clone()].into_iter().chain(folder.overriding.clone()));
+    if let Some(services) = folder.overriding.as_ref().map(|file| file.get("services")) {
+        services
+            .remark("it is merged in, as Compose does; if it is only for development, name the other file with --from");
+    }
+    let dotenv = Dotenv::of(folder, &top.get("services"));
+    let all = service::all(&files, folder, &dotenv);
+    if all.is_empty() {
+        return Err(format!("it has no `services`; {}", service::FLATTEN));
+    }
+    for (name, entry) in all.iter().flat_map(|service| &service.environment.entries) {
+        plan.conceal(name, &entry.value.plain().unwrap_or_default());
+    }
+    let main = main(&all, folder.service, &dotenv)?;
+    let (started, resting): (Vec<_>, Vec<_>) = all.iter().partition(|one| one.is_started(main, &dotenv));
+    for service in resting {
+        service.keys.leave("it starts only with a profile; --service NAME reads it, with the services of that profile");
+    }
+    let (servers, apps): (Vec<_>, Vec<_>) = started.into_iter().partition(|one| one.addon.is_some());
+    let (own, others): (Vec<_>, Vec<_>) =
+        apps.into_iter().partition(|one| main.is_some_and(|main| main.origin == one.origin));
+    for service in &others {
+        service.keys.leave(&service.advice());
+    }
+    if let Some((from, name)) = dotenv.read(&files.get("name")) {
+        plan.name(&from, &name);
+    }
+    if own.is_empty() {
+        top.get("services").remark("no service is an app, so this folder is built, and gets the add-ons");
+    }
+    let servers = addons::used(&servers, &own, &others);
+    let processes = process::read(&own, &all, folder, &dotenv, plan);
+    let variables = wiring::shared(links::variables(&processes, &servers, &all));
+    let addons = Vec::from_iter(servers.iter().filter_map(|server| addons::of(server)));
+    for (server, name) in servers.iter().zip(wiring::write(plan, &addons, &variables)) {
+        addons::settings(server, &name);
+    }
+    rest(&files);
+    Ok(())
+}
+
+/// The service whose image is the app: one that is built here, uses a database and listens, if there is one.
+fn main<'s, 'a>(
+    all: &'s [Service<'a>],
+    wanted: Option<&str>,
+    dotenv: &Dotenv,
+) -> Result<Option<&'s Service<'a>>, String> {
+    let apps = Vec::from_iter(all.iter().filter(|one| one.addon.is_none() && one.origin.is_some()));
+    if let Some(name) = wanted {
+        let names = Vec::from_iter(apps.iter().map(|one| one.name.as_str())).join(", ");
+        let found = apps.into_iter().find(|one| one.name == name);
+        return found.map(Some).ok_or_else(|| format!("--service: want a service that is no add-on ({names})"));
+    }
+    let has_addons = all.iter().any(|one| one.addon.is_some());
+    if apps.is_empty() && !has_addons {
+        return Err(format!("no service has `build` or `image`; {}", service::FLATTEN));
+    }
+    let candidates = apps.into_iter().filter(|one| one.is_built() || !one.is_tool() || !has_addons);
+    Ok(candidates.min_by_key(|one| {
+        let uses_addon = all.iter().any(|other| other.addon.is_some() && one.uses(other));
+        let listens = one.keys.get("ports").exists() || one.keys.get("expose").exists();
+        let is_job = process::is_job(one, all);
+        (
+            one.is_tool(),
+            !one.is_started(None, dotenv),
+            is_job,
+            !one.is_built(),
+            !uses_addon,
+            !listens,
+            !one.has_usual_name(),
+        )
+    }))
+}
+
+fn rest(files: &Merged<'_>) {
+    for volume in files.get("volumes").nodes().flat_map(Node::entries) {
+        if ["driver", "driver_opts"].iter().any(|key| volume.get(key).exists() && volume.get(key).peek() != "local") {
+            volume.leave("for other storage, make it with `bko-install app volumes create --storage-class`");
+        } else {
+            volume.needless("a deploy makes the volumes that a process mounts");
+        }
+    }
+    files.get("version").needless("it is the version of the format");
+    files.get("networks").needless("each app has a network of its own");
+    files.get("secrets").leave(process::SECRETS);
+    files.get("configs").leave(process::CONFIGS);
+    files.get("include").leave(&format!("other files are not read; {}", service::FLATTEN));
+    for (_, extension) in files.entries().iter().filter(|(key, _)| key.starts_with("x-")) {
+        extension.needless("it counts where an alias names it");
+    }
+}

@@ -1,0 +1,84 @@
+//! `env_file` and `environment` → the variables of one service. Pure.
+
+use bko_apps_core::validate;
+use indexmap::IndexMap;
+
+use super::super::{Folder, Node};
+use super::interpolation::{self, Dotenv, Text};
+use super::merged::Merged;
+
+pub(super) struct Entry<'a> {
+    pub(super) from: Node<'a>,
+    pub(super) value: Text,
+}
+
+#[derive(Default)]
+pub(super) struct Environment<'a> {
+    pub(super) entries: IndexMap<String, Entry<'a>>,
+    /// What could not be read, and what could with a remark. They are said only of a service that is carried over.
+    left: Vec<(Node<'a>, String)>,
+    remarks: Vec<(Node<'a>, String)>,
+}
+
+impl<'a> Environment<'a> {
+    pub(super) fn of(keys: &Merged<'a>, folder: &Folder<'_>, dotenv: &Dotenv) -> Self {
+        let mut all = Self::default();
+        for file in keys.get("env_file").items() {
+            all.file(file, folder, dotenv);
+        }
+        for (name, from, written) in keys.get("environment").pairs() {
+            // A name alone is handed on from where Compose runs.
+            match written.map(|written| dotenv.expand(&written)).or_else(|| dotenv.get(&name).map(Text::literal)) {
+                Some(value) => drop(all.entries.insert(name, Entry { from, value })),
+                None if all.entries.contains_key(&name) => from.take(),
+                None => {
+                    // What is no name may be a value.
+                    let shown = if validate::variable(&name).is_ok() { name.as_str() } else { "it" };
+                    all.left.push((
+                        from,
+                        format!("{shown} has the value of your shell; set it with `bko-install app config set`"),
+                    ));
+                }
+            }
+        }
+        all
+    }
+
+    fn file(&mut self, from: Node<'a>, folder: &Folder<'_>, dotenv: &Dotenv) {
+        let written = from.text().or_else(|| from.get("path").text());
+        let path = written.and_then(|path| folder.path(&dotenv.expand(&path).plain()?));
+        let by_hand = "set its variables with `bko-install app config set --from-file`";
+        let Some((path, text)) = path.and_then(|path| folder.text(&path).map(|text| (path, text))) else {
+            return self.left.push((from, format!("the file is not in this folder; {by_hand}")));
+        };
+        if from.get("format").exists() {
+            return self.left.push((from, format!("only the usual format is read; {by_hand}")));
+        }
+        match interpolation::file(&path, &text) {
+            Ok((variables, warnings)) => {
+                let check = format!("the variables of {path} are carried over; look at `env` before you commit it");
+                self.remarks.extend([check].into_iter().chain(warnings).map(|text| (from.clone(), text)));
+                from.get("required").needless("the file is there");
+                for (name, value) in variables {
+                    let value = if value.contains("${") { dotenv.expand(&value) } else { Text::literal(&value) };
+                    self.entries.insert(name, Entry { from: from.clone(), value });
+                }
+            }
+            Err(fault) => self.left.push((from, fault)),
+        }
+    }
+
+    /// The value of the first of these that is set.
+    pub(super) fn find(&self, names: &[&str]) -> Option<&str> {
+        names.iter().find_map(|name| self.entries.get(*name)).map(|entry| entry.value.template.as_str())
+    }
+
+    pub(super) fn report(&self) {
+        for (from, advice) in &self.left {
+            from.leave(advice);
+        }
+        for (from, text) in &self.remarks {
+            from.remark(text);
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Variables that point at another service → references to an add-on's variables, or a note. Pure.
+
+use bko_apps_core::bindings::AddonKind;
+
+use super::super::Node;
+use super::super::wiring::{Source, Variable};
+use super::environment::Entry;
+use super::hosts::{self, HOST_ENDS, LOCAL};
+use super::service::Service;
+
+mod address;
+
+/// The ends of names, and the variable of the add-on that each means. The longer end comes first.
+fn fields(kind: AddonKind) -> &'static [(&'static str, &'static str)] {
+    match kind {
+        AddonKind::Postgres => &[
+            ("PASSWORD PASSWD PASS PWD", "PASSWORD"),
+            ("USERNAME USER_NAME USER", "USER"),
+            ("DATABASE_NAME DB_NAME DBNAME DATABASE DB NAME", "NAME"),
+            ("PORT", "PORT"),
+        ],
+        AddonKind::Redis => &[("PASSWORD PASSWD PASS PWD AUTH", "PASSWORD"), ("PORT", "PORT")],
+        AddonKind::ObjectBucket => &[
+            ("SECRET_ACCESS_KEY ACCESS_SECRET SECRET_KEY SECRET ROOT_PASSWORD PASSWORD", "SECRET_ACCESS_KEY"),
+            ("ACCESS_KEY_ID ACCESS_KEY KEY_ID KEY ROOT_USER USER", "ACCESS_KEY_ID"),
+            ("BUCKET_NAME BUCKET", "BUCKET"),
+            ("DEFAULT_REGION REGION_NAME REGION", "REGION"),
+        ],
+    }
+}
+
+/// Whether a word of a variable's name speaks of this kind.
+fn is_about(kind: AddonKind, word: &str) -> bool {
+    let words = match kind {
+        AddonKind::Postgres => "POSTGRES POSTGRESQL PG PSQL SQL DB DATABASE",
+        AddonKind::Redis => "REDIS VALKEY",
+        AddonKind::ObjectBucket => "S3 MINIO AWS STORAGE",
+    };
+    words.split(' ').any(|known| known == word)
+}
+
+/// What the server's image was given for a field, or takes without that.
+fn own_value<'s>(server: &'s Service<'_>, field: &str) -> Option<&'s str> {
+    let find = |names| server.environment.find(names);
+    let user = find(&["POSTGRES_USER", "POSTGRESQL_USERNAME"]).unwrap_or("postgres");
+    match field {
+        "USER" => Some(user),
+        "NAME" => find(&["POSTGRES_DB", "POSTGRESQL_DATABASE"]).or(Some(user)),
+        "PASSWORD" => find(&["POSTGRES_PASSWORD", "POSTGRESQL_PASSWORD", "REDIS_PASSWORD", "VALKEY_PASSWORD"]),
+        "ACCESS_KEY_ID" => find(&["MINIO_ROOT_USER", "MINIO_ACCESS_KEY"]).or(Some("minioadmin")),
+        "SECRET_ACCESS_KEY" => find(&["MINIO_ROOT_PASSWORD", "MINIO_SECRET_KEY"]).or(Some("minioadmin")),
+        _ => None,
+    }
+}
+
+/// `DB` of `DB_HOST`, and `PG` of `PGHOST`.
+fn stem<'n>(name: &'n str, end: &str) -> Option<&'n str> {
+    Some(name.strip_suffix(end)?.trim_end_matches('_'))
+}
+
+fn address_stem(name: &str) -> Option<&str> {
+    ["ENDPOINT_URL", "URL", "URI", "DSN"].iter().chain(&HOST_ENDS).find_map(|end| stem(name, end))
+}
+
+struct Links<'s, 'a> {
+    /// In the order of the add-ons.
+    servers: Vec<(AddonKind, &'s Service<'a>)>,
+    all: &'s [Service<'a>],
+    /// The stems of the variables that hold the address of an add-on.
+    stems: Vec<(usize, String)>,
+}
+
+/// The variables of each process.
+pub(super) fn variables<'a>(
+    processes: &[&Service<'a>],
+    servers: &[&Service<'a>],
+    all: &[Service<'a>],
+) -> Vec<(Node<'a>, Vec<Variable<'a>>)> {
+    let servers = servers.iter().filter_map(|server| Some((server.addon?, *server))).collect();
+    let mut links = Links { servers, all, stems: Vec::new() };
+    let entries = processes.iter().flat_map(|process| &process.environment.entries);
+    let stems = entries.filter_map(|(name, entry)| {
+        Some((links.pointed_at(name, entry)?, address_stem(&name.to_ascii_uppercase())?.to_owned()))
+    });
+    links.stems = stems.collect();
+    let of = |process: &&Service<'a>| {
+        process.environment.report();
+        let variables = process.environment.entries.iter().filter_map(|(name, entry)| {
+            Some(Variable { from: entry.from.clone(), name: name.clone(), source: links.source(name, entry)? })
+        });
+        (process.node.clone(), variables.collect())
+    };
+    processes.iter().map(of).collect()
+}
+
+impl Links<'_, '_> {
+    /// The add-on whose address a variable holds. `DB_HOST` does that also if its value is unknown or for a laptop.
+    fn pointed_at(&self, name: &str, entry: &Entry<'_>) -> Option<usize> {
+        let (value, upper) = (entry.value.template.as_str(), name.to_ascii_uppercase());
+        let hosts = hosts::in_variable(name, value);
+        let is_local = hosts.iter().any(|host| LOCAL.contains(host));
+        self.servers.iter().position(|(_, server)| server.answers_to(&hosts)).or_else(|| {
+            let stem = address_stem(&upper).filter(|_| is_local || entry.value.is_unknown())?;
+            self.servers.iter().position(|(kind, _)| {
+                let is_ours = value.split_once("://").is_none_or(|(scheme, _)| address::speaks(*kind, scheme));
+                *kind != AddonKind::ObjectBucket && is_ours && stem.split('_').all(|word| is_about(*kind, word))
+            })
+        })
+    }
+
+    /// `DB_USER` beside a `DB_HOST` that points at an add-on, or with the value that the server was given.
+    fn companion(&self, name: &str, value: &str) -> Option<(usize, &'static str)> {
+        let name = name.to_ascii_uppercase();
+        let mut found = Vec::new();
+        for (at, (kind, server)) in self.servers.iter().enumerate() {
+            let anchors = Vec::from_iter(self.stems.iter().filter(|(other, _)| *other == at).map(|(_, stem)| stem));
+            for (ends, field) in fields(*kind) {
+                for stem in ends.split(' ').filter_map(|end| stem(&name, end)) {
+                    let is_ours = stem.split('_').any(|word| is_about(*kind, word));
+                    let is_beside =
+                        anchors.iter().any(|anchor| *anchor == stem || (is_ours && anchor.starts_with(stem)));
+                    let is_place = ["BUCKET", "REGION"].contains(field) && !anchors.is_empty();
+                    if is_beside || (is_ours && (is_place || own_value(server, field) == Some(value))) {
+                        found.push((!is_beside, at, *field));
+                    }
+                }
+            }
+        }
+        found.into_iter().min_by_key(|(is_by_value, ..)| *is_by_value).map(|(_, at, field)| (at, field))
+    }
+
+    /// Two databases of one server would share their tables here.
+    fn check_database(&self, at: usize, database: &str, name: &str, from: &Node<'_>) {
+        let (kind, server) = self.servers[at];
+        let is_known = !database.is_empty() && !database.contains("${");
+        if kind == AddonKind::Postgres && is_known && own_value(server, "NAME") != Some(database) {
+            from.remark(&format!(
+                "{name} names another database than the service makes, and gets the add-on's only one"
+            ));
+        }
+    }
+
+    fn source(&self, name: &str, entry: &Entry<'_>) -> Option<Source> {
+        let (from, value) = (&entry.from, entry.value.template.as_str());
+        if name == "PORT" {
+            from.remark("a process gets its `port` as PORT");
+            from.take();
+            return None;
+        }
+        if let Some(at) = self.pointed_at(name, entry) {
+            let (kind, server) = self.servers[at];
+            let Some((template, database)) = address::of(kind, name, &entry.value) else {
+                from.leave(&format!(
+                    "{name} points at {}; write it under `config`, `from` the add-on's variables",
+                    server.name
+                ));
+                return Some(Source::Required(Some(format!("An address of the add-on {}.", server.name))));
+            };
+            self.check_database(at, database, name, from);
+            return Some(Source::Addon(at, template));
+        }
+        if let Some((at, field)) = self.companion(name, value) {
+            self.check_database(at, if field == "NAME" { value } else { "" }, name, from);
+            return Some(Source::field(at, field));
+        }
+        let hosts = hosts::in_variable(name, value);
+        if let Some(other) = self.all.iter().find(|other| other.answers_to(&hosts)) {
+            let other = &other.name;
+            from.leave(&format!("{name} points at {other}, which has another address here; set it as a config var"));
+            return Some(Source::Required(Some(format!("The address of what replaces the service {other}."))));
+        }
+        if value.starts_with("/run/secrets/") {
+            from.leave(&format!("{name} names the file of a secret; let the app read a config var instead"));
+            return None;
+        }
+        if hosts.iter().any(|host| LOCAL.contains(host)) {
+            from.remark(&format!("{name} names your own machine; change it"));
+        } else if let Some(other) = self.all.iter().find(|other| other.is_tool() && other.answers_to(&[value]))
+            && !is_choice(name)
+        {
+            from.remark(&format!("if {name} is the host of the service {}, change it", other.name));
+        }
+        let plain = entry.value.plain().filter(|_| !entry.value.has_secret);
+        if plain.is_none() {
+            let why = if entry.value.has_secret { "holds a secret" } else { "needs a variable that .env does not set" };
+            from.leave(&format!("{name} {why}; set it with `bko-install app config set`"));
+        }
+        Some(plain.map_or(Source::Required(None), Source::Text))
+    }
+}
+
+/// Whether the name says that `redis` or `postgres` is meant as a kind.
+fn is_choice(name: &str) -> bool {
+    let ends = "TYPE DRIVER ENGINE DIALECT ADAPTER CLIENT CONNECTION STORE STORAGE BACKEND PROVIDER VENDOR USER NAME";
+    ends.split(' ').any(|end| name.to_ascii_uppercase().ends_with(end))
+}

@@ -1,0 +1,265 @@
+//! The services of one image → process types. Pure.
+
+use std::time::Duration;
+
+use bko_apps_core::validate::{RELEASE, WEB};
+use serde_json::json;
+
+use super::super::{Folder, Node, Plan, amounts, words};
+use super::interpolation::Dotenv;
+use super::merged::Merged;
+use super::service::Service;
+use super::{build, hosts, ports, volumes};
+
+pub(super) const SECRETS: &str = "no secret is mounted as a file; let the app read a config var";
+pub(super) const CONFIGS: &str = "copy the file into the image";
+const SECOND: Duration = Duration::from_secs(1);
+/// Services with these names are run by hand.
+const TASKS: [&str; 9] = ["seed", "setup", "init", "test", "tests", "shell", "console", "cli", "lint"];
+
+const NEEDLESS: [(&str, &str); 7] = [
+    ("restart", "a process that ends is started again"),
+    ("container_name hostname", "the platform names its instances"),
+    ("depends_on links", "add-ons are ready, and the release command has ended, before a process starts"),
+    ("networks", "each app has a network of its own"),
+    ("logging", "`bko-install app logs` shows its output, and a drain keeps it"),
+    ("stdin_open tty develop pull_policy", "it is for Docker on your machine"),
+    ("profiles", "the service is chosen"),
+];
+const LEFT: [(&str, &str); 12] = [
+    ("user group_add", "name the user in the Dockerfile, as USER"),
+    ("working_dir", "name the folder in the Dockerfile, as WORKDIR"),
+    ("stop_signal", "name the signal in the Dockerfile, as STOPSIGNAL"),
+    ("init", "let the image's ENTRYPOINT be an init, such as tini"),
+    ("platform", "name it in `build.arch`, if it is not that of the nodes"),
+    ("labels", "no label has an effect; write hosts under `domains`, and jobs as processes with a `schedule`"),
+    ("secrets", SECRETS),
+    ("configs", CONFIGS),
+    ("tmpfs shm_size read_only", "a process has a writable file system, which goes with its instance"),
+    ("extra_hosts dns dns_search network_mode", "a process has the cluster's network and DNS"),
+    ("volumes_from", "processes share files through a bucket, or a volume that is made with --shared"),
+    (
+        "privileged cap_add cap_drop devices gpus ipc pid runtime security_opt sysctls ulimits",
+        "the platform decides what a process may do on its node",
+    ),
+];
+
+/// Whether it runs once before the others, as a migration does.
+fn is_release(service: &Service<'_>, all: &[Service<'_>]) -> bool {
+    let is_awaited = all.iter().any(|other| {
+        let condition = other.keys.get("depends_on").get(&service.name).get("condition");
+        condition.nodes().any(|one| one.peek() == "service_completed_successfully")
+    });
+    is_awaited || (!listens(service) && (service.name.contains("migrat") || service.name == RELEASE))
+}
+
+fn listens(service: &Service<'_>) -> bool {
+    service.keys.get("ports").exists() || service.keys.get("expose").exists()
+}
+
+/// Whether it is meant to end.
+pub(super) fn is_job(service: &Service<'_>, all: &[Service<'_>]) -> bool {
+    is_release(service, all) || (!listens(service) && service.name.split(['-', '_']).any(|word| TASKS.contains(&word)))
+}
+
+/// Returns the services that have become processes, with `web` first.
+pub(super) fn read<'s, 'a>(
+    services: &[&'s Service<'a>],
+    all: &[Service<'a>],
+    folder: &Folder<'_>,
+    dotenv: &Dotenv,
+    plan: &mut Plan,
+) -> Vec<&'s Service<'a>> {
+    let mut services = services.to_vec();
+    services.sort_by_key(|one| {
+        (
+            is_job(one, all),
+            !ports::serves(one, dotenv),
+            !one.has_usual_name(),
+            !ports::is_implied(one, dotenv),
+            one.keys.get("command").exists(),
+            !one.name.contains("migrat"),
+        )
+    });
+    build::read(&services, folder, dotenv, plan);
+    let (mut carried, mut web_port, mut has_release) = (Vec::new(), None, false);
+    for (at, service) in services.into_iter().enumerate() {
+        let process = if at == 0 {
+            WEB.to_owned()
+        } else if is_release(service, all) && !has_release {
+            has_release = true;
+            RELEASE.to_owned()
+        } else if is_job(service, all) {
+            service.keys.leave("it runs once; add it to the release command, or give it to `bko-install app run`");
+            continue;
+        } else {
+            words::other_type(plan, &service.node, &service.name)
+        };
+        let command = command(service, &process, all, dotenv, plan);
+        if command.is_none() && process != WEB {
+            service.keys.leave("it has no command that is carried over, and only web runs the image's own");
+            continue;
+        }
+        if [WEB, RELEASE].contains(&process.as_str()) && process != service.name {
+            service.node.remark(&format!("runs as {process}"));
+        }
+        if process != RELEASE {
+            listen(service, &process, &command.unwrap_or_default(), &mut web_port, dotenv, plan);
+            health(&service.keys.get("healthcheck"), &process, dotenv, plan);
+        }
+        volumes::read(service, &process, dotenv, plan);
+        resources(&service.keys, &process, dotenv, plan);
+        for (keys, why) in NEEDLESS {
+            keys.split(' ').for_each(|key| service.keys.get(key).needless(why));
+        }
+        for (keys, advice) in LEFT {
+            keys.split(' ').for_each(|key| service.keys.get(key).leave(advice));
+        }
+        carried.push(service);
+    }
+    carried
+}
+
+/// A list, or a line that no shell reads.
+fn words_of(from: &Node<'_>, dotenv: &Dotenv) -> Option<Vec<String>> {
+    match from.words() {
+        Some(words) => words.iter().map(|word| dotenv.plain(from, word)).collect(),
+        None => words::split(from, &dotenv.text(from)?),
+    }
+}
+
+/// Returns the words that it has carried over.
+fn command(
+    service: &Service<'_>,
+    process: &str,
+    all: &[Service<'_>],
+    dotenv: &Dotenv,
+    plan: &mut Plan,
+) -> Option<Vec<String>> {
+    let (entrypoint, command) = (service.keys.get("entrypoint").last(), service.keys.get("command").last());
+    let parts =
+        Vec::from_iter([&entrypoint, &command].into_iter().flatten().map(|from| (from, words_of(from, dotenv))));
+    let is_whole = parts.iter().all(|(from, words)| words.as_ref().is_some_and(|words| words::is_public(from, words)));
+    if !is_whole {
+        for (from, _) in parts.iter().filter(|(_, words)| words.is_some() && parts.len() > 1) {
+            from.leave("`entrypoint` and `command` are carried over only together");
+        }
+        return None;
+    }
+    let from = parts.last()?.0;
+    let words = Vec::from_iter(parts.iter().filter_map(|(_, words)| words.clone()).flatten());
+    let is_set = if entrypoint.is_some() {
+        words::entrypoint(plan, from, process, &words)
+    } else {
+        words::command(plan, from, process, &words)
+    };
+    name_hosts(from, &words, all);
+    is_set.then_some(words)
+}
+
+fn name_hosts(from: &Node<'_>, words: &[String], all: &[Service<'_>]) {
+    let line = words.join(" ");
+    let mut hosts = hosts::in_text(&line);
+    // As in `nc -z db 5432`.
+    let parts = Vec::from_iter(line.split([' ', ';', '\n']));
+    hosts.extend(parts.windows(2).filter(|pair| amounts::port(pair[1]).is_some()).map(|pair| pair[0]));
+    for other in all.iter().filter(|other| other.answers_to(&hosts)) {
+        from.remark(&format!("it names the host {}, which is not there; use a variable, or drop the wait", other.name));
+    }
+}
+
+fn listen(
+    service: &Service<'_>,
+    process: &str,
+    command: &[String],
+    web_port: &mut Option<u16>,
+    dotenv: &Dotenv,
+    plan: &mut Plan,
+) {
+    match ports::read(service, command, process == WEB, dotenv) {
+        Some((_, port)) if process == WEB => {
+            *web_port = Some(port);
+            plan.assume(&["processes", WEB, "port"], port);
+        }
+        None if process == WEB => {
+            plan.assume(&["processes", WEB], json!({}));
+            service.node.remark("it names no port, so it must listen on the image's or on PORT; if it does not listen, set `healthCheck.disabled`");
+        }
+        Some((Some(from), port)) if Some(port) == *web_port => {
+            from.leave("only web gets requests, and it has this port; give this process another `port`");
+        }
+        Some((Some(from), port)) => {
+            plan.set(&from, &["processes", process, "port"], port);
+            from.remark(&format!("only web gets requests from outside; the app reaches this at APP-{process}:{port}"));
+        }
+        _ => {}
+    }
+}
+
+fn health(check: &Merged<'_>, process: &str, dotenv: &Dotenv, plan: &mut Plan) {
+    let at = |key| ["processes", process, "healthCheck", key];
+    let test = check.get("test").last();
+    let is_none = test.as_ref().is_some_and(|test| test.peek()[0] == "NONE");
+    if is_none || check.get("disable").last().and_then(|flag| flag.flag()) == Some(true) {
+        if let Some(from) = check.nodes().last().filter(|_| process == WEB) {
+            // It replaces the image's own check.
+            plan.set(from, &at("tcp"), true);
+        }
+        return check.take();
+    }
+    if let Some(test) = &test {
+        let words = if test.peek().is_array() {
+            words_of(test, dotenv)
+        } else {
+            dotenv.text(test).map(|line| vec!["CMD-SHELL".into(), line])
+        };
+        match words.as_deref().filter(|words| words::is_public(test, words)) {
+            Some([form, line @ ..]) if form == "CMD-SHELL" => plan.set(test, &at("command"), line.join(" ")),
+            Some([form, words @ ..]) if form == "CMD" => plan.set(test, &at("command"), words::literal(words)),
+            Some(_) => test.leave("want a list that begins with CMD, CMD-SHELL or NONE"),
+            None => {}
+        }
+    }
+    for key in ["interval", "timeout"] {
+        if let Some((from, time)) = dotenv.read(&check.get(key)) {
+            amounts::set_time(plan, &from, &at(key), &time, SECOND);
+        }
+    }
+    // `gracePeriod` would end a process that starts more slowly, which Docker does not.
+    for key in ["start_period", "start_interval"] {
+        check.get(key).needless("a process may take all of `rollout.deadline` to start");
+    }
+    check.get("retries").needless("an instance that keeps failing its check is restarted");
+}
+
+fn resources(keys: &Merged<'_>, process: &str, dotenv: &Dotenv, plan: &mut Plan) {
+    let at = |key| ["processes", process, key];
+    let deploy = keys.get("deploy");
+    let limits = deploy.get("resources").get("limits");
+    for (from, count) in [deploy.get("replicas"), keys.get("scale")].iter().filter_map(|key| dotenv.read(key)) {
+        match count.parse::<u32>() {
+            Ok(count) => plan.set(&from, &at("replicas"), count),
+            Err(_) => from.leave("want a number"),
+        }
+    }
+    for (from, size) in [limits.get("memory"), keys.get("mem_limit")].iter().filter_map(|key| dotenv.read(key)) {
+        match amounts::size(&size, 1) {
+            Some(size) => plan.set(&from, &at("memory"), size),
+            None => from.leave("want a size, such as 512m"),
+        }
+    }
+    for (from, cpus) in [limits.get("cpus"), keys.get("cpus")].iter().filter_map(|key| dotenv.read(key)) {
+        plan.set(&from, &at("cpu"), cpus);
+        from.remark("that much is also reserved");
+    }
+    if let Some((from, time)) = dotenv.read(&keys.get("stop_grace_period")) {
+        amounts::set_time(plan, &from, &at("stopTimeout"), &time, SECOND);
+    }
+    for key in [deploy.get("resources").get("reservations"), keys.get("mem_reservation")] {
+        key.leave("a process reserves its limits, unless it has `resources.requests`");
+    }
+    for key in ["restart_policy", "update_config", "rollback_config", "placement", "labels"] {
+        deploy.get(key).needless("the platform places, restarts and replaces instances");
+    }
+    deploy.get("mode").leave("a process has a number of instances; set its `replicas`");
+}

@@ -1,0 +1,149 @@
+use serde_json::{Value, json};
+
+use crate::import::Request;
+use crate::import::tests::{has, import, request, with};
+
+const SERVERS: &str = "
+  postgres: {image: 'postgres:17', container_name: pg, environment: {POSTGRES_PASSWORD: s3cr3t, POSTGRES_DB: shop}}
+  redis: {image: 'docker.io/valkey/valkey:8'}
+  minio: {image: quay.io/minio/minio}
+  mysql: {image: mysql}
+";
+
+/// What becomes of an app with these variables beside those servers.
+fn beside_servers(variables: &Value) -> (Value, String) {
+    import(&[("compose.yaml", &format!("services:\n  web: {{build: ., environment: {variables}}}{SERVERS}"))])
+}
+
+#[test]
+fn an_address_of_a_server_keeps_its_form() {
+    let parts = "${DATABASE_USER}:${DATABASE_PASSWORD}@${DATABASE_HOST}:${DATABASE_PORT}/${DATABASE_NAME}";
+    for (value, want) in [
+        ("postgres://postgres:s3cr3t@postgres/shop?sslmode=disable", "${DATABASE_URL}"),
+        ("postgresql://${U}:${P}@pg:${N}/shop?pool=5", "${DATABASE_URL}?pool=5"),
+        ("postgresql+asyncpg://u:s3cr3t@postgres:5432/shop", &format!("postgresql+asyncpg://{parts}")),
+        (
+            "jdbc:postgresql://pg/shop?password=s3cr3t",
+            "jdbc:postgresql://${DATABASE_HOST}:${DATABASE_PORT}/${DATABASE_NAME}?password=${DATABASE_PASSWORD}",
+        ),
+        (
+            "Host=pg;User Id=u;Password=s3cr3t",
+            "Host=${DATABASE_HOST};User Id=${DATABASE_USER};Password=${DATABASE_PASSWORD}",
+        ),
+        ("pgsql:host=pg;dbname=shop", "pgsql:host=${DATABASE_HOST};dbname=${DATABASE_NAME}"),
+        ("redis://:s3cr3t@redis:6379/2", "${REDIS_URL}/2"),
+        ("redis:6379", "${REDIS_HOST}:${REDIS_PORT}"),
+        ("http://minio:9000/", "${BUCKET_ENDPOINT_URL}"),
+    ] {
+        assert_eq!(beside_servers(&json!({"ANY": value})).0["config"], json!({"ANY": {"from": want}}), "{value}");
+    }
+    for value in
+        ["minio:9000", "rediss://redis", "redis://a,redis://redis", "u:s3cr3t@tcp(mysql:3306)/x", "http://web:80"]
+    {
+        let (file, notes) = beside_servers(&json!({"ANY": value}));
+        assert_eq!(file["config"]["ANY"]["required"], true, "{value}");
+        has(&format!("{notes}{file}"), &["environment.ANY: ANY points at"]);
+    }
+}
+
+#[test]
+fn a_login_follows_its_host_and_a_driver_stays() {
+    let (file, notes) = beside_servers(&json!({
+        "DB_TYPE": "postgres", "DB_HOST": "postgres", "DB_PORT": 5432, "DB_USERNAME": "postgres", "DB_PASSWORD": "s3cr3t",
+        "DB_DATABASE": "other", "APP_NAME": "shop", "CACHE_DRIVER": "redis", "REDIS_HOST": "redis", "REDIS_DB": 1,
+        "COPY": "x-s3cr3t", "REPORTS": "postgres://postgres:123@example.com/x",
+    }));
+    assert_eq!(file["bindings"][0], json!({"kind": "Postgres", "name": "postgres", "prefix": "DB"}));
+    assert_eq!(
+        file["env"],
+        json!({"DB_TYPE": "postgres", "APP_NAME": "shop", "CACHE_DRIVER": "redis", "REDIS_DB": "1"})
+    );
+    let want = json!({"DB_USERNAME": {"from": "${DB_USER}"}, "DB_DATABASE": {"from": "${DB_NAME}"}, "REPORTS": {"required": true}});
+    assert_eq!(file["config"], want);
+    has(
+        &notes,
+        &["DB_DATABASE names another database", "change the app to read REDIS_PASSWORD", "COPY: it seems to hold"],
+    );
+}
+
+#[test]
+fn a_binding_hides_no_variable_that_must_differ_from_it() {
+    let (file, _) =
+        beside_servers(&json!({"DATABASE_URL": "postgis://u:s3cr3t@pg/shop", "REDIS_URL": "redis://redis/1"}));
+    assert_eq!(
+        (&file["bindings"][0]["prefix"], &file["bindings"][1]["prefix"]),
+        (&json!("POSTGRES"), &json!("REDIS_2"))
+    );
+    assert_eq!(file["config"]["REDIS_URL"]["from"], "${REDIS_2_URL}/1");
+}
+
+#[test]
+fn an_override_file_is_merged_as_compose_does() {
+    let file = "
+services:
+  base: {build: ., environment: [A=1, B=1, C=1], command: one, ports: ['80:80'], profiles: [never]}
+  site: {extends: base, profiles: !reset [], volumes: ['old:/data'], env_file: app.env}
+";
+    let overriding = "
+services:
+  site:
+    command: [two, $$HOME]
+    environment: {B: '${B:-2}', C: !reset null, D: '${D:-2}'}
+    ports: !override [{target: 81, published: 80}]
+    volumes: [{type: volume, source: new, target: /data}]
+";
+    let files =
+        [("compose.yaml", file), ("compose.override.yaml", overriding), (".env", "D=3"), ("app.env", "A=0\nE=4")];
+    let (file, _) = import(&files);
+    assert_eq!(file["env"], json!({"A": "1", "B": "2", "D": "3", "E": "4"}));
+    let want = json!({"args": ["two", "$HOME"], "port": 81, "volumes": [{"name": "new", "path": "/data"}]});
+    assert_eq!(file["processes"], json!({"web": want}));
+}
+
+#[test]
+fn services_of_one_image_are_processes_and_others_are_apps() {
+    let text = "
+services:
+  proxy: {image: nginx, ports: ['80:80']}
+  front: {build: ./front, ports: ['3000:3000']}
+  jobs: {image: shop, command: work --token s3cr3t-x}
+  mail: {image: 'shop:latest', entrypoint: [/bin/sh, -c], command: [send], environment: {ROLE: mail}}
+  prepare: {build: {context: back/}, command: sh -c 'wait-for db:5432 && migrate'}
+  back:
+    build: ./back
+    image: shop
+    command: serve --port 8000
+    environment: {ROLE: web}
+    depends_on: {db: {condition: service_healthy}, prepare: {condition: service_completed_successfully}}
+  db: {build: ./db}
+";
+    let files = [("docker-compose.yml", text), ("db/Dockerfile", "FROM postgis/postgis:16 AS base\nFROM base\n")];
+    let (file, notes) = import(&files);
+    let want = json!({
+        "web": {"command": "serve --port 8000", "port": 8000},
+        "mail": {"command": ["sh", "-c", "send"]},
+        "release": {"command": "wait-for db:5432 && migrate"},
+    });
+    assert_eq!((&file["subPath"], &file["processes"]), (&json!("back"), &want));
+    has(
+        &notes,
+        &[
+            "proxy: the edge does routing",
+            "app init --service front",
+            "jobs.command: it seems to hold a secret",
+            "mail.environment.ROLE: another process has another ROLE",
+            "prepare.command: it names the host db",
+            "db.build: an add-on lacks the extensions",
+            "change the app to read DATABASE_URL",
+        ],
+    );
+    let front = with(&Request { service: Some("front"), ..request() }, &files).unwrap().text;
+    assert!(front.contains("subPath: front") && !front.contains("bindings"), "{front}");
+}
+
+#[test]
+fn a_file_of_servers_alone_gives_add_ons() {
+    let (file, _) = import(&[("compose.yml", "services: {db: {image: postgres}, ui: {image: adminer}}")]);
+    assert_eq!((&file["bindings"], &file["processes"]), (&json!([{"kind": "Postgres", "name": "db"}]), &Value::Null));
+    has(&with(&request(), &[("compose.yml", "web: {image: x}")]).err().unwrap(), &["it has no `services`"]);
+}

@@ -1,0 +1,67 @@
+//! The mounts of a service → volumes. Pure.
+
+use indexmap::IndexMap;
+
+use super::super::{Node, Plan};
+use super::interpolation::Dotenv;
+use super::service::Service;
+
+/// A volume on such a folder keeps what the image has there. Ours starts empty, and would hide it.
+const DEPENDENCIES: [&str; 9] =
+    ["node_modules", "bundle", "gems", "vendor", "venv", ".venv", ".next", "_build", "deps"];
+/// A mounted folder with one of these as a word of its name, on either side, holds what the app writes.
+const DATA: [&str; 5] = ["data", "upload", "uploads", "storage", "media"];
+
+struct Mount<'a> {
+    from: Node<'a>,
+    source: String,
+    is_read_only: bool,
+}
+
+pub(super) fn read(service: &Service<'_>, process: &str, dotenv: &Dotenv, plan: &mut Plan) {
+    let mut by_target = IndexMap::new();
+    for from in service.keys.get("volumes").items() {
+        if let Some((target, mount)) = parse(from, dotenv)
+            && let Some(earlier) = by_target.insert(target, mount)
+        {
+            earlier.from.needless("a later mount has its path");
+        }
+    }
+    for (target, Mount { from, source, is_read_only }) in by_target {
+        let last = |path: &str| path.trim_end_matches('/').rsplit(['/', '\\']).next().unwrap_or_default().to_owned();
+        let (name, is_bind) = (last(&source), source.contains(['/', '\\']) || source.starts_with(['.', '~']));
+        let is_file = name.rfind('.').is_some_and(|at| at > 0) || name == ".";
+        let is_data = !is_file
+            && [name, last(&target)].iter().any(|name| name.split(['-', '_', '.']).any(|word| DATA.contains(&word)));
+        if DEPENDENCIES.contains(&last(&target).as_str()) {
+            from.needless("the image has these files");
+        } else if source.is_empty() {
+            from.leave("what a process writes there goes with its instance; to keep it, mount a volume");
+        } else if is_read_only || (is_bind && !is_data) {
+            from.leave("a process has the files of its image; copy these into it, or mount a volume if they are data");
+        } else {
+            let leaf = if from.peek().is_object() { from.get("target") } else { from.clone() };
+            plan.volume(&leaf, process, &source, &target, None);
+            from.remark("the volume starts empty, and hides what the image has at its path; copy its files over");
+        }
+    }
+}
+
+/// `[SOURCE:]TARGET[:MODE]`, or the long syntax.
+fn parse<'a>(from: Node<'a>, dotenv: &Dotenv) -> Option<(String, Mount<'a>)> {
+    if from.peek().is_object() {
+        let is_plain = matches!(from.get("type").text().as_deref(), None | Some("volume" | "bind"));
+        if !is_plain || from.get("volume").get("subpath").exists() {
+            from.leave("only a whole volume is mounted");
+            return None;
+        }
+        let source = if from.get("source").exists() { dotenv.text(&from.get("source"))? } else { String::new() };
+        let (target, is_read_only) = (dotenv.text(&from.get("target"))?, from.get("read_only").flag() == Some(true));
+        return Some((target, Mount { from, source, is_read_only }));
+    }
+    let text = dotenv.text(&from)?;
+    let (rest, mode) = text.rsplit_once(':').filter(|(_, last)| !last.starts_with('/')).unwrap_or((&text, ""));
+    let (source, target) = rest.rsplit_once(':').unwrap_or(("", rest));
+    let is_read_only = mode.split(',').any(|option| option == "ro");
+    Some((target.to_owned(), Mount { from, source: source.to_owned(), is_read_only }))
+}

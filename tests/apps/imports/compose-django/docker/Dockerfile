@@ -1,0 +1,3 @@
+ARG PYTHON_VERSION
+FROM python:${PYTHON_VERSION}-slim AS production
+COPY . /app

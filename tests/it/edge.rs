@@ -103,6 +103,29 @@ fn the_file_provides_what_routes_name_and_exposes_nothing_else() {
 }
 
 #[test]
+fn sites_find_their_middlewares_and_services_and_no_other_app_needs_the_plugin() {
+    use provided::{COMPRESS, HSTS, HSTS_SUBDOMAINS, REQUEST_HEADERS, TO_APEX, TO_WWW};
+    let rendered = apps(&[DOMAIN]);
+    let (settings, dynamic) = (file(&rendered, "static.yaml"), file(&rendered, "dynamic.yaml"));
+    for name in [REQUEST_HEADERS, COMPRESS, HSTS, HSTS_SUBDOMAINS, TO_WWW, TO_APEX] {
+        assert!(dynamic["http"]["middlewares"][name.trim_end_matches("@file")].is_object(), "{name}");
+    }
+    for name in [provided::CONSOLE_SERVICE, provided::NO_SERVICE] {
+        assert_eq!(body(&rendered, &format!("Service bko-apps-edge/{name}"))["spec"]["ports"][0]["port"], 80);
+    }
+    // Neither is a plugin fetched, nor does Traefik end when one fails.
+    assert_eq!(Vec::from_iter(settings["experimental"].as_object().unwrap().keys()), ["localPlugins"]);
+    let source = &pod(&rendered, TRAEFIK)["volumes"][0]["configMap"];
+    let plugin = body(&rendered, &format!("ConfigMap bko-apps-edge/{}", source["name"].as_str().unwrap()));
+    assert!(source["optional"] == true && plugin["data"]["plugin.go"].is_string());
+}
+
+#[test]
+fn an_ending_pod_stays_ready_for_as_long_as_it_takes_connections() {
+    assert_eq!(file(&apps(&[]), "static.yaml")["ping"]["terminatingStatusCode"], 204);
+}
+
+#[test]
 fn only_the_check_of_a_sign_in_sees_credentials_and_it_replaces_them() {
     let dynamic = file(&apps(&["console.database.enabled=false"]), "dynamic.yaml");
     let check = |name: &str| &dynamic["http"]["middlewares"][name.trim_end_matches("@file")]["forwardAuth"];

@@ -1,7 +1,8 @@
 //! What installer, controller and console agree on about the edge, which is stock Traefik. Pure.
 //!
 //! Traefik serves any certificate that it can read to any host, so it reads only its own namespace. An app has an
-//! Ingress there, and a Service whose one endpoint is the cluster address of the app's own Service.
+//! Ingress there, and a Service whose one endpoint is the cluster address of the app's own Service. With affinity, the
+//! endpoints are the app's instances.
 
 mod certificate;
 mod observed;
@@ -39,6 +40,9 @@ pub const ACCOUNT_SECRET: &str = "bko-edge-acme";
 pub const ACCOUNT_CONFIG_MAP: &str = "acme-account";
 /// The label by which an EndpointSlice names its Service.
 pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+/// Is `true` on a side route: a further Ingress of an app, which takes some requests for its hosts by a higher priority.
+/// Hosts, certificates, sign-in and sleep are those of the app's main Ingress alone.
+pub const SIDE_ROUTE_LABEL: &str = "shpyrd.io/side-route";
 
 /// What the installer's file gives Traefik, as an Ingress or a Service names it.
 pub mod provided {
@@ -54,6 +58,22 @@ pub mod provided {
     pub const MAINTENANCE: &str = "maintenance@file";
     /// Tries again when it could not connect.
     pub const RETRY: &str = "retry@file";
+    /// Sets `X-Request-Id` and `X-Request-Start`.
+    pub const REQUEST_HEADERS: &str = "request-headers@file";
+    /// Compresses answers of text.
+    pub const COMPRESS: &str = "compress@file";
+    /// Sets `Strict-Transport-Security`.
+    pub const HSTS: &str = "hsts@file";
+    /// The same with `includeSubDomains`.
+    pub const HSTS_SUBDOMAINS: &str = "hsts-subdomains@file";
+    /// Redirects `HOST` to `www.HOST`.
+    pub const TO_WWW: &str = "to-www@file";
+    /// Redirects `www.HOST` to `HOST`.
+    pub const TO_APEX: &str = "to-apex@file";
+    /// The Service that leads to the console's answers to challenges.
+    pub const CONSOLE_SERVICE: &str = "console";
+    /// The Service without endpoints, for a route that a middleware answers.
+    pub const NO_SERVICE: &str = "nothing";
     /// The transport that keeps connections while they are used.
     pub const KEPT: &str = "kept@file";
     /// The transport that opens a connection for each request.
@@ -83,6 +103,8 @@ pub mod annotation {
     pub const SLEEP_NUMBER: &str = "shpyrd.io/sleep-number";
     /// A hash of what its app was asked to run when it became drowsy. Another request wakes it.
     pub const SLEEP_BASIS: &str = "shpyrd.io/sleep-basis";
+    /// On the EndpointSlice instead: it follows the instances of `web`.
+    pub const INSTANCES: &str = "shpyrd.io/follows-instances";
     /// On the Deployment of `web` instead: the number of the last sleep from which it was woken.
     pub const WOKEN: &str = "shpyrd.io/woken";
 }
@@ -126,6 +148,21 @@ pub fn is_waking(route: &[Arc<Value>]) -> bool {
 /// between all words, so without the hash one project could choose names that replace the router of another.
 pub fn route_name(app: &str) -> String {
     format!("app-{}-{}", cut(app, 48), &hex::encode(Sha256::digest(app))[..10])
+}
+
+/// The name of the side route of the hosts that are redirected.
+pub fn redirect_name(app: &str) -> String {
+    format!("redirect-{}", route_name(app))
+}
+
+/// The name of the side route of ACME challenges over HTTPS.
+pub fn challenge_name(app: &str) -> String {
+    format!("acme-{}", route_name(app))
+}
+
+/// Whether an object has the [`SIDE_ROUTE_LABEL`].
+pub fn is_side_route(object: &Value) -> bool {
+    object["metadata"]["labels"][SIDE_ROUTE_LABEL] == "true"
 }
 
 /// The name of the Secret, and of the record, of one host's certificate. The hash keeps projects apart.

@@ -19,7 +19,7 @@ pub struct EdgeView {
     pub installed_at: Option<Timestamp>,
     /// The addresses or names of the edge's load balancer.
     pub addresses: Vec<String>,
-    /// The app's Ingress, Service and EndpointSlice, with `apiVersion` and `kind`.
+    /// The app's Ingresses, Service and EndpointSlice, with `apiVersion` and `kind`.
     pub route: Vec<Arc<Value>>,
     /// The records of its certificates and of the wildcard, by name.
     pub certificates: BTreeMap<String, CertificateRecord>,

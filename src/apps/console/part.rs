@@ -27,7 +27,8 @@ pub fn with_edge(part: Running, server: &Server, registry: &mut Registry) -> Run
     let ingresses = Requests::new(server.client.clone(), MANAGER).of::<Ingress>(Some(edge::NAMESPACE));
     let (waker, account) = (Arc::new(Waker::new(ingresses, metrics.clone())), Account::default());
     let hosts = Arc::new(Hosts::default());
-    let cache = Cache::<Ingress>::new(Source { labels: Some(label::APP.into()), ..Source::of::<Ingress>() });
+    let main_routes = format!("{},{}!=true", label::APP, edge::SIDE_ROUTE_LABEL);
+    let cache = Cache::<Ingress>::new(Source { labels: Some(main_routes), ..Source::of::<Ingress>() });
     cache.subscribe(&waker, Waker::observe);
     cache.subscribe(&hosts, Hosts::observe);
     let watches = vec![cache.watch(&server.client, Some(edge::NAMESPACE)), account.watch(&server.client)];

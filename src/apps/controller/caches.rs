@@ -175,8 +175,8 @@ impl Caches {
 
     /// What it has made for an App in the edge's namespace.
     pub(crate) fn route(&self, key: &Key) -> Vec<Arc<Value>> {
-        let name = edge::route_name(&key.name);
-        self.typed(|cache| Vec::from_iter(cache.get(edge::NAMESPACE, &name)))
+        let names = [edge::route_name, edge::redirect_name, edge::challenge_name].map(|name| name(&key.name));
+        self.typed(|cache| names.iter().filter_map(|name| cache.get(edge::NAMESPACE, name)).collect())
     }
 
     fn typed(&self, find: impl Fn(&Cache<Value>) -> Vec<Arc<Value>>) -> Vec<Arc<Value>> {

@@ -1,12 +1,14 @@
-//! Wakes an app, or changes its sign-in, if its own pass does not get to it: that may wait for a registry or for a free
-//! place, or end at a write that is refused. The two may run at once, as those of two controllers may.
+//! Wakes an app, changes its sign-in, or tells the edge its instances, if its own pass does not get to it: that may wait
+//! for a registry or for a free place, or end at a write that is refused. The two may run at once, as those of two
+//! controllers may.
 //! IO: the API server.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bko_apps_core::api::App;
-use bko_apps_core::{edge, reconcile};
+use bko_apps_core::edge;
+use bko_apps_core::reconcile::{self, Plan};
 use bko_runtime::queue::{Key, Next};
 
 use super::{Pass, Stop, failed};
@@ -18,7 +20,8 @@ const HEAD_START: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
     let is_waking = || edge::is_waking(&context.caches.route(&key));
-    let is_due = || is_project(&key) && (is_waking() || lacks_access(&context, &key));
+    let is_due =
+        || is_project(&key) && (is_waking() || lacks_access(&context, &key) || instances(&context, &key).is_some());
     if !is_due() {
         return Next::Done;
     }
@@ -42,12 +45,16 @@ fn lacks_access(context: &Context, key: &Key) -> bool {
     app.is_some_and(|app| !reconcile::has_access(&context.caches.route(key), app.access()))
 }
 
+fn instances(context: &Context, key: &Key) -> Option<Plan> {
+    reconcile::follow_instances(&key.name, &context.caches.route(key), || context.caches.objects(&key.namespace))
+}
+
 async fn wake(context: &Context, key: &Key) -> Result<Next, Stop> {
     let app = context.requests.of::<App>(Some(&key.namespace)).get::<App>(&key.name).await?;
     let Some(app) = app.filter(|app| app.metadata.deletion_timestamp.is_none()) else { return Ok(Next::Done) };
     let mut pass = Pass { context, key, settings: context.environment.settings(), app, reading: None };
-    // The sign-in needs no right in the project.
-    let plan = match reconcile::guard(&pass.app, &context.caches.route(key)) {
+    // These need no right in the project.
+    let plan = match reconcile::guard(&pass.app, &context.caches.route(key)).or_else(|| instances(context, key)) {
         Some(plan) => plan,
         None => pass.plan(&mut pass.read().await?, reconcile::wake).await?,
     };

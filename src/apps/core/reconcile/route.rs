@@ -1,9 +1,10 @@
 //! The route of an app behind the edge: whether it has one, and the writes that keep it.
 //!
 //! `hosts` says which hosts it serves, with `dns` and `certificates`. `sleep` says whether it has the waking check,
-//! and `access` keeps its sign-in.
+//! `backend` where it leads, and `access` keeps its sign-in.
 
 mod access;
+mod backend;
 mod certificates;
 mod dns;
 mod hosts;
@@ -16,11 +17,12 @@ use bko_base::condition;
 use serde_json::{Value, json};
 
 pub use self::access::{guard, has_access};
+pub use self::backend::follow_instances;
 use self::sleep::Sleep;
 use super::context::{Pass, Step};
 use super::workloads::{self, Dormancy};
 use super::{Plan, openness, status};
-use crate::api::{Access, DOMAINS_READY, DomainStatus, annotation};
+use crate::api::{Access, Compatibility, DOMAINS_READY, DnsState, DomainStatus, annotation};
 use crate::config::RoutingMode;
 use crate::edge::{self, CertificateRequest};
 use crate::render::{EdgeRoute, ROUTE_ANNOTATIONS};
@@ -70,7 +72,7 @@ fn obstacle(pass: &Pass<'_>) -> Option<&'static str> {
 }
 
 fn live<'a>(pass: &Pass<'a>, kind: &str) -> Option<&'a Value> {
-    pass.observed.edge.route.iter().map(AsRef::as_ref).find(|live| live["kind"] == kind)
+    pass.observed.edge.route.iter().map(AsRef::as_ref).find(|live| live["kind"] == kind && !edge::is_side_route(live))
 }
 
 pub(super) fn removal(route: &[Arc<Value>]) -> Plan {
@@ -106,10 +108,16 @@ impl Route {
             return pass.plan.writes.extend(removal(&edge.route).writes);
         }
         let Some(owner) = &edge.owner else { return };
-        for wanted in self.objects(pass, owner) {
-            let live = live(pass, wanted["kind"].as_str().unwrap_or_default()).map(|live| compared(live, &wanted));
-            pass.plan.writes.extend(workloads::replacement(&wanted, live.as_ref()));
+        let (objects, mut others) = (self.objects(pass, owner), edge.route.clone());
+        for wanted in &objects {
+            let is_it = |live: &mut Arc<Value>| {
+                live["kind"] == wanted["kind"] && live["metadata"]["name"] == wanted["metadata"]["name"]
+            };
+            let live = others.extract_if(.., is_it).next().map(|live| compared(&live, wanted));
+            pass.plan.writes.extend(workloads::replacement(wanted, live.as_ref()));
         }
+        others.retain(|live| edge::is_side_route(live));
+        pass.plan.writes.extend(removal(&others).writes);
         let revival = self.sleep.revival(pass);
         pass.plan.writes.extend(revival);
     }
@@ -125,7 +133,9 @@ impl Route {
         let records = &pass.observed.edge.certificates;
         // Traefik reads no further than the first Secret that is missing.
         let issued = self.requests.iter().filter(|one| records.get(&one.name).is_some_and(|it| it.not_after.is_some()));
-        let address = web::object(pass, "Service").and_then(|service| service["spec"]["clusterIP"].as_str());
+        let backend = backend::choose(pass, annotations.contains_key(edge::annotation::SLEEP));
+        let mut settings = pass.app.spec.edge;
+        settings.request_headers.get_or_insert(pass.app.spec.compatibility == Some(Compatibility::Heroku));
         let route = EdgeRoute {
             app: pass.name,
             owner,
@@ -136,9 +146,20 @@ impl Route {
             is_in_maintenance: pass.app.spec.maintenance,
             protocol: web::protocol(pass),
             keeps_connections,
-            address,
+            settings,
+            redirected: self.redirected(pass),
+            backend,
         };
         route.objects()
+    }
+
+    /// Browsers remember a permanent redirect, so it leads only to a host that answers.
+    fn redirected(&self, pass: &Pass<'_>) -> Vec<&str> {
+        let served = || self.domains.iter().filter(|domain| domain.served);
+        let is_secure = |domain: &DomainStatus| domain.not_after.as_ref().is_some_and(|end| end.0 > pass.now);
+        let answers = |host: String| served().any(|it| it.host == host && it.dns != DnsState::Missing && is_secure(it));
+        let target = |host: &str| pass.app.spec.edge.redirect?.of(host);
+        served().map(|domain| &*domain.host).filter(|host| target(host).is_some_and(answers)).collect()
     }
 
     fn tell(&self, pass: &mut Pass<'_>) {

@@ -18,6 +18,12 @@ pub(super) fn check(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
         ("maintenance", spec.maintenance),
         ("processes.*.sleep", spec.processes.values().any(|process| process.sleep.is_some())),
         ("tls", !spec.tls.is_empty()),
+        ("edge.affinity", spec.edge.affinity),
+        ("edge.redirect", spec.edge.redirect.is_some()),
+        ("edge.compress", spec.edge.compress),
+        ("edge.hsts", spec.edge.hsts),
+        ("edge.cdn", spec.edge.cdn),
+        ("edge.requestHeaders", spec.edge.request_headers == Some(true)),
     ];
     let refused = of_edge.into_iter().find(|(_, is_set)| *is_set && config.routing.mode != RoutingMode::Edge);
     if let Some((field, _)) = refused {
@@ -25,6 +31,9 @@ pub(super) fn check(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
         return Err(Problem::new("Unsupported", message));
     }
     access(spec.access.unwrap_or_default(), config)?;
+    if spec.edge.hsts_subdomains && !spec.edge.hsts {
+        return invalid("edge.hstsSubdomains does nothing without edge.hsts: set both, or neither".to_owned());
+    }
     for (name, process) in &spec.processes {
         if name != WEB && (process.sleep.is_some() || process.protocol.is_some()) {
             let name = printable::line(name, 64);
@@ -84,12 +93,23 @@ mod tests {
             (json!({"maintenance": true}), "maintenance"),
             (json!({"processes": {"web": {"sleep": {}}}}), "processes.*.sleep"),
             (json!({"tls": [{"host": "a.example"}]}), "tls"),
+            (json!({"edge": {"affinity": true}}), "edge.affinity"),
+            (json!({"edge": {"redirect": "www"}}), "edge.redirect"),
+            (json!({"edge": {"compress": true}}), "edge.compress"),
+            (json!({"edge": {"hsts": true, "hstsSubdomains": true}}), "edge.hsts"),
+            (json!({"edge": {"cdn": true}}), "edge.cdn"),
+            (json!({"edge": {"requestHeaders": true}}), "edge.requestHeaders"),
         ] {
             assert_eq!(verdict("edge", &spec), "ok");
             for mode in ["ingress", "none"] {
                 assert!(verdict(mode, &spec).starts_with(&format!("Unsupported: {field} needs the platform's edge")));
             }
         }
+    }
+
+    #[test]
+    fn hsts_for_subdomains_needs_hsts() {
+        assert!(verdict("edge", &json!({"edge": {"hstsSubdomains": true}})).contains("set both, or neither"));
     }
 
     #[test]

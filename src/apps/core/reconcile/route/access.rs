@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::api::{Access, App};
-use crate::edge::{annotation, provided};
+use crate::edge::{annotation, is_side_route, provided};
 use crate::reconcile::context::POLL_INTERVAL;
 use crate::reconcile::{Plan, Write};
 use crate::render::MIDDLEWARES;
@@ -53,7 +53,7 @@ pub(super) fn asker(app: &App) -> Option<String> {
 }
 
 fn ingress(route: &[Arc<Value>]) -> Option<&Value> {
-    route.iter().map(AsRef::as_ref).find(|live| live["kind"] == "Ingress")
+    route.iter().map(AsRef::as_ref).find(|live| live["kind"] == "Ingress" && !is_side_route(live))
 }
 
 fn text<'a>(live: &'a Value, annotation: &str) -> &'a str {

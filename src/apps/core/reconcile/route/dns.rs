@@ -21,6 +21,8 @@ pub(super) struct Claim<'a, 'p> {
     pub(super) own: &'a str,
     /// Whether it needs no proof.
     pub(super) is_held: bool,
+    /// Hosts of the app that prove a host whose CNAME leads to them.
+    pub(super) proved: &'a [&'a str],
 }
 
 #[derive(Default)]
@@ -62,7 +64,9 @@ impl Claim<'_, '_> {
         };
         // A CNAME to the console's host names no project.
         let is_alias = self.pass.name != edge::CONSOLE_LABEL && found.aliases.iter().any(|alias| alias == self.own);
-        let is_proved = is_alias || found.texts.iter().any(|text| text.trim() == self.pass.name);
+        let is_proved = is_alias
+            || found.texts.iter().any(|text| text.trim() == self.pass.name)
+            || found.aliases.iter().any(|alias| self.proved.contains(&alias.as_str()));
         let (is_ours, was_ok) = (is_proved || self.is_held, old.is_some_and(|old| old.dns == DnsState::Ok));
         let state = match self.leads_here(found, was_ok) {
             _ if is_alias => DnsState::Ok,
@@ -73,6 +77,12 @@ impl Claim<'_, '_> {
             _ => DnsState::Wrong,
         };
         Finding { state, answer: shown(found), is_proved, is_fronted: is_proved && state == DnsState::Wrong }
+    }
+
+    /// Whether DNS shows today that the host is the app's. Anybody may claim a local one.
+    pub(super) fn proves_aliases(&self) -> bool {
+        let finding = self.find();
+        !is_local(self.host) && (finding.is_proved || (self.is_held && finding.state == DnsState::Ok))
     }
 
     /// `None` if the edge's addresses are not known.

@@ -25,14 +25,17 @@ pub(super) fn judge(pass: &Pass<'_>, is_routed: bool) -> Step<Vec<DomainStatus>>
         return ask(Question::Dns(asked));
     }
     let served = served(pass);
+    // Its app may have no route for a long time after a restore, while its image is built again.
+    let is_restored = |host: &str| pass.status.domains.iter().any(|old| old.restored && old.host == host);
+    let is_held =
+        |host: &str| host == own || served.contains(host) || is_restored(host) || !pass.config.edge.verify_domains;
+    let proves = |host: &&str| Claim { pass, host, own: &own, is_held: is_held(host), proved: &[] }.proves_aliases();
+    let proved = Vec::from_iter(asked.iter().map(String::as_str).filter(proves));
     let status = |(host, fault): (&str, Option<Problem>)| match fault {
         Some(problem) => refused(host, problem),
         None => {
-            // Its app may have no route for a long time after a restore, while its image is built again.
-            let is_restored = pass.status.domains.iter().any(|old| old.restored && old.host == host);
-            let is_held = host == own || served.contains(host) || is_restored || !pass.config.edge.verify_domains;
-            let status = accepted(&Claim { pass, host, own: &own, is_held }, is_routed);
-            DomainStatus { restored: is_restored && !status.served, ..status }
+            let status = accepted(&Claim { pass, host, own: &own, is_held: is_held(host), proved: &proved }, is_routed);
+            DomainStatus { restored: is_restored(host) && !status.served, ..status }
         }
     };
     Ok(hosts.into_iter().map(status).collect())
@@ -43,7 +46,10 @@ fn checked<'a>(pass: &Pass<'a>, own: &'a str) -> Step<Vec<(&'a str, Option<Probl
     let of_console = (pass.name == edge::CONSOLE_LABEL).then(|| {
         Problem::new("HostTaken", format!("{own} is the console's host: give the app another name, or a domain"))
     });
-    let (mut hosts, mut seen) = (vec![(own, of_console)], BTreeSet::from([own]));
+    let of_buckets = (pass.config.bucket_host() == Some(own)).then(|| {
+        Problem::new("HostTaken", format!("{own} is the host of buckets: give the app another name, or a domain"))
+    });
+    let (mut hosts, mut seen) = (vec![(own, of_console.or(of_buckets))], BTreeSet::from([own]));
     let further = pass.app.spec.domains.iter().map(String::as_str).filter(|host| seen.insert(host));
     for (index, host) in further.enumerate().take(MOST + 1) {
         let over = format!("domains: an app has {MOST} hosts at most; remove this one and all after it");

@@ -1,9 +1,12 @@
 //! Whole passes over the app `shop`, whose writes are taken into what the next one observes.
 
 mod access;
+mod config_vars;
 mod declared;
+mod health_checks;
 mod hosts;
 mod routes;
+mod sites;
 mod sleep;
 mod source_file;
 
@@ -219,7 +222,7 @@ impl World {
 
     /// An object of the route, or null.
     fn routed(&self, kind: &str) -> Value {
-        let found = self.observed.edge.route.iter().find(|object| object["kind"] == kind);
+        let found = self.observed.edge.route.iter().find(|it| it["kind"] == kind && !edge::is_side_route(it));
         found.map(|found| Value::clone(found)).unwrap_or_default()
     }
 

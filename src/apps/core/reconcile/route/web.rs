@@ -1,5 +1,7 @@
 //! What a route needs to know of the process `web`.
 
+use std::sync::Arc;
+
 use serde_json::Value;
 
 use crate::api::{Process, Protocol};
@@ -20,18 +22,24 @@ pub(super) fn protocol(pass: &Pass<'_>) -> Protocol {
 
 /// Its live Deployment or Service.
 pub(super) fn object<'a>(pass: &Pass<'a>, kind: &str) -> Option<&'a Value> {
-    let name = project::workload(pass.name, WEB);
-    pass.observed
-        .objects
-        .iter()
-        .map(AsRef::as_ref)
-        .find(|live| live["kind"] == kind && live["metadata"]["name"] == name)
+    find(pass.name, &pass.observed.objects, kind)
+}
+
+/// The same among the objects of a project.
+pub(super) fn find<'a>(app: &str, objects: &'a [Arc<Value>], kind: &str) -> Option<&'a Value> {
+    let name = project::workload(app, WEB);
+    objects.iter().map(AsRef::as_ref).find(|live| live["kind"] == kind && live["metadata"]["name"] == name)
+}
+
+/// The EndpointSlices of its Service.
+pub(super) fn slices<'a>(app: &str, objects: &'a [Arc<Value>]) -> impl Iterator<Item = &'a Value> + use<'a> {
+    let name = project::workload(app, WEB);
+    let slices = objects.iter().map(AsRef::as_ref).filter(|live| live["kind"] == "EndpointSlice");
+    slices.filter(move |slice| slice["metadata"]["labels"][edge::SERVICE_LABEL] == name)
 }
 
 fn has_endpoint(pass: &Pass<'_>, condition: &str) -> bool {
-    let name = project::workload(pass.name, WEB);
-    let slices = pass.observed.objects.iter().filter(|live| live["kind"] == "EndpointSlice");
-    let own = slices.filter(|slice| slice["metadata"]["labels"][edge::SERVICE_LABEL] == name);
+    let own = slices(pass.name, &pass.observed.objects);
     own.filter_map(|slice| slice["endpoints"].as_array()).flatten().any(|one| one["conditions"][condition] == true)
 }
 

@@ -27,19 +27,19 @@ fn answer(words: &[&str]) -> HostRecords {
 }
 
 impl World {
-    fn resolves(&mut self, host: &str, words: &[&str]) -> Vec<String> {
+    pub(super) fn resolves(&mut self, host: &str, words: &[&str]) -> Vec<String> {
         self.dns.insert(host.into(), answer(words));
         self.settle()
     }
 
-    fn records(&mut self, name: &str, end: Option<i64>, reason: Option<&str>) {
+    pub(super) fn records(&mut self, name: &str, end: Option<i64>, reason: Option<&str>) {
         let not_after = end.map(|second| Timestamp::from_second(second).unwrap());
         let record = CertificateRecord { not_after, reason: reason.map(Into::into), ..CertificateRecord::default() };
         self.observed.edge.certificates.insert(name.into(), record);
         self.settle();
     }
 
-    fn domain(&self, host: &str) -> &DomainStatus {
+    pub(super) fn domain(&self, host: &str) -> &DomainStatus {
         self.status().domains.iter().find(|domain| domain.host == host).unwrap()
     }
 

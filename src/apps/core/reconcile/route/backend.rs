@@ -1,0 +1,62 @@
+//! Where a route leads: to the cluster address of `web`, or for affinity to its instances.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::web;
+use crate::edge::annotation;
+use crate::reconcile::context::Pass;
+use crate::reconcile::{Plan, workloads};
+use crate::render::{Backend, edge_slice};
+
+/// None until the Service of `web` has its address.
+pub(super) fn choose<'a>(pass: &Pass<'a>, has_waking_check: bool) -> Option<Backend<'a>> {
+    let objects = &pass.observed.objects;
+    let service = service(pass.name, objects)?;
+    let is_stopped = web::object(pass, "Deployment").is_some_and(|live| live["spec"]["replicas"] == 0);
+    Some(if has_waking_check {
+        // A request that is held goes on to the addresses that were known when it came.
+        service
+    } else if is_stopped && !web::is_ready(pass) {
+        // With nothing to try, Traefik answers at once.
+        Backend { addresses: Vec::new(), ..service }
+    } else if pass.app.spec.edge.affinity {
+        instances(pass.name, objects, service)
+    } else {
+        service
+    })
+}
+
+/// The write that a route to instances needs because they have changed. An instance that is ending serves only for
+/// seconds, so this needs nothing but caches. `objects` gives those of the project.
+pub fn follow_instances(app: &str, route: &[Arc<Value>], objects: impl FnOnce() -> Vec<Arc<Value>>) -> Option<Plan> {
+    let live = route.iter().find(|live| live["metadata"]["annotations"][annotation::INSTANCES].is_string())?;
+    let (owner, objects) = (live["metadata"]["ownerReferences"][0]["uid"].as_str()?, objects());
+    let wanted = edge_slice(app, owner, &instances(app, &objects, service(app, &objects)?));
+    Some(Plan { writes: vec![workloads::replacement(&wanted, Some(live))?], again: None })
+}
+
+fn service<'a>(app: &str, objects: &'a [Arc<Value>]) -> Option<Backend<'a>> {
+    web::find(app, objects, "Service")?["spec"]["clusterIP"].as_str().map(Backend::at)
+}
+
+/// The ready instances. The Service stands in while there is none, since a retry can then find the next one, and while
+/// two releases listen on different ports, since an EndpointSlice has one.
+fn instances<'a>(app: &str, objects: &'a [Arc<Value>], service: Backend<'a>) -> Backend<'a> {
+    let (mut ports, mut addresses) = (BTreeSet::new(), BTreeSet::new());
+    for slice in web::slices(app, objects).filter(|slice| slice["addressType"] == service.address_type) {
+        let ready =
+            slice["endpoints"].as_array().into_iter().flatten().filter(|one| one["conditions"]["ready"] == true);
+        for address in ready.filter_map(|one| one["addresses"][0].as_str()) {
+            addresses.insert(address);
+            ports.insert(slice["ports"][0]["port"].as_i64());
+        }
+    }
+    let service = Backend { follows_instances: true, ..service };
+    match Vec::from_iter(ports)[..] {
+        [Some(port)] => Backend { addresses: Vec::from_iter(addresses), port, ..service },
+        _ => service,
+    }
+}

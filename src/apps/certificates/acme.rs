@@ -4,6 +4,7 @@
 //! finds it stored, so a write that fails loses neither a certificate nor a pause.
 
 mod account;
+mod any_certificate;
 mod order;
 mod pause;
 mod self_check;

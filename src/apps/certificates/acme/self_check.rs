@@ -1,5 +1,5 @@
 //! The request that the authority would make, made first by us: a failed challenge counts against its limits.
-//! IO: DNS, and HTTP to the host.
+//! IO: DNS, and HTTP or HTTPS to the host.
 #![expect(clippy::disallowed_methods, reason = "shell: a token that no cache has seen")]
 
 use std::error::Error;
@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use bko_base::network::ranges;
 use bko_dns::Resolver;
-use bko_runtime::http_client::{self, Proxy, USER_AGENT, tls};
+use bko_runtime::http_client::{self, Proxy, USER_AGENT};
 use http::StatusCode;
-use rustls::RootCertStore;
+use reqwest::Url;
+use reqwest::redirect::Policy;
 
+use super::any_certificate;
 use crate::failure::{Failure, Reason};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,8 +26,8 @@ pub(super) async fn run(host: &str, thumbprint: &str, resolvers: &[String]) -> R
         let why = http_client::causes(&*error).last().map(ToString::to_string).unwrap_or_default();
         let what =
             format!("nothing is ordered, since a test request to http://{host}/ has not reached the edge: {why}");
-        let hint = "lead the host's DNS and port 80 to the edge; if only pods cannot reach its public address, set \
-                    edge.certificates.acme.selfCheck=false";
+        let hint = "lead the host's DNS and port 80 to the edge; behind a CDN, set edge.cdn in shpyrd.yaml; if only \
+                    pods cannot reach its public address, set edge.certificates.acme.selfCheck=false";
         Failure::new(Reason::Unreachable, what, hint)
     })
 }
@@ -33,15 +35,17 @@ pub(super) async fn run(host: &str, thumbprint: &str, resolvers: &[String]) -> R
 async fn ask(host: &str, thumbprint: &str, resolvers: &[String]) -> Result<(), Box<dyn Error + Send + Sync>> {
     let servers = resolvers.iter().map(|text| bko_dns::server(text)).collect::<Result<Vec<_>, _>>()?;
     let found = Resolver::new(&servers)?.resolve(host).await?.addresses;
-    let addresses: Vec<_> = found.into_iter().filter(|it| is_routed(*it)).map(|it| SocketAddr::new(it, 80)).collect();
+    // With the port 0, the scheme chooses it.
+    let addresses: Vec<_> = found.into_iter().filter(|it| is_routed(*it)).map(|it| SocketAddr::new(it, 0)).collect();
     if addresses.is_empty() {
         return Err("DNS has no address for it".into());
     }
     let mut random = [0; 24];
     getrandom::fill(&mut random)?;
     let token = hex::encode(random);
-    let client =
-        http_client::builder(tls::trusting(RootCertStore::empty()).with_no_client_auth(), Proxy::FromEnvironment);
+    let redirects =
+        Policy::custom(|step| if is_upgrade(step.previous(), step.url()) { step.follow() } else { step.stop() });
+    let client = http_client::builder(any_certificate::config(), Proxy::FromEnvironment).redirect(redirects);
     let client = client.resolve_to_addrs(host, &addresses).user_agent(USER_AGENT).timeout(TIMEOUT).build()?;
     let request = client.get(format!("http://{host}/.well-known/acme-challenge/{token}"));
     let mut response = request.send().await.map_err(reqwest::Error::without_url)?;
@@ -53,6 +57,11 @@ async fn ask(host: &str, thumbprint: &str, resolvers: &[String]) -> Result<(), B
     if is_ours { Ok(()) } else { Err("another server has answered".into()) }
 }
 
+/// Whether a redirect is the first, and changes nothing but the scheme, as that of a CDN does.
+fn is_upgrade(previous: &[Url], next: &Url) -> bool {
+    matches!(previous, [first] if next.as_str() == first.as_str().replacen("http:", "https:", 1))
+}
+
 /// A project chooses its DNS, and must not make the controller call a cloud's metadata service.
 fn is_routed(address: IpAddr) -> bool {
     !ranges::contain(ranges::METADATA, address) && !address.to_canonical().is_unspecified()
@@ -61,6 +70,16 @@ fn is_routed(address: IpAddr) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_redirect_to_https_at_the_same_place_is_followed() {
+        let url = |text: &str| Url::parse(text).unwrap();
+        let followed = |next: &str| is_upgrade(&[url("http://a.example/t")], &url(next));
+        assert_eq!(["https://a.example/t", "https://A.example:443/t"].map(followed), [true; 2]);
+        let others = ["https://b.example/t", "https://a.example:8443/t", "https://a.example/u", "http://a.example/t"];
+        assert_eq!(others.map(followed), [false; 4]);
+        assert!(!is_upgrade(&[url("http://a.example/t"), url("https://a.example/t")], &url("https://a.example/t")));
+    }
 
     #[test]
     fn metadata_services_are_not_called() {

@@ -12,7 +12,7 @@ use super::follow::Goal;
 use super::order::Submitted;
 use super::process::{SettingsOwner, owner};
 
-/// Changes `build`, `rollout` and `allow`.
+/// Changes `build`, `rollout`, `allow` and `edge`.
 pub(crate) async fn change(ctx: &Context, change: SettingsChange) -> Outcome<Submitted> {
     submit(ctx, "Change of settings", change.note.clone(), move |spec| change.apply(spec)).await
 }

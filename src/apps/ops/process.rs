@@ -5,7 +5,7 @@ mod edit;
 use std::collections::BTreeSet;
 
 use bko_api::Reason;
-use bko_apps_core::api::{App, AppSpec, BuildSettings, Process, Rollout, Variable, annotation};
+use bko_apps_core::api::{App, AppSpec, BuildSettings, EdgeSettings, Process, Rollout, Variable, annotation};
 use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::validate;
 use kube::ResourceExt as _;
@@ -39,6 +39,8 @@ pub(crate) struct AppSettings {
     rollout: Rollout,
     /// Projects whose pods may connect to this one's.
     allow: Vec<String>,
+    /// What the platform's edge does for the app.
+    edge: EdgeSettings,
 }
 
 impl AppSettings {
@@ -77,8 +79,8 @@ pub(crate) async fn settings(ctx: &Context) -> Outcome<AppSettings> {
     let names = types(ctx, &app).await?;
     let one = |name: &String| ProcessSettings::of(name, app.spec.processes.get(name).unwrap_or(&unnamed));
     let (version, owner, processes) = (version::of(&app), owner(&app), names.iter().map(one).collect());
-    let AppSpec { env, build, rollout, allow, .. } = app.spec;
-    Ok(AppSettings { version, owner, processes, env, build, rollout, allow })
+    let AppSpec { env, build, rollout, allow, edge, .. } = app.spec;
+    Ok(AppSettings { version, owner, processes, env, build, rollout, allow, edge })
 }
 
 /// Changes a type, or with a command adds it.

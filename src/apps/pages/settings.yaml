@@ -135,6 +135,23 @@
         allow: (form.allow or '')|replace(',', ' ')|split|list
     then: *settings
 
+- path: /apps/{project}/settings/edge
+  template: settings-edge.html
+  reads: {settings: getAppSettings}
+  action:
+    call:
+      operation: changeAppSettings
+      body:
+        edge:
+          affinity: form.affinity == 'on'
+          redirect: form.redirect or none
+          compress: form.compress == 'on'
+          hsts: form.hsts in ['hosts', 'subdomains']
+          hstsSubdomains: form.hsts == 'subdomains'
+          cdn: form.cdn == 'on'
+          requestHeaders: form.requestHeaders == 'always' if form.requestHeaders else none
+    then: *settings
+
 - path: /apps/{project}/env/set
   template: env-set.html
   reads: {app: getAppOverview, settings: getAppSettings}

@@ -42,7 +42,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const IMPORT: &str = "/api/projects/{project}/secrets/import";
     let write = |method, path, id, label, summary| change(method, path, id, label, summary).versioned();
     let imports = "Sets the config vars of a `.env` file, in one release.";
-    let changes = "Changes `build`, `rollout` or `allow`.";
+    let changes = "Changes `build`, `rollout`, `allow` or `edge`.";
     let sets = "Sets and unsets variables of `env` or of `build.env`.";
     vec![
         read(SETTINGS, "getAppSettings", "Gives the settings of an app and of each process type.")

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::{AppSpec, BuildSettings, OnFailure, Rollout, Strategy, Variable};
+use bko_apps_core::api::{
+    AppSpec, BuildSettings, EdgeSettings, OnFailure, RedirectTarget, Rollout, Strategy, Variable,
+};
 use bko_apps_core::{quantity, validate};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -22,6 +24,8 @@ pub(crate) struct SettingsChange {
     rollout: Option<RolloutChange>,
     /// Replaces the projects whose pods may connect to this one's, up to 100. It makes no release.
     allow: Option<Vec<String>>,
+    /// Replaces all of `edge`. It makes no release.
+    edge: Option<EdgeChange>,
     /// A note for the release.
     pub(crate) note: Option<String>,
 }
@@ -60,6 +64,27 @@ struct RolloutChange {
     watch: String,
 }
 
+/// What the platform's edge does for the app. What is absent is off.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[expect(clippy::struct_excessive_bools, reason = "switches that are independent of each other")]
+struct EdgeChange {
+    /// Whether a cookie keeps each visitor on one instance of `web`.
+    affinity: bool,
+    /// Where visitors end up, if both `HOST` and `www.HOST` are hosts of the app.
+    redirect: Option<RedirectTarget>,
+    /// Whether answers of text are compressed.
+    compress: bool,
+    /// Whether browsers are told to use only HTTPS for a year.
+    hsts: bool,
+    /// Whether that holds for all hosts below the app's too.
+    hsts_subdomains: bool,
+    /// Whether ACME challenges are answered over HTTPS too.
+    cdn: bool,
+    /// Whether requests get `X-Request-Id` and `X-Request-Start`. Default: only with `compatibility: heroku`.
+    request_headers: Option<bool>,
+}
+
 /// Variables that are not secret, to set and to remove. The others stay.
 #[derive(Default, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
@@ -76,8 +101,8 @@ pub(crate) struct EnvChange {
 
 impl SettingsChange {
     pub(super) fn apply(&self, spec: &mut AppSpec) -> Result<(), String> {
-        if self.build.is_none() && self.rollout.is_none() && self.allow.is_none() {
-            return Err("want one of build, rollout and allow".into());
+        if self.build.is_none() && self.rollout.is_none() && self.allow.is_none() && self.edge.is_none() {
+            return Err("want one of build, rollout, allow and edge".into());
         }
         if let Some(build) = &self.build {
             spec.build = build.replacing(&spec.build)?;
@@ -91,6 +116,11 @@ impl SettingsChange {
         }
         if let Some(allow) = &self.allow {
             spec.allow = names("allow", allow)?;
+        }
+        if let Some(EdgeChange { affinity, redirect, compress, hsts, hsts_subdomains, cdn, request_headers }) =
+            self.edge
+        {
+            spec.edge = EdgeSettings { affinity, redirect, compress, hsts, hsts_subdomains, cdn, request_headers };
         }
         Ok(())
     }
@@ -190,6 +220,13 @@ mod tests {
         assert_eq!(after(&old, json!({"build": build, "allow": ["b", "a", "b"]})).unwrap(), want);
         let defaults = json!({"build": {"strategy": "auto"}, "rollout": {"onFailure": "rollback"}, "allow": []});
         assert_eq!(after(&want, defaults).unwrap(), json!({"build": {"env": env}}));
+    }
+
+    #[test]
+    fn the_settings_of_the_edge_are_replaced_as_a_whole() {
+        let edge = json!({"edge": {"redirect": "apex", "hsts": true, "requestHeaders": false}});
+        assert_eq!(after(&json!({"edge": {"affinity": true}}), edge.clone()).unwrap(), edge);
+        assert_eq!(after(&edge, json!({"edge": {}})).unwrap(), json!({}));
     }
 
     #[test]

@@ -54,6 +54,20 @@ export default (tour) => {
       assert.equal((await spec()).processes.web.protocol, "h2c");
     },
 
+    async "the edge has a form"() {
+      const { olga, visit } = tour();
+      await visit(`${APP}/settings/edge`, "without a release");
+      await olga.page.locator("main [name=affinity]").check();
+      await olga.submit("Save", { redirect: "www", hsts: "subdomains", requestHeaders: "never" });
+      await visit(`${APP}/settings`, "By a cookie", "To www", "With subdomains");
+      const edge = { affinity: true, redirect: "www", hsts: true, hstsSubdomains: true, requestHeaders: false };
+      assert.deepEqual((await spec()).edge, edge);
+      await olga.open(`${APP}/settings/edge`);
+      await olga.page.locator("main [name=affinity]").uncheck();
+      await olga.submit("Save", { redirect: "", hsts: "", requestHeaders: "" });
+      assert.equal((await spec()).edge, undefined);
+    },
+
     async "an add-on is offered only the sizes that it takes"() {
       const { olga, visit } = tour();
       const offered = async () => (await olga.texts("[name=size] option")).join("\n");

@@ -19,7 +19,7 @@ pub(super) async fn pods(world: &World) -> Result<Vec<Value>> {
 }
 
 /// Where each pod that gets requests serves HTTPS.
-pub(super) async fn addresses(world: &World) -> Result<Vec<SocketAddr>> {
+pub(crate) async fn addresses(world: &World) -> Result<Vec<SocketAddr>> {
     let mut pods = pods(world).await?;
     pods.retain(|pod| ready(pod)["status"] == "True" && pod["metadata"]["deletionTimestamp"].is_null());
     ensure!(pods.len() >= 2, "the edge has {} ready pods", pods.len());

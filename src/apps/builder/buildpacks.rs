@@ -4,7 +4,11 @@
 //! finds those steps in the cache, and copies the launch layers onto the run image. BuildKit pushes it, so no step
 //! ever has a credential of the registry.
 
+mod catalog;
+mod chosen;
 mod facts;
+mod order;
+mod project;
 mod stores;
 
 use std::ffi::OsString;
@@ -25,6 +29,7 @@ use stores::Stores;
 /// Lifecycles know it from 0.17 on.
 const PLATFORM_API: &str = "0.12";
 const LAUNCHER: &str = "/cnb/lifecycle/launcher";
+const DETECTOR: &str = "/cnb/lifecycle/detector";
 
 /// The words that build the image, without those that push it.
 pub(crate) async fn prepare(
@@ -39,6 +44,7 @@ pub(crate) async fn prepare(
     }
     farm.log.say(&format!("with the buildpacks of {builder}"));
     platform(farm)?;
+    let chooser = chosen::follow(farm, builder, tree, report).await?;
     // Buildpacks look for it at the top.
     tree.lift("Procfile")?;
     // BuildKit applies the app's ignore file to generated Dockerfiles too, and would take the process types with it.
@@ -50,7 +56,8 @@ pub(crate) async fn prepare(
     }
     let stores = Stores::offer(farm, builder)?;
     let secrets = &[secrets, &stores.secrets].concat()[..];
-    let (stage, out) = (build_stage(builder, &farm.order.settings.secrets, &stores.mounts), farm.path("facts"));
+    let stage = build_stage(builder, &farm.order.settings.secrets, &stores.mounts, chooser.is_some());
+    let out = farm.path("facts");
     let file = farm.write("first/Dockerfile", &format!("{stage}FROM scratch\nCOPY --from=build /tmp/facts/ /\n"))?;
     let words = |farm: &Farm<'_>, file: &Path, own: Vec<OsString>, contexts: &[&str]| {
         let mut words = [secrets, &own, &[option("--file", file), tree.context().into(), "--".into()]].concat();
@@ -62,7 +69,13 @@ pub(crate) async fn prepare(
     };
     let ended = farm.build(&words(farm, &file, vec![option("--output=type=local,dest", &out)], &["platform"])).await?;
     push::count(report, ended.progress.steps());
-    ended.result().map_err(explain)?;
+    ended.result().map_err(|failed| match chooser {
+        Some(place) if is_undetected(&failed) => {
+            let cure = "the log names those that fail: add the files that they look for, or choose others";
+            failure("NothingToBuild", format!("not every buildpack of {place} detects the source; {cure}"))
+        }
+        _ => explain(failed),
+    })?;
 
     let facts = Facts::read(&out)?;
     let mut labels: Vec<_> =
@@ -109,11 +122,12 @@ fn cache_at(builder: &str, target: &str) -> String {
     format!("--mount=type=cache,id=cnb-{id},target={target},mode=0777,sharing=locked")
 }
 
-fn build_stage(builder: &str, secrets: &[String], stores: &str) -> String {
+fn build_stage(builder: &str, secrets: &[String], stores: &str, has_order: bool) -> String {
     let mount = |name| ["--mount=type=secret,mode=0444,id=", name, ",target=/platform/env/", name, " "];
     let secrets = std::collections::BTreeSet::from_iter(secrets.iter().map(String::as_str));
     let (secrets, cache) = (secrets.into_iter().flat_map(mount).collect::<String>(), cache(builder));
     let user = "${CNB_USER_ID}:${CNB_GROUP_ID}";
+    let order = if has_order { "CNB_ORDER_PATH=/platform/order.toml " } else { "" };
     format!(
         "FROM {builder} AS build
 USER 0:0
@@ -123,7 +137,7 @@ COPY --from=platform / /platform/
 USER {user}
 ENV CNB_PLATFORM_API={PLATFORM_API} CNB_APP_DIR=/workspace CNB_LAYERS_DIR=/layers CNB_PLATFORM_DIR=/platform
 ARG TARGETARCH
-RUN {secrets}sh /platform/target.sh && /cnb/lifecycle/detector
+RUN {secrets}sh /platform/target.sh && {order}{DETECTOR}
 RUN {secrets}{stores}{cache} sh /platform/build.sh
 "
     )
@@ -166,12 +180,16 @@ fn launch_procfile(report: &mut Report) -> Result<(), BuildFailure> {
 
 /// Nobody has seen the lines of a generated Dockerfile.
 pub(crate) fn explain(failed: BuildFailure) -> BuildFailure {
-    let detecting = failed.step.as_ref().is_some_and(|step| step.ends_with("/cnb/lifecycle/detector"));
-    if detecting && failed.cause.lines().next().is_some_and(|line| line.ends_with("exit code: 20")) {
+    if is_undetected(&failed) {
         let cause = "none of the buildpacks detects the source; commit a Dockerfile, or set another build.builder";
         return failure("NothingToBuild", cause);
     }
     BuildFailure { line: None, ..failed }
+}
+
+fn is_undetected(failed: &BuildFailure) -> bool {
+    let detecting = failed.step.as_ref().is_some_and(|step| step.ends_with(DETECTOR));
+    detecting && failed.cause.lines().next().is_some_and(|line| line.ends_with("exit code: 20"))
 }
 
 fn is_image(name: &str) -> bool {

@@ -61,6 +61,10 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
     report.declared = declared::read(&Order { file_use, ..order.clone() }, &tree, |warning| farm.log.say(warning))?;
     let choice = choose(&order, &tree)?;
     report.strategy = Some(choice.strategy());
+    if !order.settings.buildpacks.is_empty() && !matches!(choice, Choice::Buildpacks { .. }) {
+        let cure = "to use them, set build.strategy to buildpacks";
+        farm.log.say(&format!("warning: build.buildpacks has no effect on a Dockerfile or a frontend; {cure}"));
+    }
     farm.log.phase = BuildPhase::Building;
     let own = |file| {
         let variables = order.variables().map(|(name, value)| option("--build-arg", format!("{name}={value}")));

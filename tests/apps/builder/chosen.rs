@@ -1,0 +1,104 @@
+//! Buildpacks that an app chooses, under the real lifecycle. They stand in for Heroku's, and only say that they ran.
+
+use std::os::unix::fs::PermissionsExt as _;
+
+use serde_json::{Value, json};
+
+use crate::world::{Built, World};
+
+const NODE: (&str, &str) = ("package.json", "{}");
+const PYTHON: (&str, &str) = ("requirements.txt", "");
+
+/// A builder whose own order has only the toy.
+async fn builder(world: &World) -> String {
+    for (name, version, file) in [
+        ("nodejs", "1.9.0", NODE.0),
+        ("nodejs", "1.10.0", NODE.0),
+        ("python", "2.0.0", PYTHON.0),
+        ("procfile", "3.0.0", "Procfile"),
+    ] {
+        let folder = format!("own/cnb/buildpacks/heroku_{name}/{version}");
+        let descriptor = format!("[buildpack]\nid = 'heroku/{name}'\nversion = '{version}'\n[[targets]]\nos = 'linux'");
+        world.write(&format!("{folder}/buildpack.toml"), &format!("api = '0.10'\n{descriptor}\n"));
+        let build = format!(
+            "cd \"$CNB_PLATFORM_DIR/env\"; echo \"{name} has\" $(cat FIRST SECOND 2>/dev/null)\n\
+             printf '[[processes]]\\ntype = \"web\"\\ncommand = [\"echo\", \"{name}\"]\\n' >\"$CNB_LAYERS_DIR/launch.toml\""
+        );
+        for (program, script) in [("detect", format!("[ -f {file} ] || exit 100")), ("build", build)] {
+            let path = format!("{folder}/bin/{program}");
+            world.write(&path, &format!("#!/bin/sh\n{script}\n"));
+            std::fs::set_permissions(world.path(&path), std::fs::Permissions::from_mode(0o755)).unwrap();
+        }
+    }
+    crate::buildpacks::builder(world).await
+}
+
+/// What the image says has made it.
+fn ran(world: &World, built: &Built) -> Vec<String> {
+    let config = world.inspect(built, "--config");
+    let label = config["config"]["Labels"]["io.buildpacks.build.metadata"].as_str().unwrap();
+    let metadata: Value = serde_json::from_str(label).unwrap();
+    let pinned = |one: &Value| format!("{}@{}", one["id"].as_str().unwrap(), one["version"].as_str().unwrap());
+    metadata["buildpacks"].as_array().unwrap().iter().map(pinned).collect()
+}
+
+#[track_caller]
+fn mentions(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "want {part:?} in:\n{text}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_buildpacks_of_the_settings_run_in_their_order_or_are_refused() {
+    let world = World::start().await;
+    let builder = builder(&world).await;
+    let naming = |buildpacks: &[&str]| json!({"builder": builder, "buildpacks": buildpacks});
+
+    let other = ("project.toml", "[[build.buildpacks]]\nid = 'test/toy'");
+    let source = world.archive(&[NODE, PYTHON, ("Procfile", "web: serve"), ("app.toy", ""), other]);
+    let mut settings = naming(&["https://github.com/heroku/heroku-buildpack-python.git#v1", "heroku/nodejs"]);
+    settings["env"] = json!([{"name": "BP_GO_TARGETS", "value": "./cmd"}]);
+    let built = world.build(source, settings).await.succeeded();
+    assert_eq!(ran(&world, &built), ["heroku/python@2.0.0", "heroku/nodejs@1.10.0", "heroku/procfile@3.0.0"]);
+    assert_eq!(world.run_in(&built, "web").await, "procfile\n");
+    mentions(&built.log, &["warning: settings for the buildpacks of another builder: BP_GO_TARGETS", "replaces the"]);
+
+    let unknown = world.build(world.archive(&[NODE]), naming(&["heroku/nodejs", "heroku-community/apt"])).await;
+    let has = "no \"heroku-community/apt\"; it has test/toy, heroku/nodejs, heroku/procfile, heroku/python\n";
+    mentions(&unknown.failed("InvalidSpec").cause, &["build.buildpacks: ", has]);
+
+    let unfit = world.build(world.archive(&[NODE]), naming(&["nodejs", "python"])).await;
+    mentions(&unfit.failed("NothingToBuild").cause, &["build.buildpacks"]);
+    mentions(&unfit.log, &["fail: heroku/python@2.0.0"]);
+
+    let dockerfile = ("Dockerfile", "FROM scratch\nCOPY busybox /\nUSER 1000\n");
+    let built = world.build(world.archive(&[dockerfile]), naming(&["heroku/nodejs"])).await.succeeded();
+    mentions(&built.log, &["warning: build.buildpacks has no effect"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_project_toml_of_either_schema_chooses_buildpacks() {
+    let world = World::start().await;
+    let settings = json!({"builder": builder(&world).await, "env": [{"name": "SECOND", "value": "-set"}]});
+
+    let new = "[_]\nschema-version = '0.2'\n[[io.buildpacks.group]]\nid = 'heroku/python'\n\
+        [[io.buildpacks.pre.group]]\nid = 'heroku/nodejs'\nversion = '1.9.0'\n\
+        [io.buildpacks.build]\nenv = [{name = 'FIRST', value = 'file'}, {name = 'SECOND', value = '-file'}]";
+    let mut source = world.archive(&[NODE, PYTHON, ("own/project.toml", new)]);
+    source["appPath"] = "own".into();
+    let built = world.build(source, settings.clone()).await.succeeded();
+    assert_eq!(ran(&world, &built), ["heroku/nodejs@1.9.0", "heroku/python@2.0.0"]);
+    mentions(&built.log, &["python has file-set\n"]);
+
+    let old = "[build]\nbuilder = 'other/builder:1'\nexclude = ['spec']\n[[build.buildpacks]]\nid = 'heroku/nodejs'";
+    let built = world.build(world.archive(&[NODE, PYTHON, ("project.toml", old)]), settings.clone()).await.succeeded();
+    assert_eq!(ran(&world, &built), ["heroku/nodejs@1.10.0"]);
+    mentions(&built.log, &["it is written for the builder other/builder:1", "include and exclude have no effect"]);
+
+    // The builder's own order is tried, and its toy does not detect this source.
+    let foreign = ("project.toml", "[[io.buildpacks.group]]\nid = 'paketo-buildpacks/nodejs'");
+    let built = world.build(world.archive(&[NODE, foreign]), settings).await;
+    mentions(&built.failed("NothingToBuild").cause, &["none of the buildpacks detects"]);
+    mentions(&built.log, &["warning: project.toml: its buildpacks are passed over", "it has test/toy, heroku/nodejs"]);
+}

@@ -9,6 +9,11 @@ values:
     type: bool
     default: false
     description: Whether apps can have buckets, for which one Garage server is installed
+  apps.buckets.host:
+    type: host
+    optional: true
+    default: ""
+    description: Host at which the edge serves their S3 API to browsers, such as s3.apps.example.com; empty means none
   apps.buckets.image:
     type: image
     default: $images.garage

@@ -7,7 +7,7 @@ mod store;
 
 use std::time::Duration;
 
-use bko_apps_addons_core::bucket::{self, Key, LOOK_EVERY};
+use bko_apps_addons_core::bucket::{self, Key, LOOK_EVERY, browsers};
 use bko_apps_addons_core::pass::{Pass, Phase, Plan, State};
 use bko_apps_addons_core::project::Project;
 use bko_apps_core::api::{AddonStatus, BucketStatus, DeletionPolicy, ObjectBucket};
@@ -53,6 +53,7 @@ fn store(pass: &Pass<'_>) -> Result<Store, State> {
 }
 
 async fn serve(pass: &mut Pass<'_>, wanted: &ObjectBucket, status: &mut BucketStatus) -> Result<State, State> {
+    browsers::check(&wanted.spec).map_err(|fault| State::failed("InvalidSpec", fault))?;
     let (store, secret) = (store(pass)?, pass.own_secret(&bucket::secret_name(wanted))?);
     let found = match store.find().await? {
         Some(found) if status.bucket.is_none() && found.usage.objects > 0 && !has_key(pass, &store).await? => {
@@ -70,6 +71,11 @@ async fn serve(pass: &mut Pass<'_>, wanted: &ObjectBucket, status: &mut BucketSt
     };
     let key = store.grant(&found, secret.and_then(Key::of)).await?;
     store.limit(&found, &key, &wanted.spec).await?;
+    let origins = browsers::origins(&wanted.spec, pass.project.app.as_ref(), pass.config);
+    store.allow(&found, &origins).await?;
+    status.origins = origins;
+    // Before the Secret, so that no app loses its variable to a release while the installation lacks the host.
+    browsers::unserved(&wanted.spec, pass.config).map_or(Ok(()), Err)?;
     bucket::publish(pass, wanted, status, &key, store.endpoint())?;
     bucket::measure(status, found.usage, wanted.metadata.generation, pass.now);
     Ok(State::new(Phase::Ready, "Ready", "its key opens it"))

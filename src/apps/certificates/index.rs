@@ -159,8 +159,8 @@ impl Index {
         names.flat_map(|name| self.holders.of(&name)).collect()
     }
 
-    /// What a certificate with these names covers of the platform's domain and of other projects. The installer's
-    /// certificates have no rivals.
+    /// What a certificate with these names covers of the platform's domain and hosts, and of other projects. The
+    /// installer's certificates have no rivals.
     pub(crate) fn rivals(&self, own: &Ask, names: &[String], domain: &str) -> Vec<Rival> {
         let mut rivals = Vec::new();
         for name in names.iter().filter(|name| own.route.app.is_some() && **name != own.request.host) {
@@ -169,7 +169,7 @@ impl Index {
                 continue;
             }
             let routes = self.served.of(name).into_iter().filter_map(|ingress| self.routes.get(&ingress));
-            for route in routes.filter(|route| route.app.is_some() && route.app != own.route.app) {
+            for route in routes.filter(|route| route.app != own.route.app) {
                 let hosts = route.hosts.iter().filter(|host| **host != own.request.host);
                 rivals.extend(hosts.filter(|host| covering(host).contains(name)).map(|host| {
                     let request = route.requests().find(|request| request.host == *host).cloned();
@@ -218,13 +218,14 @@ mod tests {
         index.set("a2", route("a", "www.shop.example"));
         index.set("b", route("b", "b.shop.example"));
         let mut own = index.ask("a-tls").unwrap();
+        index.set("buckets", route("buckets", "files.example.net").map(|route| Route { app: None, ..route }));
         let rivals = |own: &Ask, name: &str| {
             Vec::from_iter(index.rivals(own, &[name.into()], "apps.corp.example").into_iter().map(|rival| rival.host))
         };
         for name in ["b.shop.example", "*.shop.example"] {
             assert_eq!(rivals(&own, name), ["b.shop.example"]);
         }
-        for name in ["apps.corp.example", "*.apps.corp.example", "unborn.apps.corp.example"] {
+        for name in ["apps.corp.example", "*.apps.corp.example", "unborn.apps.corp.example", "files.example.net"] {
             assert_eq!(rivals(&own, name), [name]);
         }
         for name in ["a.shop.example", "www.shop.example", "*.example", "*.corp.example", "myapps.corp.example"] {

@@ -12,6 +12,10 @@ use serde_json::{Map, Value};
 
 use crate::api::{AddonStatus, Binding, label};
 
+/// The key in the Secret of a bucket for browsers, and what follows the prefix in its variable. It lacks `_URL`, which
+/// would make it the variable of a bucket with the prefix `BUCKET_PUBLIC`.
+pub const PUBLIC_ENDPOINT: &str = "PUBLIC_ENDPOINT";
+
 /// Bindings of one app.
 const MOST: usize = 32;
 const LONGEST_PREFIX: usize = 31;
@@ -221,8 +225,16 @@ impl Binding {
     /// Each name, what its value begins with, and the Secret's key for the rest.
     pub fn sources(&self) -> Vec<(String, &'static str, &'static str)> {
         let Some(kind) = self.addon_kind() else { return Vec::new() };
-        let prefix = self.prefix.as_deref().unwrap_or(kind.prefix()).to_ascii_uppercase();
-        kind.row().variables.iter().map(|(end, start, key)| (format!("{prefix}_{end}"), *start, *key)).collect()
+        kind.row().variables.iter().map(|(end, start, key)| (self.variable(kind, end), *start, *key)).collect()
+    }
+
+    /// The further variable that a bucket gives while it serves browsers.
+    pub fn public_variable(&self) -> Option<String> {
+        self.addon_kind().filter(|kind| *kind == AddonKind::ObjectBucket).map(|it| self.variable(it, PUBLIC_ENDPOINT))
+    }
+
+    fn variable(&self, kind: AddonKind, end: &str) -> String {
+        format!("{}_{end}", self.prefix.as_deref().unwrap_or(kind.prefix()).to_ascii_uppercase())
     }
 }
 

@@ -111,6 +111,9 @@ pub struct Garage {
     pub admin: String,
     /// The controller's file with the token of that API.
     pub token_file: String,
+    /// The host at which the edge serves the S3 API, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub public_host: Option<String>,
 }
 
 /// CPU and memory of one instance.
@@ -190,6 +193,13 @@ pub enum RoutingMode {
     GatewayApi,
     /// A route of the platform's own edge.
     Edge,
+}
+
+impl Config {
+    /// The host at which browsers reach buckets. No app can have it.
+    pub fn bucket_host(&self) -> Option<&str> {
+        self.garage.as_ref()?.public_host.as_deref()
+    }
 }
 
 impl Default for Config {

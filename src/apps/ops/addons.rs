@@ -69,7 +69,9 @@ impl Resource {
         };
         let phase = if object.metadata.deletion_timestamp.is_some() { "Deleting" } else { phase };
         let own = bindings.iter().filter(|binding| binding.is_to(kind, &name));
-        let variables = Vec::from_iter(own.flat_map(Binding::variables).collect::<BTreeSet<_>>());
+        let is_public = object.data["status"]["publicEndpoint"].is_string();
+        let public = own.clone().filter(|_| is_public).filter_map(Binding::public_variable);
+        let variables = Vec::from_iter(own.flat_map(Binding::variables).chain(public).collect::<BTreeSet<_>>());
         Self {
             kind,
             name,

@@ -184,6 +184,7 @@
           size: (form.size or '')|trim or none
           storage: (form.storage or '')|trim or none
           persistent: true if form.persistent else none
+          browsers: true if form.browsers else none
           maxBytes: form.quota|whole * 1073741824 if form.quota else none
     then: &resource url('/apps', path.project, 'resources', answer.kind, answer.name)
 

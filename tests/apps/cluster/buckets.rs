@@ -85,13 +85,19 @@ impl Opened {
     }
 }
 
-async fn serve_from(platform: &Platform, garage: Option<&Garage>) -> Result<()> {
+pub(crate) async fn serve_from(platform: &Platform, garage: Option<&Garage>) -> Result<()> {
     // The controller's token outlives the server, as a mounted Secret does.
     let token_file = format!("{}/garage-token", bko_testkit::ROOT);
     if let Some(garage) = garage {
         std::fs::copy(garage.token_file(), &token_file)?;
     }
-    let garage = garage.map(|garage| config::Garage { endpoint: garage.endpoint(), admin: garage.admin(), token_file });
+    let public_host = Some("s3.example.net".to_owned());
+    let garage = garage.map(|garage| config::Garage {
+        endpoint: garage.endpoint(),
+        admin: garage.admin(),
+        token_file,
+        public_host,
+    });
     Platform::write_config(&Config { garage, ..platform.config.clone() })?;
     platform.restart(&Platform::account()).await
 }
@@ -121,6 +127,7 @@ async fn story(ours: Bucket<'_>, theirs: Bucket<'_>) -> Result<()> {
     stolen.answers(&garage, "PUT", "first", "overwritten", 403).await?;
 
     limits_follow_the_spec(&garage, ours, &own).await?;
+    browsers_are_let_in_while_the_spec_says_so(&garage, ours, &own).await?;
     a_secret_gets_its_key_back(&garage, ours, &own, &other).await?;
     retained_data_is_found_again(&garage, ours, &own).await?;
     a_deletion_takes_objects_and_key(&garage, ours, &own, &other).await?;
@@ -152,6 +159,27 @@ async fn limits_follow_the_spec(garage: &Garage, bucket: Bucket<'_>, own: &Opene
     own.answers(garage, "PUT", "large", &"x".repeat(101), 200).await?;
     let rules = own.answers(garage, "GET", "?lifecycle=", "", 200).await?;
     ensure!(!rules.contains("<Expiration>"), "{rules}");
+    Ok(())
+}
+
+async fn browsers_are_let_in_while_the_spec_says_so(garage: &Garage, bucket: Bucket<'_>, own: &Opened) -> Result<()> {
+    let origins = ["https://a.example", "https://b.example"];
+    let client = bko_testkit::https::client("", garage.endpoint().trim_start_matches("http://").parse()?)?.build()?;
+    let allowed = async |origin: &str| {
+        let url = format!("{}/{}/first", garage.endpoint(), own.name);
+        let preflight = client.request(reqwest::Method::OPTIONS, url).header("origin", origin);
+        let answer = preflight.header("access-control-request-method", "PUT").send().await?;
+        anyhow::Ok(answer.status() == 200 && answer.headers()["access-control-allow-origin"] == origin)
+    };
+    let status = bucket.becomes(json!({"browsers": true, "origins": origins})).await?;
+    ensure!(status["publicEndpoint"] == "https://s3.example.net" && status["origins"] == json!(origins), "{status}");
+    ensure!(allowed(origins[0]).await? && allowed(origins[1]).await? && !allowed("https://c.example").await?);
+    own.answers(garage, "DELETE", "?cors=", "", 403).await?;
+
+    bucket.put(json!({"browsers": true, "origins": ["<a>"]})).await?;
+    bucket.project.until(KIND, bucket.name, REASON, json!("InvalidSpec")).await?;
+    let status = bucket.becomes(json!({})).await?;
+    ensure!(status["publicEndpoint"].is_null() && !allowed(origins[0]).await?, "{status}");
     Ok(())
 }
 
@@ -199,7 +227,7 @@ async fn a_deletion_takes_objects_and_key(
         own.answers(garage, "PUT", object, "odd", 200).await?;
     }
     own.answers(garage, "POST", "unfinished?uploads=", "", 200).await?;
-    bucket.becomes(json!({"deletionPolicy": "Delete"})).await?;
+    bucket.becomes(json!({"deletionPolicy": "Delete", "browsers": true, "origins": ["*"]})).await?;
     bucket.delete().await?;
     let (buckets, keys) = (garage.ask("ListBuckets").await?, garage.ask("ListKeys").await?);
     ensure!(buckets[0]["globalAliases"] == json!([other.name]) && buckets[1].is_null(), "{buckets}");

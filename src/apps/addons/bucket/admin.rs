@@ -114,10 +114,16 @@ impl Admin {
         self.post("DeleteKey", &[("id", id)], json!({})).await
     }
 
-    /// Gives or takes the rights to read and write. No key owns its bucket, so none can delete it.
+    /// Gives or takes the rights to read and write. Such a key does not own its bucket, so it cannot delete it.
     pub(super) async fn permit(&self, bucket: &Bucket, key: &str, is_allowed: bool) -> Result<(), State> {
         let body = json!({"bucketId": bucket.id, "accessKeyId": key, "permissions": {"read": true, "write": true}});
         self.post(if is_allowed { "AllowBucketKey" } else { "DenyBucketKey" }, &[], body).await
+    }
+
+    /// Lets a key configure the bucket, and neither read nor write its objects. No project gets such a key.
+    pub(super) async fn entrust(&self, bucket: &Bucket, key: &str) -> Result<(), State> {
+        let body = json!({"bucketId": bucket.id, "accessKeyId": key, "permissions": {"owner": true}});
+        self.post("AllowBucketKey", &[], body).await
     }
 
     async fn post(&self, operation: &str, query: &[(&str, &str)], body: Value) -> Result<(), State> {

@@ -10,6 +10,7 @@ use rusty_s3::actions::ListObjectsV2;
 use super::http::{Answer, send, unexpected};
 
 const LIFECYCLE: &[(&str, &str)] = &[("lifecycle", "")];
+const CORS: &[(&str, &str)] = &[("cors", "")];
 
 pub(super) struct S3<'a> {
     pub(super) client: &'a Client,
@@ -25,6 +26,17 @@ impl S3<'_> {
         let present = if answer.status == 404 { String::new() } else { answer.of("GetBucketLifecycle")? };
         let Some(wanted) = xml::lifecycle(&present, days) else { return Ok(()) };
         self.ask(Method::Put, "", LIFECYCLE, wanted).await?.of("PutBucketLifecycle").map(drop)
+    }
+
+    /// Makes these the origins of the rules for CORS. The key must own the bucket.
+    pub(super) async fn allow(&self, origins: &[String]) -> Result<(), State> {
+        if origins.is_empty() {
+            return self.ask(Method::Delete, "", CORS, String::new()).await?.of("DeleteBucketCors").map(drop);
+        }
+        let answer = self.ask(Method::Get, "", CORS, String::new()).await?;
+        let present = if answer.status == 404 { String::new() } else { answer.of("GetBucketCors")? };
+        let Some(wanted) = xml::cors(&present, origins) else { return Ok(()) };
+        self.ask(Method::Put, "", CORS, wanted).await?.of("PutBucketCors").map(drop)
     }
 
     /// Deletes up to 1,000 objects. Returns whether there were any.

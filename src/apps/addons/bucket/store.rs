@@ -91,9 +91,33 @@ impl Store {
         self.s3(key).expire_after(spec.retention_days).await
     }
 
+    /// Lets pages of these origins read its answers.
+    ///
+    /// Only an owner may say so, and the project's key is none. So a bucket has a second key exactly while it has
+    /// such rules. That stays in Garage, and its name keeps [`Self::grant`] from ever choosing it.
+    pub(super) async fn allow(&self, bucket: &Bucket, origins: &[String]) -> Result<(), State> {
+        let name = format!("{} cors", self.name);
+        let known = match bucket.keys.iter().find(|grant| grant.name == name) {
+            Some(grant) => self.admin.key(&grant.access_key_id).await?,
+            None => None,
+        };
+        let key = match known {
+            Some(known) => known.key,
+            None if origins.is_empty() => return Ok(()),
+            None => {
+                let key = self.admin.create_key(&name).await?;
+                self.admin.entrust(bucket, &key.access_key_id).await?;
+                key
+            }
+        };
+        self.s3(&key).allow(origins).await?;
+        if origins.is_empty() { self.admin.delete_key(&key.access_key_id).await } else { Ok(()) }
+    }
+
     /// Keeps the objects, and lets no key at them until the next [`Self::grant`].
     pub(super) async fn close(&self) -> Result<(), State> {
         let Some(bucket) = self.find().await? else { return Ok(()) };
+        self.allow(&bucket, &[]).await?;
         for grant in self.own(&bucket) {
             self.admin.permit(&bucket, &grant.access_key_id, false).await?;
         }
@@ -103,6 +127,7 @@ impl Store {
     /// Deletes the keys, so that nobody writes any more, then objects, then the bucket. Returns whether it is gone.
     pub(super) async fn remove(&self) -> Result<bool, State> {
         let Some(bucket) = self.find().await? else { return Ok(true) };
+        self.allow(&bucket, &[]).await?;
         for grant in self.own(&bucket) {
             self.admin.delete_key(&grant.access_key_id).await?;
         }

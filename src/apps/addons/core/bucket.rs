@@ -1,8 +1,10 @@
 //! A bucket: its name in Garage, its key, and what its status says.
 
+pub mod browsers;
 pub mod xml;
 
 use bko_apps_core::api::{BucketStatus, ObjectBucket};
+use bko_apps_core::bindings::PUBLIC_ENDPOINT;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -84,16 +86,20 @@ pub fn publish(
     endpoint: &str,
 ) -> Result<(), State> {
     let name = name(pass.namespace, pass.name);
-    let keys = [
+    let public = browsers::endpoint(&bucket.spec, pass.config);
+    let mut keys = vec![
         ("AWS_ACCESS_KEY_ID", key.access_key_id.as_str()),
         ("AWS_SECRET_ACCESS_KEY", &key.secret_access_key),
         ("AWS_ENDPOINT_URL", endpoint),
         ("AWS_REGION", REGION),
         ("BUCKET", &name),
     ];
+    // No key is ever taken out of a Secret, so this one is emptied.
+    let was_public = pass.own_secret(&secret_name(bucket))?.is_some_and(|live| text(live, PUBLIC_ENDPOINT).is_some());
+    keys.extend(public.as_deref().or(was_public.then_some("")).map(|url| (PUBLIC_ENDPOINT, url)));
     pass.keep_secret(secret_name(bucket), "Opaque", &keys)?;
     (status.addon.endpoint, status.addon.credentials_secret) = (Some(endpoint.into()), Some(secret_name(bucket)));
-    status.bucket = Some(name);
+    (status.bucket, status.public_endpoint) = (Some(name), public);
     Ok(())
 }
 

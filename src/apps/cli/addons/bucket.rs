@@ -14,7 +14,7 @@ use crate::ops::addons::spec::Wanted;
 pub(in crate::cli) enum BucketVerb {
     /// Make a bucket, and wait until it is ready
     Create(Settings),
-    /// Change its quota, or how long it keeps objects
+    /// Change its quota, how long it keeps objects, or whether browsers use it
     Update(Settings),
     #[command(flatten)]
     Shared(SharedVerb),
@@ -30,6 +30,15 @@ pub(in crate::cli) struct Settings {
     /// Delete each object when it is so many days old
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     retention_days: Option<i32>,
+    /// Let the app's own pages use it, by presigned URLs; the app gets the public endpoint as a variable
+    #[arg(long)]
+    browsers: bool,
+    /// The same for the pages of these origins: self, *, or a scheme with a host; repeatable
+    #[arg(long, value_name = "ORIGIN")]
+    origin: Vec<String>,
+    /// Take both back
+    #[arg(long, conflicts_with_all = ["browsers", "origin"])]
+    no_browsers: bool,
     #[command(flatten)]
     wait: WaitArgs,
 }
@@ -42,7 +51,13 @@ fn bytes(text: &str) -> Result<i64, &'static str> {
 
 impl Settings {
     fn wanted(&self) -> Wanted {
-        wanted(json!({"maxBytes": self.quota, "retentionDays": self.retention_days}))
+        let mut wanted = wanted(json!({"maxBytes": self.quota, "retentionDays": self.retention_days}));
+        let has_origins = !self.origin.is_empty();
+        if self.browsers || has_origins || self.no_browsers {
+            wanted.spec.insert("browsers".into(), json!((!self.no_browsers).then_some(true)));
+            wanted.spec.insert("origins".into(), json!(has_origins.then_some(&self.origin)));
+        }
+        wanted
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) fn list(all: &[Resource]) -> String {
 
 pub(super) fn one(addon: &Resource) -> String {
     let PostgresStatus { provider, version, last_good_backup, .. } = addon.status_as();
-    let BucketStatus { bucket, bytes: size, objects, .. } = addon.status_as();
+    let BucketStatus { bucket, bytes: size, objects, public_endpoint, origins, .. } = addon.status_as();
     let settings = Vec::from_iter(addon.spec.iter().map(|(key, value)| format!("{key}: {}", text(value))));
     let variables = match addon.attached {
         true => addon.variables.join(", "),
@@ -61,6 +61,8 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Version", version),
         ("Endpoint", addon.endpoint.clone()),
         ("Bucket", bucket),
+        ("Browsers", public_endpoint),
+        ("Origins", (!origins.is_empty()).then(|| origins.join(", "))),
         ("Holds", size.zip(objects).map(|(size, objects)| format!("{} in {objects} objects", bytes(size)))),
         ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
         ("Restored", origin(addon)),

@@ -181,6 +181,12 @@ pub struct ObjectBucketSpec {
     /// The most that it may hold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_bytes: Option<i64>,
+    /// Whether browsers use it, by presigned URLs. Its app then gets the public endpoint, and it gets rules for CORS.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub browsers: bool,
+    /// The origins of the pages that may, up to 32. `self`, the default, stands for the app's own, and `*` for any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub origins: Vec<String>,
     /// Whether old versions are kept. Garage cannot do that, so it is refused.
     #[serde(default, skip_serializing_if = "is_default")]
     pub versioning: bool,
@@ -208,6 +214,12 @@ pub struct BucketStatus {
     /// When those two were last found changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub measured_at: Option<Time>,
+    /// Where browsers reach it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub public_endpoint: Option<String>,
+    /// The origins that its rules for CORS allow.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub origins: Vec<String>,
 }
 
 /// The state of an add-on.

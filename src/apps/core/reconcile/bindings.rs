@@ -13,7 +13,7 @@ use serde_json::json;
 use super::Question;
 use super::context::{POLL_INTERVAL, Pass, State, Step, ask, hash, label};
 use crate::api::{AppPhase, Basis, Binding, READY, annotation};
-use crate::bindings::{Addon, AddonKind};
+use crate::bindings::{Addon, AddonKind, PUBLIC_ENDPOINT};
 use crate::project;
 
 type Values = BTreeMap<String, ByteString>;
@@ -115,7 +115,9 @@ fn settled(pass: &Pass<'_>, binding: &Binding) -> Option<Values> {
 fn stored(pass: &Pass<'_>, binding: &Binding) -> Option<Values> {
     let secret = addon(pass, binding)?.status.credentials_secret.as_ref()?;
     let value = |start, key| Some(ByteString(format!("{start}{}", pass.secret_text(secret, key)?).into_bytes()));
-    binding.sources().into_iter().map(|(name, start, key)| Some((name, value(start, key)?))).collect()
+    let public = binding.public_variable().zip(value("", PUBLIC_ENDPOINT).filter(|url| !url.0.is_empty()));
+    let always = binding.sources().into_iter().map(|(name, start, key)| Some((name, value(start, key)?)));
+    always.chain(public.map(Some)).collect()
 }
 
 /// As the live release has them, or a later one.
@@ -125,7 +127,10 @@ fn released(pass: &Pass<'_>, binding: &Binding) -> Option<Values> {
     let secret =
         recent.filter(|spec| spec.bindings.contains(binding)).find_map(|spec| pass.secret(&spec.env_secret))?;
     let data = secret.data.as_ref()?;
-    binding.variables().into_iter().map(|name| Some((name.clone(), data.get(&name)?.clone()))).collect()
+    // A config var may have that name.
+    let bound = secret.metadata.annotations.as_ref().and_then(|all| all.get(annotation::BOUND_VARS));
+    let public = binding.public_variable().filter(|name| bound.is_some_and(|all| all.split(',').any(|it| it == name)));
+    binding.variables().into_iter().chain(public).map(|name| Some((name.clone(), data.get(&name)?.clone()))).collect()
 }
 
 pub(super) fn why_not_ready(addon: &Addon) -> &str {

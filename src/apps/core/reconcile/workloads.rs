@@ -97,8 +97,8 @@ fn route(pass: &mut Pass<'_>, objects: &mut Vec<Value>) -> Step<Option<Problem>>
     let own = project::host(pass.name, pass.config);
     if routing.mode == RoutingMode::Edge {
         let port = Some(pass.config.edge.https_port).filter(|port| *port != 443).map(|port| format!(":{port}"));
-        pass.status.url =
-            (pass.name != edge::CONSOLE_LABEL).then(|| format!("https://{own}{}", port.unwrap_or_default()));
+        let is_taken = pass.name == edge::CONSOLE_LABEL || pass.config.bucket_host() == Some(own.as_str());
+        pass.status.url = (!is_taken).then(|| format!("https://{own}{}", port.unwrap_or_default()));
         return Ok(None);
     }
     let mut hosts: Vec<String> =

@@ -1,6 +1,7 @@
 //! Makes an add-on, or changes it. A URL goes in and never comes out, not in errors either. Shell.
 
 use bko_api::Reason;
+use bko_apps_addons_core::bucket::browsers;
 use bko_apps_addons_core::dump::job::{BACKUP_URL, CA};
 use bko_apps_addons_core::postgres::Provider;
 use bko_apps_addons_core::{names, postgres, redis};
@@ -140,7 +141,8 @@ fn merge(into: &mut Value, change: &Value) {
 fn check(kind: AddonKind, spec: &Value, config: Option<&Config>) -> Result<(), String> {
     // A kind does not write these defaults back, so they would look unknown.
     let is_default = |name: &str, value: &Value| match (kind, name) {
-        (AddonKind::Redis, "persistent") | (AddonKind::ObjectBucket, "versioning") => *value == false,
+        (AddonKind::Redis, "persistent") | (AddonKind::ObjectBucket, "versioning" | "browsers") => *value == false,
+        (AddonKind::ObjectBucket, "origins") => *value == json!([]),
         (AddonKind::ObjectBucket, "deletionPolicy") => *value == "Retain",
         _ => false,
     };
@@ -155,7 +157,7 @@ fn check(kind: AddonKind, spec: &Value, config: Option<&Config>) -> Result<(), S
         AddonKind::ObjectBucket => strict::read(&said).and_then(|spec: ObjectBucketSpec| match spec.max_bytes {
             // So small a number is one that lacks its unit.
             Some(..1024) => Err("maxBytes: want at least 1024; 10 GiB are 10737418240".into()),
-            _ => Ok(None),
+            _ => browsers::check(&spec).map(|()| config.and_then(|it| browsers::unserved(&spec, it))),
         }),
     };
     fault?.map_or(Ok(()), |state| Err(state.message))
@@ -209,6 +211,13 @@ mod tests {
     fn a_quota_without_its_unit_is_refused() {
         let checked = |bytes: i64| check(AddonKind::ObjectBucket, &json!({"maxBytes": bytes}), None);
         assert!(checked(10).unwrap_err().starts_with("maxBytes: want at least") && checked(1024).is_ok());
+    }
+
+    #[test]
+    fn browsers_are_refused_where_the_installation_has_no_host_for_them() {
+        let checked = |spec: Value| check(AddonKind::ObjectBucket, &spec, Some(&Config::default()));
+        assert!(checked(json!({"browsers": true})).unwrap_err().contains("--set apps.buckets.host="));
+        assert_eq!(checked(json!({"browsers": false, "origins": []})), Ok(()));
     }
 
     #[test]

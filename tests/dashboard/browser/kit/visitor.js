@@ -19,7 +19,8 @@ export const checked = new Set();
 
 let browser;
 
-async function launch() {
+/** Starts a Chromium that reaches only loopback and the hosts that the test has given. */
+export async function launch() {
   // Playwright's own flags switch the background network off. With these, only the test's own names lead anywhere.
   const own = Object.entries(given.hosts ?? {}).map(([name, address]) => `MAP ${name} ${address}`);
   const rules = [...own, "MAP * ~NOTFOUND", "EXCLUDE 127.0.*"].join(", ");

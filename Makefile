@@ -124,8 +124,12 @@ fuzz-briefly:
 	@$(MAKE) bench-gateway FLAGS=--quick
 
 part-ordinary-apps: compiled
-	@$(call TIMED,base images) tests/tools/install.sh bases
 	@$(RUN_PART)
+
+.PHONY: base-images
+part-ordinary-apps part-soak-apps: base-images
+base-images:
+	@$(call TIMED,base images) tests/tools/install.sh bases
 
 part-nodes: compiled
 	@$(call TIMED,CSI) tests/tools/install.sh csi

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # install.sh sets $bin
-# Read by install.sh: stand-ins for the images node:slim, python:slim and nginx:stable.
+# Read by install.sh: stand-ins for the images node:slim, python:slim and nginx:stable, and images with
+# Django and socket.io on top of them.
 # Their programs are this machine's. Their users, entrypoints and ports are those of the stock images.
 
 search_path='"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"'
@@ -38,7 +39,7 @@ debian_into() {
     user_into "$root" nobody 65534 /nonexistent
 }
 
-node_base() {
+node_into() {
     local root=$1 module
     programs_into "$root" /usr/bin/node
     ln -s ../../bin/node "$root/usr/local/bin/node"
@@ -46,6 +47,11 @@ node_base() {
     for module in /usr/share/nodejs/{acorn,acorn-walk,cjs-module-lexer,minimatch,undici}; do
         [ ! -e "$module" ] || cp -rL --parents "$module" "$root"
     done
+}
+
+node_base() {
+    local root=$1
+    node_into "$root"
     user_into "$root" node 1000 /home/node
     install -d -o 1000 -g 1000 "$root/home/node"
     install /dev/stdin "$root/usr/local/bin/docker-entrypoint.sh" <<'SCRIPT'
@@ -58,14 +64,43 @@ SCRIPT
         "{\"Env\":[$search_path], \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"node\"]}"
 }
 
-python_base() {
+socketio_base() {
+    node_into "$1"
+    cp -r --no-preserve=mode "${bin%/bin}/socketio/node_modules" "$1/"
+    archive "$bin/socketio.tar" bko.test/socketio:1 "$1" "{\"User\":\"1000\", \"Env\":[$search_path], \"Cmd\":[\"node\"]}"
+}
+
+python_into() {
     local root=$1 library
     programs_into "$root" /usr/bin/python3
     ln -s ../../bin/python3 "$root/usr/local/bin/python"
     library=$(/usr/bin/python3 -c 'import os; print(os.path.dirname(os.__file__))')
     tar --create --directory / --exclude={__pycache__,'config-*',distutils,ensurepip,lib2to3,pydoc_data,test} \
         "${library#/}" | tar --extract --directory "$root"
-    archive "$bin/python-base.tar" bko.test/python:slim "$root" "{\"Env\":[$search_path], \"Cmd\":[\"python3\"]}"
+}
+
+python_base() {
+    python_into "$1"
+    archive "$bin/python-base.tar" bko.test/python:slim "$1" "{\"Env\":[$search_path], \"Cmd\":[\"python3\"]}"
+}
+
+# What `pip install` would add in a build, without the translations.
+django_base() {
+    local root=$1 packages=$1/opt/python
+    python_into "$root"
+    libraries_into "$root" "$root"/usr/lib/python3*/lib-dynload/_{ctypes,decimal,hashlib,sqlite3,ssl,uuid}.*.so
+    # The wheel of psycopg brings all other libraries that it needs.
+    libraries_into "$root" "${bin%/bin}"/django/psycopg_binary/*.so
+    rm -rf "${root:?}${bin%/bin}"
+    cp -rL --parents /usr/share/zoneinfo/{UTC,Etc/UTC} "$root"
+    mkdir "$root/opt"
+    cp -r --no-preserve=mode "${bin%/bin}/django" "$packages"
+    find "$packages/django" -type d -regex '.*/locale/[^/]*' ! -name en -prune -exec rm -r {} +
+    sed '1c#!/usr/bin/python3' "$packages/bin/gunicorn" | install /dev/stdin "$root/usr/local/bin/gunicorn"
+    # An archive has no times by which bytecode could be checked.
+    /usr/bin/python3 -m compileall -qq --invalidation-mode unchecked-hash -s "$root" "$packages" "$root"/usr/lib/python3*
+    archive "$bin/django.tar" bko.test/django:5 "$root" \
+        "{\"Env\":[$search_path, \"PYTHONPATH=/opt/python\"], \"Cmd\":[\"python3\"]}"
 }
 
 # Its master process is root: it gives folders to the user of its workers, and becomes that user.
@@ -98,7 +133,7 @@ base_images() {
     scratch=$(mktemp -d)
     trap 'rm -rf "$scratch"' EXIT
     local image
-    for image in node python nginx; do
+    for image in node python nginx django socketio; do
         say "making the base image of $image"
         debian_into "$scratch/$image"
         "${image}_base" "$scratch/$image"

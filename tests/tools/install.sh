@@ -17,7 +17,7 @@
 #   node        what a farm on a node needs
 #   apps        the same, and what apps need: Traefik, Pebble, PostgreSQL, Valkey, Garage and Prometheus
 #   test        what `make test` needs: the same, an S3 server, and a few programs that judge our output
-#   bases       stand-ins for the base images of Node, Python and nginx
+#   bases       stand-ins for the base images of Node, Python and nginx, and images with Django and socket.io
 #   csi         the snapshot controller, the CSI sidecars and the tests' own driver
 #   flux        two controllers of Flux
 #   kubernetes  the newest Kubernetes and etcd, into a folder of that name beside bin
@@ -51,12 +51,12 @@ logged() { # COMMAND…: shows its output only when it fails
 
 # What is wanted of each package, so that machines without dpkg can be told too.
 packages() {
-    [[ $mode != all && $mode != lint && $mode != test ]] || command -v micromamba >/dev/null || printf '%s\n' 'nodejs node' 'npm npm'
+    [[ $mode != all && $mode != lint && $mode != test && $mode != bases ]] || command -v micromamba >/dev/null || printf '%s\n' 'nodejs node' 'npm npm'
     [ "$mode" != ci ] || { echo rsync rsync; return; }
     [ "$mode" != csi ] || { echo xfsprogs mkfs.xfs; return; }
     [ "$mode" != lint ] || { printf '%s\n' 'shellcheck shellcheck' 'python3-venv python3'; return; }
     [ "$mode" != bases ] || {
-        printf '%s\n' 'nodejs /usr/bin/node' 'python3 /usr/bin/python3' \
+        printf '%s\n' 'nodejs /usr/bin/node' 'python3 /usr/bin/python3' 'python3-venv python3' \
             'nginx-light /usr/sbin/nginx' 'passwd /usr/sbin/useradd'
         return
     }
@@ -555,15 +555,30 @@ nodejs() {
     ln -sf "$(node --print process.execPath)" "$folder/node"
 }
 
-dashboard_packages() {
-    local folder=${bin%/bin}/dashboard files=("$here"/../dashboard/package{,-lock}.json) stamp
+npm_packages() { # FOLDER of tests: installs into one of its name beside bin
+    local folder=${bin%/bin}/${1##*/} files=("$here/../$1"/package{,-lock}.json) stamp
     nodejs
     stamp=$folder/node_modules/.$(key "${files[@]}")
     [ ! -e "$stamp" ] || return 0
-    say "installing the packages of tests/dashboard"
+    say "installing the packages of tests/$1"
+    mkdir -p "$folder"
     cp "${files[@]}" "$folder/"
     (cd "$folder" && logged npm ci --ignore-scripts --no-audit --no-fund --no-update-notifier) ||
-        fail "the packages of tests/dashboard could not be installed" "see above"
+        fail "the packages of tests/$1 could not be installed" "see above"
+    touch "$stamp"
+}
+
+# For the Python that the image gets.
+django_packages() {
+    local folder=${bin%/bin}/django pins=$here/django/requirements.txt stamp
+    stamp=$folder/.$(key "$pins" /usr/bin/python3)
+    [ ! -e "$stamp" ] || return 0
+    say "installing Django"
+    rm -rf "$folder" "$folder.venv"
+    { logged /usr/bin/python3 -m venv "$folder.venv" &&
+        logged "$folder.venv/bin/pip" install --no-deps --no-compile --only-binary :all: --target "$folder" -r "$pins"; } ||
+        fail "the packages of $pins could not be installed" "see above; Debian has venv in python3-venv"
+    rm -rf "$folder.venv"
     touch "$stamp"
 }
 
@@ -603,11 +618,17 @@ flock -n 9 || { say "another run is busy, waiting"; flock 9; }
 : >"$log"
 node=(kubernetes etcd coredns buildkit buildx rootlesskit)
 case $mode in
-lint) debian_packages; cargo_deny; from_pypi ruff 0.17.8; from_pypi mypy 2.5.0; dashboard_packages; exit ;;
+lint) debian_packages; cargo_deny; from_pypi ruff 0.17.8; from_pypi mypy 2.5.0; npm_packages dashboard; exit ;;
 sbom) cargo_cyclonedx; exit ;;
 ci) debian_packages; exit ;;
 host) debian_packages; programs buildkit buildx rootlesskit; exit ;;
-bases) debian_packages; made_as_root base-images "$here/bases.sh"; exit ;;
+bases)
+    debian_packages
+    django_packages
+    npm_packages tools/socketio
+    made_as_root base-images "$here"/{bases.sh,django/requirements.txt,socketio/package-lock.json}
+    exit
+    ;;
 csi) debian_packages; programs csi; exit ;;
 flux) programs {source,kustomize}-controller; exit ;;
 kubernetes)
@@ -631,7 +652,7 @@ all)
     from_pypi openapi-python-client 0.29.1
     lineage_schemas
     cargo_deny
-    dashboard_packages
+    npm_packages dashboard
     github_openapi
     ;;
 *) fail "nothing is called \"$mode\"" "the head of $0 has the names" ;;

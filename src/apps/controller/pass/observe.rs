@@ -108,6 +108,12 @@ impl Pass<'_> {
                 }
             }
             Question::Root => answers.root = Some(root::offer(&context.requests, &self.key.namespace).await?),
+            #[expect(clippy::disallowed_methods, reason = "a generated secret must not follow from anything stored")]
+            Question::Random => {
+                let mut bytes = [0; 32];
+                // Without an answer the pass fails, and is tried again.
+                answers.random = getrandom::fill(&mut bytes).ok().map(|()| bytes);
+            }
             Question::Turn => answers.turn = Some(context.admitted().contains(&self.key.namespace)),
             Question::Standby(until) => {
                 let (tickets, cap) = (context.caches.builds.all(), self.settings.config.max_builds);

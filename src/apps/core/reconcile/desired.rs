@@ -10,10 +10,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
 use super::bindings::{self, Bound};
+use super::config_vars::{self, Missing};
 use super::context::{Pass, State, Step, hash};
 use super::environment::{self, Environment, Variables};
 use super::images::{self, Answer, Origin};
-use super::{Write, identity, openness, quota, rollout, sizes, volumes};
+use super::{
+    Write, default_env, health_checks, identity, openness, quota, rollout, schedules, sizes, source_file, volumes,
+};
 use crate::api::{Basis, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
 use crate::quantity::seconds;
 use crate::validate::{self, Past, Problem};
@@ -26,12 +29,18 @@ const CONSENT_SECONDS: u64 = 60;
 pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let config = environment::config_vars(pass);
     let wanted = Environment::wanted(pass, &config);
-    let checked = validate::spec(&pass.app.spec, pass.config).and_then(|()| wanted.check());
+    let checked = validate::spec(&pass.app.spec, pass.config)
+        .and_then(|()| schedules::check(pass, &pass.app.spec))
+        .and_then(|()| wanted.check());
     if let Err(problem) = checked.and_then(|()| openness::check_first(pass)) {
         return Ok(Some(problem.into()));
     }
     let latest = pass.releases.last().copied().map(|release| &release.spec);
     let mut basis = basis(pass, &config, latest.map(|spec| spec.basis.image.clone()).unwrap_or_default());
+    if let Some(missing) = config_vars::missing(pass, &wanted) {
+        return without_config(pass, basis, missing).map(Some);
+    }
+    config_vars::generate(pass, &wanted)?;
     let origin = match images::answer(pass)? {
         Answer::Waiting(state) => return Ok(Some(state)),
         Answer::Released => None,
@@ -59,6 +68,22 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
             without_image(pass, Basis { image, ..basis }, problem.into())?
         }
     }))
+}
+
+/// The request stays open, so that setting the variables alone lets it go on.
+fn without_config(pass: &mut Pass<'_>, basis: Basis, Missing { mut state, are_in_use }: Missing) -> Step<State> {
+    // Only a build can tell whether the next file needs them too.
+    if source_file::folder(pass, false).is_some() {
+        match images::answer(pass)? {
+            Answer::Waiting(building) => return Ok(building),
+            Answer::Failed(_, failure) => state = failure,
+            Answer::Ready(..) | Answer::Released => {}
+        }
+    }
+    match pass.releases.last().filter(|_| !are_in_use).map(|old| old.spec.basis.env.clone()) {
+        Some(env) => without_image(pass, Basis { env, ..basis }, state),
+        None => Ok(state),
+    }
 }
 
 /// `state` tells why the image that is asked for cannot run.
@@ -104,10 +129,11 @@ fn in_spite_of_failure(pass: &Pass<'_>, basis: Basis, bound: Bound) -> Result<Op
 
 /// The hashes of the App with these config vars, but for its bindings.
 pub(super) fn basis(pass: &Pass<'_>, config: &Variables, image: String) -> Basis {
+    let (globals, env) = (hash(&json!(environment::globals(pass))), hash(&json!(pass.app.spec.env)));
     Basis {
         image,
         processes: sizes::basis(pass),
-        env: format!("{}/{}", hash(&json!(environment::globals(pass))), hash(&json!(pass.app.spec.env))),
+        env: format!("{globals}/{env}{}", default_env::basis(pass)),
         config: environment::keyed(pass, &json!(config)),
         bindings: String::new(),
         restart: pass.annotation(annotation::RESTARTED_AT).to_owned(),
@@ -125,7 +151,10 @@ fn next(
     let old = pass.releases.last().map(|release| release.spec.clone()).unwrap_or_default();
     let is_deploy = basis.image != old.basis.image;
     let past = past(pass);
-    let resolve = |image| past.resolve(&settings(pass, image, past), image, pass.config);
+    let resolve = |image| {
+        let all = past.resolve(&settings(pass, image, past), image, pass.config);
+        all.map(|all| health_checks::with_host(pass, schedules::with_timeouts(pass, all)))
+    };
     // An image that the App asks for is always held against its processes, so that `scale` with a typo is told.
     let resolved = origin.as_ref().map(|origin| resolve(&origin.image)).transpose()?;
     let is_resize = basis.image == images::rolled_back(pass) || sizes::are_requested(&basis, &old.basis);
@@ -144,6 +173,7 @@ fn next(
     let is_lost = || (is_restart || new.processes != old.processes) && Environment::find(pass, &old.env_hash).is_none();
     if is_deploy || new.basis.env != old.basis.env || is_lost() {
         new.env_hash = wanted.clone().with_bound(pass, &bound.values).hash(pass);
+        new.default_env = default_env::asked(pass);
     } else if new.basis.config != old.basis.config || bindings::differ(&new.basis, &old.basis) {
         new.env_hash = Environment::following(pass, &old.env_hash).with_bound(pass, &bound.values).hash(pass);
     }
@@ -152,7 +182,7 @@ fn next(
         Reason::Deploy
     } else if new.processes != old.processes {
         Reason::Resize
-    } else if new.env_hash == old.env_hash {
+    } else if new.env_hash == old.env_hash && !default_env::differ(&new.default_env, &old.default_env) {
         return Ok(None);
     } else {
         reason_of_variables(&new.basis, &old.basis)
@@ -221,6 +251,7 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
         subject: said(annotation::SUBJECT).or(has_new_credentials(pass, &spec).then(|| "New credentials".into())),
         ..spec
     };
+    let spec = ReleaseSpec { default_env: default_env::resolve(pass, &spec), ..spec };
     let metadata = render::labelled(pass.metadata(project::release(pass.name, number)), label::RELEASE, number);
     pass.write(Write::create(&Release { metadata, spec, status: None }));
     rollout::preparing(number)

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use bko_base::mask::Masker;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
-use super::bindings;
 use super::context::Pass;
-use crate::api::{Release, annotation, label};
+use super::{Write, bindings};
+use crate::api::{Binding, Release, annotation, label};
 use crate::validate::{self, Problem};
 use crate::{project, render};
 
@@ -27,6 +28,20 @@ pub(super) struct Environment {
 /// The config vars as they are now.
 pub(super) fn config_vars(pass: &Pass<'_>) -> Variables {
     pass.secret(&project::config_secret(pass.name)).and_then(|secret| secret.data.clone()).unwrap_or_default()
+}
+
+/// The Secret that holds them, or one to create.
+pub(super) fn config_secret(pass: &Pass<'_>) -> Secret {
+    let name = project::config_secret(pass.name);
+    pass.secret(&name).cloned().unwrap_or_else(|| {
+        // Config vars outlive their App.
+        Secret { metadata: ObjectMeta { owner_references: None, ..pass.metadata(name) }, ..Secret::default() }
+    })
+}
+
+/// The write of that Secret, once it is changed.
+pub(super) fn store(secret: &Secret) -> Write {
+    if secret.metadata.resource_version.is_some() { Write::update(secret) } else { Write::create(secret) }
 }
 
 pub(super) fn globals(pass: &Pass<'_>) -> Variables {
@@ -89,15 +104,24 @@ impl Environment {
 
     /// The environment with this hash: that of any release, the wanted one, or one that follows a release's.
     pub(super) fn find(pass: &Pass<'_>, hash: &str) -> Option<Self> {
+        let release = pass.releases.iter().find(|release| release.spec.env_hash == hash);
+        Self::find_bound(pass, hash, release.map_or(&[][..], |release| &release.spec.bindings))
+    }
+
+    /// The same for a release with these bindings, which need not exist yet.
+    pub(super) fn find_bound(pass: &Pass<'_>, hash: &str, bound: &[Binding]) -> Option<Self> {
         let same = pass.releases.iter().filter(|release| release.spec.env_hash == hash);
         let kept = same.filter_map(|release| pass.secret(&release.spec.env_secret)).map(Self::of);
         let all = pass.releases.iter().rev().filter_map(|release| pass.secret(&release.spec.env_secret));
         let following = all.map(Self::of).flat_map(|old| [old.clone().with_config(pass), old]);
-        let release = pass.releases.iter().find(|release| release.spec.env_hash == hash);
-        let values = bindings::candidates(pass, release.map_or(&[][..], |release| &release.spec.bindings));
+        let values = bindings::candidates(pass, bound);
         let unbound = [Self::wanted(pass, &config_vars(pass))].into_iter().chain(following);
         let made = unbound.flat_map(|base| values.iter().map(move |values| base.clone().with_bound(pass, values)));
         kept.chain(made).find(|found| found.hash(pass) == hash)
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&[u8]> {
+        self.all.get(name).map(|value| value.0.as_slice())
     }
 
     pub(super) fn hash(&self, pass: &Pass<'_>) -> String {

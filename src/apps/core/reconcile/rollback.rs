@@ -1,13 +1,11 @@
 //! A rollback is a new release with the content of an old one, and the present credentials of its add-ons.
 
 use k8s_openapi::api::core::v1::Secret;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::context::{Pass, State, Step, Stop};
 use super::environment::{self, Environment, Variables};
-use super::{Unavailable, Write, bindings, desired, images, openness, quota, status, volumes};
+use super::{Unavailable, bindings, config_vars, desired, images, openness, quota, status, volumes};
 use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, annotation};
-use crate::project;
 
 /// Answers the annotation, if it is new. Returns what goes on for it.
 pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
@@ -43,7 +41,8 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
         Err(state) => return refuse(pass, request, format!("v{number} cannot run: {}", state.message)),
     };
     // Else the next `config set` would bring back the values that are left behind here.
-    let config = environment.config_vars(pass);
+    let mut config = environment.config_vars(pass);
+    config_vars::keep_needed(pass, &mut config);
     restore(pass, &config);
     let basis = desired::basis(pass, &config, images::rolled_back(pass));
     let basis = Basis { rollback: request.to_owned(), bindings: bound.basis, ..basis };
@@ -90,13 +89,5 @@ fn restore(pass: &mut Pass<'_>, config: &Variables) {
     // The Secret was read after the App. This fails if the request has been answered meanwhile, and so the config
     // vars that were set since then stay.
     pass.write(status::write(pass.app, pass.app.status.clone().unwrap_or_default()));
-    let (name, data) = (project::config_secret(pass.name), Some(config.clone()));
-    pass.write(match pass.secret(&name) {
-        Some(live) => Write::update(&Secret { data, ..live.clone() }),
-        None => {
-            // Config vars outlive their App.
-            let metadata = ObjectMeta { owner_references: None, ..pass.metadata(name) };
-            Write::create(&Secret { metadata, data, ..Secret::default() })
-        }
-    });
+    pass.write(environment::store(&Secret { data: Some(config.clone()), ..environment::config_secret(pass) }));
 }

@@ -8,7 +8,7 @@ use crate::settings_file::parse;
 use crate::settings_file::source::{Following, SourceFile};
 
 /// An app that runs, after a deploy whose build has read this file.
-fn after(spec: Value, following: Following, file: &str) -> World {
+pub(super) fn after(spec: Value, following: Following, file: &str) -> World {
     let mut world = World::running(spec);
     world.edit(json!({"image": null, "source": {"blob": {"sha256": "a".repeat(64)}}}));
     let app = &mut world.observed.app;
@@ -28,7 +28,7 @@ fn after(spec: Value, following: Following, file: &str) -> World {
     world
 }
 
-fn by(may_set_access: bool) -> Following {
+pub(super) fn by(may_set_access: bool) -> Following {
     Following { deploy: "1".into(), may_set_access, ..Following::default() }
 }
 

@@ -1,0 +1,104 @@
+//! The config vars that an App needs: those that are generated, and those that a release waits for.
+//!
+//! The controller sees to both, so they hold however the App was written.
+
+use std::collections::BTreeMap;
+
+use bko_base::printable;
+use k8s_openapi::ByteString;
+use kube_core::ResourceExt as _;
+
+use super::context::{Pass, State, Step, Stop, ask};
+use super::environment::{self, Environment, Variables};
+use super::{Question, images};
+use crate::api::{AppPhase, annotation};
+use crate::project;
+use crate::validate::config_vars::names;
+
+/// So many names fit into a status, and so many descriptions beside them.
+const NAMED: usize = 25;
+const DESCRIBED: usize = 6;
+
+/// Variables that the App needs, and that nothing gives it.
+pub(super) struct Missing {
+    /// Names them, and the command that sets them.
+    pub(super) state: State,
+    /// Whether the latest release has one of them, which the next would take away.
+    pub(super) are_in_use: bool,
+}
+
+fn is_bound(pass: &Pass<'_>, name: &str) -> bool {
+    let mut all =
+        pass.app.spec.bindings.iter().flat_map(|one| one.variables().into_iter().chain(one.public_variable()));
+    all.any(|bound| bound == name)
+}
+
+/// An empty value is what a sample `.env` leaves behind, and does not count.
+fn is_set(pass: &Pass<'_>, wanted: &Environment, name: &str) -> bool {
+    wanted.get(name).is_some_and(|value| !value.is_empty()) || is_bound(pass, name)
+}
+
+pub(super) fn missing(pass: &Pass<'_>, wanted: &Environment) -> Option<Missing> {
+    let (needs, mut lacking) = (&pass.app.spec.config, BTreeMap::<&str, Option<String>>::new());
+    let exists = |name: &str| wanted.get(name).is_some() || is_bound(pass, name);
+    for (name, need) in needs {
+        if need.required && !is_set(pass, wanted, name) {
+            lacking.insert(name, need.description.as_ref().map(|text| printable::line(text, 100)));
+        }
+        for part in need.from.iter().filter(|_| !exists(name)).flat_map(|from| names(from)).filter(|it| !exists(it)) {
+            lacking.entry(part).or_insert_with(|| Some(format!("{name} is made of it")));
+        }
+    }
+    lacking.retain(|name, _| !needs.get(*name).is_some_and(|need| need.generate));
+    let latest = pass.releases.last().filter(|_| !lacking.is_empty()).map(|release| &release.spec);
+    let given = latest.and_then(|spec| Environment::find(pass, &spec.env_hash));
+    let is_in_use = |name: &str| given.as_ref().and_then(|all| all.get(name)).is_some_and(|value| !value.is_empty());
+    // A rollback has left behind the deploy that needs more.
+    if latest.is_some_and(|spec| spec.basis.image == images::rolled_back(pass)) {
+        lacking.retain(|name, _| is_in_use(name));
+    }
+    let are_in_use = lacking.keys().any(|name| is_in_use(name));
+    (!lacking.is_empty()).then(|| Missing { state: refusal(pass.name, &lacking), are_in_use })
+}
+
+fn refusal(app: &str, lacking: &BTreeMap<&str, Option<String>>) -> State {
+    let described = |(name, about): (&&str, &Option<String>)| match about {
+        Some(about) if lacking.len() <= DESCRIBED => format!("{name} ({about})"),
+        _ => (*name).to_owned(),
+    };
+    let mut list = Vec::from_iter(lacking.iter().take(NAMED).map(described));
+    list.extend((lacking.len() > NAMED).then(|| format!("and {} more", lacking.len() - NAMED)));
+    let message = format!("the app needs config vars that are not set: {}", list.join(", "));
+    let pairs = Vec::from_iter(lacking.keys().take(NAMED).map(|name| format!("{name}=VALUE"))).join(" ");
+    let hint = format!("run `bko-install app config set {pairs} -a {app}`; the deploy then goes on by itself");
+    State { hint: Some(hint), ..State::new(AppPhase::Failed, "MissingConfig", message) }
+}
+
+/// Ends the pass if it makes any. The write fails when somebody has changed the config vars meanwhile, so it never
+/// replaces a value.
+pub(super) fn generate(pass: &Pass<'_>, wanted: &Environment) -> Step {
+    let needs = pass.app.spec.config.iter().filter(|(name, need)| need.generate && !is_set(pass, wanted, name));
+    let new = Vec::from_iter(needs.map(|(name, _)| name.as_str()));
+    if new.is_empty() {
+        return Ok(());
+    }
+    let Some(seed) = &pass.observed.answers.random else { return ask(Question::Random) };
+    let mut secret = environment::config_secret(pass);
+    let made = new.iter().map(|name| ((*name).to_owned(), ByteString(project::keyed(seed, name).into_bytes())));
+    secret.data.get_or_insert_default().extend(made);
+    // They speak of the change before this one.
+    let marks = secret.annotations_mut();
+    marks.retain(|key, _| ![annotation::ACTOR, annotation::RELEASE_NOTE].contains(&key.as_str()));
+    marks.insert(annotation::SUBJECT.into(), printable::line(&format!("Generate {}", new.join(", ")), 200));
+    Err(Stop::Change(vec![environment::store(&secret)]))
+}
+
+/// Adds those that the App needs to the config vars of an older release. Otherwise a rollback would lose a generated
+/// key, and all that is encrypted with it.
+pub(super) fn keep_needed(pass: &Pass<'_>, config: &mut Variables) {
+    for (name, value) in environment::config_vars(pass) {
+        if pass.app.spec.config.contains_key(&name) {
+            config.entry(name).or_insert(value);
+        }
+    }
+}

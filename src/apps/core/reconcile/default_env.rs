@@ -1,0 +1,99 @@
+//! The variables of `compatibility` and of `from`. A release holds them resolved, so its pods never change.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+
+use super::context::{Pass, hash};
+use super::environment::{self, Environment};
+use crate::api::{Compatibility, DefaultEnv, Process, ReleaseSpec};
+use crate::config::RoutingMode;
+use crate::project;
+use crate::validate::WEB;
+use crate::validate::config_vars::{Part, parts};
+
+/// What one worker of a server is taken to need, in MiB, as by Heroku's buildpack for Node.js. That for Python takes
+/// half as much, but here an instance that outgrows its memory is killed, and does not swap.
+const WEB_MEMORY: i128 = 512;
+
+type Values = BTreeMap<String, String>;
+
+/// What the App asks for, without the values.
+pub(super) fn asked(pass: &Pass<'_>) -> DefaultEnv {
+    let spec = &pass.app.spec;
+    let from = spec.config.iter().filter_map(|(name, need)| Some((name.clone(), need.from.clone()?))).collect();
+    DefaultEnv { compatibility: spec.compatibility, from, ..DefaultEnv::default() }
+}
+
+/// Whether they ask for different things.
+pub(super) fn differ(one: &DefaultEnv, other: &DefaultEnv) -> bool {
+    (one.compatibility, &one.from) != (other.compatibility, &other.from)
+}
+
+/// The end of `basis.env`. It is empty for an App that asks for none, as it is in stored releases.
+pub(super) fn basis(pass: &Pass<'_>) -> String {
+    let asked = asked(pass);
+    if asked == DefaultEnv::default() { String::new() } else { format!("/{}", hash(&json!(asked))) }
+}
+
+/// What a new release asks for, with the values. A container's own variables win over those of a Secret, so the names
+/// that the release's environment has are left out.
+pub(super) fn resolve(pass: &Pass<'_>, spec: &ReleaseSpec) -> DefaultEnv {
+    let DefaultEnv { compatibility, from, .. } = spec.default_env.clone();
+    if compatibility.is_none() && from.is_empty() {
+        return DefaultEnv::default();
+    }
+    let own = Environment::find_bound(pass, &spec.env_hash, &spec.bindings);
+    let own = own.unwrap_or_else(|| Environment::wanted(pass, &environment::config_vars(pass)));
+    let (mut shared, mut processes) = (Values::new(), BTreeMap::new());
+    if compatibility == Some(Compatibility::Heroku) {
+        let given = own.get("WEB_MEMORY").and_then(|value| str::from_utf8(value).ok()?.parse::<i128>().ok());
+        let web_memory = given.filter(|size| *size > 0).unwrap_or(WEB_MEMORY);
+        let run = spec.processes.get(WEB).or(spec.processes.values().next()).map(|like| ("run", like));
+        let all = spec.processes.iter().map(|(name, process)| (name.as_str(), process)).chain(run);
+        processes.extend(all.map(|(name, process)| (name.to_owned(), of_dyno(name, process, web_memory))));
+        shared = of_app(pass, spec);
+    }
+    for values in processes.values_mut() {
+        values.retain(|name, _| own.get(name).is_none() && !from.contains_key(name));
+    }
+    shared.extend(from.iter().map(|(name, text)| (name.clone(), for_kubernetes(text))));
+    shared.retain(|name, _| own.get(name).is_none());
+    DefaultEnv { compatibility, from, shared, processes }
+}
+
+/// Heroku's dyno metadata, and what its buildpacks give every process.
+fn of_app(pass: &Pass<'_>, spec: &ReleaseSpec) -> Values {
+    let has_host = pass.config.routing.mode != RoutingMode::None;
+    let all = [
+        ("HEROKU_APP_ID", pass.app.metadata.uid.clone()),
+        ("HEROKU_APP_NAME", Some(pass.name.to_owned())),
+        ("HEROKU_APP_DEFAULT_DOMAIN_NAME", has_host.then(|| project::host(pass.name, pass.config))),
+        ("HEROKU_RELEASE_VERSION", Some(format!("v{}", spec.number))),
+        ("HEROKU_RELEASE_CREATED_AT", Some(pass.now.to_string())),
+        ("HEROKU_BUILD_COMMIT", spec.revision.clone()),
+        ("HEROKU_SLUG_COMMIT", spec.revision.clone()),
+        ("WEB_MEMORY", Some(WEB_MEMORY.to_string())),
+        // Without it, gunicorn and uvicorn ignore `X-Forwarded-Proto`, and an app that forces HTTPS redirects for ever.
+        ("FORWARDED_ALLOW_IPS", Some("*".to_owned())),
+    ];
+    all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
+fn of_dyno(name: &str, process: &Process, web_memory: i128) -> Values {
+    let limit = |resource| process.resources.as_ref().and_then(|all| all.amount(resource)).unwrap_or(0);
+    let (memory, cores) = ((limit("limits.memory") / 1000) >> 20, (limit("limits.cpu") + 999) / 1000);
+    let workers = (memory / web_memory).clamp(1, 2 * cores + 1);
+    let sized = [("MEMORY_AVAILABLE", memory), ("DYNO_RAM", memory), ("WEB_CONCURRENCY", workers)];
+    let sized = sized.into_iter().map(|(name, number)| (name.to_owned(), number.to_string()));
+    // The pods of a Deployment have no numbers, and programs expect one after the dot.
+    sized.chain([("DYNO".to_owned(), format!("{name}.1"))]).collect()
+}
+
+fn for_kubernetes(from: &str) -> String {
+    let written = |part| match part {
+        Part::Text(text) => text.replace('$', "$$"),
+        Part::Variable(name) => format!("$({name})"),
+    };
+    parts(from).unwrap_or_default().into_iter().map(written).collect()
+}

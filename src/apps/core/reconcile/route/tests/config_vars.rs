@@ -1,0 +1,155 @@
+//! The keys `config` and `compatibility`.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::ByteString;
+use kube_core::ResourceExt as _;
+use serde_json::{Value, json};
+
+use super::source_file::{after, by};
+use super::{World, image, text};
+use crate::api::annotation;
+
+const SECRET: &str = "shop-env";
+
+impl World {
+    fn config_vars(&self) -> BTreeMap<String, String> {
+        let secret = self.observed.secrets.iter().find(|secret| secret.name_any() == SECRET);
+        let data = secret.and_then(|secret| secret.data.clone()).unwrap_or_default();
+        data.into_iter().map(|(name, value)| (name, String::from_utf8(value.0).unwrap())).collect()
+    }
+
+    /// Sets or unsets one, and lets that take its course.
+    fn configure(&mut self, name: &str, value: Option<&str>) {
+        let mut all = self.config_vars();
+        all.remove(name);
+        all.extend(value.map(|value| (name.to_owned(), value.to_owned())));
+        let data = BTreeMap::from_iter(all.into_iter().map(|(name, value)| (name, ByteString(value.into_bytes()))));
+        self.put(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET}, "data": data}));
+        self.run();
+    }
+
+    /// Changes the spec while the controller's random bytes are these.
+    fn change(&mut self, random: u8, spec: Value) {
+        self.observed.answers.random = Some([random; 32]);
+        self.edit(spec);
+        self.run();
+    }
+
+    fn request_at(&mut self, key: &str, value: &str) {
+        self.observed.app.annotations_mut().insert(key.into(), value.into());
+        self.run();
+    }
+
+    /// The reason of `Ready`, and the latest release.
+    fn outcome(&self) -> (&str, u32) {
+        (&self.status().conditions[0].reason, self.status().latest_release.unwrap_or(0))
+    }
+
+    /// The container's own variables of these names. One that it lacks is empty.
+    fn given<const N: usize>(&self, process: &str, names: [&str; N]) -> [String; N] {
+        let deployment = self.object("Deployment", &format!("shop-{process}"));
+        let all = deployment["spec"]["template"]["spec"]["containers"][0]["env"].as_array().unwrap();
+        names.map(|name| all.iter().find(|one| one["name"] == name).map(|one| text(&one["value"])).unwrap_or_default())
+    }
+}
+
+#[test]
+fn a_secret_is_made_once_and_again_only_when_it_is_unset() {
+    let mut world = World::new("edge", json!({"env": [{"name": "OWN", "value": "own"}]}));
+    let generate = json!({"generate": true});
+    world.change(1, json!({"config": {"A": generate, "B": generate, "OWN": generate}}));
+    let first = world.config_vars();
+    assert_eq!((world.outcome(), first.len(), first["A"].len()), (("Running", 1), 2, 64));
+    assert_ne!(first["A"], first["B"]);
+    assert!(!json!([world.observed.app, world.observed.releases]).to_string().contains(&first["A"]));
+
+    world.change(2, json!({"image": image("2")}));
+    assert_eq!((world.outcome(), &world.config_vars()), (("Running", 2), &first));
+    world.configure("A", None);
+    let second = world.config_vars();
+    assert!(second["A"] != first["A"] && second["B"] == first["B"]);
+    assert_eq!(world.outcome(), ("Running", 3));
+    assert_eq!(world.observed.releases[2].spec.subject.as_deref(), Some("Generate A"));
+}
+
+#[test]
+fn a_rollback_keeps_a_secret_that_its_release_lacks() {
+    let mut world = World::running(json!({}));
+    world.change(1, json!({"image": image("2"), "config": {"KEY": {"generate": true}}}));
+    let first = world.config_vars();
+    world.change(2, json!({}));
+    world.request_at(annotation::ROLLBACK_TO, "1");
+    assert_eq!((world.outcome(), world.config_vars()), (("Running", 3), first));
+}
+
+#[test]
+fn nothing_is_built_while_a_required_variable_is_missing() {
+    let mut world = World::new("edge", json!({"image": null, "source": {"blob": {"sha256": "a".repeat(64)}}}));
+    let config = json!({"A": {"required": true, "description": "of the bank"}, "B": {"from": "${C}"}});
+    world.change(1, json!({"config": config}));
+    let want = "the app needs config vars that are not set: A (of the bank), C (B is made of it)";
+    assert_eq!(world.status().conditions[0].message, want);
+    assert!(world.status().hint.as_ref().unwrap().contains("`bko-install app config set A=VALUE C=VALUE -a shop`"));
+    world.configure("C", Some("c"));
+    world.configure("A", Some(""));
+    assert_eq!((world.outcome(), world.observed.builds.len()), (("MissingConfig", 0), 0));
+    world.configure("A", Some("a"));
+    assert_eq!(world.observed.builds.len(), 1);
+}
+
+#[test]
+fn what_runs_can_be_changed_while_a_deploy_waits_and_keeps_what_it_requires() {
+    let mut world = World::running(json!({}));
+    world.change(1, json!({"image": image("2"), "config": {"A": {"required": true}}}));
+    world.request_at(annotation::RESTARTED_AT, "now");
+    assert_eq!(world.outcome(), ("MissingConfig", 2));
+    assert_eq!(world.observed.releases[1].spec.image.reference, image("1"));
+    world.configure("A", Some("a"));
+    assert_eq!(world.outcome(), ("Running", 3));
+    assert_eq!(world.observed.releases[2].spec.image.reference, image("2"));
+    world.configure("A", None);
+    assert_eq!(world.outcome(), ("MissingConfig", 3));
+    world.request_at(annotation::ROLLBACK_TO, "1");
+    assert_eq!(world.outcome(), ("Running", 4));
+}
+
+#[test]
+fn the_file_in_the_source_holds_its_release_back_and_no_later_build() {
+    let mut world = after(json!({}), by(true), "config: {A: {required: true}}");
+    assert_eq!(world.outcome(), ("MissingConfig", 1));
+    world.change(1, json!({"source": {"blob": {"sha256": "b".repeat(64)}}}));
+    assert_eq!(world.status().latest_build, Some(2));
+}
+
+#[test]
+fn a_variable_is_made_of_others_unless_it_is_set() {
+    let config = json!({"URL": {"from": "db://${HOST}/$$(x)"}});
+    let mut world = World::running(json!({"config": config, "env": [{"name": "HOST", "value": "h"}]}));
+    assert_eq!(world.given("web", ["URL"]), ["db://$(HOST)/$$(x)"]);
+    world.configure("URL", Some("own"));
+    assert_eq!(world.given("web", ["URL"]), [""]);
+}
+
+#[test]
+fn compatibility_gives_variables_by_size_and_the_apps_own_win() {
+    let sized = ["DYNO", "MEMORY_AVAILABLE", "WEB_CONCURRENCY"];
+    let mut world = World::running(json!({"processes": {"worker": {"command": ["work"], "size": "dedicated-m"}}}));
+    assert_eq!(world.given("web", sized), [""; 3]);
+    assert_eq!(world.observed.releases[0].spec.basis.env.split('/').count(), 2);
+
+    world.change(1, json!({"compatibility": "heroku"}));
+    assert_eq!(world.given("web", sized), ["web.1", "512", "1"]);
+    assert_eq!(world.given("worker", sized), ["worker.1", "4096", "5"]);
+    let metadata = ["HEROKU_RELEASE_VERSION", "HEROKU_APP_DEFAULT_DOMAIN_NAME"];
+    assert_eq!(world.given("web", metadata), ["v2", "shop.apps.example"]);
+    world.configure("WEB_MEMORY", Some("256"));
+    assert_eq!(world.given("web", ["WEB_MEMORY", "WEB_CONCURRENCY"]), ["", "2"]);
+    world.configure("WEB_CONCURRENCY", Some("7"));
+    assert_eq!(world.given("web", sized), ["web.1", "512", ""]);
+
+    world.request_at(annotation::ROLLBACK_TO, "2");
+    assert_eq!(world.given("web", ["HEROKU_RELEASE_VERSION", "WEB_CONCURRENCY"]), ["v5", "1"]);
+    world.change(1, json!({"compatibility": null}));
+    assert_eq!((world.outcome(), world.given("web", ["DYNO"])), (("Running", 6), [String::new()]));
+}

@@ -27,10 +27,25 @@ pub const NAMES: [&str; 3] = ["shpyrd.yaml", SHARED_NAME, "shpyrd.yml"];
 /// Other platforms have a file of this name too.
 pub const SHARED_NAME: &str = "app.yaml";
 /// The fields of an App's spec that the file replaces.
-pub const COVERED: [&str; 11] =
-    ["build", "processes", "env", "globals", "rollout", "domains", "tls", "allow", "exposure", "access", "bindings"];
+pub const COVERED: [&str; 15] = [
+    "build",
+    "processes",
+    "env",
+    "config",
+    "compatibility",
+    "globals",
+    "rollout",
+    "domains",
+    "tls",
+    "edge",
+    "allow",
+    "exposure",
+    "access",
+    "bindings",
+    "volumes",
+];
 /// The keys at the top that are no fields of an App's spec.
-pub const OWN: [&str; 5] = ["name", "project", "app", "subPath", "catalog"];
+pub const OWN: [&str; 6] = ["name", "project", "app", "create", "subPath", "catalog"];
 /// The keys that close an app.
 const CLOSING: [&str; 2] = ["access", "exposure"];
 
@@ -57,7 +72,7 @@ pub struct Outline {
 pub fn foreign(text: &str) -> Option<&str> {
     let keys = text.lines().filter_map(|line| Some(line.split_once(':')?.0));
     let mut keys = keys.filter(|key| !key.is_empty() && key.bytes().all(|is| is.is_ascii_alphabetic() || is == b'_'));
-    let ours = COVERED.into_iter().chain(["name", "project", "subPath"]);
+    let ours = COVERED.into_iter().chain(["name", "project", "create", "subPath"]);
     let is_ours = keys.clone().any(|key| key == "processes");
     keys.find(|key| !is_ours && did_you_mean(key, ours.clone()).is_empty())
 }
@@ -81,8 +96,9 @@ pub fn outline(place: &str, text: &str) -> Result<Option<Outline>, Fault> {
         let name = printable::line(&path.join("."), 80);
         return Err(Fault::at(place, document.line(&path), format!("{name}: {why}")));
     }
-    let is_setting =
-        |key: &str| !is_extension(key) && !CLOSING.contains(&key) && !["name", "project", "app"].contains(&key);
+    let is_setting = |key: &str| {
+        !is_extension(key) && !CLOSING.contains(&key) && !["name", "project", "app", "create"].contains(&key)
+    };
     let unread = keys.iter().filter(|(key, value)| is_setting(key) && !value.is_null());
     Ok(Some(Outline {
         access: choice(place, &document, "access", "public, authenticated or identified")?,

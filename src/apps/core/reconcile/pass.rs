@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::context::{Pass, State, Step, Stop};
 use super::{
-    Observed, Plan, Question, Settings, bindings, builds, desired, releases, restored, rollback, rollout, route,
-    standby, status, support, volumes, workloads,
+    Observed, Plan, Question, Settings, bindings, builds, desired, new_volumes, releases, restored, rollback, rollout,
+    route, schedules, standby, status, support, volumes, workloads,
 };
 use crate::api::{App, AppPhase, RolloutFailure, label};
 use crate::{edge, project, validate};
@@ -53,6 +53,7 @@ fn run(pass: &mut Pass<'_>) -> Step {
         status::finish(pass, state);
         return Ok(());
     }
+    new_volumes::provide(pass)?;
     let wish = match rollback::answer(pass)? {
         Some(state) => Some(state),
         None => desired::pursue(pass)?,
@@ -64,6 +65,7 @@ fn run(pass: &mut Pass<'_>) -> Step {
     let course = rollout::advance(pass, &workloads, are_releases_current)?;
     route.keep(pass);
     workloads::keep(pass, &workloads);
+    schedules::follow(pass, &workloads)?;
     objects.extend(workloads);
     objects.extend(route.former(pass));
     workloads::prune(pass, &objects);

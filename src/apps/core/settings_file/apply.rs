@@ -17,8 +17,7 @@ pub fn apply(settings: &AppSpec, app: &mut App) {
     if !spec.bindings.is_empty() {
         app.spec.bindings.clone_from(&spec.bindings);
     }
-    let AppSpec { build, mut processes, env, globals, rollout, domains, tls, allow, exposure, .. } = spec;
-    let exposure = exposure_after(app, exposure);
+    let (mut processes, exposure) = (spec.processes, exposure_after(app, spec.exposure));
     for (name, old) in &app.spec.processes {
         // A type that only an earlier file defined, or misspelt, goes with that file.
         let runs = app.status.as_ref().is_some_and(|status| status.processes.contains_key(name));
@@ -35,7 +34,24 @@ pub fn apply(settings: &AppSpec, app: &mut App) {
             size.clone_from(&old.size);
         }
     }
-    app.spec = AppSpec { build, processes, env, globals, rollout, domains, tls, allow, exposure, ..app.spec.clone() };
+    let AppSpec { build, env, config, compatibility, globals, rollout, domains, tls, edge, allow, volumes, .. } = spec;
+    let old = app.spec.clone();
+    app.spec = AppSpec {
+        build,
+        processes,
+        env,
+        config,
+        compatibility,
+        globals,
+        rollout,
+        domains,
+        tls,
+        edge,
+        allow,
+        volumes,
+        exposure,
+        ..old
+    };
 }
 
 /// Before the first release `public` is written out too, since the controller must see that somebody has chosen it.

@@ -15,6 +15,8 @@ pub struct File {
     pub place: String,
     /// The app that it names.
     pub name: Option<String>,
+    /// Its `create`: whether a deploy makes the app that it names.
+    pub create: bool,
     /// Its `subPath`.
     pub sub_path: Option<String>,
     /// Its `build.context`.

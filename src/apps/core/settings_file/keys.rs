@@ -1,5 +1,7 @@
 //! The text of `shpyrd.yaml` → settings, or a fault with its line. Pure.
 
+use std::sync::LazyLock;
+
 use crate::api::{App, AppSpec};
 use bko_base::document;
 use bko_base::fault::Fault;
@@ -15,12 +17,18 @@ use super::{COVERED, File, OWN, is_extension, shpyrd};
 /// # Errors
 /// Its first fault.
 pub fn parse(place: &str, text: &str) -> Result<File, Fault> {
+    static SCHEMA: LazyLock<Value> = LazyLock::new(schema);
     let (mut map, document) = document::parse_mapping(place, text)?;
     map.retain(|key, _| !is_extension(key));
     let (mut raw, mut reader) = (Value::Object(map), Reader { place, text, document, warnings: Vec::new() });
     if let Some((name, _)) = raw["processes"].as_object().into_iter().flatten().find(|(_, process)| process.is_string())
     {
         return Err(reader.fault(&["processes", name], "want a mapping; put the line under its key `command`"));
+    }
+    let mut needs = raw["config"].as_object().into_iter().flatten();
+    if let Some((name, _)) = needs.find(|(_, need)| !need.is_object()) {
+        let want = "want `{generate: true}` or `{required: true}`; a value belongs in env, or in `app config set`";
+        return Err(reader.fault(&["config", name], want));
     }
     if raw.get("maintenance").is_some() {
         return Err(reader.fault(&["maintenance"], "a deploy does not change it; use `bko-install app maintenance on`"));
@@ -36,10 +44,15 @@ pub fn parse(place: &str, text: &str) -> Result<File, Fault> {
         list_variables(env);
     }
     let mut path = Vec::new();
-    if let Err(why) = known(&mut raw, &schema(), &mut path) {
+    if let Err(why) = known(&mut raw, &SCHEMA, &mut path) {
         return Err(reader.fault(&Vec::from_iter(path.iter().map(String::as_str)), &why));
     }
     let (name, sub_path) = (reader.name(&mut raw)?, reader.take(Some(&mut raw), &["subPath"])?);
+    let create = match raw.as_object_mut().and_then(|map| map.shift_remove("create")) {
+        None => false,
+        Some(Value::Bool(create)) => create,
+        Some(_) => return Err(reader.fault(&["create"], "want true or false")),
+    };
     let context = reader.take(raw.get_mut("build"), &["build", "context"])?;
     if context.is_some() && sub_path.is_some() {
         return Err(reader.fault(&["build", "context"], "subPath names the folder to build too; keep one of the two"));
@@ -51,7 +64,7 @@ pub fn parse(place: &str, text: &str) -> Result<File, Fault> {
         Fault::at(place, reader.document.line(&Vec::from_iter(path.filter(|part| !part.is_empty()))), &said)
     })?;
     shpyrd::rename_types(&mut reader, &mut settings)?;
-    Ok(File { place: place.into(), name, sub_path, context, warnings: reader.warnings, settings })
+    Ok(File { place: place.into(), name, create, sub_path, context, warnings: reader.warnings, settings })
 }
 
 /// `{A: a}` → `[{name: A, value: a}]`.

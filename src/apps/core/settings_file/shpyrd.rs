@@ -8,10 +8,9 @@ use serde_json::{Value, json};
 use super::reader::Reader;
 
 /// Keys of shpyrd below `build` that have no effect here.
-pub(super) const OF_BUILD: [&str; 3] = ["stack", "buildpacks", "workspace"];
-const INSTEAD: [&str; 3] = [
+pub(super) const OF_BUILD: [&str; 2] = ["stack", "workspace"];
+const INSTEAD: [&str; 2] = [
     "the builder decides the base image; name another in build.builder",
-    "the builder detects its buildpacks; name another in build.builder",
     "name the top of the workspace in build.context, such as ../..",
 ];
 /// Keys of a process that stand for `resources.limits`.

@@ -43,6 +43,12 @@ fn faults_have_a_line_and_a_suggestion() {
         ),
         ("maintenance: true", 1, "maintenance: a deploy does not change it; use `bko-install app maintenance on`"),
         ("tls:\n- host: a.test\n  isuer: acme", 3, "tls.0.isuer: unknown key; did you mean \"issuer\"?"),
+        (
+            "config:\n  KEY: canary",
+            2,
+            "config.KEY: want `{generate: true}` or `{required: true}`; a value belongs in env, or in `app config set`",
+        ),
+        ("config: {KEY: {requierd: true}}", 1, "config.KEY.requierd: unknown key; did you mean \"required\"?"),
         ("name: a\nimage: b", 2, "image: unknown key"),
     ] {
         assert_eq!(parse("f", text).unwrap_err(), Fault::at("f", line, want));
@@ -85,6 +91,26 @@ fn the_file_replaces_settings_but_keeps_scale_and_size() {
 }
 
 #[test]
+fn the_file_replaces_config_vars_that_are_needed_and_the_compatibility() {
+    let mut app = App::default();
+    let want = json!({"config": {"KEY": {"generate": true}}, "compatibility": "heroku"});
+    apply(&parse("f", &want.to_string()).unwrap().settings, &mut app);
+    assert_eq!(json!(app.spec), want);
+    apply(&parse("f", "name: a").unwrap().settings, &mut app);
+    assert_eq!(json!(app.spec), json!({}));
+}
+
+#[test]
+fn an_empty_list_of_bindings_detaches_nothing_and_says_so() {
+    let mut app = App::default();
+    apply(&parse("f", "bindings: [{kind: Postgres, name: db}]").unwrap().settings, &mut app);
+    let file = parse("f", "bindings: []").unwrap();
+    apply(&file.settings, &mut app);
+    assert_eq!(app.spec.bindings.len(), 1);
+    assert!(file.warnings[0].message.contains("`app detach`"), "{:?}", file.warnings);
+}
+
+#[test]
 fn only_a_file_that_names_the_access_changes_it() {
     for (text, want) in [
         ("name: a", json!("authenticated")),
@@ -124,8 +150,8 @@ fn the_keys_of_shpyrd_are_read_or_warned_of() {
     let want = [
         json!(["shop", {"processes": {"web": web}, "env": env, "globals": {"disabled": true}, "allow": ["billing"]},
             ["14 allow.1"]]),
-        json!(["site", {"build": {"env": [{"name": "BP_WEB_SERVER_ROOT", "value": "dist"}]}},
-            ["3 build.stack", "4 build.buildpacks", "5 build.workspace", "6 build.builder"]]),
+        json!(["site", {"build": {"buildpacks": ["nginx"], "env": [{"name": "BP_WEB_SERVER_ROOT", "value": "dist"}]}},
+            ["3 build.stack", "5 build.workspace", "6 build.builder"]]),
         json!([null, {"build": {"strategy": "dockerfile"}, "processes": {"web": large}}, ["1 catalog"]]),
         json!(["queue", {"build": {"root": true}, "processes": {
             "mail-worker": {"command": ["send", "-c", "$QUEUE"]},

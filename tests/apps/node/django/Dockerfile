@@ -1,0 +1,3 @@
+FROM django:5
+WORKDIR /app
+COPY . .

@@ -96,7 +96,7 @@ impl Deploy {
 
     /// Edits an App in memory as the deploy would, and checks it if the installation's settings are known.
     pub fn apply(&self, app: &mut App, config: Option<&Config>) -> Outcome {
-        let old = app.spec.source.take().unwrap_or_default();
+        let (old, before) = (app.spec.source.take().unwrap_or_default(), app.spec.processes.clone());
         let names_no_path = |source: &Source| source.sub_path.is_none() && source.app_path.is_none();
         self.settings.iter().for_each(|settings| settings_file::apply(&settings.spec, app));
         app.spec.image.clone_from(&self.image);
@@ -115,7 +115,8 @@ impl Deploy {
         if let Some(subject) = self.subject.as_ref().filter(|subject| !subject.is_empty()) {
             app.annotations_mut().insert(annotation::SUBJECT.into(), printable::line(subject, 200));
         }
-        config.map_or(Ok(()), |config| validate::spec(&app.spec, config)).map_err(|problem| {
+        let checked = config.map_or(Ok(()), |config| validate::spec(&app.spec, config));
+        checked.and_then(|()| bko_apps_core::schedule::check_new(&app.spec.processes, &[&before])).map_err(|problem| {
             let place = self.settings.as_ref().map_or(String::new(), |settings| format!("{}: ", settings.place));
             usage(format!("{place}{} ({})", problem.message, problem.reason))
         })
@@ -142,7 +143,7 @@ impl Settings {
     /// The place of those that come from no file.
     pub(crate) const NO_FILE: &str = "settings";
     /// The fields of an App's spec that they replace.
-    pub(crate) const COVERED: [&str; 11] = settings_file::COVERED;
+    pub(crate) const COVERED: [&str; 15] = settings_file::COVERED;
 }
 
 impl From<settings_file::File> for Settings {

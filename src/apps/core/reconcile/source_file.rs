@@ -66,6 +66,7 @@ fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_auto
     let invalid =
         |why: validate::Problem| State::new(AppPhase::Failed, why.reason, format!("{}: {}", file.place, why.message));
     validate::spec(&app.spec, pass.config).map_err(invalid)?;
+    super::schedules::check(pass, &app.spec).map_err(invalid)?;
     Ok(app)
 }
 

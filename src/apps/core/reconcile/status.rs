@@ -7,8 +7,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time
 use kube_core::Resource as _;
 use serde_json::json;
 
-use super::Write;
 use super::context::{Pass, State};
+use super::{Write, schedules};
 use crate::api::{App, AppPhase, AppStatus, CertificateState, DOMAINS_READY, DomainStatus, MANAGER, READY, annotation};
 
 const LONGEST_MESSAGE: usize = 1000;
@@ -67,7 +67,7 @@ pub(super) fn domains_ready(domains: &[DomainStatus], obstacle: Option<&str>, no
 }
 
 /// The status if it changes, and after it an Event for each new failure, each release that went live, and each new
-/// trouble of a host.
+/// trouble of a host or a schedule.
 pub(super) fn writes(app: &App, mut status: AppStatus, state: &State, now: Timestamp) -> Vec<Write> {
     let before = condition::find(&status.conditions, READY).map(|ready| ready.reason.clone());
     let of_domains = condition::find(&status.conditions, DOMAINS_READY).cloned();
@@ -90,6 +90,7 @@ pub(super) fn writes(app: &App, mut status: AppStatus, state: &State, now: Times
             events.push(event(app, true, reason, domain.message.as_deref().unwrap_or_default(), now));
         }
     }
+    events.extend(schedules::warnings(app, &status).iter().map(|(reason, said)| event(app, true, reason, said, now)));
     [write(app, status)].into_iter().chain(events).collect()
 }
 

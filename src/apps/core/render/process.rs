@@ -16,20 +16,26 @@ use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec}
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use super::{identity, labelled, labels, owned_by, requirements, selector};
+use super::{identity, labelled, labels, owned_by, probe, requirements, selector};
 use crate::api::{Autoscale, MANAGER, Process, Release, label};
 use crate::quantity::seconds;
 use crate::validate::{RELEASE, WEB};
-use crate::{command, project};
+use crate::{command, project, schedule};
 
-/// From SIGTERM to SIGKILL.
-const GRACE_SECONDS: i64 = 30;
+/// From SIGTERM to SIGKILL, unless `stopTimeout` is set.
+const STOP_SECONDS: i32 = 30;
+/// What the Job of a scheduled run has beyond the time of its pod.
+const SPARE_SECONDS: i64 = 60;
 /// The least time for a start, unless `gracePeriod` is set.
 const START_SECONDS: i32 = 30;
 /// Without a health check and a watch, an instance counts as well once it has run so long.
 const UNCHECKED_SECONDS: i32 = 5;
 /// The name of a process's port. Services use it, so that a new port loses no request during its rollout.
 pub(super) const PORT: &str = "http";
+
+fn stop_seconds(process: &Process) -> i64 {
+    seconds(process.stop_timeout.as_ref(), STOP_SECONDS).into()
+}
 
 fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMeta, PodSpec) {
     let (spec, number) = (&release.spec, release.spec.number.to_string());
@@ -44,9 +50,12 @@ fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMeta, PodSpec
     let run = pod::Process {
         name: name.to_owned(),
         command: process.command.clone(),
-        env: set.map(|(name, value)| EnvVar { name: name.into(), value, value_from: None }).collect(),
+        env: set
+            .map(|(name, value)| EnvVar { name: name.into(), value, value_from: None })
+            .chain(spec.default_env.of(name))
+            .collect(),
         resources: process.resources.as_ref().map(requirements),
-        grace_seconds: GRACE_SECONDS,
+        grace_seconds: stop_seconds(process),
         pull_secrets: [project::PULL_SECRET.to_owned()].into_iter().chain(spec.pull_secret.clone()).collect(),
         non_root: true,
         ..pod::Process::default()
@@ -92,7 +101,8 @@ fn probe(container: &mut Container, process: &Process, start: i32) -> bool {
     let (health, port) = (process.health_check.clone().unwrap_or_default(), IntOrString::String(PORT.into()));
     let mut probe = Probe { timeout_seconds: Some(seconds(health.timeout.as_ref(), 5).max(1)), ..Probe::default() };
     if health.path.is_some() {
-        probe.http_get = Some(HTTPGetAction { path: health.path, port, ..HTTPGetAction::default() });
+        let http_headers = health.host.as_deref().map(probe::headers);
+        probe.http_get = Some(HTTPGetAction { path: health.path, port, http_headers, ..HTTPGetAction::default() });
     } else if !health.command.is_empty() {
         probe.exec = Some(ExecAction { command: Some(health.command) });
     } else if process.port.is_some() && !health.disabled {
@@ -136,7 +146,7 @@ pub(crate) fn deployment(metadata: ObjectMeta, release: &Release, name: &str, re
     // Nobody sends requests to a process without a port.
     let delay = i64::from(seconds(given, if process.port.is_some() { 5 } else { 0 }));
     if let Some(pod) = &mut spec.template.spec {
-        pod.termination_grace_period_seconds = Some(GRACE_SECONDS + delay);
+        pod.termination_grace_period_seconds = Some(stop_seconds(&process) + delay);
         for container in &mut pod.containers {
             let sleep = LifecycleHandler { sleep: Some(SleepAction { seconds: delay }), ..LifecycleHandler::default() };
             container.lifecycle = (delay > 0).then(|| Lifecycle { pre_stop: Some(sleep), ..Lifecycle::default() });
@@ -164,17 +174,21 @@ fn once(release: &Release, name: &str, deadline_seconds: Option<i64>) -> (Object
     (metadata, JobSpec { pod_failure_policy: None, ..spec })
 }
 
-pub(crate) fn cron_job(metadata: ObjectMeta, release: &Release, name: &str, cron: &str) -> CronJob {
+pub(crate) fn cron_job(metadata: ObjectMeta, release: &Release, name: &str, suspend: bool) -> CronJob {
+    let process = release.spec.processes.get(name).cloned().unwrap_or_default();
     let schedule = job::Schedule {
-        cron: cron.to_owned(),
-        time_zone: "Etc/UTC".into(),
-        suspend: false,
+        cron: schedule::standard(process.schedule.as_deref().unwrap_or_default()),
+        time_zone: process.time_zone.clone().unwrap_or_else(|| "Etc/UTC".into()),
+        suspend,
         concurrency: "Forbid",
         starting_deadline_seconds: 600,
         keep_succeeded: 1,
         keep_failed: 1,
     };
-    let (jobs, spec) = once(release, name, None);
+    // A pod that its own deadline ends stays, with its log. The Job's is for one that no node takes.
+    let timeout = process.timeout.as_ref().map(|timeout| i64::from(seconds(Some(timeout), i32::MAX)));
+    let (jobs, mut spec) = once(release, name, timeout.map(|timeout| timeout + stop_seconds(&process) + SPARE_SECONDS));
+    spec.template.spec.iter_mut().for_each(|pod| pod.active_deadline_seconds = timeout);
     CronJob { metadata, spec: job::scheduled(jobs, spec, &schedule), status: None }
 }
 

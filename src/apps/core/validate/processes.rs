@@ -6,6 +6,7 @@ use super::{Problem, invalid, process_type, short_label};
 use crate::api::{Process, Resources};
 use crate::config::Config;
 use crate::quantity::{self, Amounts};
+use crate::schedule;
 
 /// The process type that gets requests.
 pub const WEB: &str = "web";
@@ -16,11 +17,17 @@ pub(super) fn check(name: &str, process: &Process, config: &Config) -> Result<()
     process_type(name).or_else(|fault| invalid(format!("processes: {fault}")))?;
     resources(name, process, config, false)?;
     let health = process.health_check.clone().unwrap_or_default();
+    super::health_host::check(&health)
+        .or_else(|fault| invalid(format!("processes.{name}: healthCheck.host {fault}")))?;
     let checks = [health.path.is_some(), health.tcp, !health.command.is_empty(), health.disabled];
     let ends = name == RELEASE || process.schedule.is_some();
     let is_scaled = process.replicas.is_some() || process.autoscale.is_some();
     let is_cron = |cron: &String| cron.starts_with('@') || cron.split_whitespace().count() == 5;
     let is_taken = |(at, path): (usize, &String)| process.volumes[..at].iter().any(|other| other.path == *path);
+    let is_within = |time: &Option<String>, hours: u64| {
+        let seconds = |time: &String| schedule::duration(time).filter(|_| !time.contains('.'));
+        time.iter().all(|time| seconds(time).is_some_and(|seconds| (1..=hours * 3600).contains(&seconds)))
+    };
     let faults = [
         (ends && is_scaled, "replicas and autoscale have no effect on a process that ends"),
         (
@@ -29,6 +36,10 @@ pub(super) fn check(name: &str, process: &Process, config: &Config) -> Result<()
         ),
         (process.schedule.is_some() && [WEB, RELEASE].contains(&name), "this type cannot have a schedule"),
         (!process.schedule.iter().all(is_cron), "schedule: want five fields, such as \"0 3 * * *\""),
+        (process.schedule.is_none() && process.time_zone.is_some(), "timeZone needs a schedule"),
+        (process.schedule.is_none() && process.timeout.is_some(), "timeout needs a schedule; see also stopTimeout"),
+        (!is_within(&process.timeout, 168), "timeout: want 1s to 168h, such as 20m or 1h30m"),
+        (!is_within(&process.stop_timeout, 24), "stopTimeout: want 1s to 24h, such as 90s or 5m"),
         (process.autoscale.as_ref().is_some_and(|scale| scale.min > scale.max), "autoscale.min is above max"),
         (checks.iter().filter(|is_set| **is_set).count() > 1, "healthCheck: set one of path, tcp, command, disabled"),
         ((checks[0] || checks[1]) && name != WEB && process.port.is_none(), "healthCheck needs a port"),
@@ -38,6 +49,9 @@ pub(super) fn check(name: &str, process: &Process, config: &Config) -> Result<()
     ];
     if let Some((_, fault)) = faults.into_iter().find(|(is_wrong, _)| *is_wrong) {
         return invalid(format!("processes.{name}: {fault}"));
+    }
+    if let Some(Err(fault)) = process.time_zone.as_deref().map(schedule::zone) {
+        return invalid(format!("processes.{name}.timeZone: {fault}"));
     }
     let mut names = process.volumes.iter().map(|mount| short_label(&mount.name, 59, "a volume"));
     names.try_for_each(|checked| checked.or_else(|fault| invalid(format!("processes.{name}.volumes: {fault}"))))
@@ -90,6 +104,25 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+
+    #[test]
+    fn the_keys_beside_a_schedule_have_limits() {
+        let checked = |given: Value| check("report", &serde_json::from_value(given).unwrap(), &Config::default());
+        let most = json!({"schedule": "@daily", "timeZone": "Asia/Tokyo", "timeout": "168h", "stopTimeout": "24h"});
+        assert_eq!([checked(most), checked(json!({"stopTimeout": "1m30s"}))], [Ok(()), Ok(())]);
+        for (given, want) in [
+            (json!({"timeZone": "UTC"}), ": timeZone needs a schedule"),
+            (json!({"timeout": "1h"}), ": timeout needs a schedule"),
+            (json!({"schedule": "@daily", "timeZone": "Tokyo"}), ".timeZone: there is no zone \"Tokyo\""),
+            (json!({"schedule": "@daily", "timeout": "169h"}), ": timeout: want 1s to 168h"),
+            (json!({"schedule": "@daily", "timeout": "1d"}), ": timeout: want"),
+            (json!({"stopTimeout": "0s"}), ": stopTimeout: want 1s to 24h"),
+            (json!({"stopTimeout": "90"}), ": stopTimeout: want"),
+        ] {
+            let said = checked(given).unwrap_err().message;
+            assert!(said.starts_with(&format!("processes.report{want}")), "{said}");
+        }
+    }
 
     #[test]
     fn a_shared_size_and_the_default_reserve_a_part_of_its_cpu() {

@@ -20,18 +20,22 @@ fn count(value: &Value) -> i32 {
 /// Judges the wanted workloads, and notes each process in the App's status.
 pub(super) fn judge<'a>(pass: &mut Pass<'a>, workloads: &[Value]) -> Step<Health<'a>> {
     let mut health = Health::Complete;
-    pass.status.processes.clear();
+    let mut before = std::mem::take(&mut pass.status.processes);
     for wanted in workloads.iter().filter(|wanted| wanted["kind"] == "Deployment" || wanted["kind"] == "CronJob") {
         let name = wanted["metadata"]["labels"][label::PROCESS].as_str().unwrap_or_default();
         let (desired, live) = (count(&wanted["spec"]["replicas"]), workloads::live(pass, wanted));
         // Instances of every release count, since all of them serve.
         let ready = live.map_or(0, |live| count(&live["status"]["readyReplicas"])).min(desired);
-        let mut status = ProcessStatus { desired, ready, ..ProcessStatus::default() };
+        let is_scheduled = wanted["kind"] == "CronJob";
+        let schedule = before.remove(name).and_then(|old| old.schedule).filter(|_| is_scheduled);
+        let mut status = ProcessStatus { desired, ready, schedule, ..ProcessStatus::default() };
         let found = match live.filter(|live| workloads::is_current(live, wanted)) {
             _ if name == WEB && pass.is_asleep => Health::Complete,
+            // A run that is started by name suspends its CronJob, which is no rollout.
+            None if is_scheduled && live.is_some() && pass.status.rolling_since.is_none() => Health::Complete,
             None if live.is_none() || desired == 0 => starts(name),
             None => instances(pass, name, &mut status).map(|_| starts(name))?,
-            Some(live) if live["kind"] == "CronJob" => Health::Complete,
+            Some(_) if is_scheduled => Health::Complete,
             Some(live) => process(pass, name, live, &mut status)?,
         };
         pass.status.processes.insert(name.to_owned(), status);
@@ -75,10 +79,13 @@ fn process<'a>(pass: &Pass<'a>, name: &str, live: &Value, status: &mut ProcessSt
     pods.retain(|pod| (is_rolling && !is_rolled) || !matches!(pod::phase(pod), "Failed" | "Succeeded"));
     // While instances are only added, those that serve are not judged by their past.
     pods.retain(|pod| is_rolling || !container::is_ready(pod));
-    let mut all: Vec<_> = pods.into_iter().map(|pod| instance::judge(pass, pod, name)).collect::<Step<_>>()?;
+    let mut all: Vec<_> = pods.iter().map(|pod| instance::judge(pass, pod, name)).collect::<Step<_>>()?;
     status.failing = all.iter().filter(|one| matches!(one, Health::Failing(_))).count().try_into().unwrap_or(i32::MAX);
     if !is_rolled {
         all.extend(refusal(pass, name, &live));
+        if is_rolling && status.updated >= status.desired {
+            all.extend(instance::redirected(pass, &pods, name)?);
+        }
         let up = if is_rolling { "is watched for a moment" } else { "is up" };
         all.push(match status.updated {
             updated if updated < status.desired => starts(name),

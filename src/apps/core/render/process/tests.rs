@@ -87,3 +87,26 @@ fn a_one_off_command_goes_through_the_entrypoint_and_a_line_to_a_shell() {
     let packed = json!({"entrypoint": ["/cnb/process/web"], "buildpacks": true});
     assert_eq!(command(packed, &["rake"]), ["/cnb/lifecycle/launcher", "--", "rake"]);
 }
+
+#[test]
+fn a_stored_schedule_keeps_its_cron_job_and_a_new_one_has_zone_and_deadlines() {
+    let limits = |report: Value| {
+        let release = release(json!({"processes": {"report": report}}));
+        let spec = json!(cron_job(ObjectMeta::default(), &release, "report", false).spec);
+        let (job, pod) = (&spec["jobTemplate"]["spec"], &spec["jobTemplate"]["spec"]["template"]["spec"]);
+        let deadlines = [&pod["activeDeadlineSeconds"], &job["activeDeadlineSeconds"]];
+        json!([spec["schedule"], spec["timeZone"], deadlines, pod["terminationGracePeriodSeconds"]])
+    };
+    assert_eq!(limits(json!({"schedule": "0  3 * * *"})), json!(["0  3 * * *", "Etc/UTC", [null, null], 30]));
+    let new = json!({"schedule": "0 3 * * 7", "timeZone": "Asia/Tokyo", "timeout": "10m", "stopTimeout": "2m"});
+    assert_eq!(limits(new), json!(["0 3 * * 0", "Asia/Tokyo", [600, 780], 120]));
+}
+
+#[test]
+fn an_instance_has_its_stop_timeout_after_its_shutdown_delay() {
+    let processes = json!({"processes": {"web": {"port": 80, "stopTimeout": "5m"}, "worker": {"stopTimeout": "1h"}}});
+    let grace = |name| {
+        rendered(processes.clone(), name, Pace::OneByOne)["template"]["spec"]["terminationGracePeriodSeconds"].take()
+    };
+    assert_eq!([grace(WEB), grace("worker")], [305, 3600]);
+}

@@ -1,0 +1,146 @@
+//! The Jobs of a schedule, as its runs.
+
+use bko_base::printable;
+use bko_workload::job;
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube_core::ResourceExt as _;
+use serde_json::{Value, json};
+
+use crate::api::{RunResult, ScheduleStatus, ScheduledRun, label};
+use crate::reconcile::Write;
+use crate::reconcile::context::{Pass, Step, label};
+
+/// As `kubectl create job --from` marks a Job.
+const MANUAL: (&str, &str) = ("cronjob.kubernetes.io/instantiate", "manual");
+/// On a Job that the controller ends: its [`RunResult`].
+const ENDED_AS: &str = "shpyrd.io/ended-as";
+/// The reason of a Job, and of a pod.
+const LATE: &str = "DeadlineExceeded";
+
+fn all<'a>(pass: &Pass<'a>, process: &str) -> Vec<&'a Job> {
+    Vec::from_iter(pass.observed.jobs.iter().filter(|job| label(&job.metadata, label::PROCESS) == Some(process)))
+}
+
+pub(super) fn under_way<'a>(pass: &Pass<'a>, process: &str) -> impl Iterator<Item = &'a Job> + use<'a> {
+    all(pass, process).into_iter().filter(|job| job::end(job).is_none())
+}
+
+pub(super) fn find<'a>(pass: &Pass<'a>, name: &str) -> Option<&'a Job> {
+    pass.observed.jobs.iter().find(|job| job.metadata.name.as_deref() == Some(name))
+}
+
+pub(super) fn is_manual(job: &Job) -> bool {
+    job.annotations().get(MANUAL.0).is_some_and(|value| value == MANUAL.1)
+}
+
+/// A Job of a CronJob's template. The CronJob owns it, and so deletes it as it does its own.
+pub(super) fn manual(name: &str, wanted: &Value, live: &Value) -> Value {
+    let (template, of) = (&wanted["spec"]["jobTemplate"], &live["metadata"]);
+    let owner =
+        json!({"apiVersion": "batch/v1", "kind": "CronJob", "name": of["name"], "uid": of["uid"], "controller": true});
+    let metadata = json!({
+        "name": name, "namespace": of["namespace"], "labels": template["metadata"]["labels"],
+        "annotations": {MANUAL.0: MANUAL.1}, "ownerReferences": [owner],
+    });
+    json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": template["spec"]})
+}
+
+/// Lets a run's deadline pass. A Job that is deleted instead would let the next run begin while its pod still stops.
+pub(super) fn end(pass: &mut Pass<'_>, name: &str, result: RunResult) {
+    let Some(mut job) = find(pass, name).cloned() else { return };
+    job.annotations_mut().insert(ENDED_AS.into(), format!("{result:?}"));
+    job.spec.iter_mut().for_each(|spec| spec.active_deadline_seconds = Some(1));
+    pass.write(Write::update(&job));
+}
+
+/// Notes the run that is under way, and the last one. Pods are read only for a run that has newly ended.
+pub(super) fn observe(pass: &Pass<'_>, process: &str, status: &mut ScheduleStatus) -> Step {
+    status.running = under_way(pass, process).min_by_key(|job| job.creation_timestamp()).map(begun);
+    let mut ended = Vec::from_iter(all(pass, process).into_iter().filter_map(|job| Some((job, job::end(job)?))));
+    ended.sort_by_key(|(job, end)| (end.at, job.creation_timestamp()));
+    let succeeded = ended.iter().filter(|(_, end)| end.failure.is_none()).filter_map(|(_, end)| end.at.map(Time));
+    status.last_succeeded_at = succeeded.chain(status.last_succeeded_at.take()).max();
+    let Some((job, end)) = ended.pop() else { return Ok(()) };
+    let ended_at = end.at.map(Time);
+    if status.last.as_ref().is_some_and(|last| last.name == job.name_any() || last.ended_at > ended_at) {
+        return Ok(());
+    }
+    let pods = if end.failure.is_some() { job::pods(job, pass.pods()?) } else { Vec::new() };
+    let run = concluded(ScheduledRun { ended_at, ..begun(job) }, end.failure.as_deref(), &pods, process);
+    if run.result == Some(RunResult::Succeeded) && run.started_at >= status.last_skipped_at {
+        status.skipped = 0;
+    }
+    status.last = Some(run);
+    Ok(())
+}
+
+fn begun(job: &Job) -> ScheduledRun {
+    ScheduledRun {
+        name: job.name_any(),
+        release: label(&job.metadata, label::RELEASE).and_then(|number| number.parse().ok()),
+        manual: is_manual(job),
+        started_at: job.creation_timestamp(),
+        result: job.annotations().get(ENDED_AS).and_then(|word| serde_json::from_value(json!(word)).ok()),
+        ..ScheduledRun::default()
+    }
+}
+
+/// `failure` is what its Job says.
+fn concluded(run: ScheduledRun, failure: Option<&str>, pods: &[&Pod], container: &str) -> ScheduledRun {
+    let exit = job::last_exit(pods, container);
+    let of_pod = pods.iter().find_map(|pod| pod.status.as_ref()?.reason.as_deref());
+    let (result, message) = match (failure, run.result, exit) {
+        (None, ..) => (RunResult::Succeeded, "succeeded".to_owned()),
+        (_, Some(RunResult::Stopped), _) => (RunResult::Stopped, "was stopped".into()),
+        (_, Some(RunResult::Replaced), _) => (RunResult::Replaced, "was replaced by a release".into()),
+        _ if of_pod == Some(LATE) => (RunResult::TimedOut, "timed out".into()),
+        // The Job's deadline is the later one, so no node has had its pod for all that time.
+        (Some(why), ..) if why.starts_with(LATE) => {
+            (RunResult::TimedOut, "timed out, and may have lacked a node or a quota".into())
+        }
+        (.., Some(exit)) if exit.reason.as_deref() == Some("OOMKilled") => {
+            (RunResult::Failed, "ran out of memory".into())
+        }
+        (.., Some(exit)) if exit.reason.as_deref() == Some("StartError") => {
+            (RunResult::Failed, "could not start its command".into())
+        }
+        (.., Some(exit)) if of_pod.is_none() => {
+            (RunResult::Failed, format!("failed with exit code {}", exit.exit_code))
+        }
+        _ => (RunResult::Failed, format!("lost its pod ({})", printable::line(of_pod.unwrap_or("Deleted"), 60))),
+    };
+    let exit_code = if failure.is_none() { Some(0) } else { exit.map(|exit| exit.exit_code) };
+    ScheduledRun { result: Some(result), exit_code, message: Some(message), ..run }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_of_a_scheduled_run_is_told_by_its_cause() {
+        let told = |ended_as, failure, reason: Option<&str>, exit: Value| {
+            let container = json!({
+                "name": "report", "image": "", "imageID": "", "ready": false, "restartCount": 0,
+                "state": {"terminated": exit},
+            });
+            let pod = json!({"metadata": {}, "status": {"reason": reason, "containerStatuses": [container]}});
+            let run = ScheduledRun { result: ended_as, ..ScheduledRun::default() };
+            let run = concluded(run, failure, &[&serde_json::from_value(pod).unwrap()], "report");
+            format!("{:?}: {}", run.result.unwrap(), run.message.unwrap())
+        };
+        let (failed, stopped, code) = (Some("BackoffLimitExceeded"), Some(RunResult::Stopped), json!({"exitCode": 3}));
+        assert_eq!(told(None, failed, None, code.clone()), "Failed: failed with exit code 3");
+        assert_eq!(told(None, failed, Some("Evicted"), code.clone()), "Failed: lost its pod (Evicted)");
+        assert_eq!(
+            told(None, failed, None, json!({"exitCode": 137, "reason": "OOMKilled"})),
+            "Failed: ran out of memory"
+        );
+        assert_eq!(told(None, failed, Some(LATE), json!({"exitCode": 0})), "TimedOut: timed out");
+        assert!(told(None, Some(LATE), None, Value::Null).starts_with("TimedOut: timed out, and may have lacked"));
+        assert_eq!(told(stopped, Some(LATE), None, code), "Stopped: was stopped");
+        assert_eq!(told(stopped, None, None, Value::Null), "Succeeded: succeeded");
+    }
+}

@@ -22,7 +22,9 @@ pub(super) fn short(revision: Option<&str>) -> String {
 }
 
 fn ready_counts(processes: &BTreeMap<String, ProcessStatus>) -> String {
-    let each: Vec<_> = processes.iter().map(|(name, is)| format!("{name} {}/{}", is.ready, is.desired)).collect();
+    let each: Vec<_> = (processes.iter().filter(|(_, is)| is.schedule.is_none()))
+        .map(|(name, is)| format!("{name} {}/{}", is.ready, is.desired))
+        .collect();
     cell((!each.is_empty()).then(|| each.join(", ")))
 }
 
@@ -64,9 +66,12 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
     let digest = image.as_ref().and_then(|image| image.split_once('@')).map(|(_, digest)| digest);
     let revision = live.and_then(|live| live.spec.revision.clone());
     let counts = status.processes.iter().map(|(name, is)| {
-        let json = json!({
+        let mut json = json!({
             "desired": is.desired, "ready": is.ready, "updated": is.updated, "failing": is.failing, "reason": is.reason,
         });
+        if let Some(schedule) = &is.schedule {
+            (json["schedule"], json["failing"]) = (json!(schedule), json!(i32::from(schedule.failure().is_some())));
+        }
         (name, json)
     });
     let json = json!({
@@ -78,6 +83,8 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
     });
     let troubles = status.domains.iter().filter_map(|one| Some(format!("{}: {}", one.host, domains::trouble(one)?)));
     let troubles = Vec::from_iter(troubles).join(&format!("\n{:11}", ""));
+    let schedules = super::schedules::lines(status).join(&format!("\n{:11}", ""));
+    let has_instances = status.processes.values().any(|one| one.schedule.is_none());
     let text = fields([
         ("App", Some(app.name().into())),
         ("Phase", Some(state(status))),
@@ -85,7 +92,8 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         ("Release", Some(version(status.live_release))),
         ("Revision", revision),
         ("Image", live.map(|live| image_name(&live.spec))),
-        ("Processes", (!status.processes.is_empty()).then(|| format!("{} ready", ready_counts(&status.processes)))),
+        ("Processes", has_instances.then(|| format!("{} ready", ready_counts(&status.processes)))),
+        ("Schedules", (!schedules.is_empty()).then_some(schedules)),
         ("Hosts", (!troubles.is_empty()).then_some(troubles)),
         ("Visitors", info.maintenance.then(|| "see the maintenance page, until `app maintenance off`".into())),
         ("URL", status.url.clone()),
@@ -104,6 +112,9 @@ pub(super) async fn info(cli: &Cli) -> Outcome {
             (if at == 0 { "Add-ons" } else { "" }, if one.attached { "" } else { ", not attached" });
         text += &format!("\n{label:10} {} {}: {}{attached}", one.kind, one.name, one.phase);
     }
+    let warnings = info.live.as_ref().map(|live| crate::ops::unsaved::warnings(&live.spec)).unwrap_or_default();
+    warnings.iter().for_each(|warning| cli.say(&format!("warning: {warning}")));
+    json["warnings"] = json!(warnings);
     json["addons"] = json!(addons);
     if let Some(cause) = &info.cause {
         (json["logTail"], json["hint"]) = (json!(cause.tail), json!(cause.hint));

@@ -1,6 +1,6 @@
 //! An app at a glance. Pure.
 
-use bko_apps_core::api::{Access, AppPhase, Autoscale, Git, Process, VolumePhase};
+use bko_apps_core::api::{Access, AppPhase, Autoscale, Git, Process, ScheduleStatus, VolumePhase};
 use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::validate::RELEASE;
 use bko_base::printable::printable;
@@ -60,6 +60,8 @@ pub(in crate::api) struct Overview {
     builds: Vec<BuildSummary>,
     /// The last lines of the build or the release command that runs.
     output: Vec<String>,
+    /// What its latest release would lose or ignore: files outside of a volume, and variables of `env` that an add-on hides.
+    warnings: Vec<String>,
 }
 
 /// A process type of the release that runs or rolls out.
@@ -76,6 +78,8 @@ struct ProcessSummary {
     /// Why instances cannot start.
     reason: Option<String>,
     schedule: Option<String>,
+    /// What has become of the runs of that schedule.
+    runs: Option<ScheduleStatus>,
     autoscale: Option<Autoscale>,
     /// Whether `scale` can set its instances.
     can_scale: bool,
@@ -124,6 +128,7 @@ impl From<&Snapshot> for Overview {
             releases: now.releases.iter().map(|release| ReleaseSummary::of(release, now)).collect(),
             builds: now.builds.iter().map(|build| BuildSummary::of(build, now)).collect(),
             output: now.output.clone(),
+            warnings: crate::ops::unsaved::of_app(&now.app, now.release(status.latest_release)),
         }
     }
 }
@@ -149,6 +154,7 @@ fn processes(now: &Snapshot) -> Vec<ProcessSummary> {
             updated: counts.updated,
             reason: counts.reason,
             schedule: process.schedule.clone(),
+            runs: counts.schedule,
             can_scale: autoscale.is_none() && process.schedule.is_none(),
             autoscale,
         }

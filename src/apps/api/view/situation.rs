@@ -38,7 +38,12 @@ impl Situation {
             || (phase == AppPhase::Pending && !["NoSource", "WaitingForAddon"].contains(&reason));
         let host =
             status.domains.iter().filter(|host| host.reason.is_some()).find_map(|host| Some((host, trouble(host)?)));
-        match host.filter(|_| matches!(phase, AppPhase::Running | AppPhase::Sleeping)) {
+        let runs = matches!(phase, AppPhase::Running | AppPhase::Sleeping);
+        if let Some(why) = trouble_of_schedules(status).filter(|_| runs && host.is_none()) {
+            let advice = Some("its logs say why; start a run to try again, or stop one that hangs");
+            return Self { why, advice, needs_person: true };
+        }
+        match host.filter(|_| runs) {
             Some((host, why)) => {
                 let why = if why.contains(&host.host) { why } else { format!("{}: {why}", host.host) };
                 Self { why, advice: Some("the app runs; its domains say what to mend"), needs_person: true }
@@ -46,6 +51,13 @@ impl Situation {
             None => Self { why: message.into(), advice: advice(reason), needs_person: is_stuck },
         }
     }
+}
+
+fn trouble_of_schedules(status: &AppStatus) -> Option<String> {
+    status.processes.iter().find_map(|(name, process)| {
+        let schedule = process.schedule.as_ref()?;
+        schedule.skip_message(name).or_else(|| schedule.failure_message(name))
+    })
 }
 
 fn advice(reason: &str) -> Option<&'static str> {
@@ -100,6 +112,21 @@ mod tests {
         let found = Situation::of(&app("Running", "Running", hosts.clone()));
         assert_eq!((found.needs_person, &*found.why), (true, "b.test: DnsWrong"));
         assert_eq!(Situation::of(&app("Failed", "CrashLoop", hosts)).why, "as it says");
+    }
+
+    #[test]
+    fn a_schedule_that_fails_or_skips_is_told_while_the_app_runs() {
+        let told = |result: &str, skipped: u32| {
+            let last = json!({"name": "a", "result": result, "message": "ended so"});
+            let schedule = json!({"cron": "@daily", "timeZone": "UTC", "last": last, "skipped": skipped});
+            let mut app = app("Running", "Running", json!([]));
+            app.status.as_mut().unwrap().processes =
+                serde_json::from_value(json!({"tick": {"schedule": schedule}})).unwrap();
+            Some(Situation::of(&app)).filter(|found| found.needs_person).map(|found| found.why)
+        };
+        assert_eq!(told("TimedOut", 0).unwrap(), "the last run of tick ended so");
+        assert_eq!(told("Succeeded", 2).unwrap(), "tick has skipped 2 runs");
+        assert_eq!([told("Succeeded", 0), told("Stopped", 0)], [None, None]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The settings of a process type as a person reads and writes them ↔ those of an App. Pure.
 
 use bko_apps_core::api::{Autoscale, HealthCheck, Mount, Process, Protocol, Sleep};
-use bko_apps_core::{command, quantity};
+use bko_apps_core::{command, quantity, schedule};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -25,8 +25,14 @@ pub(crate) struct ProcessSettings {
     port: Option<i32>,
     /// What `web` speaks on that port.
     protocol: Option<Protocol>,
-    /// A cron expression in UTC.
+    /// A cron expression.
     schedule: Option<String>,
+    /// The zone of that expression.
+    time_zone: Option<String>,
+    /// How long a run may take.
+    timeout: Option<String>,
+    /// Its time from SIGTERM to SIGKILL.
+    stop_timeout: Option<String>,
     /// How an instance shows that it is well.
     health_check: HealthSettings,
     /// Instances by CPU load.
@@ -45,6 +51,8 @@ pub(crate) struct ProcessSettings {
 pub(crate) struct HealthSettings {
     /// An HTTP path on its port.
     path: Option<String>,
+    /// The host that `path` is asked for. Default for `web`: the app's own.
+    host: Option<String>,
     /// Whether its port is dialled.
     tcp: bool,
     /// A shell's line that exits with 0.
@@ -85,8 +93,14 @@ pub(crate) struct ProcessChange {
     port: Option<i32>,
     /// What `web` speaks on that port.
     protocol: Option<Protocol>,
-    /// A cron expression in UTC, to run it at times instead of always.
+    /// A cron expression, to run it at times instead of always. An empty one also drops `timeZone` and `timeout`.
     schedule: Option<String>,
+    /// The zone of that expression, such as `Europe/Paris`.
+    time_zone: Option<String>,
+    /// How long a run may take, such as `20m`.
+    timeout: Option<String>,
+    /// Its time from SIGTERM to SIGKILL, such as `5m`.
+    stop_timeout: Option<String>,
     /// Replaces the whole check.
     health_check: Option<HealthSettings>,
     /// Replaces the whole range.
@@ -106,7 +120,7 @@ pub(crate) struct ProcessChange {
 impl ProcessSettings {
     pub(super) fn of(name: &str, process: &Process) -> Self {
         let Process { size, resources, port, schedule, health_check, autoscale, sleep, volumes, .. } = process.clone();
-        let HealthCheck { path, tcp, command, disabled, interval, timeout, grace_period, shutdown_delay } =
+        let HealthCheck { path, host, tcp, command, disabled, interval, timeout, grace_period, shutdown_delay } =
             health_check.unwrap_or_default();
         let command = line(&command);
         Self {
@@ -117,8 +131,12 @@ impl ProcessSettings {
             port,
             protocol: process.protocol,
             schedule,
+            time_zone: process.time_zone.clone(),
+            timeout: process.timeout.clone(),
+            stop_timeout: process.stop_timeout.clone(),
             health_check: HealthSettings {
                 path,
+                host,
                 tcp,
                 command,
                 disabled,
@@ -154,11 +172,10 @@ impl ProcessChange {
         if let Some(wanted) = self.protocol.filter(|wanted| *wanted != process.protocol.unwrap_or_default()) {
             process.protocol = Some(wanted).filter(|wanted| *wanted != Protocol::default());
         }
-        if let Some(schedule) = &self.schedule {
-            process.schedule = text("schedule", schedule)?;
-            // `scale` can set a number of instances, but cannot take it away.
-            process.replicas = process.replicas.filter(|_| process.schedule.is_none());
+        if let Some(time) = &self.stop_timeout {
+            process.stop_timeout = text("stopTimeout", time)?;
         }
+        self.apply_schedule(process)?;
         if let Some(check) = &self.health_check {
             process.health_check = check.replacing(process.health_check.take().unwrap_or_default())?;
         }
@@ -167,6 +184,26 @@ impl ProcessChange {
         }
         self.apply_sleep(process)?;
         self.apply_mounts(&mut process.volumes)
+    }
+
+    fn apply_schedule(&self, process: &mut Process) -> Result<(), String> {
+        if let Some(zone) = &self.time_zone {
+            process.time_zone = text("timeZone", zone)?;
+        }
+        if let Some(time) = &self.timeout {
+            process.timeout = text("timeout", time)?;
+        }
+        let Some(given) = &self.schedule else { return Ok(()) };
+        let wanted = text("schedule", given)?;
+        match &wanted {
+            _ if wanted == process.schedule => {}
+            Some(cron) => schedule::check(cron).map_err(|fault| format!("schedule: {fault}"))?,
+            None => (process.time_zone, process.timeout) = (None, None),
+        }
+        // `scale` can set a number of instances, but cannot take it away.
+        process.replicas = process.replicas.filter(|_| wanted.is_none());
+        process.schedule = wanted;
+        Ok(())
     }
 
     fn apply_sleep(&self, process: &mut Process) -> Result<(), String> {
@@ -215,6 +252,7 @@ impl HealthSettings {
         let is_same = wanted == line(&old.command);
         let check = HealthCheck {
             path: read("path", &self.path)?,
+            host: read("host", &self.host)?,
             tcp: self.tcp,
             command: if is_same { old.command } else { wanted.as_deref().map(command::shell).unwrap_or_default() },
             disabled: self.disabled,
@@ -310,11 +348,20 @@ mod tests {
     }
 
     #[test]
+    fn zone_and_timeout_go_with_their_schedule() {
+        let all = json!({"schedule": "0 9 * * 7", "timeZone": "Asia/Tokyo", "timeout": "20m", "stopTimeout": "5m"});
+        assert_eq!(after(&json!({}), all.clone()).unwrap(), all);
+        let form = json!({"schedule": "", "timeZone": "Asia/Tokyo", "timeout": "20m"});
+        assert_eq!(after(&all, form).unwrap(), json!({"stopTimeout": "5m"}));
+    }
+
+    #[test]
     fn a_fault_names_its_field() {
         for (change, want) in [
             (json!({"port": 65536}), "port: want 1 to 65535"),
             (json!({"command": "x".repeat(LONGEST_TEXT + 1)}), "command: want at most"),
             (json!({"healthCheck": {"timeout": "soon"}}), "healthCheck.timeout: want a time"),
+            (json!({"schedule": "0 9 30 2 *"}), "schedule: that day never comes"),
             (json!({"autoscale": {"min": 2}}), "autoscale.max: want"),
             (json!({"resuming": "page"}), "resuming: it does not sleep"),
             (json!({"unmount": "a"}), "unmount: this process type"),

@@ -54,9 +54,17 @@ export default (tour) => ({
     await visit(`${APP}/processes/-/new`, "Schedule");
     await refused(olga, "Add the process type", { name: "web", command: "report" }, "already");
     await refused(olga, "Add the process type", { name: "report", schedule: "daily" }, "five fields");
-    await olga.submit("Add the process type", { schedule: "0 6 * * *" });
+    await refused(olga, "Add the process type", { schedule: "0 6 * * *", timeZone: "Paris" }, "there is no zone");
+    await olga.submit("Add the process type", { timeZone: "Europe/Paris", runTimeout: "20m", stopTimeout: "2m" });
     await olga.sees("v4 is live");
-    assert.equal((await processes("releases/forms-v4")).report.schedule, "0 6 * * *");
+    const { schedule, timeZone, timeout, stopTimeout } = (await processes("releases/forms-v4")).report;
+    assert.deepEqual([schedule, timeZone, timeout, stopTimeout], ["0 6 * * *", "Europe/Paris", "20m", "2m"]);
+
+    await send(`${APP}/schedules/report/run`, "Start the run");
+    await olga.sees("began");
+    await send(`${APP}/schedules/report/stop`, "Stop the run");
+    await olga.sees("Was stopped");
+    await visit(APP, "Schedules", "Europe/Paris", "at most 20m", "Run now");
 
     await send(`${APP}/volumes/new`, "Create the volume", { name: "files", size: "2Mi" });
     await visit(`${APP}/volumes/files/grow`, "It has 2Mi now");

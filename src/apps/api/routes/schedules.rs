@@ -1,0 +1,28 @@
+//! The runs of schedules. `getProject` has their status.
+
+use axum::http::Method;
+use bko_api::{Call, Endpoint};
+use bko_apps_core::api::ScheduledRun;
+
+use super::change;
+use crate::api::console::open;
+use crate::ops::{Outcome, schedules};
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    const RUN: &str = "/api/projects/{project}/schedules/{process}/run";
+    const STOP: &str = "/api/projects/{project}/schedules/{process}/stop";
+    vec![
+        change(Method::POST, RUN, "startRun", "Start a scheduled run", "Starts a run of a schedule at once.")
+            .gives(answers!(start)),
+        change(Method::POST, STOP, "stopRun", "Stop a scheduled run", "Ends the run of a schedule that is under way.")
+            .gives(answers!(stop)),
+    ]
+}
+
+async fn start(call: Call) -> Outcome<ScheduledRun> {
+    schedules::start(&open(&call, drop).await?, call.parameter("process")).await
+}
+
+async fn stop(call: Call) -> Outcome<ScheduledRun> {
+    schedules::stop(&open(&call, drop).await?, call.parameter("process")).await
+}

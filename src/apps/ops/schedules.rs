@@ -1,0 +1,71 @@
+//! Starts and stops the runs of a schedule. Shell.
+//!
+//! A request is an annotation of the App, so neither a developer nor the console needs a right on Jobs.
+
+use bko_api::Reason;
+use bko_apps_core::api::{App, ScheduleStatus, ScheduledRun};
+use bko_apps_core::schedule::{self, START, STOP};
+use bko_apps_core::validate;
+use bko_base::value::did_you_mean;
+use kube::ResourceExt as _;
+
+use super::change::write;
+use super::context::{Context, Outcome, because, until, usage, uuid};
+
+/// Starts a run beside those of the schedule, and returns it once it exists.
+pub(crate) async fn start(ctx: &Context, process: &str) -> Outcome<ScheduledRun> {
+    let (key, request) = (format!("{START}{process}"), uuid()?);
+    let busy = || {
+        because(Reason::Refused, format!("a run of {process} is under way, and two never run at once"))
+            .hint(format!("wait for it, or end it with `bko-install app schedules stop {process}`"))
+    };
+    let is_free = |app: &mut App| {
+        let is_busy = status(app, process)?.running.is_some() || app.annotations().contains_key(&key);
+        if is_busy { Err(busy()) } else { Ok(()) }
+    };
+    write(ctx, &[(&key, Some(request.clone()))], &is_free).await?;
+    let is_answered = |app: &App| app.annotations().get(&key) != Some(&request);
+    let answered = until(|| async { Ok(Some(ctx.app().await?).filter(is_answered)) }).await;
+    if answered.is_err() {
+        // Nobody expects that run any more.
+        write(ctx, &[(&key, None)], &|_| Ok(())).await?;
+    }
+    let app = answered.map_err(|failure| failure.hint("the request is withdrawn; see `bko-install app info`"))?;
+    status(&app, process)?.run(&schedule::requested_run(&ctx.name, process, &request)).cloned().ok_or_else(busy)
+}
+
+/// Ends the run that is under way, and returns it once it is told to stop.
+pub(crate) async fn stop(ctx: &Context, process: &str) -> Outcome<ScheduledRun> {
+    let (app, start) = (ctx.app().await?, format!("{START}{process}"));
+    let Some(run) = &status(&app, process)?.running else {
+        if app.annotations().contains_key(&start) {
+            write(ctx, &[(&start, None)], &|_| Ok(())).await?;
+        }
+        return Err(because(Reason::Refused, format!("no run of {process} is under way"))
+            .hint("`bko-install app schedules` shows how the last one ended"));
+    };
+    write(ctx, &[(&format!("{STOP}{process}"), Some(run.name.clone()))], &|_| Ok(())).await?;
+    until(|| async {
+        Ok(match status(&ctx.app().await?, process)?.run(&run.name) {
+            Some(found) => found.result.map(|_| found.clone()),
+            None => Some(run.clone()),
+        })
+    })
+    .await
+}
+
+fn status<'a>(app: &'a App, process: &str) -> Outcome<&'a ScheduleStatus> {
+    validate::process_type(process).map_err(usage)?;
+    let processes = app.status.iter().flat_map(|status| &status.processes);
+    let all = Vec::from_iter(processes.filter_map(|(name, one)| Some((name.as_str(), one.schedule.as_ref()?))));
+    all.iter().find(|(name, _)| *name == process).map(|(_, status)| *status).ok_or_else(|| {
+        let names = Vec::from_iter(all.iter().map(|(name, _)| *name));
+        let hint = if names.is_empty() {
+            "give a process type a `schedule`, and deploy; `bko-install app run` runs any command once".into()
+        } else {
+            format!("there are: {}", names.join(", "))
+        };
+        let near = did_you_mean(process, names.iter().copied());
+        because(Reason::NotFound, format!("there is no schedule \"{process}\"{near}")).hint(hint)
+    })
+}

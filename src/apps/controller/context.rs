@@ -86,6 +86,9 @@ impl Context {
             self.within(cache, |object| object["metadata"]["namespace"].as_str());
         }
         *lock(&self.architectures) = caches.architectures();
+        for app in caches.apps.all() {
+            self.metrics.schedules.show(&Key::of(&app.metadata).namespace, None, app.processes());
+        }
         self.queue_all();
     }
 
@@ -132,6 +135,11 @@ impl Context {
     fn app_changed(&self, old: Option<&Outline>, new: Option<&Outline>) {
         if let Some(key) = new.or(old).map(|app| Key::of(&app.metadata)) {
             self.readings.note(&key, "App", new.map(|app| &app.metadata));
+            self.metrics.schedules.show(
+                &key.namespace,
+                old.and_then(Outline::processes),
+                new.and_then(Outline::processes),
+            );
             self.queue.add(key);
         }
         if new.is_none() {

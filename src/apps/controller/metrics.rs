@@ -1,9 +1,13 @@
 //! What the controller counts. IO: none.
 
+mod schedules;
+
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+
+use self::schedules::Schedules;
 
 type Labels = Vec<(&'static str, String)>;
 
@@ -12,6 +16,7 @@ type Labels = Vec<(&'static str, String)>;
 pub struct Metrics {
     pub(crate) passes: Counter,
     pub(crate) unreadable: Gauge,
+    pub(crate) schedules: Schedules,
     leader: Gauge,
     errors: Family<Labels, Counter>,
     writes: Family<Labels, Counter>,
@@ -31,13 +36,14 @@ impl Metrics {
         registry.register("bko_apps_writes", "Writes that the API server took", metrics.writes.clone());
         let unreadable = metrics.unreadable.clone();
         registry.register("bko_apps_edge_pods_unreadable", "Pods of the edge that could not be read", unreadable);
+        metrics.schedules.register(registry);
         metrics
     }
 
     /// Shows this replica as the leader, until the value is dropped.
     pub(crate) fn lead(&self) -> Leading {
         self.leader.set(1);
-        Leading(self.leader.clone())
+        Leading(self.clone())
     }
 
     pub(crate) fn error(&self, cause: &str) {
@@ -49,10 +55,11 @@ impl Metrics {
     }
 }
 
-pub(crate) struct Leading(Gauge);
+pub(crate) struct Leading(Metrics);
 
 impl Drop for Leading {
     fn drop(&mut self) {
-        self.0.set(0);
+        self.0.leader.set(0);
+        self.0.schedules.clear();
     }
 }

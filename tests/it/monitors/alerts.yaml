@@ -316,6 +316,36 @@ tests:
               summary: 'The registry has 10% of its volume left. Run: bko-install app registry collect'
               runbook_url: docs/operate/troubleshooting.md#registrynearlyfull
       - {alertname: RegistryNearlyFull, eval_time: 30m}
+  - name: ScheduledRunFailed outlasts a change of pods
+    interval: 1m
+    input_series:
+      - {series: 'bko_apps_schedule_failed{namespace="app-shop", process="report", pod="a"}', values: 0x4 1x1 stale}
+      - {series: 'bko_apps_schedule_failed{namespace="app-shop", process="report", pod="b"}', values: _x8 1x17 0x10}
+    alert_rule_test:
+      - {alertname: ScheduledRunFailed, eval_time: 9m}
+      - alertname: ScheduledRunFailed
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: app-shop, process: report}
+            exp_annotations:
+              summary: 'The last scheduled run of report has failed. Run: bko-install app schedules --app shop'
+              runbook_url: docs/operate/troubleshooting.md#scheduledrunfailed
+      - {alertname: ScheduledRunFailed, eval_time: 30m}
+  - name: ScheduledRunsSkipped outlasts a change of pods
+    interval: 1m
+    input_series:
+      - {series: 'bko_apps_schedule_skipped_runs{namespace="app-shop", process="report", pod="a"}', values: 0x4 1+1x7 stale}
+      - {series: 'bko_apps_schedule_skipped_runs{namespace="app-shop", process="report", pod="b"}', values: _x14 9+1x11 0x10}
+    alert_rule_test:
+      - {alertname: ScheduledRunsSkipped, eval_time: 19m}
+      - alertname: ScheduledRunsSkipped
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: app-shop, process: report}
+            exp_annotations:
+              summary: 'The schedule of report skips runs. Run: bko-install app schedules --app shop'
+              runbook_url: docs/operate/troubleshooting.md#scheduledrunsskipped
+      - {alertname: ScheduledRunsSkipped, eval_time: 30m}
   - name: DrainFailing outlasts a change of pods
     interval: 1m
     input_series:

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::context::{POLL_INTERVAL, Pass, Step, ask, hash};
-use super::{Question, Write, openness, quota, replicas, volumes};
+use super::{Question, Write, openness, quota, replicas, schedules, volumes};
 use crate::api::{Access, annotation, label};
 use crate::config::RoutingMode;
 use crate::render::Pace;
@@ -46,8 +46,8 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
         let metadata = render::labelled(pass.metadata(project::workload(pass.name, name)), label::PROCESS, name);
         let dormancy = if name == WEB { of_web } else { Dormancy::default() };
         let fenced = fenced(pass, &metadata, dormancy);
-        if let Some(cron) = &process.schedule {
-            objects.push(json!(render::cron_job(fenced, release, name, cron)));
+        if process.schedule.is_some() {
+            objects.push(json!(render::cron_job(fenced, release, name, schedules::is_held(pass, name))));
             continue;
         }
         let present = live(pass, &json!({"kind": "Deployment", "metadata": {"name": metadata.name}}));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bko_apps_core::api::{Access, App, Build, MANAGER, Release, Volume, label};
+use bko_apps_core::api::{Access, App, Build, MANAGER, ProcessStatus, Release, Volume, label};
 use bko_apps_core::config::{Config, RoutingMode};
 use bko_apps_core::reconcile::KINDS;
 use bko_apps_core::{edge, kinds, project};
@@ -20,7 +20,7 @@ const ARCHITECTURE: &str = "kubernetes.io/arch";
 /// Watched only behind the edge: those of routes, and those that have the labels of our Services.
 const SLICES: (&str, &str, &str) = ("discovery.k8s.io/v1", "EndpointSlice", "endpointslices");
 
-/// Of an App, what other Apps and its sign-in depend on. A pass reads its own App afresh.
+/// Of an App, what other Apps, its sign-in and the metrics depend on. A pass reads its own App afresh.
 #[derive(Deserialize)]
 pub(crate) struct Outline {
     pub(crate) metadata: ObjectMeta,
@@ -40,6 +40,8 @@ struct Spec {
 struct Status {
     #[serde(default)]
     domains: Vec<Served>,
+    #[serde(default)]
+    processes: BTreeMap<String, ProcessStatus>,
 }
 
 #[derive(Deserialize)]
@@ -52,6 +54,10 @@ struct Served {
 impl Outline {
     pub(crate) fn access(&self) -> Access {
         self.spec.access.unwrap_or_default()
+    }
+
+    pub(crate) fn processes(&self) -> Option<&BTreeMap<String, ProcessStatus>> {
+        self.status.as_ref().map(|status| &status.processes)
     }
 
     pub(crate) fn asked(&self) -> BTreeSet<String> {

@@ -12,7 +12,13 @@
     call:
       operation: changeProcess
       path: {process: form.name|trim}
-      body: {command: form.command, size: form.size, schedule: form.schedule}
+      body:
+        command: form.command
+        size: form.size
+        schedule: form.schedule
+        timeZone: form.timeZone
+        timeout: form.runTimeout
+        stopTimeout: form.stopTimeout
     then: &follow url('/apps', path.project, 'changes', answer.handle) if app.isDeployed else url('/apps', path.project, 'settings')
 
 # A field that the form of this type lacks is undefined, so its setting stays.
@@ -26,10 +32,14 @@
         command: form.command
         size: form.size
         schedule: form.schedule
+        timeZone: form.timeZone
+        timeout: form.runTimeout
+        stopTimeout: form.stopTimeout
         port: (form.port|whole or 0) if form.port is defined else none
         protocol: form.protocol
         healthCheck:
           path: form.checkPath
+          host: form.checkHost
           command: form.checkCommand
           tcp: form.tcp == 'on'
           disabled: form.unchecked == 'on'
@@ -110,6 +120,7 @@
           dockerfile: form.dockerfile
           target: form.target
           builder: form.builder
+          buildpacks: (form.buildpacks or '')|replace(',', ' ')|split|list
           secrets: (form.secrets or '')|replace(',', ' ')|split|list
           arch: form.arch
           timeout: form.timeout

@@ -38,6 +38,9 @@ struct BuildChange {
     strategy: Option<Strategy>,
     /// The builder image of buildpacks, or the frontend's image by digest.
     builder: String,
+    /// The builder's buildpacks that run, in this order, up to 20. If it is absent, they stay as they are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    buildpacks: Option<Vec<String>>,
     /// The Dockerfile, or the frontend's plan file.
     dockerfile: String,
     /// The stage to build.
@@ -128,10 +131,13 @@ impl SettingsChange {
 
 impl BuildChange {
     fn replacing(&self, old: &BuildSettings) -> Result<BuildSettings, String> {
+        let buildpacks = self.buildpacks.as_ref().unwrap_or(&old.buildpacks);
+        bko_apps_core::buildpacks::check(buildpacks).map_err(|fault| format!("build.buildpacks: {fault}"))?;
         Ok(BuildSettings {
             strategy: choice(old.strategy, self.strategy),
             env: old.env.clone(),
             builder: text("build.builder", &self.builder)?,
+            buildpacks: buildpacks.clone(),
             dockerfile: text("build.dockerfile", &self.dockerfile)?,
             target: text("build.target", &self.target)?,
             secrets: names("build.secrets", &self.secrets)?,
@@ -227,6 +233,14 @@ mod tests {
         let edge = json!({"edge": {"redirect": "apex", "hsts": true, "requestHeaders": false}});
         assert_eq!(after(&json!({"edge": {"affinity": true}}), edge.clone()).unwrap(), edge);
         assert_eq!(after(&edge, json!({"edge": {}})).unwrap(), json!({}));
+    }
+
+    #[test]
+    fn a_client_that_knows_no_buildpacks_leaves_them() {
+        let old = json!({"build": {"buildpacks": ["heroku/go"]}});
+        assert_eq!(after(&old, json!({"build": {}})).unwrap(), old);
+        assert_eq!(after(&old, json!({"build": {"buildpacks": []}})).unwrap(), json!({}));
+        assert!(after(&old, json!({"build": {"buildpacks": [""]}})).unwrap_err().starts_with("build.buildpacks: "));
     }
 
     #[test]

@@ -36,7 +36,8 @@ pub struct Deployment {
     pub sub_path: Option<String>,
     /// The app's own folder inside of that one.
     pub app_path: Option<String>,
-    /// Replaces all of `build`, `processes`, `env`, `globals`, `rollout`, `domains`, `tls`, `allow` and `exposure`.
+    /// Replaces all of `build`, `processes`, `env`, `config`, `compatibility`, `globals`, `rollout`, `domains`, `tls`,
+    /// `edge`, `volumes`, `allow` and `exposure`.
     /// Without it, the `shpyrd.yaml` in the source does, and without that the app keeps them. Its other fields are
     /// `access` and `bindings`, which stay unless they are named.
     /// A change of `access` needs the right to manage the project. Bound add-ons that do not exist are made.

@@ -25,6 +25,9 @@ use super::{Cluster, Event, RequestError, retry};
 /// How long to wait for an optional object by default: a load balancer may never get an address.
 pub(crate) const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// An optional object that this run did not write has already had its time. This counts from the first answer about it.
+const UNCHANGED_TIMEOUT: Duration = Duration::from_millis(200);
+
 /// Why waiting ended without success.
 #[derive(Debug, thiserror::Error)]
 pub enum WaitError {
@@ -211,11 +214,8 @@ async fn one(cluster: &Cluster, applied: &Applied, declared: Option<&Declared>) 
         cluster.report(Event::Warning { message: format!("{}: {why}", applied.id) });
         return Ok(());
     }
-    let deadline = if optional {
-        optional_deadline(cluster, applied).min(cluster.limits.deadline)
-    } else {
-        cluster.limits.deadline
-    };
+    let within = |time: Duration| (super::request::now() + time).min(cluster.limits.deadline);
+    let mut deadline = if optional { within(cluster.optional_timeout) } else { cluster.limits.deadline };
     let (mut said, mut down) = (None, Box::pin(down::only_lacks(cluster, &applied.id)));
     loop {
         let step = tokio::select! {
@@ -247,6 +247,9 @@ async fn one(cluster: &Cluster, applied: &Applied, declared: Option<&Declared>) 
             }
             return Ok(());
         };
+        if optional && !applied.written {
+            deadline = deadline.min(within(UNCHANGED_TIMEOUT));
+        }
         if said.as_ref() != Some(&why) {
             cluster.report(Event::Waiting { object: applied.id.clone(), why: why.clone() });
             said = Some(why);
@@ -269,11 +272,6 @@ async fn deferred(cluster: &Cluster, id: &ObjectId) -> Result<Option<String>, Re
     let class = cluster.get(&class).await.ok().flatten();
     let waits = class.is_some_and(|class| class["volumeBindingMode"] == "WaitForFirstConsumer");
     Ok(waits.then(|| format!("is bound when a pod uses it (StorageClass \"{name}\"), and is not waited for")))
-}
-
-/// The deadline for an optional object. One that this run did not write has already had its time.
-fn optional_deadline(cluster: &Cluster, applied: &Applied) -> tokio::time::Instant {
-    super::request::now() + if applied.written { cluster.optional_timeout } else { Duration::from_millis(200) }
 }
 
 /// What is waited for; nothing when it is ready, and when waiting is of no use.
@@ -316,9 +314,62 @@ async fn not_ready(
 
 #[cfg(test)]
 mod tests {
+    use std::convert::Infallible;
+    use std::sync::{Arc, Mutex};
+
+    use bko_base::readiness::Pin;
     use bko_core::bundle::policy::Policy;
+    use bko_runtime::lock;
+    use kube::client::Body;
+    use serde_json::{Value, json};
+    use tokio_util::sync::CancellationToken;
 
     use super::*;
+    use crate::cluster::Limits;
+    use crate::cluster::request::now;
+
+    /// What is reported of an unchanged Service whose every read takes three seconds, and after how many seconds.
+    async fn of_slow_service(status: Value) -> (Vec<String>, u64) {
+        let service = json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": {"name": "gateway", "namespace": "farm"},
+            "spec": {"type": "LoadBalancer"}, "status": status,
+        });
+        let server = tower::service_fn(move |request: http::Request<Body>| {
+            let (uri, service) = (request.uri().to_string(), service.clone());
+            async move {
+                let answer: Value = if uri.contains("watch=true") {
+                    std::future::pending().await
+                } else if uri.contains("/services") {
+                    tokio::time::sleep(Duration::from_secs(3)).await;
+                    json!({"metadata": {"resourceVersion": "1"}, "items": [service]})
+                } else {
+                    let kind = json!({
+                        "name": "services", "singularName": "service", "kind": "Service", "namespaced": true, "verbs": [],
+                    });
+                    json!({"groupVersion": "v1", "resources": [kind]})
+                };
+                Ok::<_, Infallible>(http::Response::new(Body::from(answer.to_string().into_bytes())))
+            }
+        });
+        let (events, start) = (Arc::new(Mutex::new(Vec::new())), now());
+        let (said, limits) = (events.clone(), Limits { concurrency: 1, deadline: start + Duration::from_secs(100) });
+        let report = Arc::new(move |event: Event| lock(&said).push(event.to_string()));
+        let cluster = Cluster::new(kube::Client::new(server, "farm"), limits, CancellationToken::new(), report);
+        let id = ObjectId::new("", "v1", "Service", Some("farm"), "gateway");
+        let applied = Applied { id, component: "gateway".into(), pin: Pin::default(), written: false };
+        Box::pin(one(&cluster, &applied, None)).await.unwrap();
+        let reported = lock(&events).clone();
+        (reported, (now() - start).as_secs())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn calm_runs_wait_for_the_answer_about_an_unchanged_service_and_no_longer() {
+        let ready = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
+        assert_eq!(of_slow_service(ready).await, (Vec::new(), 3));
+        let (reported, seconds) = of_slow_service(json!({})).await;
+        assert!(reported.last().unwrap().contains("not waited for: waits for a load balancer address"), "{reported:?}");
+        assert_eq!(seconds, 3);
+    }
 
     #[test]
     fn only_a_dispensable_component_may_fail_and_an_optional_object_may_just_be_late() {

@@ -1,5 +1,7 @@
 //! How events reach people and programs: one line each, as text or JSON.
 
+mod waits;
+
 use std::io::{self, Write};
 use std::sync::Arc;
 
@@ -105,11 +107,15 @@ pub fn failed<T>(output: Output, result: &Result<T, Failure>) {
     }
 }
 
-/// A reporter that prints every event: in JSON all of them, as text what people
+/// A reporter that prints events: in JSON all of them, as text what people
 /// wait for; repetitions and warnings go to standard error. A reader that has
 /// gone away does not end a run that writes to a cluster.
 pub fn reporter(global: &Global, output: Output) -> Reporter {
-    let global = global.clone();
+    let lines = every_event(global.clone(), output);
+    if output == Output::Text && global.verbose == 0 { waits::calmed(lines) } else { lines }
+}
+
+fn every_event(global: Global, output: Output) -> Reporter {
     Arc::new(move |event| match (output, &event) {
         (Output::Json, event) => {
             // The user who pressed Ctrl-C is watching the terminal, wherever the events go.

@@ -1,11 +1,14 @@
 //! A terminal whose last lines are drawn over while those above scroll. Every
 //! change is one write, so that nothing flickers. `Block` is pure.
 
+pub mod line;
+
 use std::io::{self, IsTerminal as _, Write};
 use std::sync::{Arc, Mutex};
 
 use bko_runtime::lock;
 use clap::Args;
+use unicode_width::UnicodeWidthChar as _;
 
 use super::Global;
 
@@ -65,7 +68,9 @@ impl Block {
         }
         for line in said.lines().chain(self.lines.iter().map(String::as_str)) {
             out.push_str(line);
-            out.push_str("\x1b[K\r\n");
+            // After a full row the cursor is still on its last character, which would be erased.
+            let is_full = matches!(columns_of(line), width @ 1.. if width.is_multiple_of(columns));
+            out.push_str(if is_full { "\r\n" } else { "\x1b[K\r\n" });
         }
         out.push_str("\x1b[J");
         self.drawn = self.lines.iter().map(|line| columns_of(line)).collect();
@@ -81,7 +86,7 @@ fn columns_of(line: &str) -> usize {
             '\x1b' => escaped = true,
             'm' if escaped => escaped = false,
             _ if escaped => {}
-            _ => columns += 1,
+            _ => columns += c.width().unwrap_or(1),
         }
     }
     columns
@@ -100,6 +105,11 @@ impl Screen {
     /// Replaces the block below the scrolling lines.
     pub fn show(&self, lines: Vec<String>) {
         self.write("", Some(lines));
+    }
+
+    /// Both at once: lines that scroll, and the block below them.
+    pub fn say_and_show(&self, text: &str, lines: Vec<String>) {
+        self.write(text, Some(lines));
     }
 
     fn write(&self, said: &str, lines: Option<Vec<String>>) {
@@ -197,7 +207,7 @@ mod tests {
     fn a_terminal_that_became_narrower_is_drawn_over_all_the_same() {
         let mut block = Block::default();
         let wide = block.draw("log", lines("0123456789\nabcdefghij"), Size { columns: 10, rows: 9 });
-        assert!(wide.starts_with("\rlog\x1b[K\r\n"));
+        assert!(wide.starts_with("\rlog\x1b[K\r\n0123456789\r\n"), "a full row is not erased: {wide:?}");
         // Now each line takes two rows.
         let narrow = block.draw("", lines("01234\nabcde"), Size { columns: 5, rows: 9 });
         assert!(narrow.starts_with("\r\x1b[4A01234"), "{narrow:?}");

@@ -2,7 +2,6 @@
 //!
 //! In: events, with the time since the run began. Out: lines. IO: none.
 
-mod line;
 mod phase;
 mod step;
 
@@ -15,8 +14,8 @@ use bko_base::printable::clip;
 use bko_core::plan::Counts;
 
 use crate::cli::screen::Size;
+use crate::cli::screen::line::{Line, Mark, right_aligned};
 use crate::cluster::{Event, PlannedLevel};
-use line::{Line, Mark, right_aligned};
 use phase::Phases;
 use step::Step;
 

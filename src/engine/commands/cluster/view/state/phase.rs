@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bko_base::object::ObjectId;
 
-use super::line::{Line, Mark};
+use crate::cli::screen::line::{Line, Mark};
 use crate::cluster::Phase;
 
 /// Every phase that had to be waited for, in order.

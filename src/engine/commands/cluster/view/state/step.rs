@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bko_base::object::ObjectId;
 
-use super::line::{Line, Mark};
+use crate::cli::screen::line::{Line, Mark};
 use crate::cluster::PlannedStep;
 
 /// How many objects are listed individually.

@@ -1,5 +1,5 @@
-use super::line::wrapped;
 use super::*;
+use crate::cli::screen::line::wrapped;
 use crate::cluster::{PlannedComponent, PlannedKept, PlannedStep, Verb};
 
 fn id(kind: &str, name: &str) -> ObjectId {

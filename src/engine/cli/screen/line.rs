@@ -1,19 +1,27 @@
-//! One line of the view, and the lines of its cause. Pure.
+//! One line of a view that shows steps, and the lines of its cause. Pure.
 
 use std::time::Duration;
 
 use bko_base::elapsed;
-use bko_base::printable::clip;
 use bko_base::printable::printable;
+use unicode_width::UnicodeWidthChar as _;
+
+use super::columns_of;
 
 /// What a line begins with, and its colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mark {
+pub enum Mark {
+    /// It has not begun, or was given up.
     Later,
+    /// It is under way.
     Working,
+    /// It waits for something.
     Waiting,
+    /// It has ended well.
     Ready,
+    /// It has ended badly.
     Failed,
+    /// It stays as it is.
     Kept,
 }
 
@@ -43,7 +51,7 @@ impl Mark {
 
 /// One line of the view.
 #[derive(Debug)]
-pub(super) struct Line {
+pub struct Line {
     mark: Mark,
     indent: usize,
     text: String,
@@ -54,27 +62,29 @@ pub(super) struct Line {
 
 impl Line {
     /// The heading of a level or a step.
-    pub(super) fn head(mark: Mark, text: String, time: Option<Duration>) -> Self {
+    pub fn head(mark: Mark, text: String, time: Option<Duration>) -> Self {
         Self { mark, indent: 0, text, time, why: String::new() }
     }
 
     /// An entry under a heading.
-    pub(super) fn entry(mark: Mark, text: String, time: Option<Duration>) -> Self {
+    pub fn entry(mark: Mark, text: String, time: Option<Duration>) -> Self {
         Self { indent: 2, ..Self::head(mark, text, time) }
     }
 
-    pub(super) fn because(self, why: String) -> Self {
+    /// The same with a cause.
+    #[must_use]
+    pub fn because(self, why: String) -> Self {
         Self { why, ..self }
     }
 
     /// Renders the line. The cause matters most, so it gets its own lines if it does not fit.
-    pub(super) fn drawn(self, width: usize, colour: bool) -> Vec<String> {
+    pub fn drawn(self, width: usize, colour: bool) -> Vec<String> {
         let Self { mark, indent, text, time, why } = self;
         let line = format!("{:indent$}{} {text}", "", mark.sign());
         let time = time.map(elapsed::stopwatch).unwrap_or_default();
         let why = printable(&why).replace('\n', " ");
         let whole = if why.is_empty() { line.clone() } else { format!("{line}: {why}") };
-        let fits = whole.chars().count() <= width.saturating_sub(TIME);
+        let fits = columns_of(&whole) <= width.saturating_sub(TIME);
         let mut lines = vec![painted(&right_aligned(if fits { &whole } else { &line }, &time, width), mark, colour)];
         if !fits && !why.is_empty() {
             lines.extend(wrapped(&why, width.saturating_sub(INDENT)).map(|part| format!("{:INDENT$}{part}", "")));
@@ -96,7 +106,7 @@ fn painted(line: &str, mark: Mark, colour: bool) -> String {
 }
 
 /// At most two lines of a text, broken between words.
-pub(super) fn wrapped(text: &str, width: usize) -> impl Iterator<Item = String> {
+pub(crate) fn wrapped(text: &str, width: usize) -> impl Iterator<Item = String> {
     let (mut first, mut rest) = (String::new(), text);
     while let Some((word, after)) = rest.split_once(' ') {
         if first.chars().count() + 1 + word.chars().count() > width {
@@ -113,13 +123,33 @@ pub(super) fn wrapped(text: &str, width: usize) -> impl Iterator<Item = String> 
 
 /// A text, and another at the end of the line; where there is no room for
 /// both, the text alone.
-pub(super) fn right_aligned(text: &str, end: &str, width: usize) -> String {
+pub(crate) fn right_aligned(text: &str, end: &str, width: usize) -> String {
     let column = width.saturating_sub(TIME);
     if end.is_empty() || column < 3 * TIME {
         return clip(text, width);
     }
     let text = clip(text, column);
-    format!("{text:<column$}{end:>TIME$}")
+    let gap = column.saturating_sub(columns_of(&text));
+    format!("{text}{:gap$}{end:>TIME$}", "")
+}
+
+/// A line that a step has printed, dim and below its step.
+pub fn output(text: &str, width: usize, colour: bool) -> String {
+    painted(&clip(&format!("{:INDENT$}{}", "", printable(text)), width), Mark::Later, colour)
+}
+
+/// A text in so many columns. A line that wrapped would not be drawn over.
+fn clip(text: &str, width: usize) -> String {
+    let text = text.replace(['\t', '\n'], " ");
+    if columns_of(&text) <= width {
+        return text;
+    }
+    let mut columns = 0;
+    let fitting = text.chars().take_while(|c| {
+        columns += c.width().unwrap_or(1);
+        columns < width
+    });
+    fitting.chain(['…']).collect()
 }
 
 /// Columns of a time and the gap before it.
@@ -127,3 +157,19 @@ const TIME: usize = 8;
 
 /// Columns before the cause on lines of its own.
 const INDENT: usize = 6;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn calm_lines_fit_also_with_wide_characters_and_tabs() {
+        let text = "RUN\techo 日本語のテキスト 🦀🦀 and so on, and so forth";
+        for width in 1..80 {
+            let mut lines = Line::entry(Mark::Ready, text.into(), Some(Duration::ZERO)).drawn(width, true);
+            lines.push(output(text, width, true));
+            assert!(lines.iter().all(|line| columns_of(line) <= width && !line.contains('\t')), "{width}: {lines:?}");
+        }
+        assert_eq!(clip("日本語", 5), "日本…");
+    }
+}

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bko_apps_core::api::Step;
+use bko_apps_core::job;
 use jiff::Timestamp;
 use serde::Deserialize;
 
@@ -70,14 +71,26 @@ pub(crate) struct Vertex {
     /// It may run several times: their starts and milliseconds.
     runs: BTreeMap<Timestamp, u32>,
     cached: bool,
+    /// Whether the log has said how it ended.
+    is_told: bool,
     partial: Vec<u8>,
 }
 
 impl Vertex {
     /// Whether the project asked for it, and not BuildKit itself.
     pub(crate) fn is_step(&self) -> bool {
-        let own = ["[internal]", "[context ", EXPORT, "resolve image config", "docker-image://", "importing cache"];
-        !own.iter().any(|start| self.name.starts_with(start)) && !self.name.starts_with("exporting cache")
+        job::is_step(&self.name)
+    }
+
+    /// BuildKit runs a `FROM` once to find the image, and again for its layers when a later step needs them.
+    fn is_base_image(&self) -> bool {
+        self.name.split_once("] ").is_some_and(|(_, instruction)| instruction.starts_with("FROM "))
+    }
+
+    fn tell_done(&mut self, number: usize, lines: &mut Vec<String>) {
+        if !std::mem::replace(&mut self.is_told, true) {
+            lines.push(format!("#{number} DONE {:.1}s", f64::from(self.millis()) / 1000.0));
+        }
     }
 
     fn millis(&self) -> u32 {
@@ -134,6 +147,8 @@ impl Progress {
         status.vertexes.iter().for_each(|update| self.begin(update, &mut lines));
         status.logs.iter().for_each(|output| self.output(output, &mut lines));
         status.vertexes.iter().for_each(|update| self.end(update, &mut lines));
+        let have_run = status.vertexes.iter().filter(|update| update.completed.is_some() && !update.cached);
+        have_run.for_each(|update| self.end_base_images(update, &mut lines));
         let warnings = status.warnings.iter().filter_map(|warning| BASE64_STANDARD.decode(&warning.short).ok());
         lines.extend(warnings.map(|text| format!("warning: {}", String::from_utf8_lossy(&text))));
         lines
@@ -203,16 +218,35 @@ impl Progress {
         let Some((number, vertex)) = self.vertex(&update.digest) else { return };
         let Some((started, completed)) = update.started.zip(update.completed) else { return };
         let millis = u32::try_from(completed.duration_since(started).as_millis()).unwrap_or_default();
-        let again = vertex.runs.insert(started, millis).is_some();
+        vertex.runs.insert(started, millis);
         vertex.flush(number, lines);
         if !update.error.is_empty() && update.error != vertex.error {
             vertex.error.clone_from(&update.error);
+            vertex.is_told = true;
             lines.push(format!("#{number} {}", if is_cancelled(&update.error) { "CANCELED" } else { "FAILED" }));
         } else if update.cached && !vertex.cached {
             vertex.cached = true;
-            lines.push(format!("#{number} CACHED"));
-        } else if !again && !update.cached && (millis >= 50 || (vertex.is_step() && vertex.runs.len() == 1)) {
-            lines.push(format!("#{number} DONE {:.1}s", f64::from(vertex.millis()) / 1000.0));
+            if !std::mem::replace(&mut vertex.is_told, true) {
+                lines.push(format!("#{number} CACHED"));
+            }
+        } else if !update.cached && !vertex.is_base_image() && (millis >= 50 || vertex.is_step()) {
+            vertex.tell_done(number, lines);
+        }
+    }
+
+    /// Ends the base images that a vertex has needed. The export has needed all that are left.
+    fn end_base_images(&mut self, update: &Update, lines: &mut Vec<String>) {
+        let (mut needed, mut next) = (HashSet::new(), Vec::from_iter(&update.inputs));
+        while let Some(digest) = next.pop() {
+            if needed.insert(digest) {
+                next.extend(self.inputs.get(digest).into_iter().flatten());
+            }
+        }
+        for (vertex, number) in self.vertexes.iter_mut().zip(1..) {
+            let is_needed = needed.contains(&vertex.digest) || update.name.starts_with(EXPORT);
+            if is_needed && vertex.is_base_image() && !vertex.runs.is_empty() {
+                vertex.tell_done(number, lines);
+            }
         }
     }
 
@@ -320,6 +354,23 @@ pub(crate) mod tests {
         assert_eq!(shown.matches("CACHED").count(), 2, "{shown}");
         assert_eq!(progress.steps().iter().map(|step| step.cached).collect::<Vec<_>>(), [true, true]);
         assert!(progress.exports() && progress.line.is_none());
+    }
+
+    #[test]
+    fn calm_logs_end_a_base_image_once_with_the_time_of_all_its_runs() {
+        let run = |digest: &str, name: &str, inputs: &[&str], from: u32, to: u32| {
+            let [started, completed] = [from, to].map(|second| format!("2026-01-01T00:00:{second:02}Z"));
+            let vertex = serde_json::json!({
+                "digest": digest, "name": name, "inputs": inputs, "started": started, "completed": completed,
+            });
+            serde_json::json!({"vertexes": [vertex]}).to_string()
+        };
+        let base = |from, to| run("base", "[1/2] FROM python", &[], from, to);
+        let step = |from, to| run("step", "[2/2] RUN make", &["base"], from, to);
+        let (_, shown) = after(&[base(0, 0), base(0, 5), base(5, 33), step(33, 35), step(36, 37)].join("\n"));
+        assert_eq!(shown, "#1 [1/2] FROM python\n#2 [2/2] RUN make\n#2 DONE 2.0s\n#1 DONE 33.0s");
+        let (_, alone) = after(&[base(0, 1), run("out", "exporting to image", &[], 1, 2)].join("\n"));
+        assert!(alone.ends_with("#1 DONE 1.0s"), "{alone}");
     }
 
     #[test]

@@ -126,6 +126,20 @@ pub fn prefix(phase: BuildPhase) -> &'static str {
     PREFIXES.iter().find(|(of, _)| *of == phase).map_or("", |(_, prefix)| prefix)
 }
 
+/// Whether the project has asked for what a log calls so, and not BuildKit itself.
+pub fn is_step(name: &str) -> bool {
+    let own = [
+        "[internal]",
+        "[context ",
+        "exporting to ",
+        "exporting cache",
+        "importing cache",
+        "resolve image config",
+        "docker-image://",
+    ];
+    !own.iter().any(|start| name.starts_with(start))
+}
+
 /// The phase in which the last line of a log was written.
 pub fn phase(log: &str) -> Option<BuildPhase> {
     let line = log.lines().next_back()?;

@@ -56,7 +56,13 @@ impl Progress {
     }
 
     pub(super) fn releasing(&mut self, status: &AppStatus) -> Vec<Event> {
-        self.step(status, &[AppPhase::Releasing])
+        // What holds the release command up is no step of its own.
+        let held = activity(status).filter(|_| status.phase == Some(AppPhase::Releasing));
+        let Some((release, why)) = held.as_ref().and_then(|now| now.split_once(" waits: ")) else {
+            return self.step(status, &[AppPhase::Releasing]);
+        };
+        let step = self.once("step", Event::Step(format!("The release command of {release} runs")));
+        step.into_iter().chain(self.once("obstacle", obstacle(why))).collect()
     }
 
     /// The counts only rise, and are of new instances alone: the old ones serve meanwhile.
@@ -69,7 +75,7 @@ impl Progress {
         } else if self.phase == AppPhase::Deploying {
             events.extend(is_new.then(|| self.once("step", Event::Step(format!("Starting v{target}")))).flatten());
             // What is in the way comes after a colon. The counts tell the rest.
-            let why = ready(&status.conditions).1.split_once(": ").map(|(_, why)| Event::Detail(why.into()));
+            let why = ready(&status.conditions).1.split_once(": ").map(|(_, why)| obstacle(why));
             events.extend(why.and_then(|why| self.once("obstacle", why)));
         }
         for (name, is) in &status.processes {
@@ -99,6 +105,24 @@ impl Progress {
             None => format!("see how far it is with {info}"),
         }
     }
+}
+
+/// What holds an instance up. What does so at many a good start is worded as a wait; if it lasts, the error names it.
+fn obstacle(why: &str) -> Event {
+    let (process, what) = why.split_once(": ").unwrap_or_default();
+    let check = what.strip_suffix(" has not passed").filter(|check| check.starts_with("its health check"));
+    Event::Detail(if let Some(port) = what.strip_prefix("nothing listens on ") {
+        format!("{process}: waiting for it to listen on {port}")
+    } else if let Some(check) = check {
+        format!("{process}: waiting for {check}")
+    } else if what.starts_with("its node cannot pull the image") {
+        format!("{process}: its node pulls the image")
+    } else if what.contains("passes only as a redirect") {
+        // The release goes live, and its visitors may still get nowhere.
+        return Event::Warning(why.into());
+    } else {
+        why.into()
+    })
 }
 
 /// What goes on, in a sentence.
@@ -154,6 +178,22 @@ mod tests {
     }
 
     #[test]
+    fn calm_lines_have_a_release_command_once_and_a_retried_pull_as_a_pull() {
+        let (mut progress, mut lines) = (second_deploy(), Vec::new());
+        for message in [
+            "the release command of v2 runs",
+            "v2 waits: release: its node pulls the image",
+            "v2 waits: release: its node cannot pull the image: pull access denied",
+            "v2 waits: release: its node pulls the image",
+            "the release command of v2 runs",
+        ] {
+            let events = progress.releasing(&status("Releasing", "Releasing", message, json!({})));
+            lines.extend(events.iter().map(Event::to_string));
+        }
+        assert_eq!(lines, ["==> The release command of v2 runs", "    release: its node pulls the image"]);
+    }
+
+    #[test]
     fn counts_only_rise_and_an_obstacle_is_told_once() {
         let (mut progress, mut lines) = (second_deploy(), Vec::new());
         for (reason, message, target, updated) in [
@@ -174,7 +214,7 @@ mod tests {
         let want = [
             "==> Starting v2",
             "    web: 1 of 2 new instances ready",
-            "    web: nothing listens on 8080",
+            "    web: waiting for it to listen on 8080",
             "    web: 2 of 2 new instances ready",
             "==> Going back to v1",
         ];

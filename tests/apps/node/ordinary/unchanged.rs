@@ -101,7 +101,7 @@ pub(super) async fn slow_start(project: &Project<'_>) -> Result<()> {
     let server = format!("import time\ntime.sleep(70)\n{SERVER}");
     let printed = project.deploy_site("slow", &[("server.py", &server)]).await?;
     let (waiting, _) = printed.split_once("1 of 1 new instances ready").context("it has counted no instance")?;
-    mentions(waiting, &["nothing listens on port 8080"])?;
+    mentions(waiting, &["waiting for it to listen on port 8080"])?;
     let pod = project.world.pods(project.name, "web").await?.pop().context("there is no instance")?;
     ensure!(pod["status"]["containerStatuses"][0]["restartCount"] == 0, "it was restarted: {}", pod["status"]);
     Ok(())

@@ -103,6 +103,15 @@ impl Backend {
         }
     }
 
+    /// The same app, whose progress goes to `events`.
+    pub(crate) fn reporting_to(&self, events: impl Fn(Event) + Send + Sync + 'static) -> Outcome<Self> {
+        let connection = match self {
+            Self::Cluster(ctx) => Connection::Cluster(ctx.client.clone()),
+            Self::Api(api) => Connection::Api(api.client.clone()),
+        };
+        connection.open(self.name(), events)
+    }
+
     /// Its namespace.
     pub fn namespace(&self) -> String {
         project::namespace(self.name())

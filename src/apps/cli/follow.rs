@@ -1,19 +1,24 @@
 //! The verbs that write a request: they print its progress and its end, and Ctrl-C stops only that. Shell.
 
+mod live;
+mod steps;
+
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::report::complain;
+use bko_engine::cli::screen::line::Mark;
 use bko_runtime::os::Stops;
 use clap::Args;
 use futures::future::maybe_done;
 use serde_json::{Value, json};
 
+pub(super) use self::live::Live;
 use super::inspect::summary;
 use super::session::Cli;
 use crate::api::Backend;
-use crate::ops::{Order, Outcome, Report, failed, instant};
+use crate::ops::{Order, Outcome, Report, Submitted, failed, instant};
 
 /// How long a write may still take after a signal, so that the verb can say what became of it.
 const GRACE: Duration = Duration::from_secs(5);
@@ -46,21 +51,41 @@ impl ChangeArgs {
         let mut stop = pin!(maybe_done(stops.next()));
         let submitted = unless_stopped(app.submit(order, self.message.clone()), stop.as_mut()).await?;
         written.iter().for_each(|written| cli.say(written));
-        let (request, version, mut advice) = (&submitted.request, &submitted.version, String::new());
+        let (request, version) = (&submitted.request, &submitted.version);
         if self.no_wait {
             return requested(cli, app, &json!({"app": app.name(), "request": request, "version": version}));
         }
-        let report = tokio::select! {
-            // Following comes first, since it gives the advice.
-            biased;
-            report = app.follow(&submitted, &mut advice) => report?,
-            () = stop => return Err(interrupted("goes on in the cluster").hint(advice)),
+        let live = Live::start(cli);
+        let followed = live.as_ref().map_or_else(|| Ok(app.clone()), |live| app.reporting_to(live.events()))?;
+        let following = Box::pin(follow(&followed, &submitted, stop));
+        let report = match live {
+            Some(live) => live.during(following, mark).await?,
+            None => following.await?,
         };
         let ((mut json, text), seconds) = (summary(app, &report.info), (report.ended - start).as_secs_f64());
         (json["request"], json["seconds"]) = (json!(request), json!((seconds * 1000.0).round() / 1000.0));
         (json["ok"], json["version"]) = (json!(report.problem.is_none()), json!(version));
         (json["added"], json["removed"]) = (json!(report.types.added), json!(report.types.removed));
         end(cli, report, json, &format!("{text}\nTime       {seconds:.1} s"))
+    }
+}
+
+async fn follow(app: &Backend, submitted: &Submitted, stop: impl Future<Output = ()>) -> Outcome<Report> {
+    let mut advice = String::new();
+    tokio::select! {
+        // Following comes first, since it gives the advice.
+        biased;
+        report = app.follow(submitted, &mut advice) => report,
+        () = stop => Err(interrupted("goes on in the cluster").hint(advice)),
+    }
+}
+
+/// Without a report, the last step may well go on.
+fn mark(outcome: &Outcome<Report>) -> Mark {
+    match outcome {
+        Ok(Report { problem: None, .. }) => Mark::Ready,
+        Ok(_) => Mark::Failed,
+        Err(_) => Mark::Waiting,
     }
 }
 

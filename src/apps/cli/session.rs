@@ -8,6 +8,7 @@ use bko_apps_core::validate;
 use bko_base::elapsed;
 use bko_base::printable::{self, printable};
 use bko_engine::cli::exit::Failure;
+use bko_engine::cli::screen::TerminalArgs;
 use bko_engine::cli::{Global, connect, report};
 use bko_engine::cluster::client::ConnectError;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -25,6 +26,7 @@ pub(super) struct Cli {
     pub(super) global: Global,
     pub(super) app: Option<String>,
     pub(super) json: bool,
+    pub(super) terminal: TerminalArgs,
 }
 
 impl Cli {

@@ -4,13 +4,15 @@ use std::io::Seek as _;
 
 use bko_apps_core::config::REGISTRY;
 use bko_apps_core::validate;
+use bko_engine::cli::screen::line::Mark;
 use clap::Subcommand;
 use serde_json::json;
 
 use super::archive::{Archive, Progress, size};
+use super::follow::Live;
 use super::session::Cli;
 use crate::api::Backend;
-use crate::ops::{Outcome, POLL_INTERVAL, store, usage};
+use crate::ops::{Event, Outcome, POLL_INTERVAL, store, usage};
 
 #[derive(Subcommand)]
 pub(super) enum RegistryVerb {
@@ -46,15 +48,27 @@ pub(super) async fn upload(cli: &Cli, app: &Backend, archive: &Archive) -> Outco
         say("The source is uploaded already");
         return Ok(());
     }
-    say(&format!("Uploading the source, {}", size(archive.bytes)));
-    let mut progress = Progress::new(&say);
+    let title = format!("Uploading the source, {}", size(archive.bytes));
+    let Some(live) = Live::start(cli) else {
+        say(&title);
+        let mut progress = Progress::new(&say);
+        let tell = |sent| progress.tell(|| format!("    uploaded {} of {}", size(sent), size(archive.bytes)));
+        return send(app, archive, tell).await;
+    };
+    let show = live.events();
+    show(Event::Step(title.clone()));
+    let sending = Box::pin(send(app, archive, |sent| show(Event::Step(format!("{title}: {} sent", size(sent))))));
+    live.during(sending, |sent| if sent.is_ok() { Mark::Ready } else { Mark::Failed }).await
+}
+
+/// `tell` gets the bytes that are sent so far.
+async fn send(app: &Backend, archive: &Archive, mut tell: impl FnMut(u64)) -> Outcome {
     let mut sending = std::pin::pin!(app.upload(&archive.sha256, archive.bytes, archive.file.try_clone()?));
     loop {
         if let Ok(answer) = tokio::time::timeout(POLL_INTERVAL, &mut sending).await {
             return answer;
         }
         // The body is read through a copy of this descriptor, and the two share their position.
-        let sent = (&archive.file).stream_position()?;
-        progress.tell(|| format!("    uploaded {} of {}", size(sent), size(archive.bytes)));
+        tell((&archive.file).stream_position()?);
     }
 }

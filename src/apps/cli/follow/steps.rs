@@ -1,0 +1,204 @@
+//! The events of a request → what a terminal shows: each stage once, with its steps and their times. Pure.
+//!
+//! Only the stage that is under way is drawn over. One that has ended scrolls by, and so do warnings.
+
+mod build;
+mod step;
+
+use std::time::Duration;
+
+use bko_base::printable::printable;
+use bko_engine::cli::screen::Size;
+use bko_engine::cli::screen::line::{Line, Mark};
+
+use self::build::BuildLog;
+use self::step::{Look, Step};
+use crate::ops::Event;
+
+pub(super) struct Steps {
+    colour: bool,
+    /// What is yet to be printed for good.
+    past: Vec<Past>,
+    stage: Option<Stage>,
+}
+
+enum Past {
+    Text(String),
+    Stage(Box<Stage>),
+}
+
+/// A build, a release command, a rollout or a wait.
+struct Stage {
+    kind: Kind,
+    head: Step,
+    steps: Vec<Step>,
+}
+
+enum Kind {
+    Build(BuildLog),
+    /// Its details say what holds it up, and each replaces the last.
+    Rollout,
+    /// The same, back to the live release. The request has failed, however this goes.
+    Return,
+    /// Its details are what it prints.
+    Other,
+}
+
+impl Steps {
+    pub(super) fn new(colour: bool) -> Self {
+        Self { colour, past: Vec::new(), stage: None }
+    }
+
+    pub(super) fn take(&mut self, event: Event, at: Duration) {
+        match event {
+            Event::Step(sentence) => self.begin(&sentence, at),
+            Event::Detail(line) => {
+                // A stage may begin and end between two looks, and `scale` names none.
+                let is_of_build = BuildLog::has(&line);
+                let stage = self.stage.get_or_insert_with(|| match is_of_build {
+                    true => Stage::new(Kind::Build(BuildLog::default()), "Build", at),
+                    false => Stage::new(Kind::Rollout, "Instances", at),
+                });
+                self.past.extend(stage.detail(&line, at).map(Past::Text));
+            }
+            Event::Ready { process, ready, desired, only_new } => {
+                let stage = self.stage.get_or_insert_with(|| Stage::new(Kind::Rollout, "Instances", at));
+                let count = format!("{ready} of {desired} {}instances ready", if only_new { "new " } else { "" });
+                stage.count(&process, count, ready >= desired, at);
+            }
+            Event::TypesAdded { .. } | Event::TypesRemoved { .. } => self.released(&event.to_string(), at),
+            Event::Notice(_) | Event::Warning(_) | Event::CacheWarning(_) => {
+                // What is said after the last instance is ready belongs below it.
+                if matches!(event, Event::Notice(_)) && self.stage.as_ref().is_some_and(Stage::has_all_instances) {
+                    self.end(Mark::Ready, at);
+                }
+                self.past.push(Past::Text(event.to_string()));
+            }
+        }
+    }
+
+    /// News of the release, whose build is thereby over.
+    fn released(&mut self, news: &str, at: Duration) {
+        if self.stage.as_ref().is_some_and(|stage| matches!(stage.kind, Kind::Build(_))) {
+            self.end(Mark::Ready, at);
+        }
+        self.past.push(Past::Text(news.trim_start_matches("==> ").into()));
+    }
+
+    fn begin(&mut self, sentence: &str, at: Duration) {
+        let (start, why) = sentence.split_once(": ").unwrap_or((sentence, ""));
+        let (kind, title, note) = match Vec::from_iter(start.splitn(3, ' '))[..] {
+            [_, "moves", _] => return self.released(sentence, at),
+            ["NoSource"] => return self.released("Nothing is deployed yet", at),
+            ["Build", number, ref rest @ ..] => {
+                let note = rest.first().filter(|rest| **rest != "runs").unwrap_or(&why);
+                (Kind::Build(BuildLog::default()), format!("Build {number}"), note.trim_start_matches("is "))
+            }
+            ["The", "release", rest] => (Kind::Other, format!("Release {}", rest.trim_end_matches(" runs")), why),
+            ["Starting", _] => (Kind::Rollout, start.into(), why),
+            ["Going", "back", _] => (Kind::Return, start.into(), why),
+            // A reason, as in `WaitingForAddon: the release waits for Postgres db: it starts`.
+            [_] => match why.strip_prefix("the release waits for ").and_then(|rest| rest.split_once(": ")) {
+                Some((addon, why)) => (Kind::Other, format!("Waiting for {addon}"), why),
+                None => (Kind::Other, "Waiting".into(), why),
+            },
+            _ => (Kind::Other, start.into(), why),
+        };
+        if self.stage.as_ref().is_some_and(|stage| stage.head.title != title) {
+            self.end(if matches!(kind, Kind::Return) { Mark::Failed } else { Mark::Ready }, at);
+        }
+        self.stage.get_or_insert_with(|| Stage::new(kind, &title, at)).head.note = note.into();
+    }
+
+    /// Ends the stage that is under way.
+    pub(super) fn end(&mut self, mark: Mark, at: Duration) {
+        self.past.extend(self.stage.take().map(|stage| Past::Stage(Box::new(stage.ended(mark, at)))));
+    }
+
+    /// The lines that scroll by since the last frame, and those to draw over, which fit the terminal.
+    pub(super) fn frame(&mut self, size: Size, at: Duration) -> (Vec<String>, Vec<String>) {
+        let look = Look { width: size.columns.into(), colour: self.colour, at };
+        let past = self.past.drain(..).flat_map(|past| match past {
+            Past::Text(text) => vec![printable(&text)],
+            Past::Stage(stage) => stage.lines(look, usize::MAX),
+        });
+        // The cursor has a row of its own.
+        let room = usize::from(size.rows).saturating_sub(1);
+        (past.collect(), self.stage.iter().flat_map(|stage| stage.lines(look, room)).collect())
+    }
+}
+
+impl Stage {
+    fn new(kind: Kind, title: &str, at: Duration) -> Self {
+        Self { kind, head: Step::new(title, at), steps: Vec::new() }
+    }
+
+    /// Returns a line that has to stay on the screen.
+    fn detail(&mut self, line: &str, at: Duration) -> Option<String> {
+        match &mut self.kind {
+            Kind::Build(log) => return log.read(line, &mut self.head, &mut self.steps, at),
+            Kind::Rollout | Kind::Return => line.clone_into(&mut self.head.note),
+            Kind::Other => self.head.print(line),
+        }
+        None
+    }
+
+    fn count(&mut self, process: &str, count: String, is_complete: bool, at: Duration) {
+        if self.steps.iter().all(|step| step.title != process) {
+            self.steps.push(Step::new(process, self.head.began));
+        }
+        if self.head.note.starts_with(&format!("{process}: ")) {
+            self.head.note.clear();
+        }
+        if let Some(step) = self.steps.iter_mut().find(|step| step.title == process) {
+            (step.note, step.end) = (count, None);
+            if is_complete {
+                step.finish(Mark::Ready, at);
+            }
+        }
+    }
+
+    fn has_all_instances(&self) -> bool {
+        let are_ready = !self.steps.is_empty() && self.steps.iter().all(|step| step.is(Mark::Ready));
+        matches!(self.kind, Kind::Rollout) && are_ready
+    }
+
+    fn ended(mut self, mark: Mark, at: Duration) -> Self {
+        let has_failed_step = self.steps.iter().any(|step| step.is(Mark::Failed));
+        let mark = match &self.kind {
+            Kind::Build(log) if log.has_pushed => Mark::Ready,
+            Kind::Build(_) if has_failed_step => Mark::Failed,
+            Kind::Return if mark == Mark::Failed => Mark::Ready,
+            _ => mark,
+        };
+        // What held it up has passed, or the error tells it.
+        if mark != Mark::Waiting && !matches!(&self.kind, Kind::Build(log) if log.has_pushed) {
+            self.head.note.clear();
+        }
+        let rest = if has_failed_step && mark == Mark::Failed { Mark::Later } else { mark };
+        self.steps.iter_mut().for_each(|step| step.finish(rest, at));
+        self.head.finish(mark, at);
+        self
+    }
+
+    /// At most `room` lines. The earliest steps that have ended give way first.
+    fn lines(&self, look: Look, room: usize) -> Vec<String> {
+        let (mut lines, output) = (self.head.line(Line::head, look), self.head.output(look));
+        let drawn = |step: &Step| [step.line(Line::entry, look), step.output(look)].concat();
+        let steps = Vec::from_iter(self.steps.iter().map(|step| (step.end.is_some(), drawn(step))));
+        let mut count = lines.len() + output.len() + steps.iter().map(|(_, own)| own.len()).sum::<usize>();
+        for (has_ended, own) in steps {
+            if has_ended && count > room {
+                count -= own.len();
+            } else {
+                lines.extend(own);
+            }
+        }
+        lines.extend(output);
+        lines.truncate(room);
+        lines
+    }
+}
+
+#[cfg(test)]
+mod tests;

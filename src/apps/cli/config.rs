@@ -10,6 +10,7 @@ use super::file;
 use super::follow::ChangeArgs;
 use super::session::Cli;
 use crate::ops::config::{self, Changes};
+use crate::ops::hidden::Listing;
 use crate::ops::{Order, Outcome, dotenv, instant, usage};
 
 #[derive(Args)]
@@ -20,7 +21,7 @@ pub(super) struct ConfigArgs {
 
 #[derive(Subcommand)]
 enum ConfigVerb {
-    /// List the names of config vars, and their version. Values are never shown
+    /// List the names of config vars. Values are never shown
     List,
     /// Set config vars, in one release
     Set {
@@ -45,7 +46,7 @@ enum ConfigVerb {
 
 #[derive(Args)]
 struct WriteArgs {
-    /// Write only if the config vars still have the version that `config list` printed
+    /// Write only if the config vars still have the version that `config list --json` printed
     #[arg(long, value_name = "VERSION")]
     if_match: Option<String>,
     #[command(flatten)]
@@ -84,16 +85,21 @@ fn assignment(pair: &str) -> Result<(&str, &str), String> {
 
 async fn list(cli: &Cli) -> Outcome {
     let app = cli.open().await?;
-    let (version, names) = app.config_vars().await?;
+    let Listing { version, names, hidden } = app.call("listConfigVars", &[])?.send().await?;
     // An earlier console or Role knows no add-ons, and that must not fail this verb.
     let addons = app.addons().await.unwrap_or_default();
     // They are no config vars, so a script that reads the names must not get them.
     for one in addons.iter().filter(|one| one.attached) {
         cli.say(&format!("{} {} gives {}", one.kind, one.name, one.variables.join(", ")));
     }
+    hidden.iter().for_each(|one| cli.say(&format!("warning: {}", one.as_config_var())));
     let bound = Vec::from_iter(addons.iter().flat_map(|one| &one.variables));
-    let json = json!({"version": version, "names": names, "bound": bound});
-    cli.show(&json, &format!("version {version}\n{}", names.join("\n")))
+    let json = json!({"version": version, "names": names, "bound": bound, "hidden": hidden});
+    if names.is_empty() && !cli.json {
+        cli.say("No config var is set");
+        return Ok(());
+    }
+    cli.show(&json, &names.join("\n"))
 }
 
 fn read(cli: &Cli, path: &Path) -> Outcome<Changes> {

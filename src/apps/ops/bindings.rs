@@ -10,7 +10,7 @@ use super::change::Change;
 use super::context::{Context, Outcome, because, usage};
 use super::event::Event;
 use super::follow::Goal;
-use super::{addons, config, switches};
+use super::{addons, hidden, switches};
 
 impl Change {
     /// Gives the app the variables of an add-on that exists. Under another prefix, it may have them twice.
@@ -18,9 +18,9 @@ impl Change {
         let new = Binding { kind: kind.to_string(), name: name.into(), prefix };
         bindings::check(std::slice::from_ref(&new)).map_err(usage)?;
         addons::get(ctx, kind, name).await?;
-        let (variables, (_, config_vars)) = (new.variables(), config::list(ctx).await?);
-        for hidden in config_vars.iter().filter(|name| variables.contains(name)) {
-            ctx.emit(Event::Warning(format!("{new} hides the config var {hidden} while it is attached")));
+        let (variables, app) = (new.variables(), ctx.app().await?);
+        for warning in hidden::warnings(ctx, &app, std::slice::from_ref(&new)).await {
+            ctx.emit(Event::Warning(warning));
         }
         Ok(Self::new(Goal::stamped(annotation::BOUND_AT, String::new()), move |app| {
             if !app.spec.bindings.iter().any(|old| old.is_to(kind, &new.name) && old.variables() == variables) {

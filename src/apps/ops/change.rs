@@ -65,7 +65,7 @@ impl Change {
     pub async fn scale(ctx: &Context, counts: Vec<(String, i32)>) -> Outcome<Self> {
         check_types(ctx, &counts).await?;
         let config = ctx.config().await.ok();
-        Ok(Self::new(Goal { counts: counts.iter().cloned().collect(), stamp: None }, move |app| {
+        Ok(Self::new(Goal { counts: counts.iter().cloned().collect(), ..Goal::default() }, move |app| {
             for (name, count) in &counts {
                 let process = app.spec.processes.entry(name.clone()).or_default();
                 if name == "release" || process.schedule.is_some() {

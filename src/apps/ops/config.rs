@@ -12,6 +12,7 @@ use super::change::Change;
 use super::context::{Context, Outcome, outdated, usage};
 use super::event::Event;
 use super::follow::Goal;
+use super::hidden::{self, Hidden};
 use super::update::set_annotation;
 
 /// How many variables the subject of a release names.
@@ -44,6 +45,7 @@ pub async fn write(
         validate::variable(name).and_then(|()| validate::value(name, value.as_bytes())).map_err(usage)?;
     }
     let app = ctx.app().await?;
+    let hidden = Hidden::among(changes.keys(), &hidden::bindings(ctx, &app).await?);
     // The controller may make the release before the App is written.
     let marks = [
         (annotation::ACTOR, ctx.acting_as_caller().await.actor),
@@ -76,7 +78,10 @@ pub async fn write(
         Ok(secret)
     };
     let written = ctx.update(&format!("write Secret {name}"), &name, edited).await?;
-    Ok((version(&written), Change::new(Goal::default(), |_| Ok(()))))
+    let set = hidden.iter().filter(|one| changes[&one.name].is_some());
+    set.for_each(|one| ctx.emit(Event::Warning(one.as_config_var())));
+    let goal = Goal { is_without_effect: !hidden.is_empty() && hidden.len() == changes.len(), ..Goal::default() };
+    Ok((version(&written), Change::new(goal, |_| Ok(()))))
 }
 
 /// A release keeps the config vars in one Secret with the variables of `env` that they do not hide.

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bko_api::Reason;
-use bko_apps_core::api::{App, AppPhase, AppStatus, CertificateState, annotation, label};
+use bko_apps_core::api::{App, AppPhase, AppStatus, CertificateState, Release, annotation, label};
 use bko_apps_core::{job, validate};
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
@@ -23,7 +23,7 @@ use super::cause::Cause;
 use super::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, because, instant, ready, unanswered};
 use super::event::Event;
 use super::inspect::{Info, Types};
-use super::switches;
+use super::{hidden, switches, unsaved};
 
 /// How long a deploy waits for the first certificate of the app's own host.
 const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -35,6 +35,8 @@ pub(super) struct Goal {
     pub(super) stamp: Option<(&'static str, String)>,
     /// Instances to wait for.
     pub(super) counts: BTreeMap<String, i32>,
+    /// Whether it changes only config vars that add-ons hide, so that it needs no release.
+    pub(super) is_without_effect: bool,
 }
 
 impl Goal {
@@ -156,7 +158,7 @@ impl Request {
             if let Some(why) = self.refusal(&status) {
                 return Ok(self.end(&status, Some(("RollbackRefused", why))).await);
             }
-            self.emit_news(&status).await;
+            self.emit_news(&app, &status).await;
             let is_at_rest = matches!(status.phase, Some(AppPhase::Failed | AppPhase::Running));
             let problem = match self.outcome(&app, &status).await? {
                 Some(outcome) => outcome,
@@ -190,6 +192,12 @@ impl Request {
             (_, "NoSource") => Some(None),
             // The failure of an earlier request is not that of a change of instances.
             (AppPhase::Failed | AppPhase::Running, _) if self.is_scaling(status) => self.scaled(app, status),
+            // Nor is it that of a change that needs no release.
+            (AppPhase::Failed, _)
+                if self.goal.is_without_effect && status.latest_release == self.before.latest_release =>
+            {
+                Some(None)
+            }
             (AppPhase::Failed, _) => failure,
             (AppPhase::Running | AppPhase::Sleeping, _) => Some(self.overtaken(app, status).await?),
             _ => None,
@@ -260,7 +268,7 @@ impl Request {
     }
 
     /// Reports what is new, in the order in which it happens, also if it began and ended between two looks.
-    async fn emit_news(&mut self, status: &AppStatus) {
+    async fn emit_news(&mut self, app: &App, status: &AppStatus) {
         let (ctx, phase) = (&self.ctx, status.phase.unwrap_or_default());
         let emit = |events: Vec<Event>| events.into_iter().for_each(|event| ctx.emit(event));
         emit(self.progress.building(status));
@@ -277,6 +285,7 @@ impl Request {
             let types = Types::between(live.as_ref(), &release);
             emit(types.events(number));
             emit(switches::events(live.as_ref(), &release));
+            emit(self.surprises(app, live.as_ref(), &release).await.into_iter().map(Event::Warning).collect());
             self.types = Some((number, types));
         }
         emit(self.progress.releasing(status));
@@ -287,6 +296,17 @@ impl Request {
             self.output.follow(ctx, labels, validate::RELEASE).await;
         }
         emit(self.progress.rolling(status));
+    }
+
+    /// What the new release loses or ignores. A deploy is told all of it, and another change only what it brings.
+    async fn surprises(&self, app: &App, live: Option<&Release>, new: &Release) -> Vec<String> {
+        let mut warnings = unsaved::warnings(&new.spec);
+        if self.goal.is_deploy() {
+            warnings.extend(hidden::warnings(&self.ctx, app, &new.spec.bindings).await);
+        } else if let Some(known) = live.map(|live| unsaved::warnings(&live.spec)) {
+            warnings.retain(|warning| !known.contains(warning));
+        }
+        warnings
     }
 
     async fn end(&mut self, status: &AppStatus, problem: Option<(&str, &str)>) -> Report {

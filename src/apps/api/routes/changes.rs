@@ -14,11 +14,12 @@ use bko_runtime::lock;
 use super::{Events, change, read, waits};
 use crate::api::console::open;
 use crate::api::wire::{
-    Cancelled, ConfigChange, ConfigVars, DeployQuery, Deployment, Redeploy, Reported, Resize, Restart, Rollback, Scale,
+    Cancelled, ConfigChange, DeployQuery, Deployment, Redeploy, Reported, Resize, Restart, Rollback, Scale,
     StoredSource, Wait, check_sha256, check_text,
 };
+use crate::ops::hidden::{self, Listing};
 use crate::ops::store::{LARGEST_SOURCE, Sources};
-use crate::ops::{self, Checked, Context, Deploy, Order, Outcome, Settings, Submitted, because, config, usage};
+use crate::ops::{self, Checked, Context, Deploy, Order, Outcome, Settings, Submitted, because, usage};
 
 type Answer = Outcome<Reported<Submitted>>;
 
@@ -144,9 +145,8 @@ async fn configure(call: Call, body: ConfigChange) -> Answer {
     submit(&call, Order::Config { changes: body.changes()?, if_match: call.version() }, body.note).await
 }
 
-async fn config_vars(call: Call) -> Outcome<ConfigVars> {
-    let (version, names) = config::list(&open(&call, drop).await?).await?;
-    Ok(ConfigVars { version, names })
+async fn config_vars(call: Call) -> Outcome<Listing> {
+    hidden::listing(&open(&call, drop).await?).await
 }
 
 async fn cancel(call: Call) -> Outcome<Cancelled> {

@@ -24,6 +24,9 @@ pub struct ImageConfig {
     /// The TCP ports of `EXPOSE`, the lowest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposed: Vec<i32>,
+    /// The folders of `VOLUME`, without those for temporary files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<String>,
     /// Its `ENTRYPOINT`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub entrypoint: Vec<String>,

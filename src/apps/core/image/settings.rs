@@ -1,5 +1,6 @@
-//! `EXPOSE`, `ENTRYPOINT`, `CMD` and `HEALTHCHECK` in an image's configuration.
+//! `EXPOSE`, `VOLUME`, `ENTRYPOINT`, `CMD` and `HEALTHCHECK` in an image's configuration.
 
+use bko_base::printable;
 use serde_json::Value;
 
 use crate::api::{HealthCheck, ImageConfig};
@@ -7,6 +8,10 @@ use crate::command::{self, SHELL};
 
 /// An image can expose a range of thousands, and they go into a status.
 const MOST_PORTS: usize = 64;
+const MOST_VOLUMES: usize = 16;
+const LONGEST_FOLDER: usize = 200;
+/// Nobody expects these to be kept.
+const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/var/run"];
 
 pub(super) fn read(config: &Value) -> ImageConfig {
     let port = |text: &str| text.parse::<u16>().ok().filter(|port| *port > 0).map(i32::from);
@@ -17,12 +22,19 @@ pub(super) fn read(config: &Value) -> ImageConfig {
     ImageConfig {
         port: variable(config, "PORT").and_then(port),
         exposed,
+        volumes: volumes(config),
         // `ENTRYPOINT [""]` clears that of the base image.
         entrypoint: Some(words(&config["Entrypoint"])).filter(|words| *words != [""]).unwrap_or_default(),
         cmd: words(&config["Cmd"]),
         health_check: health_check(&config["Healthcheck"]),
         ..ImageConfig::default()
     }
+}
+
+fn volumes(config: &Value) -> Vec<String> {
+    let declared = config["Volumes"].as_object().into_iter().flat_map(|folders| folders.keys());
+    let folders = declared.map(|folder| format!("/{}", printable::line(folder, LONGEST_FOLDER).trim_matches('/')));
+    folders.filter(|folder| !TEMPORARY.contains(&folder.as_str())).take(MOST_VOLUMES).collect()
 }
 
 pub(super) fn variable<'a>(config: &'a Value, name: &str) -> Option<&'a str> {

@@ -52,7 +52,8 @@ pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> R
         };
         if users.len() > 1 && volume.spec.access_mode == AccessMode::ReadWriteOnce {
             let message = format!(
-                "volume \"{name}\" takes one instance, and {} mount it: use a shared volume",
+                "volume \"{name}\" takes one instance, and {} mount it: let one process do all the work on it, such \
+                 as a migration of SQLite at its start, or use a shared volume (`app volumes create NAME --shared`)",
                 users.join(" and ")
             );
             return Err(Problem::new("InvalidSpec", message));

@@ -1,5 +1,7 @@
 //! A request as text, so that any process can follow it, and none has to remember it. Pure.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bko_api::Reason;
@@ -53,17 +55,23 @@ impl Request {
 }
 
 fn write(token: &str, goal: &Goal, before: &Before) -> String {
-    URL_SAFE_NO_PAD.encode(json!([token, goal.stamp, goal.counts, before]).to_string())
+    let mut parts = vec![json!(token), json!(goal.stamp), json!(goal.counts), json!(before)];
+    // A console of an earlier version reads only four.
+    parts.extend(goal.is_without_effect.then(|| json!(true)));
+    URL_SAFE_NO_PAD.encode(json!(parts).to_string())
 }
 
+#[derive(Deserialize)]
+struct Parts(String, Option<(String, String)>, BTreeMap<String, i32>, Before, #[serde(default)] bool);
+
 fn read(handle: &str) -> Option<(String, Goal, Before)> {
-    let (token, stamp, counts, before): (String, Option<(String, String)>, _, Before) =
+    let Parts(token, stamp, counts, before, is_without_effect) =
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(handle).ok()?).ok()?;
     let stamp = match stamp {
         Some((key, value)) => Some((STAMPS.into_iter().find(|known| *known == key)?, value)),
         None => None,
     };
-    Some((token, Goal { stamp, counts }, before))
+    Some((token, Goal { stamp, counts, is_without_effect }, before))
 }
 
 #[cfg(test)]
@@ -73,7 +81,7 @@ mod tests {
     #[test]
     fn a_handle_gives_its_request_back_and_no_other_annotation() {
         let before = Before::of(&AppStatus { latest_build: Some(2), live_release: Some(3), ..AppStatus::default() });
-        let goal = Goal { stamp: Some((ROLLBACK_TO, "3@id".into())), counts: [("web".into(), 2)].into() };
+        let goal = Goal { counts: [("web".into(), 2)].into(), ..Goal::stamped(ROLLBACK_TO, "3@id".into()) };
         let (token, found, was) = read(&write("id", &goal, &before)).unwrap();
         assert_eq!((&*token, found.stamp, found.counts, &was), ("id", goal.stamp, goal.counts, &before));
         assert!(read(&write("id", &Goal::stamped("example.com/private", "guess".into()), &before)).is_none());

@@ -16,7 +16,7 @@ use super::{CONTAINER, Input, SHELL, create, delete, start_error, started};
 use crate::ops::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, failed, instant};
 use crate::ops::event::Event;
 use crate::ops::exec::{self, Channels, End};
-use crate::ops::{instances, logs};
+use crate::ops::{instances, logs, unsaved};
 
 /// Returns the name of its pod, which is gone by then, and how it ended.
 pub(crate) async fn run(
@@ -27,9 +27,12 @@ pub(crate) async fn run(
     socket: &mut Socket,
 ) -> Outcome<(String, End)> {
     let mut input = allowed(ctx, input, &socket.output).await;
+    let lacking = unsaved::lacking(&release.spec, &[]);
+    let without =
+        lacking.map(|volumes| format!(", without {volumes}; `app shell` reaches those files")).unwrap_or_default();
     loop {
         let (name, words) = create(ctx, release, command, input).await?;
-        ctx.emit(Event::Notice(format!("Running in pod {name}, release v{}", release.spec.number)));
+        ctx.emit(Event::Notice(format!("Running in pod {name}, release v{}{without}", release.spec.number)));
         let (words, closed) = (exec::sized(words, size), socket.closed.clone());
         let result = exec::while_open(closed, attend(ctx, &name, input, words, socket)).await;
         if delete(ctx, &name).await.is_err() {

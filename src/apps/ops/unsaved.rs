@@ -1,0 +1,98 @@
+//! Where a release writes files that nobody keeps, although they look as if they were on a volume. Pure.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use bko_apps_core::api::{App, Mount, Process, Release, ReleaseSpec};
+use bko_apps_core::validate::RELEASE;
+
+use super::hidden;
+
+/// One sentence for each, with its cure.
+pub(crate) fn warnings(release: &ReleaseSpec) -> Vec<String> {
+    let one_offs = release.processes.iter().filter_map(|(name, process)| {
+        let (who, cure) = match &process.schedule {
+            _ if name == RELEASE => ("the release command".into(), "migrate files there, such as SQLite's,"),
+            Some(_) => (format!("the schedule {name}"), "work on files there"),
+            None => return None,
+        };
+        let lacking = lacking(release, &process.volumes)?;
+        Some(format!("{who} runs without {lacking}, and what it writes is lost: {cure} in the process that mounts it"))
+    });
+    one_offs.chain(unmounted(release)).collect()
+}
+
+/// The same of an app's latest release, and the variables of `env` that its add-ons hide.
+pub(crate) fn of_app(app: &App, latest: Option<&Release>) -> Vec<String> {
+    let Some(Release { spec, .. }) = latest else { return hidden::of_env(app, &app.spec.bindings) };
+    [warnings(spec), hidden::of_env(app, &spec.bindings)].concat()
+}
+
+/// The volumes of the processes that always run, other than these, as in `the volume "data" (/data)`.
+pub(super) fn lacking(release: &ReleaseSpec, own: &[Mount]) -> Option<String> {
+    let mounts = lasting(release).flat_map(|process| &process.volumes);
+    let lacking = mounts.filter(|mount| own.iter().all(|own| own.name != mount.name));
+    let paths = BTreeMap::from_iter(lacking.map(|mount| (&mount.name, &mount.path)));
+    let each = Vec::from_iter(paths.iter().map(|(name, path)| format!("\"{name}\" ({path})")));
+    (!each.is_empty()).then(|| format!("the volume{} {}", if each.len() == 1 { "" } else { "s" }, each.join(", ")))
+}
+
+fn lasting(release: &ReleaseSpec) -> impl Iterator<Item = &Process> {
+    let all = release.processes.iter().filter(|(name, process)| *name != RELEASE && process.schedule.is_none());
+    all.map(|(_, process)| process)
+}
+
+/// Who has mounted a volume above such a folder or within it has thought of it.
+fn unmounted(release: &ReleaseSpec) -> Option<String> {
+    let has_volume = |folder: &Path| {
+        let mut mounts = lasting(release).flat_map(|process| &process.volumes).map(|mount| Path::new(&mount.path));
+        mounts.any(|mount| folder.starts_with(mount) || mount.starts_with(folder))
+    };
+    let declared = release.image.config.iter().flat_map(|config| &config.volumes);
+    let bare = Vec::from_iter(declared.map(String::as_str).filter(|folder| !has_volume(Path::new(folder)))).join(", ");
+    (!bare.is_empty()).then(|| {
+        format!(
+            "the image declares VOLUME {bare}, and no volume is mounted there, so its files are lost at each release \
+             and restart: to keep them, make a volume, and name it in `processes.TYPE.volumes` of shpyrd.yaml"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_apps_core::image::describe;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn said(declared: &Value, processes: Value) -> Vec<String> {
+        let image = describe("i".into(), &json!({"config": {"Volumes": declared}}), Vec::new());
+        warnings(&ReleaseSpec { image, processes: serde_json::from_value(processes).unwrap(), ..Default::default() })
+    }
+
+    #[test]
+    fn calm_warnings_name_each_one_off_that_lacks_a_volume() {
+        let (data, none) = (json!([{"name": "data", "path": "/data"}]), json!(null));
+        let processes = json!({
+            "web": {"volumes": data}, "worker": {}, "release": {},
+            "backup": {"schedule": "@daily"}, "sharing": {"schedule": "@daily", "volumes": data},
+        });
+        let starts = ["the schedule backup", "the release command"];
+        let found = said(&none, processes);
+        assert_eq!(found.len(), starts.len(), "{found:?}");
+        for (warning, start) in found.iter().zip(starts) {
+            assert!(warning.starts_with(&format!("{start} runs without the volume \"data\" (/data), ")), "{warning}");
+        }
+        assert!(
+            said(&none, json!({"web": {}, "release": {}, "own": {"schedule": "@daily", "volumes": data}})).is_empty()
+        );
+    }
+
+    #[test]
+    fn calm_warnings_name_the_volumes_of_an_image_that_nothing_keeps() {
+        let declared = json!({"/data/": {}, "/data/db": {}, "/database": {}, "uploads": {}, "/tmp": {}, "/srv": {}});
+        let mounts = json!([{"name": "data", "path": "/data"}, {"name": "site", "path": "/srv/site"}]);
+        let found = said(&declared, json!({"web": {"volumes": mounts}}));
+        assert!(matches!(&found[..], [one] if one.contains("VOLUME /database, /uploads, and no")), "{found:?}");
+    }
+}

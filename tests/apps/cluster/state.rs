@@ -1,0 +1,78 @@
+//! What an app would lose or ignore is named where it happens.
+
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use bko_testkit::{Cluster, ROOT, Test, process, test};
+use serde_json::{Value, json};
+
+use crate::developer::Developer;
+use crate::fixture::push_config;
+
+pub(crate) fn tests() -> Vec<Test<Cluster>> {
+    vec![test!(calm_verbs_name_a_hidden_variable), test!(calm_verbs_name_files_that_nobody_keeps)]
+}
+
+async fn says(developer: &Developer, words: &str, parts: &[&str]) -> Result<String> {
+    let printed = developer.project.explained(process::combined_output(developer.command(words)?).await)?;
+    ensure!(parts.iter().all(|part| printed.matches(part).count() == 1), "{words}: want {parts:?} once in:\n{printed}");
+    Ok(printed)
+}
+
+async fn calm_verbs_name_a_hidden_variable(cluster: Arc<Cluster>) -> Result<()> {
+    const HIDES: &str = "warning: Redis cache hides the config var REDIS_URL";
+    const ENV: &str = "warning: Redis cache hides REDIS_HOST of `env`";
+    let developer = Developer::of(&cluster, "hidden").await?;
+    let (project, file) = (&developer.project, format!("{ROOT}/hidden.yaml"));
+    ensure!(developer.app("config").await?.is_empty());
+    developer.app("config set REDIS_URL=canary A=1").await?;
+    std::fs::write(&file, "env: {REDIS_HOST: elsewhere}\nbindings:\n  - {kind: Redis, name: cache}\n")?;
+    says(&developer, &format!("deploy --file {file} --image {}", project.image("1").await?), &[HIDES, ENV]).await?;
+    let printed = says(&developer, "config set REDIS_URL=canary2", &[HIDES, "app detach cache"]).await?;
+    ensure!(!printed.contains("canary"), "{printed}");
+    says(&developer, "config", &[HIDES]).await?;
+    ensure!(developer.app("config").await?.trim() == "A\nREDIS_URL");
+    let listed: Value = serde_json::from_str(&developer.app("config --json").await?)?;
+    let hidden = json!([{"name": "REDIS_URL", "kind": "Redis", "addon": "cache"}]);
+    ensure!(listed["hidden"] == hidden && listed["version"].is_string(), "{listed}");
+
+    // The failure of an earlier release is not that of a change without effect.
+    project.kubelet.switch_off();
+    developer.app("restart --no-wait").await?;
+    project.release_is(2, "RollingOut").await?;
+    developer.app("cancel").await?;
+    project.kubelet.switch_on();
+    project.reaches("Cancelled").await?;
+    says(&developer, "config set REDIS_URL=canary3", &[HIDES]).await?;
+
+    developer.app("detach cache").await?;
+    ensure!(!says(&developer, "config", &[]).await?.contains("warning"));
+    says(&developer, "attach cache", &[HIDES, ENV]).await.map(drop)
+}
+
+async fn calm_verbs_name_files_that_nobody_keeps(cluster: Arc<Cluster>) -> Result<()> {
+    const VOLUME: &str = "warning: the image declares VOLUME /data, and no volume";
+    const SCHEDULE: &str = "warning: the schedule copy runs without the volume \"data\" (/data)";
+    let developer = Developer::of(&cluster, "unsaved").await?;
+    let (public, file) = (&developer.project.platform.public, format!("{ROOT}/unsaved.yaml"));
+    let repository = format!("{}/unsaved", public.prefix());
+    let config = json!({"User": "1000", "Cmd": ["/serve"], "Volumes": {"/data": {}}});
+    push_config(public, &repository, "1", "amd64", config).await?;
+    says(&developer, &format!("deploy --image {repository}:1"), &[VOLUME]).await?;
+    says(&developer, "info", &[VOLUME]).await?;
+    ensure!(!says(&developer, "config set A=1", &[]).await?.contains("warning"), "every change repeats it");
+
+    developer.app("volumes create data --size 1Gi --no-wait").await?;
+    let (mount, deploy) =
+        ("volumes: [{name: data, path: /data}]", format!("deploy --file {file} --image {repository}:1"));
+    let processes = |own: &str| {
+        format!("processes:\n  web: {{{mount}}}\n  copy: {{command: [/copy], schedule: '@yearly', {own}}}\n")
+    };
+    std::fs::write(&file, processes(""))?;
+    ensure!(!says(&developer, &deploy, &[SCHEDULE]).await?.contains("VOLUME"));
+    says(&developer, "info", &[SCHEDULE]).await?;
+    std::fs::write(&file, processes(mount))?;
+    let refusal = says(&developer, &deploy, &[]).await.map_or_else(|error| format!("{error:#}"), |_| String::new());
+    ensure!(refusal.contains("--shared"), "{refusal}");
+    Ok(())
+}

@@ -11,7 +11,7 @@ use crate::api::console::open;
 use crate::api::wire::check_text;
 use crate::ops::app_settings::{self, EnvChange, SettingsChange};
 use crate::ops::process::{self, AppSettings, ProcessChange};
-use crate::ops::{Order, Outcome, Submitted, dotenv, usage};
+use crate::ops::{Event, Order, Outcome, Submitted, dotenv, usage};
 
 /// Config vars to set. It has no `Debug`, since it holds their values.
 #[derive(Deserialize, Serialize, JsonSchema)]
@@ -91,6 +91,11 @@ async fn import(call: Call, body: ConfigImport) -> Outcome<ImportedConfig> {
     }
     let names = variables.keys().cloned().collect();
     let changes = variables.into_iter().map(|(name, value)| (name, Some(value))).collect();
-    let submitted = submit(&call, Order::Config { changes, if_match: call.version() }, body.note).await?.value;
-    Ok(ImportedConfig { submitted, names, warnings: warnings.iter().map(ToString::to_string).collect() })
+    let answer = submit(&call, Order::Config { changes, if_match: call.version() }, body.note).await?;
+    let hidden = answer.events.into_iter().filter_map(|event| match event {
+        Event::Warning(text) => Some(text),
+        _ => None,
+    });
+    let warnings = warnings.iter().map(ToString::to_string).chain(hidden).collect();
+    Ok(ImportedConfig { submitted: answer.value, names, warnings })
 }

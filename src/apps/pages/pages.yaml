@@ -85,7 +85,7 @@
 
 - path: /apps/{project}/changes/{handle}
   template: change.html
-  reads: {change: getRequestState, app: getAppOverview}
+  reads: {change: getRequestState, app: getAppOverview, vars: {operation: listConfigVars, when: change.hasEnded}}
   live: {every: 1s, until: change.hasEnded}
 
 - path: /apps/{project}/redeploy

@@ -21,6 +21,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(metrics_say_whether_they_are_off_or_down).serial(),
         test!(a_write_on_an_old_version_is_refused),
         test!(the_views_follow_a_change_and_name_what_a_rollback_undoes),
+        test!(calm_pages_name_what_an_app_would_lose_or_ignore),
     ]
 }
 
@@ -183,6 +184,32 @@ async fn the_views_follow_a_change_and_name_what_a_rollback_undoes(cluster: Arc<
     ensure!(!format!("{made}{undone}").contains("canary"), "{made} {undone}");
     let after = get("overview").await?;
     ensure!(after["version"] != before["version"] && after["live"]["number"] == 2, "{after}");
+    Ok(())
+}
+
+async fn calm_pages_name_what_an_app_would_lose_or_ignore(cluster: Arc<Cluster>) -> Result<()> {
+    let console = Console::start(&cluster, "warned").await?;
+    let (project, _) = console.project(&cluster, "warned").await?;
+    let browser = console.cookie_of(&console.visitor("wanda").await?)?;
+    console.grant("wanda", "viewer", "warned").await?;
+    project.put("Redis", "cache", json!({"spec": {}})).await?;
+    project.put("Volume", "data", json!({"spec": {"size": "1Gi"}})).await?;
+    let processes = json!({
+        "web": {"volumes": [{"name": "data", "path": "/data"}]}, "copy": {"command": ["/copy"], "schedule": "@yearly"},
+    });
+    project.deploy(json!({"bindings": [{"kind": "Redis", "name": "cache"}], "processes": processes})).await?;
+    project.release_is(2, "Live").await?;
+
+    let pasted = json!({"dotenv": "REDIS_URL=canary-config-var"});
+    let answer = console.admin.send("POST /api/projects/warned/secrets/import", pasted).await?;
+    mentions(text(&answer["warnings"][0]), &["Redis cache hides the config var REDIS_URL"])?;
+    project.reaches("Running").await?;
+    let (hidden, unsaved) = ("REDIS_URL</code> has no effect", "The schedule copy runs without the volume");
+    let change = format!("/changes/{}", text(&answer["handle"]));
+    for (page, parts) in [("", &[unsaved][..]), ("/config", &[hidden]), (&change, &[hidden, unsaved])] {
+        let shown = browser.call(&format!("GET /ui/apps/warned{page}"), Value::Null).await?;
+        console.explained(mentions(&shown.body, parts))?;
+    }
     Ok(())
 }
 

@@ -77,6 +77,11 @@ spec:
                     builder:
                       description: "The builder image of buildpacks, or the frontend's image by digest."
                       type: "string"
+                    buildpacks:
+                      description: "The builder's buildpacks that run, in this order. Default: those of `project.toml`, else those that it detects."
+                      items:
+                        type: "string"
+                      type: "array"
                     dockerfile:
                       description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
                       type: "string"
@@ -119,11 +124,63 @@ spec:
                       pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                       type: "string"
                   type: "object"
+                compatibility:
+                  description: "A platform that an app was written for."
+                  enum:
+                    - "heroku"
+                  type: "string"
+                config:
+                  additionalProperties:
+                    description: "A variable that an app needs."
+                    properties:
+                      description:
+                        description: "What it is for, to whoever has to set it."
+                        type: "string"
+                      from:
+                        description: "Its value while it is not set: a text in which `${NAME}` is another variable, and `$$` is `$`."
+                        type: "string"
+                      generate:
+                        description: "Whether it becomes a config var of 64 random hex digits when it is not set."
+                        type: "boolean"
+                      required:
+                        description: "Whether nothing is released until it is set."
+                        type: "boolean"
+                    type: "object"
+                  description: "The config vars that the app needs, by name. Their values are not here."
+                  type: "object"
                 domains:
                   description: "Further host names of `web`."
                   items:
                     type: "string"
                   type: "array"
+                edge:
+                  description: "What the platform's edge does for the app. A change makes no release."
+                  properties:
+                    affinity:
+                      description: "Whether a cookie keeps each visitor on one instance of `web`."
+                      type: "boolean"
+                    cdn:
+                      description: "Whether ACME challenges are answered over HTTPS too, as a CDN passes them on."
+                      type: "boolean"
+                    compress:
+                      description: "Whether answers of text are compressed."
+                      type: "boolean"
+                    hsts:
+                      description: "Whether browsers are told to use only HTTPS for a year."
+                      type: "boolean"
+                    hstsSubdomains:
+                      description: "Whether that holds for all hosts below the app's too."
+                      type: "boolean"
+                    redirect:
+                      description: "Of `HOST` and `www.HOST`, the one to which the other is redirected."
+                      enum:
+                        - "www"
+                        - "apex"
+                      type: "string"
+                    requestHeaders:
+                      description: "Whether requests get `X-Request-Id` and `X-Request-Start`. Default: only with `compatibility: heroku`."
+                      type: "boolean"
+                  type: "object"
                 env:
                   description: "Variables that are not secret. Config vars win over them."
                   items:
@@ -222,6 +279,8 @@ spec:
                             description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
                             pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                             type: "string"
+                          host:
+                            type: "string"
                           interval:
                             description: "Default: `10s`."
                             pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
@@ -278,7 +337,7 @@ spec:
                             type: "object"
                         type: "object"
                       schedule:
-                        description: "Runs it by this cron expression, in UTC, instead of always."
+                        description: "Runs it by this cron expression instead of always."
                         type: "string"
                       size:
                         description: "A size of the installation's catalog."
@@ -293,6 +352,17 @@ spec:
                             description: "What a browser gets while the app wakes: `wait` or `page`. Default: `wait`."
                             type: "string"
                         type: "object"
+                      stopTimeout:
+                        description: "How long it has from SIGTERM to SIGKILL. Default: `30s`."
+                        pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                        type: "string"
+                      timeZone:
+                        description: "The zone of `schedule`, such as `Europe/Paris`. Default: UTC."
+                        type: "string"
+                      timeout:
+                        description: "How long a run of `schedule` may take. Default: `1h`, but a schedule that is live without one keeps none."
+                        pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                        type: "string"
                       volumes:
                         description: "Volumes that it mounts."
                         items:
@@ -434,6 +504,24 @@ spec:
                       - "host"
                     type: "object"
                   type: "array"
+                volumes:
+                  additionalProperties:
+                    description: "A Volume that an App asks for."
+                    properties:
+                      shared:
+                        description: "Whether many instances may mount it, which takes a class with `ReadWriteMany`."
+                        type: "boolean"
+                      size:
+                        description: "Such as `5Gi`."
+                        type: "string"
+                      storageClass:
+                        description: "Default: the cluster's."
+                        type: "string"
+                    required:
+                      - "size"
+                    type: "object"
+                  description: "Volumes that are made when a process mounts them. One that exists stays as it is."
+                  type: "object"
               type: "object"
               x-kubernetes-validations:
                 - message: "set source or image, not both"
@@ -649,6 +737,8 @@ spec:
                                   description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
                                   pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                                   type: "string"
+                                host:
+                                  type: "string"
                                 interval:
                                   description: "Default: `10s`."
                                   pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
@@ -685,6 +775,11 @@ spec:
                               format: "int64"
                               minimum: 0
                               type: "integer"
+                            volumes:
+                              description: "The folders of `VOLUME`, without those for temporary files."
+                              items:
+                                type: "string"
+                              type: "array"
                           type: "object"
                         declared:
                           description: "How its source closes the app, if it does."
@@ -784,6 +879,128 @@ spec:
                       reason:
                         description: "Why."
                         type: "string"
+                      schedule:
+                        description: "Its runs, if it has a schedule."
+                        properties:
+                          cron:
+                            description: "Its expression."
+                            type: "string"
+                          last:
+                            description: "The last run that has ended."
+                            properties:
+                              endedAt:
+                                description: "When it ended."
+                                format: "date-time"
+                                type: "string"
+                              exitCode:
+                                description: "The code with which its command ended, if that is known."
+                                format: "int32"
+                                type: "integer"
+                              manual:
+                                default: false
+                                description: "Whether somebody started it by name."
+                                type: "boolean"
+                              message:
+                                description: "How it ended, for people, such as `failed with exit code 3`."
+                                type: "string"
+                              name:
+                                description: "The name of its Job."
+                                type: "string"
+                              release:
+                                description: "The release that it runs."
+                                format: "int64"
+                                minimum: 0
+                                type: "integer"
+                              result:
+                                description: "How a run ended."
+                                enum:
+                                  - "Succeeded"
+                                  - "Failed"
+                                  - "TimedOut"
+                                  - "Stopped"
+                                  - "Replaced"
+                                type: "string"
+                              startedAt:
+                                description: "When it began."
+                                format: "date-time"
+                                type: "string"
+                            required:
+                              - "name"
+                            type: "object"
+                          lastSkippedAt:
+                            description: "When the last run that was skipped was due."
+                            format: "date-time"
+                            type: "string"
+                          lastSucceededAt:
+                            description: "When a run last succeeded."
+                            format: "date-time"
+                            type: "string"
+                          nextAt:
+                            description: "When the next run is due."
+                            format: "date-time"
+                            type: "string"
+                          running:
+                            description: "The run that is under way."
+                            properties:
+                              endedAt:
+                                description: "When it ended."
+                                format: "date-time"
+                                type: "string"
+                              exitCode:
+                                description: "The code with which its command ended, if that is known."
+                                format: "int32"
+                                type: "integer"
+                              manual:
+                                default: false
+                                description: "Whether somebody started it by name."
+                                type: "boolean"
+                              message:
+                                description: "How it ended, for people, such as `failed with exit code 3`."
+                                type: "string"
+                              name:
+                                description: "The name of its Job."
+                                type: "string"
+                              release:
+                                description: "The release that it runs."
+                                format: "int64"
+                                minimum: 0
+                                type: "integer"
+                              result:
+                                description: "How a run ended."
+                                enum:
+                                  - "Succeeded"
+                                  - "Failed"
+                                  - "TimedOut"
+                                  - "Stopped"
+                                  - "Replaced"
+                                type: "string"
+                              startedAt:
+                                description: "When it began."
+                                format: "date-time"
+                                type: "string"
+                            required:
+                              - "name"
+                            type: "object"
+                          since:
+                            description: "From when its runs are recorded."
+                            format: "date-time"
+                            type: "string"
+                          skipped:
+                            default: 0
+                            description: "How many runs were skipped since one last began on time, or began later and succeeded."
+                            format: "int64"
+                            minimum: 0
+                            type: "integer"
+                          timeZone:
+                            description: "The zone of that expression."
+                            type: "string"
+                          timeout:
+                            description: "How long a run may take. Absent if there is no limit."
+                            type: "string"
+                        required:
+                          - "cron"
+                          - "timeZone"
+                        type: "object"
                       updated:
                         description: "How many of `targetRelease` are ready."
                         format: "int32"
@@ -1046,6 +1263,11 @@ spec:
                     builder:
                       description: "The builder image of buildpacks, or the frontend's image by digest."
                       type: "string"
+                    buildpacks:
+                      description: "The builder's buildpacks that run, in this order. Default: those of `project.toml`, else those that it detects."
+                      items:
+                        type: "string"
+                      type: "array"
                     dockerfile:
                       description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
                       type: "string"
@@ -1257,6 +1479,8 @@ spec:
                               description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
                               pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                               type: "string"
+                            host:
+                              type: "string"
                             interval:
                               description: "Default: `10s`."
                               pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
@@ -1293,6 +1517,11 @@ spec:
                           format: "int64"
                           minimum: 0
                           type: "integer"
+                        volumes:
+                          description: "The folders of `VOLUME`, without those for temporary files."
+                          items:
+                            type: "string"
+                          type: "array"
                       type: "object"
                     declared:
                       description: "How its source closes the app, if it does."
@@ -1510,6 +1739,32 @@ spec:
                   format: "int64"
                   minimum: 0
                   type: "integer"
+                defaultEnv:
+                  description: "The variables that its processes get beside that environment."
+                  properties:
+                    compatibility:
+                      description: "A platform that an app was written for."
+                      enum:
+                        - "heroku"
+                      type: "string"
+                    from:
+                      additionalProperties:
+                        type: "string"
+                      description: "Each `from` of the App's `config`."
+                      type: "object"
+                    processes:
+                      additionalProperties:
+                        additionalProperties:
+                          type: "string"
+                        type: "object"
+                      description: "What differs by process type. `run` stands for one-off commands."
+                      type: "object"
+                    shared:
+                      additionalProperties:
+                        type: "string"
+                      description: "What every process gets of those two. Kubernetes replaces `$(NAME)`, so nothing secret is here."
+                      type: "object"
+                  type: "object"
                 envHash:
                   description: "A keyed hash of that environment."
                   type: "string"
@@ -1569,6 +1824,8 @@ spec:
                               description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
                               pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                               type: "string"
+                            host:
+                              type: "string"
                             interval:
                               description: "Default: `10s`."
                               pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
@@ -1605,6 +1862,11 @@ spec:
                           format: "int64"
                           minimum: 0
                           type: "integer"
+                        volumes:
+                          description: "The folders of `VOLUME`, without those for temporary files."
+                          items:
+                            type: "string"
+                          type: "array"
                       type: "object"
                     declared:
                       description: "How its source closes the app, if it does."
@@ -1708,6 +1970,8 @@ spec:
                             description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
                             pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                             type: "string"
+                          host:
+                            type: "string"
                           interval:
                             description: "Default: `10s`."
                             pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
@@ -1760,7 +2024,7 @@ spec:
                             type: "object"
                         type: "object"
                       schedule:
-                        description: "Runs it by this cron expression, in UTC, instead of always."
+                        description: "Runs it by this cron expression instead of always."
                         type: "string"
                       size:
                         description: "A size of the installation's catalog."
@@ -1775,6 +2039,17 @@ spec:
                             description: "What a browser gets while the app wakes: `wait` or `page`. Default: `wait`."
                             type: "string"
                         type: "object"
+                      stopTimeout:
+                        description: "How long it has from SIGTERM to SIGKILL. Default: `30s`."
+                        pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                        type: "string"
+                      timeZone:
+                        description: "The zone of `schedule`, such as `Europe/Paris`. Default: UTC."
+                        type: "string"
+                      timeout:
+                        description: "How long a run of `schedule` may take. Default: `1h`, but a schedule that is live without one keeps none."
+                        pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                        type: "string"
                       volumes:
                         description: "Volumes that it mounts."
                         items:
@@ -2338,6 +2613,9 @@ spec:
             spec:
               description: "An S3 bucket."
               properties:
+                browsers:
+                  description: "Whether browsers use it, by presigned URLs. Its app then gets the public endpoint, and it gets rules for CORS."
+                  type: "boolean"
                 deletionPolicy:
                   description: "Default: `Retain`."
                   enum:
@@ -2349,6 +2627,11 @@ spec:
                   format: "int64"
                   type: "integer"
                   minimum: 1
+                origins:
+                  description: "The origins of the pages that may, up to 32. `self`, the default, stands for the app's own, and `*` for any."
+                  items:
+                    type: "string"
+                  type: "array"
                 retentionDays:
                   description: "How long objects are kept."
                   format: "int32"
@@ -2426,8 +2709,16 @@ spec:
                   description: "The generation that this status describes."
                   format: "int64"
                   type: "integer"
+                origins:
+                  description: "The origins that its rules for CORS allow."
+                  items:
+                    type: "string"
+                  type: "array"
                 phase:
                   description: "`Pending`, `Restoring`, `Ready`, `Failed` or `Deleting`."
+                  type: "string"
+                publicEndpoint:
+                  description: "Where browsers reach it."
                   type: "string"
                 servers:
                   description: "What each of its servers takes of the project's quota."

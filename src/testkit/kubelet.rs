@@ -1,9 +1,13 @@
 //! The kubelet.
 
+use std::path::Path;
+use std::process::Command;
+
 use k8s_openapi::api::core::v1::Node;
 use kube::{Api, Client};
 use serde_json::json;
 
+use crate::host::printed;
 use crate::machine::Machine;
 use crate::process::START;
 use crate::tools::Tools;
@@ -16,6 +20,8 @@ use crate::{Family, ROOT, container_runtime};
 pub(crate) async fn start(tools: &Tools, client: Client, machine: &Machine) -> anyhow::Result<()> {
     let (name, config) = (machine.name(), format!("{}/kubelet.yaml", machine.folder()));
     std::fs::write(&config, configuration(machine).to_string())?;
+    // Without loop devices they stay in memory, where only a build with an optimised executable has room.
+    drop(give_pods_a_disk(machine));
     let mut command = machine.command(tools, "kubelet");
     command.args([
         &format!("--config={config}"),
@@ -26,6 +32,28 @@ pub(crate) async fn start(tools: &Tools, client: Client, machine: &Machine) -> a
     ]);
     let kubelet = machine.spawn("kubelet", command)?;
     kubelet.wait_until(START, async || is_ready(client.clone(), name).await.unwrap_or_default()).await
+}
+
+/// In memory, an `emptyDir` counts against its pod's limit, and a build's pod copies our executable into one.
+/// The file loses its name once it is mounted, and so ends with the sandbox.
+fn give_pods_a_disk(machine: &Machine) -> anyhow::Result<()> {
+    let pods = Path::new(&machine.kubelet_folder()).join("pods");
+    if pods.exists() {
+        return Ok(());
+    }
+    std::fs::create_dir_all(&pods)?;
+    // That folder is the machine's own.
+    let image = format!("{ROOT}/keep/{}-pods.img", machine.name());
+    let mount = || {
+        std::fs::File::create(&image)?.set_len(16 << 30)?;
+        printed(Command::new("mkfs.ext4").args(["-q", "-O", "^has_journal", &image]).output()?)?;
+        printed(Command::new("mount").args(["-o", "loop,nobarrier,noinit_itable", &image]).arg(&pods).output()?)?;
+        // The kubelet would take it for a pod.
+        anyhow::Ok(std::fs::remove_dir(pods.join("lost+found"))?)
+    };
+    let mounted = mount();
+    std::fs::remove_file(&image)?;
+    mounted
 }
 
 pub(crate) async fn is_ready(client: Client, name: &str) -> kube::Result<bool> {

@@ -2,6 +2,7 @@
 
 mod addons;
 mod app_json;
+mod buildpacks;
 mod dokku;
 mod manifest;
 
@@ -31,4 +32,11 @@ pub(super) fn read(app: Option<&Node<'_>>, manifest: Option<&Node<'_>>, folder: 
     if let Some(app) = app {
         app_json::read(app, manifest.is_some() && !is_of_buildpacks, &mut types, folder, plan);
     }
+}
+
+fn set_variable(entry: &Node<'_>, value: &str, plan: &mut Plan) {
+    if value.contains(".herokuapp.com") {
+        entry.remark("it names a host at Heroku; change it to the new one");
+    }
+    plan.variable(entry, entry.key(), value);
 }

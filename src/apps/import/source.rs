@@ -1,5 +1,7 @@
 //! The text of a foreign file → its values. No fault repeats a value, which may be a secret.
 
+mod json;
+
 use std::cell::RefCell;
 
 use bko_apps_core::foreign_files::Format;
@@ -36,7 +38,7 @@ impl Source {
         let name = file.rsplit('/').next().unwrap_or(file).to_ascii_lowercase();
         let (value, format) = match name.rsplit('.').next() {
             Some("toml") => (toml(file, text)?, Some(Format::Fly)),
-            Some("json") => (json(file, text)?, Some(Format::AppJson)),
+            Some("json") => (json::parse(file, text)?, Some(Format::AppJson)),
             _ => (yaml(file, text)?, None),
         };
         if value.is_null() || value.as_object().is_some_and(Map::is_empty) {
@@ -97,15 +99,6 @@ fn toml(file: &str, text: &str) -> Result<Value, String> {
         let before = &text.as_bytes()[..error.span().map_or(0, |span| span.start).min(text.len())];
         format!("{file}:{}: {}", before.split(|byte| *byte == b'\n').count(), without_value(error.message()))
     })
-}
-
-fn json(file: &str, text: &str) -> Result<Value, String> {
-    // Unlike that of JSON, this type refuses a key that is given twice.
-    let value = serde_json::from_str::<yaml::Value>(text).map_err(|error| {
-        let said = error.to_string();
-        format!("{file}:{}: {}", error.line(), said.split(" at line ").next().unwrap_or_default())
-    })?;
-    plain(value).map_err(|why| format!("{file}: {why}"))
 }
 
 fn yaml(file: &str, text: &str) -> Result<Value, String> {

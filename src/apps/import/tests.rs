@@ -191,7 +191,19 @@ fn values_arrive_as_they_are_written() {
     assert_eq!(app_json(&json!({"formation": {"web": {"quantity": 2.0}}})).0["processes"]["web"]["replicas"], 2);
     has(&import(&[("heroku.yml", "run: {web: serve\u{a0}now}")]).1, &["run.web: it has a no-break"]);
     has(&with(&request(), &[("heroku.yml", "# nothing\n")]).err().unwrap(), &["heroku.yml is empty"]);
-    has(&with(&request(), &[("app.json", r#"{"env": {"A": "1", "A": "2"}}"#)]).err().unwrap(), &["duplicate"]);
+    has(&with(&request(), &[("app.json", r#"{"env": {"A": "1", "A": "2"}}"#)]).err().unwrap(), &["A has two values"]);
+    assert_eq!(import(&[("app.json", r#"{"env": {"A": "1", "A": "1"}}"#)]).0["env"], json!({"A": "1"}));
+}
+
+#[test]
+fn the_languages_of_an_early_manifest_are_buildpacks() {
+    let (file, _) = import(&[("heroku.yml", "build: {languages: [heroku/go, nodejs]}")]);
+    assert_eq!(file["build"], json!({"buildpacks": ["heroku/go", "heroku/nodejs"]}));
+}
+
+#[test]
+fn an_address_at_heroku_is_pointed_out() {
+    has(&app_json(&json!({"env": {"URL": {"value": "https://a.herokuapp.com"}}})).1, &["env.URL: it names a host"]);
 }
 
 #[test]

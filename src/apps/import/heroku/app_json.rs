@@ -1,10 +1,9 @@
 //! `app.json`.
 
-use bko_apps_core::buildpacks;
 use bko_apps_core::validate::{RELEASE, WEB};
 use serde_json::json;
 
-use super::{Types, addons, dokku};
+use super::{Types, addons, buildpacks, dokku, set_variable};
 use crate::import::secret::is_secret;
 use crate::import::{Folder, Node, Plan};
 
@@ -49,42 +48,15 @@ fn build(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) {
         return list.needless("the stack container builds a Dockerfile");
     }
     stack.needless("the builder decides the base image");
-    let (mut chosen, mut first) = (Vec::<String>::new(), None);
-    for buildpack in list.items() {
-        let url = if buildpack.peek().is_object() { buildpack.get("url") } else { buildpack };
-        let Some(text) = url.text() else { continue };
-        let (address, version) = text.split_once('#').unwrap_or((&text, ""));
-        match buildpacks::id(&text).filter(|id| buildpacks::OF_HEROKU.contains(&id.as_str())) {
-            Some(id) => {
-                chosen.push(id);
-                if !version.is_empty() {
-                    url.remark("the builder decides its version");
-                }
-                first.get_or_insert(url);
-            }
-            None if address.trim_end_matches(".git").ends_with("apt") => {
-                url.leave("add heroku/deb-packages to build.buildpacks, and list the packages in project.toml");
-            }
-            None => url.leave("a classic buildpack cannot run here; find a Cloud Native one, or write a Dockerfile"),
-        }
-    }
-    let has_dockerfile = folder.exists("Dockerfile");
-    match first {
-        Some(first) => {
-            if has_dockerfile {
-                plan.set(&first, &["build", "strategy"], "buildpacks");
-            }
-            plan.set(&first, &["build", "buildpacks"], chosen);
-        }
-        None if has_dockerfile => top.remark("the Dockerfile is built; for buildpacks, set build.strategy: buildpacks"),
-        None => {}
+    if !buildpacks::read(&list, folder, plan) && folder.exists("Dockerfile") {
+        top.remark("the Dockerfile is built; for buildpacks, set build.strategy: buildpacks");
     }
 }
 
 fn variable(entry: &Node<'_>, plan: &mut Plan) {
     let name = entry.key();
     if let Some(value) = entry.text() {
-        return plan.variable(entry, name, &value);
+        return set_variable(entry, &value, plan);
     }
     if entry.exists() && !entry.peek().is_object() {
         return entry.leave("want a string, or a mapping with a value; set the variable in shpyrd.yaml");
@@ -108,7 +80,7 @@ fn variable(entry: &Node<'_>, plan: &mut Plan) {
             entry.leave("its value looks secret; if the app needs it, set it with `bko-install app config set`");
         }
         (None, Some(text)) => {
-            plan.variable(entry, name, &text);
+            set_variable(entry, &text, plan);
             required.needless("the variable has a value");
         }
         (None, None) if is_optional => {

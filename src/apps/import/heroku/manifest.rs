@@ -4,7 +4,7 @@ use bko_apps_core::validate::{RELEASE, WEB};
 use bko_base::shell;
 use serde_json::{Value, json};
 
-use super::{Types, addons};
+use super::{Types, addons, buildpacks, set_variable};
 use crate::import::{Folder, Node, Plan};
 
 const OTHER_IMAGE: &str = "it has another image, and an app has one; deploy it as an app of its own";
@@ -14,7 +14,7 @@ pub(super) fn read(top: &Node<'_>, types: &mut Types, folder: &Folder<'_>, plan:
     addons::read(&setup.get("addons"), plan);
     for entry in setup.get("config").entries() {
         match entry.text() {
-            Some(value) => plan.variable(&entry, entry.key(), &value),
+            Some(value) => set_variable(&entry, &value, plan),
             None => entry.leave("it has no value; set it with `bko-install app config set`"),
         }
     }
@@ -23,10 +23,8 @@ pub(super) fn read(top: &Node<'_>, types: &mut Types, folder: &Folder<'_>, plan:
             plan.build_variable(&entry, entry.key(), &value);
         }
     }
-    build.leave_all(&[
-        ("languages", "name the buildpacks in build.buildpacks"),
-        ("packages", "install them in a Dockerfile"),
-    ]);
+    buildpacks::read(&build.get("languages"), folder, plan);
+    build.get("packages").leave("install them in a Dockerfile");
     let others = images(&build.get("docker"), &run, folder, plan);
     if !types.is_empty() {
         top.remark("the Procfile counts too, although Heroku passes it over beside this file");

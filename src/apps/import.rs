@@ -5,6 +5,7 @@
 //! taken or named is named at the end, so no key is lost in silence.
 
 mod amounts;
+pub(crate) mod choice;
 mod compose;
 mod emit;
 mod fly;
@@ -65,6 +66,15 @@ pub(crate) fn import(request: &Request<'_>, load: Load<'_>) -> Result<Option<Imp
     (!sources.is_empty()).then(|| translate(&sources, request, load)).transpose()
 }
 
+/// The folder's other foreign files. An `app.json` that seems to be another tool's is one, since that is a guess.
+pub(crate) fn unread(read: &[String], load: Load<'_>) -> Vec<String> {
+    let mut found = Vec::from_iter(foreign_files::find(load).into_iter().map(|(name, _)| name));
+    if !found.contains(&"app.json") && load("app.json").is_some() {
+        found.push("app.json");
+    }
+    found.into_iter().map(str::to_owned).filter(|name| !read.contains(name)).collect()
+}
+
 /// One file, or two that belong together.
 fn sources(request: &Request<'_>, load: Load<'_>) -> Result<Vec<Source>, String> {
     let mut files = Vec::from_iter(request.from.iter().map(String::as_str));
@@ -89,8 +99,7 @@ fn translate(sources: &[Source], request: &Request<'_>, load: Load<'_>) -> Resul
     let read = Vec::from_iter(sources.iter().map(|source| source.file.clone()));
     let mut plan = Plan::new(&read);
     plan_by(sources, request.service, load, &mut plan).map_err(|why| format!("{}: {why}", read.join(" and ")))?;
-    let found = foreign_files::find(load).into_iter().map(|(name, _)| name.to_owned());
-    let unread = found.filter(|name| !read.contains(name)).collect();
+    let unread = unread(&read, load);
     Ok(Imported { read, unread, ..plan.finish(request, sources.iter().flat_map(Source::notes).collect()) })
 }
 

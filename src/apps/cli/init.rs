@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::file;
 use super::session::Cli;
-use crate::import::{self, Imported, Note, Request};
+use crate::import::{self, Imported, Note, Request, choice};
 use crate::ops::{Outcome, failed, refused, usage};
 
 const PATH: &str = file::NAMES[0];
@@ -42,7 +42,8 @@ pub(super) fn run(cli: &Cli, args: InitArgs) -> Outcome {
     }));
     let request =
         Request { from: &from, service: args.service.as_deref(), name: name.as_deref(), default_name: &folder };
-    let imported = if args.blank { Ok(None) } else { import::import(&request, &|path| file::on_disk(Path::new(path))) };
+    let load = |path: &str| file::on_disk(Path::new(path));
+    let imported = if args.blank { Ok(None) } else { import::import(&request, &load) };
     let hint = "mend that, choose another file with --from FILE, or read none with --blank";
     match imported.map_err(|why| usage(why).hint(hint))? {
         Some(imported) => {
@@ -54,23 +55,26 @@ pub(super) fn run(cli: &Cli, args: InitArgs) -> Outcome {
             let name = name.unwrap_or(folder);
             write(&name, &file::template(&name))?;
             let next = format!("run `bko-install app create {name}` and `bko-install app deploy`");
-            cli.show(&json!({"app": name, "file": PATH}), &format!("Wrote {PATH}. Commit it, and {next}."))
+            let unread = if args.blank { Vec::new() } else { import::unread(&[], &load) };
+            let text = format!("{}Wrote {PATH}. Commit it, and {next}.", choice::of_files(&unread));
+            let mut json = json!({"app": name, "file": PATH});
+            if !unread.is_empty() {
+                json["unread"] = json!(unread);
+            }
+            cli.show(&json, &text)
         }
     }
 }
 
 fn write(name: &str, text: &str) -> Outcome {
-    validate::name(name).map_err(|why| usage(why).hint("name the app: `bko-install app init NAME`"))?;
+    validate::name(name).map_err(|why| usage(why).hint(choice::of_name(name)))?;
     let written = std::fs::File::create_new(PATH).and_then(|mut out| out.write_all(text.as_bytes()));
     written.map_err(|error| failed(format!("cannot write {PATH}: {error}")))
 }
 
 fn show(cli: &Cli, Imported { name, read, unread, notes, required, image, .. }: &Imported) -> Outcome {
     let mut text = format!("Read {}.\n", read.join(" and "));
-    if !unread.is_empty() {
-        let cure = format!("delete {PATH} and pass --from FILE");
-        text += &format!("Did not read {}. To choose another file, {cure}.\n", unread.join(", "));
-    }
+    text += &choice::of_files(unread);
     text += &import::report(notes);
     text += &format!("\nWrote {PATH}. Commit it, and run:\n");
     if !required.is_empty() {

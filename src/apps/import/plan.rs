@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::Node;
 use super::note::{Kind, Note, Origin};
-use super::secret::{Secrets, is_secret};
+use super::secret::{Secrets, is_for_secret, is_secret};
 
 const DEFAULT_VOLUME_SIZE: &str = "1Gi";
 /// Of the names of apps, add-ons and volumes.
@@ -125,6 +125,13 @@ impl Plan {
     pub(super) fn variable(&mut self, from: &Node<'_>, name: &str, value: &str) {
         if is_secret(name, value) {
             self.secret(from, name, value, Vec::new());
+        } else if value.is_empty() && is_for_secret(name) {
+            // It is not required, since an empty password may be what the app wants.
+            let remark = format!(
+                "{name} is empty; if the app needs this secret, take it out of `env` and set it with \
+                 `bko-install app config set`"
+            );
+            self.edit(from, vec![set(&["env", name], value)], Some(from.origin().note(Kind::Remark, &remark)));
         } else {
             self.set(from, &["env", name], value);
         }

@@ -8,7 +8,7 @@ mod variables;
 use bko_apps_core::bindings::AddonKind;
 
 use super::wiring::{self, Addon};
-use super::{Folder, Node, Plan};
+use super::{Folder, Node, Plan, choice};
 
 const NATIVE: [&str; 6] = ["node", "python", "ruby", "go", "rust", "elixir"];
 const PREVIEWS: &str = "there are no preview environments; deploy a branch as another app";
@@ -133,7 +133,7 @@ fn main<'b, 'a>(blueprint: &'b Blueprint<'a>, wanted: Option<&str>) -> Result<&'
 fn other(service: &Node<'_>) -> String {
     if can_run(service) {
         let name = text(service, "name");
-        format!("{name} has another image, so it is another app; `bko-install app init --service {name}` reads it")
+        format!("{name} has another image, so it is another app; {}", choice::of_service(name))
     } else if runtime(service).peek() == "static" {
         "a static site is another app; give it a Dockerfile with a web server, or let this app serve its files".into()
     } else {
@@ -223,12 +223,17 @@ fn settings(blueprint: &Blueprint<'_>, addon: &Addon<'_>, name: &str) {
         ("databaseName", "the add-on names its database"),
         ("user", "the add-on names its user"),
     ]);
+    let policy = node.get("maxmemoryPolicy");
+    if policy.peek() == "noeviction" {
+        policy.needless("the add-on keeps its data and evicts nothing");
+    } else {
+        policy.leave(&format!("it keeps its data and evicts nothing; for a cache, {}", create("")));
+    }
     let replicas = "standby servers need CloudNativePG, and `instances` of the add-on";
     node.leave_all(&[
         ("plan", &format!("it gets the default size; for another, {}", create(" --size SIZE"))),
         ("postgresMajorVersion", &format!("it gets the default version; for another, {}", create(" --version N"))),
         ("diskSizeGB", &format!("it gets the default disk; for another, {}", create(" --storage SIZE"))),
-        ("maxmemoryPolicy", &format!("it keeps its data and evicts nothing; for a cache, {}", create(""))),
         ("readReplicas", replicas),
         ("highAvailability", replicas),
         ("previewPlan", PREVIEWS),

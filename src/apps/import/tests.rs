@@ -7,7 +7,7 @@ use bko_apps_core::settings_file;
 use serde_json::{Value, json};
 
 use super::note::{Kind, Step};
-use super::{Imported, Node, Request, sources, translate};
+use super::{Imported, Node, Request, choice, sources, translate, unread};
 
 /// Every secret of an example has it.
 const CANARY: &str = "s3cr3t";
@@ -227,4 +227,52 @@ fn the_files_of_heroku_are_read_together_and_others_are_named() {
     assert_eq!(with(&Request { from: &from[..1], ..request() }, &files).unwrap().unread, ["app.json", "heroku.yml"]);
     has(&with(&Request { from: &from, ..request() }, &files).err().unwrap(), &["are read together"]);
     has(&with(&Request { service: Some("web"), ..request() }, &files).err().unwrap(), &["leave out --service"]);
+}
+
+#[test]
+fn a_password_in_a_connection_string_and_a_pepper_are_asked_for() {
+    for (name, value) in [
+        ("CONN", "Server=x;Uid=sa;Pwd=s3cr3t"),
+        ("CONN", "Server=x; PWD = s3cr3t;"),
+        ("BLOBS", "AccountName=shop;AccountKey=s3cr3t"),
+        ("PEPPER", "s3cr3t"),
+        ("HASH_PEPPER", "s3cr3t"),
+    ] {
+        let (file, notes) =
+            app_json(&json!({"env": {name: value}, "cron": [{"command": "notify s3cr3t", "schedule": "@daily"}]}));
+        assert_eq!(file["config"], json!({name: {"required": true}}), "{value}");
+        has(&format!("{file}{notes}"), &["looks secret"]);
+    }
+    let env = json!({"CONN": "Server=x;Uid=sa;Pwd=;Pooling=true"});
+    assert_eq!(app_json(&json!({"env": env})).0["env"], env);
+}
+
+#[test]
+fn an_amount_is_no_secret_and_a_password_of_digits_is_one() {
+    let env = json!({"MAX_TOKENS": "4096", "TOKEN_LIMIT": "128000", "RSA_KEY_SIZE": "2048"});
+    assert_eq!(app_json(&json!({"env": env})).0["env"], env);
+    for (name, value) in [("DB_PASSWORD", "4096"), ("API_KEY", "123456"), ("PIN", "4096"), ("API_TOKENS", "abcd,efgh")]
+    {
+        assert_eq!(app_json(&json!({"env": {name: value}})).0["config"][name]["required"], true, "{name}");
+    }
+}
+
+#[test]
+fn an_app_json_that_seems_to_be_another_tools_is_named() {
+    for text in [r#"{"name": "a", "image": "heroku/nodejs"}"#, r#"{"envs": {"A": "1"}}"#] {
+        let load = |name: &str| (name == "app.json").then(|| Ok(text.to_owned()));
+        assert!(super::import(&request(), &load).unwrap().is_none());
+        has(&choice::of_files(&unread(&[], &load)), &["Passed over app.json", "--from app.json"]);
+        let files = [("app.json", text), ("compose.yaml", "services: {web: {build: .}}")];
+        assert_eq!(with(&request(), &files).unwrap().unread, ["app.json"]);
+        let from = ["app.json".to_owned()];
+        assert_eq!(with(&Request { from: &from, ..request() }, &files).unwrap().unread, ["compose.yaml"]);
+    }
+    assert_eq!(choice::of_files(&unread(&[], &|_| None)), "");
+}
+
+#[test]
+fn a_file_in_place_of_the_name_gets_a_hint() {
+    has(choice::of_name("compose.yaml"), &["--from FILE"]);
+    has(choice::of_name("My_Shop"), &["app init NAME"]);
 }

@@ -68,6 +68,8 @@ struct Links<'s, 'a> {
     all: &'s [Service<'a>],
     /// The stems of the variables that hold the address of an add-on.
     stems: Vec<(usize, String)>,
+    /// The database that each add-on replaces.
+    databases: Vec<String>,
 }
 
 /// The variables of each process.
@@ -77,12 +79,13 @@ pub(super) fn variables<'a>(
     all: &[Service<'a>],
 ) -> Vec<(Node<'a>, Vec<Variable<'a>>)> {
     let servers = servers.iter().filter_map(|server| Some((server.addon?, *server))).collect();
-    let mut links = Links { servers, all, stems: Vec::new() };
+    let mut links = Links { servers, all, stems: Vec::new(), databases: Vec::new() };
     let entries = processes.iter().flat_map(|process| &process.environment.entries);
     let stems = entries.filter_map(|(name, entry)| {
         Some((links.pointed_at(name, entry)?, address_stem(&name.to_ascii_uppercase())?.to_owned()))
     });
     links.stems = stems.collect();
+    links.databases = (0..links.servers.len()).map(|at| links.main_database(at, processes)).collect();
     let of = |process: &&Service<'a>| {
         process.environment.report();
         let variables = process.environment.entries.iter().filter_map(|(name, entry)| {
@@ -129,15 +132,56 @@ impl Links<'_, '_> {
         found.into_iter().min_by_key(|(is_by_value, ..)| *is_by_value).map(|(_, at, field)| (at, field))
     }
 
-    /// Two databases of one server would share their tables here.
-    fn check_database(&self, at: usize, database: &str, name: &str, from: &Node<'_>) {
+    /// The add-on of PostgreSQL, and the database in it, that a variable names.
+    fn database(&self, name: &str, entry: &Entry<'_>) -> Option<(usize, String)> {
+        let (at, written) = if let Some(at) = self.pointed_at(name, entry) {
+            let (template, database) = address::of(self.servers[at].0, name, &entry.value)?;
+            ["${_URL}", "${_NAME}"].iter().any(|part| template.contains(part)).then_some((at, database))?
+        } else {
+            let value = entry.value.template.as_str();
+            let (at, _) = self.companion(name, value).filter(|(_, field)| *field == "NAME")?;
+            (at, value)
+        };
         let (kind, server) = self.servers[at];
-        let is_known = !database.is_empty() && !database.contains("${");
-        if kind == AddonKind::Postgres && is_known && own_value(server, "NAME") != Some(database) {
+        let database = if written.is_empty() { own_value(server, "NAME")? } else { written };
+        (kind == AddonKind::Postgres).then(|| (at, database.to_owned()))
+    }
+
+    /// The database that an add-on replaces: that of the plainest variable, or else the one that the server makes.
+    fn main_database(&self, at: usize, processes: &[&Service<'_>]) -> String {
+        let own = own_value(self.servers[at].1, "NAME").unwrap_or_default();
+        let entries = processes.iter().flat_map(|process| &process.environment.entries);
+        let named = entries.filter_map(|(name, entry)| {
+            let (_, database) = self.database(name, entry).filter(|(other, _)| *other == at)?;
+            let upper = name.to_ascii_uppercase();
+            let is_plain =
+                ["DATABASE_URL", "DATABASE_NAME", "DB_URL", "DB_NAME", "DB_DATABASE"].contains(&upper.as_str());
+            let is_scratch = upper.split('_').any(|word| ["TEST", "TESTS", "TESTING", "SHADOW"].contains(&word));
+            (!is_scratch).then_some((is_plain, database))
+        });
+        let best = named.min_by_key(|(is_plain, database)| (!is_plain, database != own));
+        best.map_or_else(|| own.to_owned(), |(_, database)| database)
+    }
+
+    /// Asks for a variable that names a second database of a server. With the add-on's only one, a test run could
+    /// wipe the app's tables.
+    fn second_database(&self, name: &str, entry: &Entry<'_>) -> Option<Source> {
+        let (at, database) = self.database(name, entry)?;
+        let (from, server) = (&entry.from, self.servers[at].1);
+        if database != self.databases[at] {
+            from.leave(&format!(
+                "{name} names a second database of {}, and an add-on has one; set it to that of another add-on, or \
+                 take it out of `config`",
+                server.name
+            ));
+            return Some(Source::Required(Some("A database other than the app's own.".into())));
+        }
+        if !database.contains("${") && own_value(server, "NAME") != Some(database.as_str()) {
             from.remark(&format!(
                 "{name} names another database than the service makes, and gets the add-on's only one"
             ));
         }
+        None
     }
 
     fn source(&self, name: &str, entry: &Entry<'_>) -> Option<Source> {
@@ -147,20 +191,21 @@ impl Links<'_, '_> {
             from.take();
             return None;
         }
+        if let Some(required) = self.second_database(name, entry) {
+            return Some(required);
+        }
         if let Some(at) = self.pointed_at(name, entry) {
             let (kind, server) = self.servers[at];
-            let Some((template, database)) = address::of(kind, name, &entry.value) else {
+            let Some((template, _)) = address::of(kind, name, &entry.value) else {
                 from.leave(&format!(
                     "{name} points at {}; write it under `config`, `from` the add-on's variables",
                     server.name
                 ));
                 return Some(Source::Required(Some(format!("An address of the add-on {}.", server.name))));
             };
-            self.check_database(at, database, name, from);
             return Some(Source::Addon(at, template));
         }
         if let Some((at, field)) = self.companion(name, value) {
-            self.check_database(at, if field == "NAME" { value } else { "" }, name, from);
             return Some(Source::field(at, field));
         }
         let hosts = hosts::in_variable(name, value);

@@ -2,7 +2,7 @@
 
 use bko_apps_core::bindings::AddonKind;
 
-use super::super::{Folder, Node};
+use super::super::{Folder, Node, choice};
 use super::environment::Environment;
 use super::interpolation::Dotenv;
 use super::merged::Merged;
@@ -200,7 +200,7 @@ impl<'a> Service<'a> {
 
     /// What to do with it, as it is no part of this app.
     pub(super) fn advice(&self) -> String {
-        let app = format!("`bko-install app init --service {}` reads it", self.name);
+        let app = choice::of_service(&self.name);
         match self.replacement() {
             _ if self.origin.is_none() => "it has neither `build` nor `image`".into(),
             Some(advice) if self.is_built() => format!("{advice}; if it is an app of its own, {app}"),

@@ -129,7 +129,7 @@ services:
         &notes,
         &[
             "proxy: the edge does routing",
-            "app init --service front",
+            "rename the first shpyrd.yaml, and run `bko-install app init --service front`",
             "jobs.command: it seems to hold a secret",
             "mail.environment.ROLE: another process has another ROLE",
             "prepare.command: it names the host db",
@@ -146,4 +146,61 @@ fn a_file_of_servers_alone_gives_add_ons() {
     let (file, _) = import(&[("compose.yml", "services: {db: {image: postgres}, ui: {image: adminer}}")]);
     assert_eq!((&file["bindings"], &file["processes"]), (&json!([{"kind": "Postgres", "name": "db"}]), &Value::Null));
     has(&with(&request(), &[("compose.yml", "web: {image: x}")]).err().unwrap(), &["it has no `services`"]);
+}
+
+#[test]
+fn a_second_database_of_a_server_is_not_the_apps() {
+    let url = |database: &str| format!("postgres://u:s3cr3t@pg/{database}");
+    for (second, variables) in [
+        ("TEST_DATABASE_URL", json!({"TEST_DATABASE_URL": url("test"), "DATABASE_URL": url("shop")})),
+        ("TEST_DATABASE_URL", json!({"TEST_DATABASE_URL": url("test")})),
+        ("OLD_URL", json!({"OLD_URL": url("shop"), "DATABASE_URL": url("main")})),
+        ("STATS_URL", json!({"STATS_URL": url("stats"), "MAIN_URL": url("shop")})),
+        ("STATS_URL", json!({"STATS_URL": url("${DB}_stats"), "DATABASE_URL": url("${DB}")})),
+        ("LOG_DB_NAME", json!({"LOG_DB_HOST": "pg", "LOG_DB_NAME": "log", "DB_HOST": "pg", "DB_NAME": "shop"})),
+    ] {
+        let (file, notes) = beside_servers(&variables);
+        assert_eq!(file["config"][second]["required"], true, "{variables}");
+        has(&notes, &[&format!("{second} names a second database of postgres")]);
+        assert_eq!(notes.matches("a second database").count(), 1, "{notes}");
+    }
+    let (file, _) = beside_servers(&json!({"DATABASE_URL": url("main"), "DIRECT_URL": url("main")}));
+    assert_eq!(file["config"], json!({"DIRECT_URL": {"from": "${DATABASE_URL}"}}));
+}
+
+#[test]
+fn an_empty_secret_is_pointed_out_and_blocks_no_deploy() {
+    let text = "services: {web: {build: ., env_file: app.env, environment: {SECRET_KEY_BASE: '', TITLE: ''}}}";
+    let (file, notes) = import(&[("compose.yaml", text), ("app.env", "SMTP_PASSWORD=")]);
+    let env = json!({"SMTP_PASSWORD": "", "SECRET_KEY_BASE": "", "TITLE": ""});
+    assert_eq!((&file["env"], &file["config"]), (&env, &Value::Null));
+    has(&notes, &["SECRET_KEY_BASE is empty", "env_file: SMTP_PASSWORD is empty"]);
+    assert!(!notes.contains("TITLE"), "{notes}");
+}
+
+#[test]
+fn a_mount_that_is_left_out_says_what_is_lost() {
+    for (origin, mode, is_lost, can_copy) in [
+        ("image: shop", "rw", true, false),
+        ("image: shop", "ro", false, false),
+        ("build: .", "rw", true, true),
+        ("build: .", "ro", false, true),
+    ] {
+        let text = format!("services: {{web: {{{origin}, volumes: ['./public/system:/app/public/system:{mode}']}}}}");
+        let (_, notes) = import(&[("compose.yaml", &text)]);
+        has(&notes, &["volumes[0]: it is not mounted"]);
+        assert_eq!((notes.contains("lost on a restart"), notes.contains("copy")), (is_lost, can_copy), "{notes}");
+    }
+}
+
+#[test]
+fn a_ports_protocol_may_be_in_capitals() {
+    let text = "services: {web: {build: ., ports: [{target: 80, protocol: UDP}, {target: 81, protocol: TCP}]}}";
+    assert_eq!(import(&[("compose.yaml", text)]).0["processes"]["web"]["port"], 81);
+}
+
+#[test]
+fn a_no_break_space_in_a_command_is_pointed_out() {
+    let (_, notes) = import(&[("compose.yaml", "services: {web: {build: ., command: serve\u{a0}now}}")]);
+    has(&notes, &["web.command: it has a no-break space, which separates no words"]);
 }

@@ -38,12 +38,23 @@ pub(super) fn read(service: &Service<'_>, process: &str, dotenv: &Dotenv, plan: 
         } else if source.is_empty() {
             from.leave("what a process writes there goes with its instance; to keep it, mount a volume");
         } else if is_read_only || (is_bind && !is_data) {
-            from.leave("a process has the files of its image; copy these into it, or mount a volume if they are data");
+            from.leave(&unmounted(is_read_only, service.is_built()));
         } else {
             let leaf = if from.peek().is_object() { from.get("target") } else { from.clone() };
             plan.volume(&leaf, process, &source, &target, None);
             from.remark("the volume starts empty, and hides what the image has at its path; copy its files over");
         }
+    }
+}
+
+/// What a process lacks without a mount. Only an image that is built here can be given the files.
+fn unmounted(is_read_only: bool, is_built: bool) -> String {
+    let lost = "it is not mounted, so what a process writes there is lost on a restart; to keep it, mount a volume";
+    match (is_read_only, is_built) {
+        (true, true) => "it is not mounted; copy its files into the image".into(),
+        (true, false) => "it is not mounted; see whether the app runs with only the files of its image".into(),
+        (false, true) => format!("{lost}; copy what it only reads into the image"),
+        (false, false) => lost.into(),
     }
 }
 

@@ -1,6 +1,7 @@
 use serde_json::json;
 
 use crate::import::Request;
+use crate::import::note::Kind;
 use crate::import::tests::{has, import, lines, request, with};
 
 #[test]
@@ -55,9 +56,23 @@ projects:
     let (file, notes) = import(&files);
     assert_eq!((&file["name"], &file["subPath"]), (&json!("api"), &json!("api")));
     assert_eq!(file["build"], json!({"dockerfile": "Dockerfile.live"}));
-    has(&notes, &["environments[0]: another environment", "app init --service search"]);
+    has(
+        &notes,
+        &["environments[0]: another environment", "first shpyrd.yaml, and run `bko-install app init --service search`"],
+    );
     let other = with(&Request { service: Some("search"), ..request() }, &files).unwrap();
     assert_eq!(other.image.as_deref(), Some("example.com/search:1"));
     has(&(lines(&other) + &other.text), &["app init --service api", "exposure: internal"]);
     has(&with(&Request { service: Some("x"), ..request() }, &files).err().unwrap(), &["want one of api, search"]);
+}
+
+#[test]
+fn a_store_that_evicts_nothing_needs_nothing() {
+    for (policy, want) in [("noeviction", Kind::Needless), ("allkeys-lru", Kind::Left)] {
+        let store = format!("{{type: redis, name: queue, maxmemoryPolicy: {policy}}}");
+        let text = format!("services: [{{type: web, name: shop, runtime: docker}}, {store}]");
+        let notes = with(&request(), &[("render.yaml", &text)]).unwrap().notes;
+        let kinds = notes.iter().filter(|note| note.key().ends_with("maxmemoryPolicy")).map(|note| note.kind);
+        assert_eq!(Vec::from_iter(kinds), [want]);
+    }
 }

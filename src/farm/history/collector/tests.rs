@@ -217,8 +217,10 @@ async fn a_report_under_another_reference_is_not_stored_and_holds_up_no_other() 
     lock(&feed.builds)[1].0 = "offered".into();
     let farm = Farm::start(folder.path(), Some(&feed));
     farm.build(id::of_build(KEY, "honest"), Status::Succeeded).await;
+    // The other report may be pulled later.
+    farm.until(Question::Builds(Builds::default()), |_: &BuildList| farm.collector.metrics.pull_failures.get() > 0)
+        .await;
     assert_eq!(farm.collector.ask::<BuildList>(Question::Builds(Builds::default())).await.unwrap().rows.len(), 1);
-    assert!(farm.collector.metrics.pull_failures.get() > 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -106,3 +106,15 @@ fn the_edge_stays_on_the_node_whose_address_it_has() {
         assert_eq!(json!(read), want, "{set}");
     }
 }
+
+#[test]
+fn the_address_of_the_edge_is_closed_beside_those_that_were_read_before() {
+    let closed = |set: &[&str]| {
+        let rendered = server(&[&[r#"network.serverAddresses=["10.0.0.7/32"]"#][..], set].concat());
+        configuration(&rendered).unwrap().server_addresses
+    };
+    assert_eq!(closed(&[ADDRESS]), ["10.0.0.7/32", "203.0.113.7/32"]);
+    assert_eq!(closed(&["edge.publicAddress=2001:db8::7"]), ["10.0.0.7/32", "2001:db8::7/128"]);
+    assert_eq!(closed(&["edge.publicAddress=10.0.0.7"]), ["10.0.0.7/32"]);
+    assert_eq!(closed(&[ADDRESS, "edge.hostPorts=false"]), ["10.0.0.7/32"]);
+}

@@ -50,7 +50,7 @@ static FOLDERS: [Folder; 12] = [
 /// Apps, from source to a running release.
 pub const FAMILY: Family = Family {
     needs: &["farm"],
-    brings: |values| [farm::brings(values), host_ports::brings(values)].concat(),
+    brings: |values| [farm::brings(values), host_ports::brings(values), builds::brings(values)].concat(),
     derivations: derived::DERIVATIONS,
     formats: &[
         Format::text("address", "an address such as 10.96.0.50", |text| Ok(text.parse::<IpAddr>().is_ok())),

@@ -11,8 +11,9 @@ use serde_json::{Value, json};
 /// The memory limit of builds.
 pub(super) const MEMORY: Derivation = Derivation::new("daemon.limits.memory", &[NODES], memory).late();
 /// The addresses that are closed to apps and builds.
-pub(super) const ADDRESSES: Derivation = Derivation::new("network.serverAddresses", &[NODES], addresses).late();
+pub(super) const ADDRESSES: Derivation = Derivation::new(CLOSED, &[NODES], addresses).late();
 
+const CLOSED: &str = "network.serverAddresses";
 /// Few builds need less, in MiB.
 const LEAST: u128 = 1024;
 
@@ -32,12 +33,20 @@ fn limit(nodes: &[Value]) -> Option<String> {
 }
 
 fn addresses(values: &Values, observed: &Observed) -> Option<Value> {
-    let mut all = node_addresses(observed);
+    let all = node_addresses(observed);
+    (is_one_server(values) && !all.is_empty()).then(|| all.into_iter().map(network).collect())
+}
+
+/// The edge's address is closed too. The node may not know it, and any later run may change it.
+pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
+    let closed = values.get(CLOSED).and_then(Value::as_array).cloned().unwrap_or_default();
     let public = values.get("edge.publicAddress").and_then(|text| text.as_str()?.parse::<IpAddr>().ok());
-    let further = public.filter(|address| !all.contains(address));
-    all.extend(further);
-    let network = |address: &IpAddr| format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 });
-    (is_one_server(values) && !all.is_empty()).then(|| json!(all.iter().map(network).collect::<Vec<_>>()))
+    let further = public.map(network).filter(|one| is_one_server(values) && !closed.contains(one));
+    Vec::from_iter(further.map(|one| (CLOSED, Value::from([closed, vec![one]].concat()))))
+}
+
+fn network(address: IpAddr) -> Value {
+    json!(format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 }))
 }
 
 #[cfg(test)]

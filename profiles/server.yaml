@@ -52,3 +52,6 @@ values:
       requests: {cpu: 20m, memory: 128Mi}
   insight:
     size: 2Gi
+  # The warning must come before builds are ended for lack of room.
+  notify:
+    diskPercent: 80

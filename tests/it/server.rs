@@ -118,3 +118,10 @@ fn the_address_of_the_edge_is_closed_beside_those_that_were_read_before() {
     assert_eq!(closed(&["edge.publicAddress=10.0.0.7"]), ["10.0.0.7/32"]);
     assert_eq!(closed(&[ADDRESS, "edge.hostPorts=false"]), ["10.0.0.7/32"]);
 }
+
+#[test]
+fn a_filling_disk_is_told_before_builds_are_ended() {
+    let request = Request::named("server", "example.com/image:1");
+    let (_, values) = profile::resolve(PLATFORM.bundle().unwrap(), &request).unwrap();
+    assert_eq!(values.get("notify.diskPercent"), Some(&json!(80)));
+}

@@ -76,7 +76,11 @@ impl Found {
     fn dumps(&mut self, databases: &[Value], now: Timestamp) {
         for object in databases {
             let Ok(database) = Postgres::deserialize(object) else { continue };
-            self.dumped += usize::from(postgres::backup_due(&database).is_some());
+            // Without a schedule no later dump would end an old failure.
+            if postgres::backup_due(&database).is_none() {
+                continue;
+            }
+            self.dumped += 1;
             if let Some(why) = postgres::backup_trouble(&database, now) {
                 let (namespace, name) = (database.metadata.namespace.unwrap_or_default(), database.metadata.name);
                 let app = namespace.strip_prefix(&project::namespace("")).unwrap_or(&namespace);
@@ -142,6 +146,22 @@ mod tests {
         assert_eq!(checked("Scheduled", 39), lacks("a good backup is 13 hours overdue"));
         assert_eq!(checked("Scheduled", 38).unwrap(), "Ok: no dump of a database has failed or is overdue");
         assert_eq!(checked("NoPlace", 999), None);
+    }
+
+    #[test]
+    fn a_failed_dump_of_a_database_without_a_schedule_does_not_fail_the_check() {
+        let then = Timestamp::UNIX_EPOCH;
+        let conditions = [condition::new("Backups", false, "BackupFailed", "wrong key", None, then)];
+        for (spec, findings) in [(json!({}), 0), (json!({"backups": {"schedule": "0 2 * * *"}}), 1)] {
+            let database = json!({
+                "apiVersion": API_VERSION, "kind": "Postgres", "metadata": {"namespace": "app-a", "name": "db"},
+                "spec": spec,
+                "status": {"provider": "external", "conditions": conditions, "lastGoodBackup": then},
+            });
+            let mut found = Found::default();
+            found.dumps(&[database], then);
+            assert_eq!(found.findings().len(), findings, "{spec}");
+        }
     }
 
     #[test]

@@ -123,10 +123,13 @@ fn a_farm_in_use_is_warned_when_the_switch_changes_its_clients() {
         values.warnings().iter().map(ToString::to_string).collect::<String>()
     };
     let start = "apps.enabled: changes value \"identity.dataPath\" of this installation from";
-    assert!(warned(&[], &[ON]).starts_with(&format!("{start} \"shared\" to \"project\"")));
-    assert!(warned(&[ON], &[]).starts_with(&format!("{start} \"project\" to \"shared\"")));
+    assert!(warned(&[], &[ON]).contains(&format!("{start} \"shared\" to \"project\"")));
+    assert!(warned(&[ON], &[]).contains(&format!("{start} \"project\" to \"shared\"")));
     assert_eq!(warned(&[ON], &[ON]), "");
-    assert_eq!(warned(&[], &[ON, "identity.dataPath=project"]), "");
+    let (own_path, lowered) = ("identity.dataPath=project", "\"daemon.priorityClassName\" of this installation from");
+    assert!(warned(&[], &[ON, own_path]).contains(&format!("{lowered} \"\" to \"bko-builds\"")));
+    assert_eq!(warned(&[], &[ON, own_path, "apps.builds.giveWay=false"]), "");
+    assert_eq!(warned(&[], &[ON, own_path, "daemon.priorityClassName=low"]), "");
 }
 
 #[test]

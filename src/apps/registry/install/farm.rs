@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 /// The repositories that the farm knows apps as.
 const REPOSITORIES: &str = "apps/*";
 const DATA_PATH: &str = "identity.dataPath";
+const CLASS: &str = "daemon.priorityClassName";
 
 /// Nothing that is there already, so an installation that has its apps stays as it is.
 pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
@@ -28,6 +29,10 @@ pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
     if !has_rule && values.get("apps.builds.daemonRule") == Some(&Value::Bool(true)) {
         let resources = json!({"requests": {"cpu": "50m", "memory": "128Mi"}});
         brought.push(with("projects.defaults", json!({"match": of_apps, "resources": resources})));
+    }
+    let has_no_class = values.get(CLASS).is_some_and(|class| class == "");
+    if has_no_class && values.get("apps.builds.giveWay") == Some(&Value::Bool(true)) {
+        brought.push((CLASS, json!("bko-builds")));
     }
     brought
 }

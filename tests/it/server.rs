@@ -125,3 +125,11 @@ fn a_filling_disk_is_told_before_builds_are_ended() {
     let (_, values) = profile::resolve(PLATFORM.bundle().unwrap(), &request).unwrap();
     assert_eq!(values.get("notify.diskPercent"), Some(&json!(80)));
 }
+
+#[test]
+fn the_privileged_namespace_of_the_edge_is_audited_and_warns_of_nothing() {
+    let rendered = server(&[]);
+    let labels = &body(&rendered, "Namespace bko-apps-edge")["metadata"]["labels"];
+    assert_eq!(labels["pod-security.kubernetes.io/audit"], "restricted");
+    assert!(labels["pod-security.kubernetes.io/warn"].is_null(), "{labels}");
+}

@@ -221,6 +221,7 @@ lint:
 	@tests/tools/install.sh lint
 	shellcheck .ci/run tests/tools/{bases,notices,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data}.sh src/testkit/{machine,k3s}.sh
 	shellcheck tests/released/rustdoc.sh src/farm/host/incus/*.sh src/testkit/incus.sh tests/tools/incus.sh
+	perl -Mwarnings=FATAL,all -c src/verify/probe.pl
 	$(BKO_CACHE)/bin/ruff format $(RUFF_ARGS) --check
 	$(BKO_CACHE)/bin/ruff check $(RUFF_ARGS)
 	$(BKO_CACHE)/bin/mypy --strict --cache-dir $(TARGET_DIR)/mypy tests/released

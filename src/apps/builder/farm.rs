@@ -51,14 +51,14 @@ struct ClientError {
 #[derive(Debug)]
 pub(crate) struct Ended {
     pub(crate) progress: Progress,
-    succeeded: bool,
+    failure: Option<BuildFailure>,
     /// The client's reason; empty if it was killed.
     reason: String,
 }
 
 impl Ended {
     pub(crate) fn result(&self) -> Result<(), BuildFailure> {
-        if self.succeeded { Ok(()) } else { Err(verdict::judge(&self.progress)) }
+        self.failure.clone().map_or(Ok(()), Err)
     }
 }
 
@@ -194,7 +194,8 @@ impl<'a> Farm<'a> {
                 self.log.say(&format!("hint: {hint}"));
             }
         }
-        stop.map_or(Ok(Ended { progress, succeeded, reason }), |stop| Err(stopped(stop)))
+        let failure = (!succeeded).then(|| verdict::judge(&progress, |text| self.log.clean(text)));
+        stop.map_or(Ok(Ended { progress, failure, reason }), |stop| Err(stopped(stop)))
     }
 
     fn command(&self) -> io::Result<Command> {

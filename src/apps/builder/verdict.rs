@@ -29,8 +29,8 @@ const LOST: [&str; 4] = ["code = Unavailable", "Unavailable: ", "error reading f
 /// The kernel says nothing when it kills a step, or the daemon with it.
 const LIKELY_MEMORY: &str = "as happens when a build runs out of memory (daemon.limits.memory)";
 
-/// The failure of a build that did not succeed.
-pub(crate) fn judge(progress: &Progress) -> BuildFailure {
+/// The failure of a build that did not succeed. `clean` hides the secrets of a text.
+pub(crate) fn judge(progress: &Progress, clean: impl Fn(&str) -> String) -> BuildFailure {
     let error = progress.error.strip_prefix("failed to solve: ").unwrap_or(&progress.error);
     if progress.exports() && error.starts_with("failed to push ") {
         return push(error);
@@ -63,7 +63,9 @@ pub(crate) fn judge(progress: &Progress) -> BuildFailure {
     if exit.is_some_and(|(_, code)| code == "exit code: 137") {
         cause = format!("{cause}: it was killed, {LIKELY_MEMORY}");
     }
-    for line in &culprit.tail {
+    // A secret that has been cut is no longer recognised.
+    let tail = clean(&Vec::from_iter(culprit.tail.iter().map(String::as_str)).join("\n"));
+    for line in tail.lines() {
         cause = format!("{cause}\n{}", clip(line, 140));
     }
     of_step("BuildFailed", cause)
@@ -107,6 +109,25 @@ pub(crate) fn pause(failures: u32, since: Duration, patience: Duration) -> Optio
 mod tests {
     use super::*;
     use crate::progress::tests::{FAILED_PUSH, FAILED_STEP, after};
+
+    fn judge(progress: &Progress) -> BuildFailure {
+        super::judge(progress, str::to_owned)
+    }
+
+    #[test]
+    fn a_secret_is_hidden_before_its_line_is_cut() {
+        use base64::Engine as _;
+        let (secret, padding, mut log) = ("correct-horse-battery", ".".repeat(134), crate::log::Log::new());
+        log.hide(secret);
+        let (at, output) = ("2026-01-01T00:00:00Z", format!("{padding}{secret}{padding}\n"));
+        let status = serde_json::json!({
+            "vertexes": [{"digest": "d", "name": "RUN x", "started": at, "completed": at, "error": "failed"}],
+            "logs": [{"vertex": "d", "data": base64::prelude::BASE64_STANDARD.encode(output)}],
+        });
+        let progress = after(&format!("{status}\nerror: failed to solve: failed")).0;
+        let failure = super::judge(&progress, |text| log.clean(text));
+        assert_eq!(failure.cause, format!("failed\n{padding}***..…"));
+    }
 
     #[test]
     fn a_failed_step_is_named_with_its_line_and_last_words() {

@@ -195,8 +195,11 @@ impl<'a> Source<'a> {
 
     fn render(&self, record: Option<Record>, recorded: Recorded, default_image: &str) -> Result<Wanted, Failure> {
         let earlier = record.as_ref().map(|record| &record.run.settings);
-        let name = self.args.profile_name(&recorded).to_owned();
+        let installed = recorded.profile.clone();
         let (profile, values) = self.args.resolve_quietly(self.global, recorded, default_image)?;
+        if let Some(message) = installed.and_then(|installed| replacement(&installed, &profile.name)) {
+            self.cluster.report(Event::Warning { message });
+        }
         for warning in values.warnings() {
             self.cluster.report(crate::cluster::Event::Warning { message: warning.to_string() });
         }
@@ -210,12 +213,39 @@ impl<'a> Source<'a> {
             return Err(refused(error).hint("keep that value; to move, uninstall first"));
         }
         let settings = Settings {
-            profile: name,
+            profile: profile.name,
             overrides: values.overrides().clone(),
             defaults: values.defaults().clone(),
             image: values.get(IMAGE).and_then(Value::as_str).unwrap_or(default_image).to_owned(),
             executable: earlier.and_then(|settings| settings.executable.clone()),
         };
         Ok(Wanted { rendered, settings, values, record, release: None })
+    }
+}
+
+/// The warning for a run with another profile than the installed one.
+fn replacement(installed: &str, asked: &str) -> Option<String> {
+    let adds = installed.split(',').all(|old| asked.split(',').any(|new| new == old));
+    let advice = if adds { String::new() } else { format!(", or add another with `--profile {installed},NAME`") };
+    (installed != asked).then(|| {
+        format!(
+            "--profile {asked} replaces the installed profile \"{installed}\": leave out --profile to keep it{advice}"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_profile_is_said_to_replace_the_installed_one() {
+        assert_eq!(replacement("server", "server"), None);
+        let said = "replaces the installed profile \"server\": leave out --profile to keep it";
+        assert_eq!(
+            replacement("server", "apps").unwrap(),
+            format!("--profile apps {said}, or add another with `--profile server,NAME`")
+        );
+        assert_eq!(replacement("server", "server,ha").unwrap(), format!("--profile server,ha {said}"));
     }
 }

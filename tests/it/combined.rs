@@ -154,3 +154,13 @@ fn the_command_line_shows_and_exports_names_with_files() {
     let first: String = first.map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap()).collect();
     assert!(first.contains("eks,apps,mine.yaml") && first.contains("ebs.csi.aws.com") && first.contains("bko-apps"));
 }
+
+#[test]
+fn a_switch_that_stays_is_not_blamed() {
+    let domain = ["apps.routing.domain=apps.example.com"];
+    let mut values = resolved(&request("apps", &domain)).unwrap();
+    values.warn_of_brought(&resolved(&request("server", &domain)).unwrap());
+    let said: String = values.warnings().iter().map(ToString::to_string).collect();
+    assert!(said.contains("this run: changes value \"edge.certificates.issuer\""), "{said}");
+    assert!(!said.contains("apps.enabled:"), "{said}");
+}

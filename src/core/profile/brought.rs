@@ -31,7 +31,7 @@ impl Values {
         }
     }
 
-    /// Warns of each setting of an installation that changes only because a family comes or goes. A list keeps the
+    /// Warns of each setting of an installation that changes only by what a family brings. A list keeps the
     /// user's items, and needs no warning.
     pub fn warn_of_brought(&mut self, installed: &Self) {
         for (name, entry) in self.entries.iter().filter(|(_, entry)| !entry.value.is_array()) {
@@ -41,7 +41,9 @@ impl Values {
             {
                 let (from, to, meaning) = (&before.value, &entry.value, &entry.spec.description);
                 let message = format!("changes value \"{name}\" of this installation from {from} to {to}. {meaning}");
-                self.warnings.push(Fault::of(format!("{by}.enabled"), message));
+                let switch = format!("{by}.enabled");
+                let is_switched = self.get(&switch) != installed.get(&switch);
+                self.warnings.push(Fault::of(if is_switched { switch.as_str() } else { "this run" }, message));
             }
         }
     }

@@ -80,6 +80,17 @@ async fn languages(app: &App<'_>) {
     }
 }
 
+/// For a failure without a hint of its own. A build names its base `image` when it cannot pull it.
+fn advice(cause: &str, image: &str) -> &'static str {
+    let name = image.split_once('@').map_or(image, |(name, _)| name);
+    if cause.starts_with("BuildFailed") && cause.contains(name) {
+        "if the daemons cannot pull the base image, name another with --base-image, or set the value \
+         registries.mirrors; --verbose shows the whole log"
+    } else {
+        "--verbose shows the whole log"
+    }
+}
+
 impl<'a> App<'a> {
     async fn new(trial: &'a Trial<'a>, scratch: &'a Scratch) -> Outcome<Self> {
         let (context, config) = (trial.context(&scratch.app())?, trial.config().await?);
@@ -122,7 +133,7 @@ impl<'a> App<'a> {
         let Some(cause) = self.backend.follow(&submitted, &mut String::new()).await?.info.cause else { return Ok(()) };
         // The app is gone by the time that somebody reads a command about it.
         let hint = cause.hint.clone().filter(|hint| !hint.contains(self.backend.name()));
-        let hint = hint.unwrap_or_else(|| "--verbose shows the whole log".into());
+        let hint = hint.unwrap_or_else(|| advice(&cause.to_string(), &self.image).into());
         Err(failed(cause).hint(hint))
     }
 
@@ -140,5 +151,18 @@ impl<'a> App<'a> {
             newest.ok_or_else(|| failed("no instance of the app is ready"))
         })
         .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_base_image_that_is_not_pulled_has_its_own_hint() {
+        let image = "postgres:17@sha256:00";
+        let hint = advice("BuildFailed: build 1: docker.io/library/postgres:17: not found", image);
+        assert!(hint.contains("--base-image") && hint.contains("registries.mirrors"), "{hint}");
+        assert_eq!(advice("BuildFailed: build 1: exit code: 1", image), "--verbose shows the whole log");
     }
 }

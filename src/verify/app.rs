@@ -6,11 +6,11 @@ use std::time::Duration;
 use bko_apps::api::Backend;
 use bko_apps::ops::{Context, Deploy, Order};
 use bko_apps_addons_core::postgres::{DEFAULT_VERSION, newest_version};
-use bko_apps_core::api::{Blob, Source, label};
+use bko_apps_core::api::{API_VERSION, Blob, Source, label};
 use bko_apps_core::config::Config;
 use bko_apps_core::settings_file;
 use bko_base::error::failed;
-use serde_json::Value;
+use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::api::{self, items, text};
@@ -40,6 +40,8 @@ pub(super) async fn verify(trial: &Trial<'_>, scratch: &Scratch) {
     let create = async {
         let app = App::new(trial, scratch).await?;
         app.backend.create(true).await?;
+        let path = format!("/apis/{API_VERSION}/namespaces/{}/apps/{}", scratch.project(), scratch.app());
+        api::patch(&trial.client, &path, &json!({"metadata": {"labels": {label::SCRATCH: "true"}}})).await?;
         made = Some(app);
         Ok(format!("made the app {}", scratch.app()))
     };

@@ -48,6 +48,8 @@ pub(crate) const DURATION: &str = r"^([0-9]{1,6}(ms|s|m|h)){1,4}$";
 pub mod label {
     /// On a project's namespace, and on everything of its App: the App's name.
     pub const APP: &str = "shpyrd.io/app";
+    /// On the scratch App of `cluster verify`: nobody is notified of its project's faults.
+    pub const SCRATCH: &str = "shpyrd.io/scratch";
     /// The process type. The pods of a build have none.
     pub const PROCESS: &str = "shpyrd.io/process";
     /// The number of a release.

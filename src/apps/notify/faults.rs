@@ -1,5 +1,7 @@
 //! What the statuses of apps, add-ons, certificates and the cluster's archive say. Pure.
 
+use std::sync::Arc;
+
 use bko_apps_addons_core::postgres;
 use bko_apps_core::api::{AddonStatus, AppPhase, AppStatus, Postgres, READY, label};
 use bko_apps_core::bindings::AddonKind;
@@ -12,7 +14,7 @@ use kube::core::ObjectMeta;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::sight::{Fault, Sight};
+use crate::sight::{Fault, Sight, Sights};
 
 /// A key, and how that thing stands. It is `None` for what belongs to no project.
 pub(crate) type Seen = Option<(String, Sight)>;
@@ -33,6 +35,14 @@ pub(crate) fn project_of(namespace: &str) -> Option<&str> {
 /// The project and the name of an object.
 fn names(metadata: &ObjectMeta) -> Option<(&str, &str)> {
     Some((project_of(metadata.namespace.as_deref()?)?, metadata.name.as_deref()?))
+}
+
+/// Drops the faults of the projects of `cluster verify`, whose report has them.
+pub(crate) fn drop_scratch(sights: &mut Sights, apps: &[Arc<App>]) {
+    let is_marked = |app: &&Arc<App>| app.metadata.labels.as_ref().is_some_and(|all| all.contains_key(label::SCRATCH));
+    for (project, _) in apps.iter().filter(is_marked).filter_map(|app| names(&app.metadata)) {
+        sights.retain(|_, sight| !matches!(sight, Sight::Failing(fault) if fault.app.as_deref() == Some(project)));
+    }
 }
 
 pub(crate) fn app(App { metadata, status }: &App) -> Seen {
@@ -236,5 +246,17 @@ mod tests {
         assert!(
             judged(json!({"error": "no bucket"}), Some(99), None).contains("has failed|bko-install cluster backup")
         );
+    }
+
+    #[test]
+    fn only_a_marked_project_has_no_faults() {
+        let of = |name: &str, labels: Value| -> Arc<App> {
+            Arc::new(read(json!({"metadata": {"namespace": project::namespace(name), "name": name, "labels": labels}})))
+        };
+        let failing = |app: &str| Sight::Failing(Fault { app: Some(app.into()), ..Fault::default() });
+        let all = [("app/verify-1", "verify-1"), ("pg/verify-1/db", "verify-1"), ("app/verify-2", "verify-2")];
+        let mut sights = Sights::from(all.map(|(key, app)| (key.to_owned(), failing(app))));
+        drop_scratch(&mut sights, &[of("verify-1", json!({label::SCRATCH: "true"})), of("verify-2", json!({}))]);
+        assert_eq!(Vec::from_iter(sights.into_keys()), ["app/verify-2"]);
     }
 }

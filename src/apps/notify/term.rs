@@ -188,6 +188,7 @@ impl Term<'_> {
         let sights = world.map(|world| {
             let mut sights = world.sights(settings, now);
             sights.extend(measured.iter().flat_map(|measured| measured.sights.clone()));
+            faults::drop_scratch(&mut sights, &world.apps.all());
             let delay = SignedDuration::from_secs(settings.delay_seconds.into());
             patience.settle(&mut sights, |key| stored.ledger.open.contains_key(key), delay, now);
             sights

@@ -48,7 +48,7 @@ impl<'a> Trial<'a> {
         let client = connect::connect(global).await?;
         let Some((installation, namespace)) = Installation::installed(&client, global, &args.installation).await?
         else {
-            let hint = "run `bko-install cluster init`, or choose another cluster with --context";
+            let hint = "run `bko-install cluster init`, on one server with `--profile server`, or choose another cluster with --context";
             return Err(not_ready("nothing is installed in this cluster").hint(hint));
         };
         Ok(Self { args, global, client, installation, namespace, steps: RefCell::default() })

@@ -253,7 +253,7 @@ pub(super) fn no_app(name: &str) -> Failure {
 
 pub(super) fn not_installed() -> Failure {
     because(Reason::Unavailable, "apps is not installed in this cluster")
-        .hint("install it with `bko-install cluster init --profile apps`")
+        .hint("install it with `bko-install cluster init --profile apps`, or with `--profile server` on one server")
 }
 
 pub(super) fn unanswered() -> Failure {
@@ -305,5 +305,10 @@ mod tests {
             let problem = failure.into_problem();
             assert_eq!((problem.reason, problem.error), (want, said));
         }
+    }
+
+    #[test]
+    fn the_hint_to_install_names_the_profile_for_one_server() {
+        assert!(not_installed().hint.unwrap().contains("`--profile server`"));
     }
 }

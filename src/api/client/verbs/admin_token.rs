@@ -62,7 +62,10 @@ pub(super) async fn read(cluster: &kube::Client) -> Outcome<Secret> {
 }
 
 pub(super) fn no_console(error: String) -> Failure {
-    failed(error).hint("install the console with `bko-install cluster init --set console.enabled=true`")
+    failed(error).hint(
+        "install the console with `bko-install cluster init --set console.enabled=true`; \
+         for a first installation on one server, use `--profile server` instead",
+    )
 }
 
 /// None while it is disabled.
@@ -114,5 +117,10 @@ mod tests {
         assert_eq!(flags.map(|flag| of(flag, true)), [Ok(None), new(None), Ok(None), new(Some("dHJ1ZQ=="))]);
         let refused = Err(Code::Refused);
         assert_eq!(flags.map(|flag| of(flag, false)), [refused.clone(), refused, new(None), new(Some("dHJ1ZQ=="))]);
+    }
+
+    #[test]
+    fn the_hint_to_install_names_the_profile_for_one_server() {
+        assert!(no_console(String::new()).hint.unwrap().contains("`--profile server`"));
     }
 }

@@ -164,3 +164,11 @@ fn a_switch_that_stays_is_not_blamed() {
     assert!(said.contains("this run: changes value \"edge.certificates.issuer\""), "{said}");
     assert!(!said.contains("apps.enabled:"), "{said}");
 }
+
+#[test]
+fn the_profile_that_switches_a_needed_family_off_is_named() {
+    for profiles in ["apps,delivery", "delivery,apps", "server,delivery"] {
+        let said = embedded(profiles, &[]).unwrap_err().to_string();
+        assert!(said.contains("needs the family farm, which profiles/delivery.yaml:"), "{profiles}: {said}");
+    }
+}

@@ -16,7 +16,7 @@ use crate::document::{self, Document};
 use crate::fault::{Fault, Faults, unless};
 use crate::names::{COMPONENT_LABEL, INSTALLATION, INSTALLER_MANAGER};
 use crate::object::{Object, ObjectId, Runlevel};
-use crate::profile::{Profile, Values};
+use crate::profile::{Profile, Source, Values};
 
 /// Renders every component of a profile.
 ///
@@ -65,7 +65,12 @@ pub fn render(bundle: &Bundle, profile: &Profile, values: &Values) -> Result<Ren
     };
     for (family, needed) in &bundle.needs {
         if rendered.families.contains(*family) && !rendered.families.contains(*needed) {
-            let message = format!("{family}.enabled needs the family {needed}: set {needed}.enabled=true");
+            let switch = format!("{needed}.enabled");
+            let cause = match values.iter().find(|(name, _)| *name == switch).map(|(_, entry)| &entry.source) {
+                Some(source @ Source::File { .. }) => format!(", which {source} switches off"),
+                _ => String::new(),
+            };
+            let message = format!("{family}.enabled needs the family {needed}{cause}: set {switch}=true");
             faults.push(Fault::of("values", message));
         }
     }

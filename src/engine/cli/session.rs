@@ -97,7 +97,7 @@ pub fn failure(error: InstallError) -> Failure {
         InstallError::Lock(error) => lock(error),
         InstallError::Wait(error) => wait(error),
         error @ InstallError::NeedsConsent(_) => Failure::new(Code::Refused, error)
-            .hint("look at `bko-install cluster plan`, and run again with --confirm-prune if that is meant"),
+            .hint("look at `bko-install cluster plan` with the same flags, and run again with --confirm-prune if that is meant"),
         error @ InstallError::InUse { work, advice, .. } => {
             Failure::new(Code::Refused, error).hint(format!("{advice}, or cut them with --cut-{work}"))
         }
@@ -246,5 +246,16 @@ fn with_hint(failure: Failure, hint: Option<String>) -> Failure {
     match hint {
         Some(hint) => failure.hint(hint),
         None => failure,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_pruning_points_to_the_plan_of_the_same_flags() {
+        let hint = failure(InstallError::NeedsConsent(Vec::new())).hint.unwrap();
+        assert!(hint.contains("cluster plan` with the same flags"), "{hint}");
     }
 }

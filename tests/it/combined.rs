@@ -172,3 +172,9 @@ fn the_profile_that_switches_a_needed_family_off_is_named() {
         assert!(said.contains("needs the family farm, which profiles/delivery.yaml:"), "{profiles}: {said}");
     }
 }
+
+#[test]
+fn a_value_with_the_same_last_part_is_suggested() {
+    let said = resolved(&request("apps", &["apps.domain=a.example.com"])).unwrap_err();
+    assert!(said.contains("did you mean \"apps.routing.domain\"?"), "{said}");
+}

@@ -54,7 +54,15 @@ impl Layers<'_> {
         if members.is_empty() {
             let values = self.bundle.values.keys().map(String::as_str);
             let groups = values.clone().filter_map(|value| Some(value.rsplit_once('.')?.0));
-            let hint = did_you_mean(name, values.chain(groups));
+            // A group in the middle is easily left out, and makes the names too unlike.
+            let deeper = name.rsplit_once('.').and_then(|(group, last)| {
+                let end = format!(".{last}");
+                self.members(group).filter(|value| value.ends_with(&end)).min_by_key(|value| value.len())
+            });
+            let hint = match deeper {
+                Some(value) => format!("; did you mean \"{value}\"?"),
+                None => did_you_mean(name, values.chain(groups)),
+            };
             return format!("unknown value \"{name}\"{hint}");
         }
         format!("\"{name}\" is a group of values: want a mapping of {}", members.join(", "))

@@ -292,7 +292,7 @@ fn profile_source(profiles: &str) -> Result<ProfileSource, Failure> {
     if Path::new(profiles).is_file() {
         return one_profile(profiles);
     }
-    profiles.split(',').map(one_profile).collect::<Result<_, _>>().map(ProfileSource::combined)
+    profiles.split(',').map(str::trim).map(one_profile).collect::<Result<_, _>>().map(ProfileSource::combined)
 }
 
 /// A name that looks like a path is treated as a path.
@@ -317,5 +317,15 @@ fn read(path: &Path) -> Result<(String, String), Failure> {
             let error = anyhow::Error::new(error).context(format!("cannot read \"{shown}\""));
             Err(Failure::new(Code::Usage, error))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spaces_around_profiles_do_not_count() {
+        assert_eq!(profile_source("eks, apps ").unwrap(), ProfileSource::Named("eks,apps".into()));
     }
 }

@@ -33,7 +33,9 @@ fn source(values: &Values, name: &str) -> String {
 
 #[test]
 fn later_profiles_win_and_a_base_counts_once() {
-    for (profiles, replicas) in [("ha,dev", 1), ("dev,ha", 3), ("local,ha,apps,local", 3), ("ha,default", 3)] {
+    for (profiles, replicas) in
+        [("ha,dev", 1), ("dev,ha", 3), ("ha,dev,ha", 3), ("local,ha,apps,local", 1), ("ha,default", 3)]
+    {
         assert_eq!(resolved(&request(profiles, &[])).unwrap().tree()["server"]["replicas"], replicas, "{profiles}");
     }
     for cloud in ["eks", "gke", "oci", "ovh"] {

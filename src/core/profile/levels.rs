@@ -68,7 +68,8 @@ struct Reader<'a> {
 impl Reader<'_> {
     /// One of the bundle's, or several with commas between them.
     fn named(&mut self, names: &str, asked: &Fault) -> String {
-        names.split(',').map(|name| self.bundled(name, asked)).collect::<Vec<_>>().join(" + ")
+        let names: Vec<&str> = names.split(',').collect();
+        last_mentions(&names).map(|name| self.bundled(name, asked)).collect::<Vec<_>>().join(" + ")
     }
 
     fn bundled(&mut self, name: &str, asked: &Fault) -> String {
@@ -97,7 +98,7 @@ impl Reader<'_> {
             one => std::slice::from_ref(one),
         });
         let asked = link.fault(&["extends"], "");
-        let of_bases: Vec<String> = bases.iter().map(|base| self.base(base, &asked)).collect();
+        let of_bases: Vec<String> = last_mentions(bases).map(|base| self.base(base, &asked)).collect();
         let only_combines = link.map.len() == 1 && bases.len() > 1;
         let description = if only_combines { of_bases.join(" + ") } else { link.description(self.faults) };
         self.links.push(Link { name: name.map(str::to_owned), description: description.clone(), ..link });
@@ -116,6 +117,11 @@ impl Reader<'_> {
             }
         }
     }
+}
+
+/// Later profiles win, so one that a list repeats counts at its last place.
+fn last_mentions<T: PartialEq>(all: &[T]) -> impl Iterator<Item = &T> {
+    all.iter().enumerate().filter(move |&(at, one)| !all[at + 1..].contains(one)).map(|(_, one)| one)
 }
 
 /// The volumes of one cloud and the load balancer of another would work on neither.

@@ -180,3 +180,10 @@ fn a_value_with_the_same_last_part_is_suggested() {
     let said = resolved(&request("apps", &["apps.domain=a.example.com"])).unwrap_err();
     assert!(said.contains("did you mean \"apps.routing.domain\"?"), "{said}");
 }
+
+#[test]
+fn a_file_of_values_is_no_profile() {
+    let said =
+        of_parts(&[ProfileSource::Named("server".into()), file("v.yaml", "server: {replicas: 2}\n")]).unwrap_err();
+    assert!(said.contains("\"server\" of a profile; pass a file of values with --values"), "{said}");
+}

@@ -180,7 +180,9 @@ impl Link {
         let (map, document) = parse_mapping(&place, text).map_err(|fault| faults.push(fault)).ok()?;
         let link = Self { place, map, document, name: None, description: String::new() };
         for key in link.map.keys().filter(|key| !KNOWN.contains(&key.as_str())) {
-            let message = format!("unknown key \"{key}\" of a profile{}", did_you_mean(key, KNOWN.into_iter()));
+            let near = did_you_mean(key, KNOWN.into_iter());
+            let hint = if near.is_empty() { "; pass a file of values with --values" } else { near.as_str() };
+            let message = format!("unknown key \"{key}\" of a profile{hint}");
             faults.push(link.fault(&[key], message));
         }
         Some(link)

@@ -422,3 +422,12 @@ fn every_fault_of_values_is_told_at_once() {
         assert!(err.contains(said), "\"{said}\" is not in:\n{err}");
     }
 }
+
+#[test]
+fn a_webhook_as_an_argument_is_refused_and_not_quoted() {
+    let line = "cluster notify add team --webhook https://hooks.test/s3cret";
+    let output = Command::new(crate::executable()).args(line.split(' ')).output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(2), "{said}");
+    assert!(said.contains("standard input") && !said.contains("s3cret"), "{said}");
+}

@@ -45,6 +45,10 @@ pub(crate) enum Verb {
 pub(crate) struct AddArgs {
     /// A name for the receiver
     name: String,
+    /// Refused, since a URL is read from standard input
+    // The parser's own refusal would quote it.
+    #[arg(hide = true)]
+    url: Option<String>,
     /// Post each message as JSON to a URL
     #[arg(long, group = "form")]
     webhook: bool,
@@ -168,6 +172,10 @@ impl Cluster {
 
 #[expect(clippy::disallowed_methods, reason = "shell: reads the file that the user names")]
 async fn add(args: &AddArgs, global: &Global) -> Done {
+    if args.url.is_some() {
+        return Err(usage("only the receiver's name is an argument: a URL or a password goes on standard input")
+            .hint("leave it out to be asked for it, or pipe it in"));
+    }
     let name = &args.name;
     // A URL that was typed in its place must not be quoted.
     names::check(name).map_err(|_| {

@@ -205,7 +205,22 @@ pub(super) async fn kind_of(
     }
     match Vec::from_iter(app.addons().await?.iter().filter(|one| one.name == name && fits(one)))[..] {
         [only] => Ok(only.kind),
+        [] if that == "exists" => Err(failed(format!("no add-on \"{name}\" {that}")).hint(missing_hint(name))),
         [] => Err(failed(format!("no add-on \"{name}\" {that}")).hint("`bko-install app info` lists them")),
         _ => Err(usage(format!("several add-ons are named \"{name}\"")).hint("pass --kind")),
+    }
+}
+
+fn missing_hint(name: &str) -> String {
+    format!("`bko-install app info` lists them, and `bko-install app pg create {name}` makes a database")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_addon_names_the_verb_that_makes_a_database() {
+        assert!(missing_hint("db").contains("`bko-install app pg create db`"));
     }
 }

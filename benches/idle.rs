@@ -28,7 +28,7 @@ use world::World;
 #[derive(Parser)]
 struct Args {
     /// How long requests are counted. The rarest ones come every 15 minutes
-    #[arg(default_value_t = 30, value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(default_value_t = 15, value_parser = clap::value_parser!(u16).range(1..))]
     minutes: u16,
     /// Cargo passes this
     #[arg(long = "bench", hide = true)]

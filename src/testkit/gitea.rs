@@ -1,6 +1,7 @@
 //! A real Gitea without its front end: API, Git over HTTP, and a registry with bearer tokens.
 
 use std::net::Ipv4Addr;
+use std::path::Path;
 use std::sync::LazyLock;
 
 use anyhow::Context as _;
@@ -28,7 +29,12 @@ impl Gitea {
     }
 
     pub fn start_on(ip: Ipv4Addr) -> anyhow::Result<Self> {
-        Self::start_in(Service::reserve(ip)?, None)
+        Self::start_in(Service::reserve(ip)?, None, None)
+    }
+
+    /// One whose webhooks may call this host, and believe the authorities in this file.
+    pub fn start_calling(ip: Ipv4Addr, host: &str, roots: &Path) -> anyhow::Result<Self> {
+        Self::start_in(Service::reserve(ip)?, None, Some((host, roots)))
     }
 
     /// One with TLS, whose ID tokens a key of RSA signs.
@@ -39,11 +45,12 @@ impl Gitea {
         let key = ["genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048"];
         service.write("jwt.key", &finish(program("openssl").args(key))?)?;
         let ca = std::fs::read_to_string(service.folder().join("ca.crt"))?;
-        Self::start_in(service, Some(ca))
+        Self::start_in(service, Some(ca), None)
     }
 
-    fn start_in(mut service: Service, ca: Option<String>) -> anyhow::Result<Self> {
-        let config = service.write("app.ini", &config(&service, ca.is_some())?)?;
+    fn start_in(mut service: Service, ca: Option<String>, calls: Option<(&str, &Path)>) -> anyhow::Result<Self> {
+        let webhooks = calls.map(|(host, _)| format!("[webhook]\nALLOWED_HOST_LIST = {host}\n")).unwrap_or_default();
+        let config = service.write("app.ini", &(config(&service, ca.is_some())? + &webhooks))?;
         let folder = service.folder().to_owned();
         let gitea = || {
             let mut command = program("gitea");
@@ -51,7 +58,7 @@ impl Gitea {
             command.arg("--work-path").arg(&folder).arg("--config").arg(&config);
             command
         };
-        service.start(gitea().arg("web"))?;
+        service.start(gitea().arg("web").envs(calls.map(|(_, roots)| ("SSL_CERT_FILE", roots))))?;
         let user = format!("--username={USER} --password={PASSWORD} --email={USER}@example.com");
         let create = format!("admin user create {user} --admin --must-change-password=false --access-token");
         let said = finish(gitea().args(create.split(' ')))?;
@@ -65,6 +72,11 @@ impl Gitea {
 
     pub fn url(&self) -> String {
         format!("{}://{}", if self.ca.is_some() { "https" } else { "http" }, self.host())
+    }
+
+    /// What it has printed.
+    pub fn log(&self) -> String {
+        self.service.log()
     }
 
     /// The administrator's token, with all scopes.

@@ -10,14 +10,15 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::browser::Browser;
 use bko_testkit::{Node, eventually, in_time, load_balancer, sign_in};
+use reqwest::Method;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 pub(crate) use self::identity::a_closed_app_stays_closed;
-use crate::edge::{self, Length, PLAIN, Project, traefik};
-use crate::policies;
-use crate::world::{HOME, World, all};
+use crate::edge::{self, Length, PLAIN, Project, ask, traefik};
+use crate::world::{HOME, World, all, text};
+use crate::{policies, pushes};
 
 const HOST: &str = "shpyrd.apps.example.com";
 pub(crate) const URL: &str = "https://shpyrd.apps.example.com";
@@ -47,8 +48,13 @@ pub(crate) async fn stories(world: &World, pulling: DropGuard) -> Result<()> {
         eprintln!("{}", world.edge_logs().await);
         return opened;
     }
-    let told = tokio::join!(Box::pin(developer::story(world, pulling)), Box::pin(identity::story(world)));
-    all(<[_; 2]>::from(told))
+    let pulling = Arc::new(pulling);
+    let told = tokio::join!(
+        Box::pin(developer::story(world, Arc::clone(&pulling))),
+        Box::pin(pushes::a_new_app_answers(world, pulling)),
+        Box::pin(identity::story(world)),
+    );
+    all(<[_; 3]>::from(told))
 }
 
 pub(crate) async fn answers(world: &World) -> Result<()> {
@@ -105,6 +111,12 @@ pub(crate) async fn log_in(world: &World, who: &str, flags: &str) -> Result<Brow
     let (has_succeeded, printed) = sign_in::login(command, &browser, "approve").await?;
     ensure!(has_succeeded, "{printed}");
     Ok(browser)
+}
+
+/// Makes a token of whoever is signed in there.
+pub(crate) async fn token(browser: &Browser) -> Result<String> {
+    let request = browser.request(Method::POST, &format!("{URL}/api/tokens").parse()?).header("Origin", URL);
+    Ok(text(&ask(request.json(&json!({"name": "script"}))).await?["token"]).to_owned())
 }
 
 fn browser(world: &World) -> Result<Browser> {

@@ -1,6 +1,7 @@
 //! From `login` to a rollback, in a shell that has no kubeconfig.
 
 use std::process::Stdio;
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::{eventually, in_time, sign_in};
@@ -18,7 +19,7 @@ const GREETING: &str = "canary-greeting-2Lm";
 const DOCKERFILE: &str =
     "FROM docker.io/library/busybox:1.37\nCOPY web.sh message.txt ./\nUSER 1000\nCMD [\"sh\", \"web.sh\"]\n";
 
-pub(super) async fn story(world: &World, pulling: DropGuard) -> Result<()> {
+pub(super) async fn story(world: &World, pulling: Arc<DropGuard>) -> Result<()> {
     let app = Project { world, name: APP };
     app.stage("login", login(world)).await?;
     app.stage("create, and deploy from source", deploy(app)).await?;

@@ -9,7 +9,7 @@ use reqwest::{Method, RequestBuilder};
 use ring::signature::{ED25519, UnparsedPublicKey};
 use serde_json::{Value, json};
 
-use super::{HOST, PASSWORD, URL, add_person, as_admin, browser};
+use super::{PASSWORD, URL, add_person, as_admin, browser, token};
 use crate::edge::{Project, ask, claim_every_identity, is_at_zero, traefik};
 use crate::world::{World, all, items, text};
 
@@ -134,9 +134,7 @@ async fn only_our_word_arrives(app: Project<'_>, browser: &Browser) -> Result<()
 }
 
 async fn a_token_passes(app: Project<'_>, browser: &Browser) -> Result<()> {
-    let request = browser.request(Method::POST, &format!("https://{HOST}/api/tokens").parse()?).header("Origin", URL);
-    let token = ask(request.json(&json!({"name": "script"}))).await?["token"].take();
-    let (client, token) = (app.world.internet.visitor()?.build()?, text(&token));
+    let (client, token) = (app.world.internet.visitor()?.build()?, &token(browser).await?);
     for request in
         [client.get(app.url("/")).bearer_auth(token), client.get(app.url("/")).header("X-Shpyrd-Token", token)]
     {

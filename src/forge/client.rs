@@ -166,9 +166,8 @@ impl Forge {
 
     fn request(&self, method: &Method, url: &str, body: &Value) -> reqwest::RequestBuilder {
         let mut request = self.http.request(method.clone(), url).bearer_auth(&self.token);
-        if self.kind == Kind::GitHub {
-            request =
-                request.header("accept", "application/vnd.github+json").header("x-github-api-version", "2022-11-28");
+        for (name, value) in self.kind.headers() {
+            request = request.header(*name, *value);
         }
         if body.is_null() { request } else { request.json(body) }
     }

@@ -75,6 +75,27 @@ impl Kind {
         }
     }
 
+    /// Where a repository has the newest commit of a pull request, also of one from a fork.
+    pub fn request_reference(self, number: u64) -> String {
+        format!("refs/{}/{number}/head", if self == Self::GitLab { "merge-requests" } else { "pull" })
+    }
+
+    pub(crate) fn title(self) -> &'static str {
+        match self {
+            Self::GitHub => "GitHub",
+            Self::GitLab => "GitLab",
+            Self::Gitea => "Gitea",
+        }
+    }
+
+    /// What every request carries.
+    pub(crate) fn headers(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            Self::GitHub => &[("accept", "application/vnd.github+json"), ("x-github-api-version", "2022-11-28")],
+            Self::GitLab | Self::Gitea => &[],
+        }
+    }
+
     /// The right that requests to a path need, as the forge's settings name it.
     pub(crate) fn right(self, path: &str) -> &'static str {
         match self {

@@ -1,6 +1,7 @@
-//! Git, and pull requests at GitHub, GitLab and Gitea. It names no family.
+//! Git, and the APIs of GitHub, GitLab, Gitea and Forgejo. It depends on no family.
 //!
-//! In: a clone, and a forge's address and token. Out: commits, branches, pull requests. IO: the `git` program, HTTP.
+//! In: a clone, and a forge's address and token. Out: commits, branches, pull requests, statuses, comments and
+//! webhooks. IO: the `git` program, HTTP.
 //!
 //! Git never sees the forge's token. It pushes with its user's credentials, signing and hooks.
 
@@ -9,6 +10,16 @@ mod client;
 mod dialect;
 pub mod files;
 pub mod git;
+mod guard;
+mod markdown;
+mod repository;
+mod signature;
+mod trouble;
 
 pub use client::{Error, Forge};
 pub use dialect::{Description, Kind, PullRequest};
+pub use guard::Guard;
+pub use markdown::code;
+pub use repository::{Check, Comparison, Repository, Request, State, Status};
+pub use signature::is_signed;
+pub use trouble::Trouble;

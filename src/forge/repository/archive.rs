@@ -1,0 +1,57 @@
+//! The files of a commit, for a build that must not get the token.
+
+use std::fs::File;
+use std::io::Write;
+use std::time::Duration;
+
+use reqwest::header::LOCATION;
+use reqwest::{Method, Response};
+
+use super::{Need, Repository, client, hash, refusal};
+use crate::{Kind, Trouble};
+
+const TIMEOUT: Duration = Duration::from_secs(300);
+const GZIP: [u8; 2] = [0x1f, 0x8b];
+
+impl Repository {
+    /// Writes the forge's `tar.gz` of a commit, which may be the head of a fork's request, if it has up to `most` bytes.
+    pub async fn archive(&self, commit: &str, file: &mut File, most: u64) -> Result<(), Trouble> {
+        let commit = hash(commit)?;
+        let path = match self.kind {
+            Kind::GitHub => format!("/tarball/{commit}"),
+            Kind::GitLab => format!("/repository/archive.tar.gz?sha={commit}"),
+            Kind::Gitea => format!("/archive/{commit}.tar.gz"),
+        };
+        let unreached = |error| refusal::unreached(&self.host, error);
+        let mut response = self.prepare(Method::GET, &path).timeout(TIMEOUT).send().await.map_err(unreached)?;
+        if response.status().is_redirection() {
+            response = self.follow(response).await?;
+        }
+        if !response.status().is_success() {
+            return Err(refusal::of(self.kind, &self.host, Need::Archive, response.status(), response.headers()));
+        }
+        let (mut size, mut start) = (0, Vec::<u8>::new());
+        while let Some(chunk) = response.chunk().await.map_err(unreached)? {
+            size += chunk.len() as u64;
+            if size > most {
+                let message = format!("the archive of commit {} has more than {most} bytes", &commit[..7]);
+                return Err(Trouble::new(message, "mark large files with export-ignore in .gitattributes"));
+            }
+            start.extend(chunk.iter().take(GZIP.len() - start.len()));
+            file.write_all(&chunk)
+                .map_err(|error| Trouble::temporary(format!("cannot store an archive ({error})"), "try again later"))?;
+        }
+        if start == GZIP { Ok(()) } else { Err(self.not_understood()) }
+    }
+
+    /// GitHub keeps archives on another server, and Gitea may. That one passes the guard too, and gets no token.
+    async fn follow(&self, redirect: Response) -> Result<Response, Trouble> {
+        let from = redirect.url();
+        let url = redirect.headers().get(LOCATION).and_then(|to| from.join(to.to_str().ok()?).ok());
+        let url = url.filter(|url| url.scheme() == "https" || url.scheme() == from.scheme());
+        let url = url.ok_or_else(|| self.not_understood())?;
+        let http = client(&url, self.tls.clone(), &self.guard).await?;
+        let sent = http.get(url.clone()).timeout(TIMEOUT).send().await;
+        sent.map_err(|error| refusal::unreached(url.host_str().unwrap_or_default(), error))
+    }
+}

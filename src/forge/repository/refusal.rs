@@ -1,0 +1,125 @@
+//! The status of a refusal → what to tell the tenant. Pure.
+
+use std::time::Duration;
+
+use bko_base::printable;
+use bko_runtime::http_client::{causes, of_tls};
+use reqwest::StatusCode;
+use reqwest::header::HeaderMap;
+
+use crate::{Kind, Trouble};
+
+/// The pause after a rate limit that names none, and the longest that is granted, in seconds.
+const USUAL_PAUSE: u64 = 60;
+const LONGEST_PAUSE: u64 = 3600;
+
+/// What a request is for, which decides the right that it takes.
+#[derive(Clone, Copy)]
+pub(super) enum Need {
+    Repository,
+    Requests,
+    Commits,
+    Archive,
+    Statuses,
+    CheckRuns,
+    Comments,
+    Hooks,
+}
+
+impl Need {
+    pub(super) fn action(self) -> &'static str {
+        match self {
+            Self::Repository => "read the repository",
+            Self::Requests => "read pull requests",
+            Self::Commits => "compare commits",
+            Self::Archive => "send a commit's files",
+            Self::Statuses => "read or set a commit's statuses",
+            Self::CheckRuns => "read a commit's checks",
+            Self::Comments => "comment on a pull request",
+            Self::Hooks => "manage webhooks",
+        }
+    }
+
+    /// As the forge's settings name it.
+    fn right(self, kind: Kind) -> String {
+        let permission = match (kind, self) {
+            (Kind::GitLab, Self::Hooks) => return "the scope \"api\" and the role Maintainer".into(),
+            (Kind::GitLab, Self::Statuses) => {
+                return "the scope \"api\" and a role that may push or merge to the branch".into();
+            }
+            (Kind::GitLab, _) => return "the scope \"api\" and the role Developer".into(),
+            (Kind::Gitea, Self::Hooks) => {
+                return "the scope \"write:repository\" and a user who administers the repository".into();
+            }
+            (Kind::Gitea, Self::Comments) => return "the scope \"write:issue\"".into(),
+            (Kind::Gitea, _) => return "the scope \"write:repository\"".into(),
+            (Kind::GitHub, Self::Repository | Self::Commits | Self::Archive) => "Contents: read",
+            (Kind::GitHub, Self::Requests | Self::Comments) => "Pull requests: write",
+            (Kind::GitHub, Self::Statuses) => "Commit statuses: write",
+            (Kind::GitHub, Self::CheckRuns) => "Checks: read",
+            (Kind::GitHub, Self::Hooks) => "Webhooks: write",
+        };
+        format!("the permission \"{permission}\" (a classic token: the scope \"repo\")")
+    }
+}
+
+pub(super) fn of(kind: Kind, host: &str, need: Need, status: StatusCode, headers: &HeaderMap) -> Trouble {
+    let message = format!("{host} answered {status} when asked to {}", need.action());
+    let pause = number(headers, "retry-after");
+    // GitHub also answers 403 at a limit.
+    let is_limited = pause.is_some() || number(headers, "x-ratelimit-remaining") == Some(0);
+    let hint = match status.as_u16() {
+        code if code == 429 || (code == 403 && is_limited) => {
+            let retry_after = Some(Duration::from_secs(pause.unwrap_or(USUAL_PAUSE).min(LONGEST_PAUSE)));
+            return Trouble { retry_after, ..Trouble::temporary(message, "it limits requests, so try again later") };
+        }
+        408 | 409 | 500.. => return Trouble::temporary(message, "try again later"),
+        300..=399 => "if the repository has moved, connect its new address".into(),
+        401 => "the token is wrong or has expired".into(),
+        403 => format!("the token needs {}", need.right(kind)),
+        404 => format!("check the address and the kind of forge; the token needs {}", need.right(kind)),
+        400 | 422 if matches!(need, Need::Hooks) => {
+            "the forge may refuse the webhook's address as a private one, or the repository has too many".into()
+        }
+        _ => "check the address and the kind of forge".into(),
+    };
+    Trouble::new(message, hint)
+}
+
+/// Waiting does not mend a certificate.
+pub(super) fn unreached(host: &str, error: reqwest::Error) -> Trouble {
+    let error = error.without_url();
+    let cause = printable::line(&causes(&error).last().unwrap_or(&error).to_string(), 200);
+    if of_tls(&error).is_some() && cause.contains("certificate") {
+        let cure = "if it has a private authority, an administrator adds that to the value registries.caBundle";
+        return Trouble::new(format!("cannot trust {host} ({cause})"), cure);
+    }
+    Trouble::temporary(format!("cannot reach {host} ({cause})"), "check the address, or try again later")
+}
+
+pub(super) fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
+    headers.get(name)?.to_str().ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rate_limit_passes_and_a_missing_right_does_not() {
+        for (status, name, value, is_temporary, pause) in [
+            (403, "x-ratelimit-remaining", "0", true, Some(60)),
+            (403, "retry-after", "7", true, Some(7)),
+            (429, "retry-after", "999999", true, Some(3600)),
+            (502, "x-ratelimit-remaining", "9", true, None),
+            (403, "x-ratelimit-remaining", "9", false, None),
+            (404, "x-ratelimit-remaining", "0", false, None),
+        ] {
+            let mut headers = HeaderMap::new();
+            headers.insert(name, value.parse().unwrap());
+            let trouble = of(Kind::GitHub, "h", Need::Hooks, StatusCode::from_u16(status).unwrap(), &headers);
+            assert_eq!((trouble.is_temporary, trouble.retry_after), (is_temporary, pause.map(Duration::from_secs)));
+            assert_eq!(trouble.hint.contains("Webhooks: write"), !is_temporary, "{trouble}");
+        }
+    }
+}

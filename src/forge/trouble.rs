@@ -1,0 +1,34 @@
+//! Why a forge has not done what it was asked, in words that a tenant may read. Pure.
+
+use std::time::Duration;
+
+use bko_base::error::{Failure, refused};
+
+/// Of an answer it holds only the status.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}: {hint}")]
+pub struct Trouble {
+    /// What went wrong.
+    pub message: String,
+    /// How to mend it.
+    pub hint: String,
+    /// Whether it may pass by itself.
+    pub is_temporary: bool,
+    /// How long the forge wants to be left alone.
+    pub retry_after: Option<Duration>,
+}
+
+impl Trouble {
+    pub(crate) fn new(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { message: message.into(), hint: hint.into(), is_temporary: false, retry_after: None }
+    }
+
+    pub(crate) fn temporary(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { is_temporary: true, ..Self::new(message, hint) }
+    }
+
+    /// As an operation ends with it.
+    pub fn failure(self) -> Failure {
+        refused(self.message).hint(self.hint)
+    }
+}

@@ -5,11 +5,13 @@
 mod addons;
 mod app;
 mod build;
+mod connection;
 pub mod definitions;
 mod domain;
 mod drain;
 mod edge;
 mod image;
+mod preview;
 mod process;
 mod release;
 mod schedule;
@@ -20,10 +22,12 @@ mod volume;
 pub use addons::*;
 pub use app::*;
 pub use build::*;
+pub use connection::*;
 pub use domain::*;
 pub use drain::*;
 pub use edge::*;
 pub use image::*;
+pub use preview::*;
 pub use process::*;
 pub use release::*;
 pub use schedule::*;
@@ -99,6 +103,10 @@ pub mod annotation {
     pub const SETTINGS_OF: &str = "shpyrd.io/settings-of";
     /// On an App: [`crate::settings_file::source::Following`] in JSON. On a Build that is to read the file: its folder.
     pub const SETTINGS_FROM_SOURCE: &str = "shpyrd.io/settings-from-source";
+    /// On a connected App: when its forge has sent a webhook last. Each new value has the forge read again.
+    pub const NOTIFIED_AT: &str = "shpyrd.io/notified-at";
+    /// On an App: the `shpyrd.io/deployed-at` of a deploy whose Git source is not asked for new commits.
+    pub const HELD: &str = "shpyrd.io/held";
     /// On an App: the hosts that `app domains add` was given, with commas. A deploy keeps those.
     pub const ADDED_DOMAINS: &str = "shpyrd.io/added-domains";
     /// On an App: its exposure is that of the app before it, and no `shpyrd.yaml` has named one since.

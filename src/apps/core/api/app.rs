@@ -7,7 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AppStatus, Compatibility, ConfigVar, DURATION, EdgeSettings, HostCertificate, Process, VolumeRequest, is_default,
+    AppStatus, Compatibility, ConfigVar, Connection, DURATION, EdgeSettings, HostCertificate, Process, VolumeRequest,
+    is_default,
 };
 
 /// What a project is built from, and how it runs.
@@ -27,6 +28,9 @@ pub struct AppSpec {
     /// What is built.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
+    /// The repository at a forge that it is connected to, as `app connect` sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connection: Option<Connection>,
     /// An image to run instead. It is pinned when it is deployed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
@@ -78,7 +82,7 @@ pub struct AppSpec {
     /// Volumes that are made when a process mounts them. One that exists stays as it is.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub volumes: BTreeMap<String, VolumeRequest>,
-    /// Review apps. Not supported yet.
+    /// Previews of pull requests. They need `connection`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub review: Option<Review>,
     /// Whether the edge answers every request with a maintenance page.
@@ -308,19 +312,25 @@ pub struct Review {
     /// Whether they are made.
     #[serde(default, skip_serializing_if = "is_default")]
     pub enabled: bool,
-    /// How long one is kept.
+    /// How long one is kept after its last new commit. Default: `120h`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl: Option<String>,
-    /// How many there may be.
+    /// How many there may be. Default: 5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max: Option<i32>,
-    /// Their variables.
+    /// Their variables that are not secret.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub env: Vec<Variable>,
-    /// Config vars that they inherit.
+    /// Must be empty: a preview gets no config var of its parent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inherit: Vec<String>,
-    /// Where their add-ons come from.
+    /// Where their add-ons come from. Only `fresh`, the default, is supported.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub addons: Option<String>,
+    /// Who may open them. Default: `authenticated`. They are never more open than their parent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub access: Option<Access>,
+    /// After how long without requests they sleep. Default: `30m`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sleep_after: Option<String>,
 }

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{DomainStatus, Image, ScheduleStatus, is_default};
+use super::{ConnectionStatus, DomainStatus, Image, PreviewsStatus, ScheduleStatus, is_default};
 
 /// The state of an App.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -78,6 +78,12 @@ pub struct AppStatus {
     /// By process type.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub processes: BTreeMap<String, ProcessStatus>,
+    /// What has become of the newest commit of its connected branch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connection: Option<ConnectionStatus>,
+    /// Its previews, and the pull requests that have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previews: Option<PreviewsStatus>,
 }
 
 /// An App in one word.

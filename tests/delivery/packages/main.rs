@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
+mod forge;
 mod hosted;
 mod package;
 mod promotion;

@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bko_apps_core::api::{Git, Image};
+use bko_apps_core::connection::{Check, Notice, Repository};
+use bko_apps_core::preview::Request;
 use bko_apps_core::reconcile::{Settings, Unavailable};
 pub use bko_dns::Answer as DnsAnswer;
 use bko_runtime::server::Server;
@@ -13,7 +15,7 @@ use futures::future::BoxFuture;
 /// What a server will say.
 pub type Lookup<'a, T> = BoxFuture<'a, Result<T, Unavailable>>;
 
-/// The controller's files, the registries, the Git servers, DNS, the edge's pods and the authorities of certificates.
+/// The controller's files, the registries, the Git servers and forges, DNS, the edge's pods and the authorities of certificates.
 pub trait Environment: Send + Sync {
     /// The settings, as they were read last.
     fn settings(&self) -> Arc<Settings>;
@@ -36,6 +38,52 @@ pub trait Environment: Send + Sync {
 
     /// The commit that a revision names.
     fn head<'a>(&'a self, git: &'a Git, username: Option<&'a str>, token: Option<&'a str>) -> Lookup<'a, String>;
+
+    /// The paths that differ between two commits, if that is known for sure.
+    fn changed<'a>(
+        &'a self,
+        _repository: &'a Repository,
+        _from: &'a str,
+        _to: &'a str,
+    ) -> Lookup<'a, Option<Vec<String>>> {
+        unanswered()
+    }
+
+    /// The checks of a commit, with our own statuses.
+    fn checks<'a>(&'a self, _repository: &'a Repository, _commit: &'a str) -> Lookup<'a, Vec<Check>> {
+        unanswered()
+    }
+
+    /// Gives a commit a status, unless it has that one.
+    fn set_status<'a>(&'a self, _repository: &'a Repository, _notice: &'a Notice) -> Lookup<'a, ()> {
+        unanswered()
+    }
+
+    /// The open pull requests. One of the `known` numbers that is not among them is closed.
+    fn open_requests<'a>(&'a self, _repository: &'a Repository, _known: &'a [u32]) -> Lookup<'a, Vec<Request>> {
+        unanswered()
+    }
+
+    /// The paths that a pull request changes, unless they are too many to know.
+    fn changed_by<'a>(&'a self, _repository: &'a Repository, _number: u32) -> Lookup<'a, Option<Vec<String>>> {
+        unanswered()
+    }
+
+    /// Makes or edits the one comment that `key` has on a pull request.
+    fn comment<'a>(
+        &'a self,
+        _repository: &'a Repository,
+        _number: u32,
+        _key: &'a str,
+        _text: &'a str,
+    ) -> Lookup<'a, ()> {
+        unanswered()
+    }
+
+    /// Copies the files of a commit into the source store of the project with this id, and returns the archive's SHA-256.
+    fn store_commit<'a>(&'a self, _repository: &'a Repository, _commit: &'a str, _id: &'a str) -> Lookup<'a, String> {
+        unanswered()
+    }
 
     /// Where DNS leads a name. A name that does not exist has an empty answer.
     fn resolve<'a>(&'a self, _name: &'a str) -> Lookup<'a, DnsAnswer> {

@@ -11,6 +11,8 @@ use std::sync::{Arc, Mutex};
 use anyhow::{Context as _, ensure};
 use bko_apps_core::api::{Git, Image};
 use bko_apps_core::config::{Config, RoutingMode};
+use bko_apps_core::connection::{Check, Notice, Repository};
+use bko_apps_core::preview::Request;
 use bko_apps_core::reconcile::{Settings, Unavailable};
 use bko_apps_notify::Notifier;
 use bko_dns::Resolver;
@@ -20,12 +22,14 @@ use bko_runtime::server::Server;
 use futures::future::BoxFuture;
 
 use crate::environment::{DnsAnswer, Environment, Lookup};
-use crate::{git, images, traefik};
+use crate::{forge, git, images, pull_requests, traefik};
 
 struct Loaded {
     settings: Arc<Settings>,
     registries: bko_registry::Client,
     git: reqwest::Client,
+    /// Those of Git servers and forges, in PEM.
+    authorities: Vec<u8>,
 }
 
 struct EdgeClients {
@@ -72,6 +76,11 @@ impl Files {
         self.edge.as_ref().ok_or_else(|| away("this installation has no edge"))
     }
 
+    async fn forge(&self, repository: &Repository) -> Result<bko_forge::Repository, Unavailable> {
+        let loaded = self.loaded();
+        forge::open(repository, &loaded.settings.config, &loaded.authorities).await
+    }
+
     fn loaded(&self) -> Arc<Loaded> {
         lock(&self.loaded).clone()
     }
@@ -102,6 +111,46 @@ impl Environment for Files {
 
     fn head<'a>(&'a self, git: &'a Git, username: Option<&'a str>, token: Option<&'a str>) -> Lookup<'a, String> {
         Box::pin(async move { git::head(&self.loaded().git, git, username, token).await })
+    }
+
+    fn changed<'a>(
+        &'a self,
+        repository: &'a Repository,
+        from: &'a str,
+        to: &'a str,
+    ) -> Lookup<'a, Option<Vec<String>>> {
+        Box::pin(async move { forge::changed(&self.forge(repository).await?, from, to).await })
+    }
+
+    fn checks<'a>(&'a self, repository: &'a Repository, commit: &'a str) -> Lookup<'a, Vec<Check>> {
+        Box::pin(async move { forge::checks(&self.forge(repository).await?, commit).await })
+    }
+
+    fn set_status<'a>(&'a self, repository: &'a Repository, notice: &'a Notice) -> Lookup<'a, ()> {
+        Box::pin(async move { forge::set_status(&self.forge(repository).await?, notice).await })
+    }
+
+    fn open_requests<'a>(&'a self, repository: &'a Repository, known: &'a [u32]) -> Lookup<'a, Vec<Request>> {
+        Box::pin(async move { pull_requests::open(&self.forge(repository).await?, known).await })
+    }
+
+    fn changed_by<'a>(&'a self, repository: &'a Repository, number: u32) -> Lookup<'a, Option<Vec<String>>> {
+        Box::pin(
+            async move { self.forge(repository).await?.changed_by(number.into()).await.map_err(forge::unavailable) },
+        )
+    }
+
+    fn comment<'a>(&'a self, repository: &'a Repository, number: u32, key: &'a str, text: &'a str) -> Lookup<'a, ()> {
+        Box::pin(async move {
+            self.forge(repository).await?.comment(number.into(), key, text).await.map_err(forge::unavailable)
+        })
+    }
+
+    fn store_commit<'a>(&'a self, repository: &'a Repository, commit: &'a str, id: &'a str) -> Lookup<'a, String> {
+        Box::pin(async move {
+            let (forge, loaded) = (self.forge(repository).await?, self.loaded());
+            pull_requests::store_commit(&forge, commit, &loaded.git, id, &loaded.settings.key).await
+        })
     }
 
     fn resolve<'a>(&'a self, name: &'a str) -> Lookup<'a, DnsAnswer> {
@@ -160,7 +209,7 @@ fn load(settings: Settings) -> anyhow::Result<Arc<Loaded>> {
     let git = git::client(&authorities).context("--ca-file or caBundle")?;
     // A failed pass is repeated, so the client need not insist.
     let (plain_http, attempts) = (settings.config.http_registries.clone(), 2);
-    let reach = bko_registry::Settings { authorities, plain_http, attempts, ..Default::default() };
+    let reach = bko_registry::Settings { authorities: authorities.clone(), plain_http, attempts, ..Default::default() };
     let registries = bko_registry::Client::new(reach, Credentials::default())?;
-    Ok(Arc::new(Loaded { settings: Arc::new(settings), registries, git }))
+    Ok(Arc::new(Loaded { settings: Arc::new(settings), registries, git, authorities }))
 }

@@ -75,6 +75,7 @@ pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
 /// Removes the route of an App that is gone. All else goes with its owner.
 async fn gone(context: &Context, key: &Key) -> Next {
     context.projects.forget(key);
+    context.notices.want(key, None);
     if !context.has_edge() || !is_project(key) {
         return Next::Done;
     }
@@ -150,6 +151,8 @@ impl Pass<'_> {
             self.drop_unasked(&reading.observed.answers, &plan);
             if plan.writes.is_empty() {
                 self.context.projects.settle(self.key);
+                let notices = reconcile::notices(&reading.observed, &self.settings, self.context.server.clock.now());
+                self.context.notices.want(self.key, notices);
                 if is_busy || plan.again.is_some_and(|pause| pause <= Duration::from_secs(1)) {
                     self.context.readings.keep(self.key, reading);
                 }

@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bko_apps_core::api::App;
+use bko_apps_core::connection::Check;
 use bko_apps_core::reconcile::{Question, Unavailable};
 use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
@@ -13,12 +14,16 @@ use bko_runtime::queue::Key;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-const HEAD_FAILED: Duration = Duration::from_secs(30);
+/// How long a failed answer is remembered at most, and one about checks.
+const FAILED: Duration = Duration::from_secs(30);
+const CHECKS: Duration = Duration::from_secs(10);
 const AFTER_REFUSAL: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 /// No cache lags for so long. An object that is in the way for longer is somebody else's.
 const LAG: Duration = Duration::from_secs(20);
 
-type Head = Result<String, Unavailable>;
+type Answer<T> = Result<T, Unavailable>;
+/// With the end of its validity.
+type Remembered<T> = Option<(Question, Answer<T>, Instant)>;
 
 /// The projects that have had a pass.
 #[derive(Default)]
@@ -28,8 +33,8 @@ pub(crate) struct Projects(Mutex<BTreeMap<Key, Memory>>);
 struct Memory {
     is_denied: bool,
     watch: Option<AbortOnDropHandle<()>>,
-    /// With the end of its validity.
-    head: Option<(Question, Head, Instant)>,
+    head: Remembered<String>,
+    checks: Remembered<Vec<Check>>,
     rest: Option<Rest>,
     /// The object that could not be created, and since when.
     obstacle: Option<(String, Instant)>,
@@ -86,17 +91,39 @@ impl Projects {
         key: &Key,
         question: &Question,
         poll: Duration,
-        ask: impl Future<Output = Head>,
-    ) -> Head {
+        ask: impl Future<Output = Answer<String>>,
+    ) -> Answer<String> {
+        self.recall(key, |memory| &mut memory.head, question, poll, ask).await
+    }
+
+    /// The same for the checks of a commit, which change sooner.
+    pub(crate) async fn checks(
+        &self,
+        key: &Key,
+        question: &Question,
+        poll: Duration,
+        ask: impl Future<Output = Answer<Vec<Check>>>,
+    ) -> Answer<Vec<Check>> {
+        self.recall(key, |memory| &mut memory.checks, question, poll.min(CHECKS), ask).await
+    }
+
+    async fn recall<T: Clone>(
+        &self,
+        key: &Key,
+        place: fn(&mut Memory) -> &mut Remembered<T>,
+        question: &Question,
+        lifetime: Duration,
+        ask: impl Future<Output = Answer<T>>,
+    ) -> Answer<T> {
         let now = Instant::now();
-        let known = self.with(key, |memory| memory.head.clone());
-        if let Some((_, head, _)) = known.filter(|(asked, _, until)| asked == question && now < *until) {
-            return head;
+        let known = self.with(key, |memory| place(memory).clone());
+        if let Some((_, answer, _)) = known.filter(|(asked, _, until)| asked == question && now < *until) {
+            return answer;
         }
-        let head = ask.await;
-        let until = now + if head.is_ok() { poll } else { HEAD_FAILED.min(poll) };
-        self.with(key, |memory| memory.head = Some((question.clone(), head.clone(), until)));
-        head
+        let answer = ask.await;
+        let until = now + if answer.is_ok() { lifetime } else { FAILED.min(lifetime) };
+        self.with(key, |memory| *place(memory) = Some((question.clone(), answer.clone(), until)));
+        answer
     }
 
     /// Begins a pause that doubles with each refusal in a row.

@@ -7,6 +7,10 @@
 //! | [`api`], [`config`], [`quantity`] | the kinds, the installation's settings, amounts |
 //! | [`project`] | names, credentials and rights of a project |
 //! | [`credentials`] | its tokens of Git servers and logins of registries |
+//! | [`connection`] | its repository at a forge: which commits concern it, and when one may be built |
+//! | [`preview`] | which pull requests get an app, and what such an app may have |
+//! | [`fork`] | where a preview builds |
+//! | [`promotion`] | an image that comes from the live release of another app |
 //! | [`bindings`] | the kinds of add-ons, and the variables that they give |
 //! | [`kinds`] | the kinds that the controllers write |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
@@ -33,15 +37,19 @@ pub mod bindings;
 pub mod buildpacks;
 pub mod command;
 pub mod config;
+pub mod connection;
 pub mod credentials;
 mod default_images;
 pub mod edge;
 pub mod foreign_files;
+pub mod fork;
 pub mod image;
 pub mod job;
 pub mod kinds;
+pub mod preview;
 pub mod procfile;
 pub mod project;
+pub mod promotion;
 pub mod quantity;
 pub mod queue;
 pub mod reconcile;

@@ -9,6 +9,7 @@ mod bindings;
 mod builds;
 mod cancel;
 mod config_vars;
+mod connection;
 mod context;
 mod default_env;
 mod desired;
@@ -18,6 +19,7 @@ mod identity;
 mod images;
 mod masking;
 mod new_volumes;
+mod notices;
 mod openness;
 mod pass;
 mod quota;
@@ -47,12 +49,13 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Event, LimitRange, PersistentVolumeClaim, Pod, ResourceQuota, Secret};
 use serde_json::Value;
 
-pub use self::pass::{gone, plan, refused, wake};
+pub use self::pass::{gone, notices, plan, refused, wake};
 pub use self::route::{follow_instances, guard, has_access};
 pub use self::volumes::claim_refused;
 use crate::api::{App, Build, Git, Image, Release, Volume};
 use crate::bindings::{Addon, AddonKind};
 use crate::config::Config;
+use crate::connection::{Check, Repository};
 use crate::edge::{EdgeView, HostRecords, Traffic};
 
 /// What the controller was started with.
@@ -96,6 +99,8 @@ pub struct Observed {
     pub architectures: Vec<String>,
     /// Its part of the edge. Empty in another routing mode.
     pub edge: EdgeView,
+    /// Why its forge has not taken the status of its newest commit.
+    pub forge_trouble: Option<String>,
     /// The answers to the questions of this pass so far.
     pub answers: Answers,
 }
@@ -156,7 +161,25 @@ pub enum Question {
         token: Option<String>,
         /// Whose token it is, if the Secret says so.
         username: Option<String>,
-        /// Changes with each request of a person.
+        /// Changes with each request of a person, and with each webhook.
+        basis: String,
+    },
+    /// The paths that differ between two commits, if the forge knows them for sure.
+    Changed {
+        /// Where.
+        repository: Repository,
+        /// The older commit.
+        from: String,
+        /// The newer one.
+        to: String,
+    },
+    /// The checks of a commit. An answer may be some seconds old, while `basis` is the same.
+    Checks {
+        /// Where.
+        repository: Repository,
+        /// The commit.
+        commit: String,
+        /// Changes with each webhook.
         basis: String,
     },
     /// Whether the project's waiting build may start: [`crate::queue::admitted`] over all projects.
@@ -199,6 +222,10 @@ pub struct Answers {
     pub stores: BTreeMap<String, Result<Option<String>, Unavailable>>,
     /// To [`Question::Head`].
     pub head: Option<Result<String, Unavailable>>,
+    /// To [`Question::Changed`].
+    pub changed: Option<Result<Option<Vec<String>>, Unavailable>>,
+    /// To [`Question::Checks`].
+    pub checks: Option<Result<Vec<Check>, Unavailable>>,
     /// To [`Question::Turn`].
     pub turn: Option<bool>,
     /// To [`Question::Standby`].

@@ -56,6 +56,7 @@ impl Pass<'_> {
         if self.context.has_edge() {
             observed.edge = self.context.edge.view(self.key, caches.route(self.key));
         }
+        observed.forge_trouble = self.context.notices.trouble(self.key);
         observed.answers = Default::default();
     }
 
@@ -100,6 +101,14 @@ impl Pass<'_> {
                 let ask = async { context.environment.head(git, username.as_deref(), token.as_deref()).await };
                 let poll = Duration::from_secs(self.settings.config.git_poll_seconds);
                 answers.head = Some(context.projects.head(self.key, &question, poll, ask).await);
+            }
+            Question::Changed { repository, from, to } => {
+                answers.changed = Some(context.environment.changed(&repository, &from, &to).await);
+            }
+            Question::Checks { ref repository, ref commit, .. } => {
+                let ask = async { context.environment.checks(repository, commit).await };
+                let poll = Duration::from_secs(self.settings.config.git_poll_seconds);
+                answers.checks = Some(context.projects.checks(self.key, &question, poll, ask).await);
             }
             Question::Addons => {
                 let addons = answers.addons.get_or_insert_default();

@@ -3,13 +3,14 @@
 use serde_json::json;
 
 use super::context::{Pass, State, Step, Stop, ask, hash};
-use super::{Question, Unavailable, Write, openness, source_file, support};
+use super::{Question, Unavailable, Write, connection, openness, source_file, support};
 use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
 use crate::config::REGISTRY;
+use crate::connection::{follows, is_held};
 use crate::credentials::{self, CredentialKind, Login};
 use crate::project::{self, User};
 use crate::validate::Problem;
-use crate::{image, render};
+use crate::{image, promotion, render};
 
 /// Before an image that is missing or unusable is looked at again, in seconds.
 const RECHECK: u64 = 300;
@@ -84,7 +85,10 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
     let released = pass.releases.last().map_or("", |release| release.spec.basis.image.as_str());
     let request = request(pass);
     match (&pass.app.spec.source, &pass.app.spec.image) {
-        _ if released == rolled_back(pass) => Ok(Answer::Released),
+        _ if released == rolled_back(pass) => {
+            connection::pause(pass, "pushes do not deploy the app after its rollback");
+            Ok(Answer::Released)
+        }
         (Some(source), _) => built(pass, source, request, released),
         (None, Some(reference)) => pinned(pass, reference, request, released),
         (None, None) if !released.is_empty() => Ok(Answer::Released),
@@ -95,7 +99,8 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
 fn pinned(pass: &mut Pass<'_>, reference: &str, request: String, released: &str) -> Step<Answer> {
     let pull_secret = pull_secret(pass, Some(reference));
     if let Some(Pinned { image, .. }) = pass.status.image.clone().filter(|pinned| pinned.basis == request) {
-        return Ok(Answer::Ready(request, Box::new(Origin { image, build: None, revision: None, pull_secret })));
+        let revision = promotion::revision(pass.app);
+        return Ok(Answer::Ready(request, Box::new(Origin { image, build: None, revision, pull_secret })));
     }
     if released == request {
         return Ok(Answer::Released);
@@ -112,7 +117,7 @@ fn pinned(pass: &mut Pass<'_>, reference: &str, request: String, released: &str)
     };
     let problem = match answer.map(|found| image::check(&found, &pass.observed.architectures).map(|()| found)) {
         Ok(Ok(image)) => {
-            pass.status.image = Some(Pinned { basis: request, image });
+            pass.status.image = Some(Pinned { basis: request, image: promotion::completed(pass.app, image) });
             return Err(Stop::Commit);
         }
         Ok(Err(problem)) => problem,
@@ -154,7 +159,8 @@ fn head(pass: &mut Pass<'_>, git: &Git, request: &str) -> Step<Result<String, Un
             let username = git.credentials_secret.as_ref().and_then(|name| pass.secret_text(name, "username"));
             let own = git_login(pass, git).map(|login| (Some(login.token), Some(login.username)));
             let (token, username) = own.unwrap_or((token, username));
-            return ask(Question::Head { git: git.clone(), token, username, basis: request.to_owned() });
+            let basis = format!("{request}{}", pass.annotation(annotation::NOTIFIED_AT));
+            return ask(Question::Head { git: git.clone(), token, username, basis });
         }
     };
     let poll = pass.config.git_poll_seconds;
@@ -162,12 +168,35 @@ fn head(pass: &mut Pass<'_>, git: &Git, request: &str) -> Step<Result<String, Un
     Ok(answer)
 }
 
+/// The commit of a Git source that is to run. `built` has answered this request.
+fn commit(pass: &mut Pass<'_>, git: &Git, request: &str, built: Option<&str>) -> Step<Result<String, Unavailable>> {
+    let fixed = match built {
+        Some(built) => is_held(pass.app).then(|| built.to_owned()),
+        // The branch may have moved on to a commit that has yet to pass its checks.
+        None if follows(pass.app) && source_file::repeats_automatic_build(pass) => {
+            pass.builds.last().and_then(|last| last.spec.revision.clone())
+        }
+        None => None,
+    };
+    if let Some(commit) = fixed {
+        return Ok(Ok(commit));
+    }
+    match head(pass, git, request)? {
+        Ok(head) => connection::choose(pass, built, head).map(Ok),
+        Err(why) => {
+            connection::unread(pass, &why);
+            Ok(Err(why))
+        }
+    }
+}
+
 fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) -> Step<Answer> {
     let latest = pass.builds.last().copied().filter(|build| build.spec.basis == request);
     let release = pass.releases.last().filter(|_| released.starts_with(&request));
     // The revision that has answered this request, if any has.
     let known = latest.map(|build| &build.spec.revision).or(release.map(|release| &release.spec.revision));
-    let revision = match source.git.as_ref().map(|git| head(pass, git, &request)).transpose()? {
+    let last = known.and_then(Option::as_deref);
+    let revision = match source.git.as_ref().map(|git| commit(pass, git, &request, last)).transpose()? {
         None => source.blob.as_ref().and_then(|blob| blob.r#ref.clone()),
         Some(Ok(commit)) => Some(commit),
         Some(Err(_)) if known.is_some() => known.cloned().flatten(),

@@ -7,10 +7,11 @@ use serde_json::Value;
 
 use super::context::{Pass, State, Step, Stop};
 use super::{
-    Observed, Plan, Question, Settings, bindings, builds, desired, new_volumes, releases, restored, rollback, rollout,
-    route, schedules, standby, status, support, volumes, workloads,
+    Observed, Plan, Question, Settings, bindings, builds, connection, desired, new_volumes, releases, restored,
+    rollback, rollout, route, schedules, standby, status, support, volumes, workloads,
 };
 use crate::api::{App, AppPhase, RolloutFailure, label};
+use crate::connection::{Notice, Repository};
 use crate::{edge, project, validate};
 
 /// Plans one pass.
@@ -42,6 +43,7 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<
 fn run(pass: &mut Pass<'_>) -> Step {
     builds::count(pass)?;
     releases::count(pass)?;
+    connection::observe(pass);
     bindings::observe(pass)?;
     let are_releases_current = releases::tell(pass);
     let mut objects = support::objects(pass);
@@ -102,6 +104,13 @@ fn keep_web(pass: &mut Pass<'_>) -> Step {
     route.keep(pass);
     workloads::keep(pass, &objects);
     Ok(())
+}
+
+/// The statuses that the commits of a connected App are to have, the newest first. They hold once a [`plan`] has
+/// nothing to write.
+pub fn notices(observed: &Observed, settings: &Settings, now: Timestamp) -> Option<(Repository, Vec<Notice>)> {
+    let repository = Repository::of(&observed.app, &observed.secrets)?;
+    Some((repository, super::notices::wanted(&Pass::new(observed, settings, now))))
 }
 
 /// The plan for an App that is gone. Its route in the edge's namespace has no owner that would take it along.

@@ -2,9 +2,12 @@
 
 mod access;
 mod config_vars;
+mod connection;
 mod declared;
 mod health_checks;
 mod hosts;
+mod previews;
+mod promotion;
 mod routes;
 mod sites;
 mod sleep;

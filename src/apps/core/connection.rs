@@ -1,0 +1,240 @@
+//! An App that is connected to a repository at a forge: which commits concern it, and when one may be built. Pure.
+
+mod paths;
+
+use std::fmt;
+
+use bko_base::printable;
+use k8s_openapi::api::core::v1::Secret;
+use kube_core::ResourceExt as _;
+
+pub use self::paths::{has_paths, touches};
+use crate::api::annotation::{DEPLOYED_AT, HELD};
+use crate::api::{App, Connection, ForgeKind, HeadState};
+use crate::config::{Config, RoutingMode};
+use crate::credentials::{self, CredentialKind};
+use crate::settings_file::source::join;
+use crate::{edge, project};
+
+/// What the names of our own statuses begin with.
+const OURS: &str = "bko/";
+const MOST_CHECKS: usize = 20;
+const LONGEST_NAME: usize = 255;
+
+/// A connected repository, and what opens it.
+#[derive(Clone, PartialEq)]
+pub struct Repository {
+    /// Whose API the server has.
+    pub forge: ForgeKind,
+    /// Its URL.
+    pub url: String,
+    /// The project's token for its host.
+    pub token: String,
+}
+
+impl fmt::Debug for Repository {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.url)
+    }
+}
+
+impl Repository {
+    /// That of an App, if it is connected and its project has a token among these Secrets.
+    pub fn of(app: &App, secrets: &[Secret]) -> Option<Self> {
+        let Connection { forge, url, .. } = app.spec.connection.as_ref()?;
+        let stored = secrets.iter().find(|secret| secret.metadata.name.as_deref() == Some(credentials::SECRET))?;
+        let mut logins = credentials::read(stored).into_iter();
+        let login = logins.find(|it| it.kind == CredentialKind::Git && it.server == credentials::origin(url))?;
+        Some(Self { forge: *forge, url: url.clone(), token: login.token })
+    }
+}
+
+/// How far a check or a deploy of a commit has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// It has not ended.
+    Pending,
+    /// It has passed.
+    Success,
+    /// It has failed.
+    Failure,
+    /// It was ended early.
+    Cancelled,
+}
+
+/// What somebody has reported of a commit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Check {
+    /// Its name at the forge.
+    pub name: String,
+    /// How far it has come.
+    pub state: Progress,
+}
+
+/// A status of ours on a commit. Anybody who sees the repository can read it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Notice {
+    /// The whole hash.
+    pub commit: String,
+    /// See [`status_name`].
+    pub name: String,
+    /// How far the deploy has come.
+    pub state: Progress,
+    /// The same in a few words.
+    pub description: String,
+    /// The page with more.
+    pub url: Option<String>,
+}
+
+/// The name of an app's statuses.
+pub fn status_name(app: &str) -> String {
+    format!("{OURS}{app}")
+}
+
+/// Where people and forges reach the console, without a slash at the end.
+pub fn console_url(config: &Config) -> Option<String> {
+    if !config.console_url.is_empty() {
+        return Some(config.console_url.trim_end_matches('/').to_owned());
+    }
+    let host = (config.routing.mode == RoutingMode::Edge).then(|| project::host(edge::CONSOLE_LABEL, config))?;
+    Some(match config.edge.https_port {
+        443 => format!("https://{host}"),
+        port => format!("https://{host}:{port}"),
+    })
+}
+
+/// The dashboard's page of a build.
+pub fn build_url(config: &Config, app: &str, build: u32) -> Option<String> {
+    Some(format!("{}/ui/apps/{app}/builds/{build}", console_url(config)?))
+}
+
+/// Whether the App's source is its connected branch, so that pushes deploy it.
+pub fn follows(app: &App) -> bool {
+    let both = app.spec.connection.as_ref().zip(app.spec.source.as_ref().and_then(|source| source.git.as_ref()));
+    both.is_some_and(|(connection, git)| git.url == connection.url && git.revision == connection.branch)
+        && !is_held(app)
+}
+
+/// Keeps the App at the commit that it has, until its next deploy. A change of its source would make a release.
+pub fn hold(app: &mut App) {
+    let deploy = app.annotations().get(DEPLOYED_AT).cloned().unwrap_or_default();
+    app.annotations_mut().insert(HELD.into(), deploy);
+}
+
+/// Whether [`hold`] is in force.
+pub fn is_held(app: &App) -> bool {
+    let all = app.annotations();
+    all.get(HELD).is_some_and(|deploy| deploy == all.get(DEPLOYED_AT).map_or("", String::as_str))
+}
+
+/// Why a commit with these checks is not built, unless it may be. Our own statuses count only if they are named.
+pub fn obstacle(connection: &Connection, all: &[Check]) -> Option<(HeadState, String)> {
+    let named = &connection.checks;
+    let counts =
+        |check: &&Check| if named.is_empty() { !check.name.starts_with(OURS) } else { named.contains(&check.name) };
+    let counted = Vec::from_iter(all.iter().filter(counts));
+    let quoted = |name: &str| format!("\"{}\"", printable::line(name, 100));
+    if let Some(failed) = counted.iter().find(|check| matches!(check.state, Progress::Failure | Progress::Cancelled)) {
+        return Some((HeadState::ChecksFailed, format!("its check {} has not passed", quoted(&failed.name))));
+    }
+    let absent = named.iter().find(|name| counted.iter().all(|check| check.name != **name));
+    let why = match (absent, counted.iter().find(|check| check.state == Progress::Pending)) {
+        (Some(name), _) => format!("it has no check {} yet", quoted(name)),
+        (None, Some(check)) => format!("it waits for its check {}", quoted(&check.name)),
+        // A push is told before any check has begun.
+        (None, None) if counted.is_empty() => "it has no check yet".into(),
+        (None, None) => return None,
+    };
+    Some((HeadState::WaitingForChecks, why))
+}
+
+/// Checks a connection.
+///
+/// # Errors
+/// The first fault. It begins with its field.
+pub fn check(connection: &Connection) -> Result<(), String> {
+    let Connection { url, branch, path, watch, wait_for_checks, checks, .. } = connection;
+    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://")).unwrap_or_default();
+    let is_odd = |c: char| matches!(c, '@' | '?' | '#' | '\\') || c.is_whitespace();
+    if rest.split('/').filter(|part| !part.is_empty()).count() < 3 || rest.starts_with('/') || url.contains(is_odd) {
+        return Err("url: want one such as https://github.com/acme/shop, without a user or a token".into());
+    }
+    let is_name = |text: &str| (1..=LONGEST_NAME).contains(&text.len()) && !text.contains(char::is_control);
+    if branch
+        .as_deref()
+        .is_some_and(|branch| !is_name(branch) || branch.contains([' ', ':']) || branch.starts_with('-'))
+    {
+        return Err("branch: want the name of one, such as main".into());
+    }
+    if path.as_deref().is_some_and(|path| !is_name(path) || join("", path).is_none()) {
+        return Err("path: want a folder inside the repository, without a leading /".into());
+    }
+    paths::check(watch).map_err(|fault| format!("watch: {fault}"))?;
+    if checks.len() > MOST_CHECKS || !checks.iter().all(|name| is_name(name)) {
+        return Err(format!("checks: want at most {MOST_CHECKS} names of up to {LONGEST_NAME} bytes"));
+    }
+    if !checks.is_empty() && !wait_for_checks {
+        return Err("checks: they count only with waitForChecks".into());
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn connection(mut fields: Value) -> Connection {
+        fields["forge"] = json!("gitea");
+        fields["url"] = json!(fields["url"].as_str().unwrap_or("https://git.example/a/b.git"));
+        serde_json::from_value(fields).unwrap()
+    }
+
+    #[test]
+    fn a_connection_waits_until_there_are_checks_and_all_have_passed() {
+        use HeadState::{ChecksFailed, WaitingForChecks};
+        use Progress::{Cancelled, Failure, Pending, Success};
+        let state = |named: &[&str], all: &[(&str, Progress)]| {
+            let all = Vec::from_iter(all.iter().map(|(name, state)| Check { name: (*name).into(), state: *state }));
+            obstacle(&connection(json!({"checks": named})), &all).map(|(state, _)| state)
+        };
+        assert_eq!(state(&[], &[]), Some(WaitingForChecks));
+        assert_eq!(state(&[], &[("bko/staging", Success)]), Some(WaitingForChecks));
+        assert_eq!(state(&[], &[("lint", Success), ("test", Pending)]), Some(WaitingForChecks));
+        assert_eq!(state(&[], &[("lint", Pending), ("test", Cancelled)]), Some(ChecksFailed));
+        assert_eq!(state(&[], &[("bko/other", Failure), ("test", Success)]), None);
+        assert_eq!(state(&["test"], &[("lint", Success)]), Some(WaitingForChecks));
+        assert_eq!(state(&["test"], &[("lint", Failure), ("test", Success)]), None);
+        assert_eq!(state(&["bko/staging"], &[("bko/staging", Failure)]), Some(ChecksFailed));
+    }
+
+    #[test]
+    fn a_wrong_connection_is_told_by_its_field() {
+        assert_eq!(check(&connection(json!({"branch": "a/$(b)", "path": "./web/", "watch": ["!*.md"]}))), Ok(()));
+        for (fields, want) in [
+            (json!({"url": "https://canary@git.example/a/b"}), "url: "),
+            (json!({"url": "https://git.example/a"}), "url: "),
+            (json!({"url": "ssh://git.example/a/b"}), "url: "),
+            (json!({"branch": "main:web"}), "branch: "),
+            (json!({"path": "../web"}), "path: "),
+            (json!({"watch": ["*.{js,ts}"]}), "watch: "),
+            (json!({"checks": ["test"]}), "checks: "),
+        ] {
+            let fault = check(&connection(fields)).unwrap_err();
+            assert!(fault.starts_with(want) && !fault.contains("canary"), "{fault}");
+        }
+    }
+
+    #[test]
+    fn a_connection_links_to_the_console_where_there_is_one() {
+        let link = |config: Value| build_url(&config.to_string().parse().unwrap(), "shop", 3);
+        let edge = json!({"routing": {"mode": "edge", "domain": "a.example"}, "edge": {"httpsPort": 8443}});
+        assert_eq!(link(edge).unwrap(), "https://shpyrd.a.example:8443/ui/apps/shop/builds/3");
+        assert_eq!(
+            link(json!({"consoleUrl": "https://c.example/"})).unwrap(),
+            "https://c.example/ui/apps/shop/builds/3"
+        );
+        assert_eq!(link(json!({})), None);
+    }
+}

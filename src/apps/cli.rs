@@ -5,6 +5,7 @@ mod addons;
 mod archive;
 mod cluster;
 mod config;
+mod connect;
 mod credentials;
 mod deploy;
 mod domains;
@@ -19,6 +20,8 @@ mod logs;
 mod metrics;
 mod one_off;
 mod open;
+mod previews;
+mod promote;
 mod quota;
 mod releases;
 mod remote;
@@ -136,6 +139,22 @@ enum Verb {
         "app deploy -a shop --git https://git.example.org/shop.git  # Build a repository",
     ])]
     Deploy(deploy::DeployArgs),
+    /// Deploy each push to a repository of GitHub, GitLab, Gitea or Forgejo, or show that connection
+    #[command(examples = [
+        "app connect https://github.com/acme/shop -a shop  # Deploy its default branch, now and at each push",
+        "app connect https://github.com/acme/all --path web --wait-for-checks -a web  # One app of a monorepo",
+        "app connect -a shop  # What became of the newest commit",
+    ])]
+    Connect(connect::ConnectArgs),
+    /// End that connection, with its webhook and its previews. The app runs on
+    Disconnect,
+    /// List the previews of pull requests, switch them on or off, approve a commit, and set their config vars
+    #[command(examples = [
+        "app previews -a shop  # The open pull requests, with the address of each preview",
+        "app previews on --max 3 --ttl 48h -a shop  # Up to three, each for two days after its last commit",
+        "app previews config set SECRET_KEY=for-previews -a shop  # Previews get no config var of their parent",
+    ])]
+    Previews(previews::PreviewArgs),
     /// List, set and remove the tokens of Git servers and the logins of registries
     #[command(subcommand)]
     Credentials(credentials::CredentialVerb),
@@ -178,6 +197,12 @@ enum Verb {
         #[command(flatten)]
         change: ChangeArgs,
     },
+    /// Release the image that another app runs, without a build
+    #[command(examples = [
+        "app promote --from staging -a shop  # Give shop what staging runs",
+        "app promote --from staging --dry-run -a shop  # Only show the commits that this would bring",
+    ])]
+    Promote(promote::PromoteArgs),
     /// Replace all instances by a new release of the same content
     Redeploy {
         /// Build the source again, or resolve the image again
@@ -358,6 +383,9 @@ impl Verb {
             Self::List { kept: true } => kept::list(cli).await,
             Self::Info => inspect::info(cli).await,
             Self::Deploy(args) => deploy::run(cli, args).await,
+            Self::Connect(args) => connect::connect(cli, args).await,
+            Self::Disconnect => connect::disconnect(cli).await,
+            Self::Previews(args) => previews::run(cli, args).await,
             Self::Credentials(verb) => credentials::run(cli, verb).await,
             Self::Builds { number } => inspect::builds(cli, number).await,
             Self::Logs(args) => logs::run(cli, args).await,
@@ -365,6 +393,7 @@ impl Verb {
             Self::Releases { number } => releases::run(cli, number).await,
             Self::Cancel { no_wait } => follow::cancel(cli, no_wait).await,
             Self::Rollback { number, change } => change.run(cli, Order::Rollback(number)).await,
+            Self::Promote(args) => promote::run(cli, args).await,
             Self::Redeploy { rebuild, change } => change.run(cli, Order::Redeploy { rebuild }).await,
             Self::Restart(change) => change.run(cli, Order::Restart).await,
             Self::Scale { counts, change } => change.run(cli, Order::Scale(counts)).await,

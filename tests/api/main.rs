@@ -10,6 +10,7 @@ mod actors;
 mod apps;
 mod client;
 mod conformance;
+mod connection;
 mod console;
 mod credentials;
 mod dashboard;
@@ -29,9 +30,12 @@ mod matrix;
 mod operator;
 mod outages;
 mod people;
+mod previews;
 #[path = "../apps/cluster/project.rs"]
 #[allow(dead_code, reason = "the tests of apps use the rest")]
 mod project;
+mod promotions;
+mod pushes;
 mod released;
 mod revocation;
 mod secrets;
@@ -51,6 +55,8 @@ fn main() -> ExitCode {
         generated::tests(),
         matrix::tests(),
         links::tests(),
+        pushes::tests(),
+        connection::tests(),
         outages::tests(),
         sign_in::tests(),
         apps::tests(),
@@ -62,6 +68,8 @@ fn main() -> ExitCode {
         revocation::tests(),
         sockets::tests(),
         credentials::tests(),
+        previews::tests(),
+        promotions::tests(),
         self_service::tests(),
         account::tests(),
         operator::tests(),

@@ -17,12 +17,16 @@ macro_rules! answers {
 
 mod addons;
 mod changes;
+mod connection;
 mod credentials;
 mod drains;
+mod git;
 mod kept;
 mod launcher;
 mod metrics;
+mod previews;
 mod projects;
+mod promotions;
 mod quota;
 mod resources;
 mod schedules;
@@ -30,6 +34,7 @@ mod settings;
 mod sockets;
 mod streams;
 mod views;
+mod webhook;
 
 use std::sync::{Arc, Mutex};
 
@@ -46,6 +51,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         projects::endpoints,
         kept::endpoints,
         changes::endpoints,
+        git::endpoints,
         streams::endpoints,
         resources::endpoints,
         addons::endpoints,
@@ -54,10 +60,14 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         views::endpoints,
         sockets::endpoints,
         credentials::endpoints,
+        connection::endpoints,
+        webhook::endpoints,
         quota::endpoints,
         launcher::endpoints,
         settings::endpoints,
         schedules::endpoints,
+        previews::endpoints,
+        promotions::endpoints,
     ];
     files.into_iter().flat_map(|of_file| of_file()).collect()
 }
@@ -114,6 +124,7 @@ mod tests {
                     assert!(path.contains("{project}") && (is_read || right != View), "{id}")
                 }
                 Need::Platform(right) => assert_eq!(right, ManagePlatform, "{id}"),
+                Need::Nothing => assert_eq!(id, "receiveWebhook"),
                 _ if path.starts_with("/api/kept-projects") => assert_eq!(need, Need::SignIn, "{id}"),
                 _ => assert!(
                     need == Need::SignIn

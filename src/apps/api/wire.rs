@@ -2,6 +2,7 @@
 
 mod addons;
 mod changes;
+mod connection;
 mod credentials;
 mod sockets;
 mod streams;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::addons::*;
 pub use self::changes::*;
+pub(crate) use self::connection::Connected;
 pub use self::credentials::*;
 pub use self::sockets::*;
 pub use self::streams::*;
@@ -74,6 +76,9 @@ pub struct Project {
     /// Whether its hosts show the maintenance page.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub maintenance: bool,
+    /// The project whose pull request it shows, if it is a preview.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub preview_of: Option<String>,
 }
 
 impl From<&App> for Project {
@@ -90,6 +95,7 @@ impl From<&App> for Project {
             live_at: status.and_then(|status| status.live_at.clone()),
             trouble: Some(Situation::of(app)).filter(|it| it.needs_person).map(|it| it.why),
             maintenance: app.spec.maintenance,
+            preview_of: bko_apps_core::preview::parent(&app.metadata).map(str::to_owned),
         }
     }
 }

@@ -47,9 +47,25 @@ impl ChangeArgs {
         start: Instant,
         written: Option<&str>,
     ) -> Outcome {
+        self.carry_out(cli, app, Box::pin(app.submit(order, self.note())), start, written).await
+    }
+
+    pub(super) fn note(&self) -> Option<String> {
+        self.message.clone()
+    }
+
+    /// The same for a request that is no [`Order`].
+    pub(super) async fn carry_out(
+        &self,
+        cli: &Cli,
+        app: &Backend,
+        write: impl Future<Output = Outcome<Submitted>>,
+        start: Instant,
+        written: Option<&str>,
+    ) -> Outcome {
         let mut stops = Stops::listen()?;
         let mut stop = pin!(maybe_done(stops.next()));
-        let submitted = unless_stopped(app.submit(order, self.message.clone()), stop.as_mut()).await?;
+        let submitted = unless_stopped(write, stop.as_mut()).await?;
         written.iter().for_each(|written| cli.say(written));
         let (request, version) = (&submitted.request, &submitted.version);
         if self.no_wait {

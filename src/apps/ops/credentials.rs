@@ -15,8 +15,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource as _, ResourceExt as _};
 
-pub(crate) use self::guard::Asker;
 use self::guard::Guard;
+pub(crate) use self::guard::{Asker, for_forge};
 use self::target::Target;
 use self::trial::Trial;
 use super::context::{Context, Outcome, because, refused, usage};
@@ -46,9 +46,8 @@ pub(super) async fn stored(ctx: &Context) -> Outcome<Vec<Login>> {
 }
 
 /// Tries a credential at its server, and stores it in the place of an earlier one for that host.
-#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 pub(crate) async fn set(ctx: &Context, typed: Typed<'_>, asker: Asker) -> Outcome<Login> {
-    let (username, token) = typed.login().map_err(usage)?;
+    typed.login().map_err(usage)?;
     let app = ctx.app().await?;
     let config = match asker {
         Asker::Console => ctx.config().await?,
@@ -57,10 +56,23 @@ pub(crate) async fn set(ctx: &Context, typed: Typed<'_>, asker: Asker) -> Outcom
     };
     let guard = Guard::new(&config, asker)?;
     let target = Target::read(typed.kind, typed.address, &config.http_registries).map_err(usage)?;
-    let (set_at, set_by) = (Some(Time(Timestamp::now())), ctx.acting_as_caller().await.actor);
-    let login = Login { kind: typed.kind, server: target.server.clone(), username, token, set_at, set_by };
+    let login = stamped(ctx, &typed, target.server.clone()).await?;
     Trial { target: &target, login: &login, guard, authorities: &config.ca_bundle }.run().await?;
-    edit(ctx, &app, |all| {
+    store(ctx, &app, &login).await?;
+    Ok(login)
+}
+
+/// The login for a server, with who sets it and when.
+#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
+pub(super) async fn stamped(ctx: &Context, typed: &Typed<'_>, server: String) -> Outcome<Login> {
+    let (username, token) = typed.login().map_err(usage)?;
+    let (set_at, set_by) = (Some(Time(Timestamp::now())), ctx.acting_as_caller().await.actor);
+    Ok(Login { kind: typed.kind, server, username, token, set_at, set_by })
+}
+
+/// Stores one that has been tried.
+pub(super) async fn store(ctx: &Context, app: &App, login: &Login) -> Outcome {
+    edit(ctx, app, |all| {
         all.retain(|other| (other.kind, other.host()) != (login.kind, login.host()));
         if all.len() >= MOST {
             return Err(refused(format!("a project has at most {MOST} credentials")).hint("remove one"));
@@ -69,8 +81,7 @@ pub(crate) async fn set(ctx: &Context, typed: Typed<'_>, asker: Asker) -> Outcom
         all.sort_by(|one, other| (one.kind, one.host()).cmp(&(other.kind, other.host())));
         Ok(())
     })
-    .await?;
-    Ok(login)
+    .await
 }
 
 /// Removes one, and returns it as it was.

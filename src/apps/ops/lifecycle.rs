@@ -20,9 +20,10 @@ use super::addons::deletion;
 use super::context::{
     Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, ask, because, instant, ready, refused, unless, until, uuid,
 };
+use super::credentials::Asker;
 use super::event::Event;
 use super::kept::{self, Estate, Remains};
-use super::{cache, version};
+use super::{cache, version, webhook};
 
 /// On a namespace: the limits of the project's own quota, in JSON.
 pub(super) const OWN_QUOTA: &str = "shpyrd.io/quota";
@@ -206,6 +207,9 @@ pub(crate) async fn destroy_as(
     // Who may only delete a kept project has no right to an app that was made there meanwhile.
     if app.is_some() && caller.is_some_and(|caller| !caller.may(Right::Manage, Some(&ctx.name))) {
         return Err(refused(format!("app {} has been made again, so nothing was deleted", ctx.name)));
+    }
+    if let Some(app) = &app {
+        webhook::remove(ctx, app, if caller.is_some() { Asker::Console } else { Asker::CommandLine }).await;
     }
     cache::delete_app(ctx, delete_data).await?;
     if let Some(app) = &app {

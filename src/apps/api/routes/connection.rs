@@ -1,0 +1,52 @@
+//! An app's connection to a forge.
+
+use axum::http::Method;
+use bko_api::{Call, Endpoint, Right};
+
+use super::{Events, change, read};
+use crate::api::console::{open, signed_in};
+use crate::api::wire::{Connected, Reported, check_text};
+use crate::ops::connection::{self, ConnectionView, NewConnection};
+use crate::ops::credentials::Asker;
+use crate::ops::{Outcome, Submitted};
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    const PATH: &str = "/api/projects/{project}/connection";
+    let connects = "Connects a repository of GitHub, GitLab, Gitea or Forgejo, registers a webhook, and deploys.";
+    let disconnects = "Removes the webhook and the previews. The app runs on, and pushes deploy it no more.";
+    vec![
+        read(PATH, "getConnection", "Says which repository is connected, and what became of its newest commit.")
+            .gives(answers!(view)),
+        change(Method::PUT, PATH, "connect", "Connect a repository", connects)
+            .versioned()
+            .takes(answers!(connect, body)),
+        change(Method::DELETE, PATH, "disconnect", "Disconnect a repository", disconnects)
+            .versioned()
+            .gives(answers!(disconnect)),
+    ]
+}
+
+fn asker(call: &Call) -> Asker {
+    if signed_in(call).is_some() { Asker::Console } else { Asker::CommandLine }
+}
+
+async fn view(call: Call) -> Outcome<ConnectionView> {
+    connection::view(&open(&call, drop).await?).await
+}
+
+async fn connect(call: Call, body: NewConnection) -> Outcome<Reported<Connected>> {
+    check_text("note", body.note.as_ref())?;
+    let (events, may_manage) = (Events::default(), call.caller.may(Right::Manage, Some(call.parameter("project"))));
+    let ctx = open(&call, events.sink()).await?;
+    let request = Box::pin(connection::connect(&ctx, body, asker(&call), may_manage)).await?;
+    let submitted =
+        request.map(|request| Submitted { handle: request.handle(), request: request.token, version: None });
+    Ok(events.with(Connected { view: connection::view(&ctx).await?, submitted }))
+}
+
+async fn disconnect(call: Call) -> Outcome<Reported<ConnectionView>> {
+    let events = Events::default();
+    let ctx = open(&call, events.sink()).await?;
+    connection::disconnect(&ctx, asker(&call)).await?;
+    Ok(events.with(connection::view(&ctx).await?))
+}

@@ -1,0 +1,79 @@
+//! Where forges call. Anybody may, so each call is bounded, and nothing of its body is read but for its signature.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use axum::body::{Body, to_bytes};
+use axum::http::Method;
+use bko_api::{Call, Endpoint, Need, Reason, Route};
+use bko_apps_core::api::App;
+use bko_apps_core::project;
+use bko_runtime::lock;
+use kube::ResourceExt as _;
+use schemars::JsonSchema;
+use serde::Serialize;
+use tokio::sync::Semaphore;
+
+use crate::api::console::{Console, context, open};
+use crate::ops::{Outcome, because, instant, version, webhook};
+
+const LARGEST: usize = 2 << 20;
+/// Bodies in memory at once.
+static PLACES: Semaphore = Semaphore::const_new(16);
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// By the version of their App, so that forged calls do not reach the API server.
+static SECRETS: Mutex<BTreeMap<String, (String, Instant)>> = Mutex::new(BTreeMap::new());
+const REMEMBERED: Duration = Duration::from_secs(10);
+
+/// A webhook that was heard.
+#[derive(Serialize, JsonSchema)]
+struct Heard {
+    /// The project whose forge is read again.
+    project: String,
+}
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    let summary = "Takes a forge's signed webhook of up to 2 MiB, and has the forge read again.";
+    vec![
+        Route::new(Method::POST, webhook::PATH, "receiveWebhook", Need::Nothing, summary)
+            .uploads(answers!(receive, body)),
+    ]
+}
+
+async fn receive(call: Call, body: Body) -> Outcome<Heard> {
+    let project = call.parameter("project").to_owned();
+    let late = |_| because(Reason::Timeout, format!("the webhook took more than {} s", TIMEOUT.as_secs()));
+    if !tokio::time::timeout(TIMEOUT, is_signed(&call, &project, body)).await.map_err(late)?? {
+        // One answer for both, so that it tells nobody which projects there are.
+        let failure = because(Reason::NotFound, "there is no such webhook, or its signature is wrong");
+        return Err(failure.hint("`bko-install app connect URL` registers it anew"));
+    }
+    webhook::note(&context(&call, &project, drop)?).await?;
+    Ok(Heard { project })
+}
+
+async fn is_signed(call: &Call, name: &str, body: Body) -> Outcome<bool> {
+    let _place = PLACES.acquire().await;
+    let long = |_| because(Reason::TooLarge, format!("the body is cut off, or has more than {LARGEST} bytes"));
+    let body = to_bytes(body, LARGEST).await.map_err(long)?;
+    let (apps, namespace) = (call.state::<Console>()?.apps().await?, Some(project::namespace(name)));
+    let own = apps.iter().find(|app| app.metadata.namespace == namespace && app.name_any() == name);
+    match own.filter(|app| app.spec.connection.is_some()) {
+        Some(app) => Ok(bko_forge::is_signed(&secret(call, app).await?, &call.headers, &body)),
+        None => Ok(false),
+    }
+}
+
+async fn secret(call: &Call, app: &App) -> Outcome<String> {
+    let key = version::of(app);
+    let known = lock(&SECRETS).get(&key).filter(|(_, since)| since.elapsed() < REMEMBERED).cloned();
+    if let Some((secret, _)) = known {
+        return Ok(secret);
+    }
+    let secret = webhook::stored(&open(call, drop).await?).await?.secret;
+    let mut all = lock(&SECRETS);
+    all.retain(|_, (_, since)| since.elapsed() < REMEMBERED);
+    all.insert(key, (secret.clone(), instant()));
+    Ok(secret)
+}

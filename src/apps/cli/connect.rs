@@ -1,0 +1,148 @@
+//! `app connect` and `app disconnect`. Shell.
+
+use bko_apps_core::api::{Connection, ConnectionStatus, ForgeKind};
+use clap::Args;
+use serde_json::json;
+
+use super::follow::ChangeArgs;
+use super::inspect::{fields, short};
+use super::session::{Cli, age};
+use crate::api::Backend;
+use crate::api::wire::Connected;
+use crate::ops::connection::{ConnectionView, NewConnection};
+use crate::ops::{Outcome, failed, instant, usage};
+
+#[derive(Args)]
+pub(super) struct ConnectArgs {
+    /// The repository. Its token is asked for or read from standard input [default: show the connection]
+    url: Option<String>,
+    /// What a server of your own runs: github, gitlab, gitea or forgejo
+    #[arg(long, value_name = "KIND", requires = "url")]
+    forge: Option<ForgeKind>,
+    /// The branch whose pushes deploy [default: the repository's default branch]
+    #[arg(long, value_name = "NAME", requires = "url")]
+    branch: Option<String>,
+    /// The app's folder in a monorepo
+    #[arg(long, value_name = "DIR", requires = "url")]
+    path: Option<String>,
+    /// Build only a push that changes such a path; `!` leaves paths out [default: the folder that is built]
+    #[arg(long, value_name = "PATTERN", requires = "url")]
+    watch: Vec<String>,
+    /// Build a pushed commit only once all its checks have passed
+    #[arg(long, requires = "url")]
+    wait_for_checks: bool,
+    /// Wait for this check, and for none that is not named
+    #[arg(long, value_name = "NAME", requires = "url")]
+    check: Vec<String>,
+    /// Give each pull request a preview
+    #[arg(long, requires = "url")]
+    previews: bool,
+    /// Deploy the branch neither now nor at a push
+    #[arg(long, requires = "url")]
+    no_deploy: bool,
+    /// Use the token that the project has for that host
+    #[arg(long, requires = "url")]
+    stored_token: bool,
+    /// Deploy the connected branch, and each push again, after another deploy or a rollback
+    #[arg(long, conflicts_with = "url")]
+    resume: bool,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+pub(super) async fn connect(cli: &Cli, args: ConnectArgs) -> Outcome {
+    let app = cli.open().await?;
+    let mut asked = match args.url {
+        Some(url) => NewConnection {
+            url,
+            forge: args.forge,
+            token: if args.stored_token { None } else { Some(cli.invocation().secret("token").await?) },
+            branch: args.branch,
+            path: args.path,
+            watch: args.watch,
+            wait_for_checks: args.wait_for_checks,
+            checks: args.check,
+            previews: args.previews.then_some(true),
+            deploy: Some(!args.no_deploy),
+            note: None,
+        },
+        None => {
+            let view: ConnectionView = app.call("getConnection", &[])?.send().await?;
+            if !args.resume {
+                return cli.show(&json!(view), &describe(app.name(), &view));
+            }
+            again(app.name(), view)?
+        }
+    };
+    asked.note = args.change.note();
+    if args.no_deploy {
+        let Connected { view, .. } = write(&app, &asked).await?;
+        return cli.show(&json!(view), &describe(app.name(), &view));
+    }
+    let submit = async {
+        let Connected { view, submitted } = write(&app, &asked).await?;
+        if let Some(Connection { url, branch: Some(branch), .. }) = &view.connection {
+            cli.say(&format!("Connected {url}. Each push to {branch} deploys {}.", app.name()));
+        }
+        submitted.ok_or_else(|| failed("the repository is connected, but its branch is not deployed"))
+    };
+    args.change.carry_out(cli, &app, Box::pin(submit), instant(), None).await
+}
+
+async fn write(app: &Backend, asked: &NewConnection) -> Outcome<Connected> {
+    app.reported(app.call("connect", &[])?.json(asked).slow()).await
+}
+
+/// The same connection, with the stored token.
+fn again(app: &str, view: ConnectionView) -> Outcome<NewConnection> {
+    let none = || usage(format!("{app} is connected to no repository")).hint("run `bko-install app connect URL`");
+    let Connection { forge, url, branch, path, watch, wait_for_checks, checks } = view.connection.ok_or_else(none)?;
+    Ok(NewConnection {
+        url,
+        forge: Some(forge),
+        branch,
+        path,
+        watch,
+        wait_for_checks,
+        checks,
+        ..NewConnection::default()
+    })
+}
+
+pub(super) async fn disconnect(cli: &Cli) -> Outcome {
+    let app = cli.open().await?;
+    let view: ConnectionView = app.reported(app.call("disconnect", &[])?.slow()).await?;
+    let token = "The token stays until `bko-install app credentials remove`.";
+    cli.show(&json!(view), &format!("Disconnected {}, which runs on as it is. {token}", app.name()))
+}
+
+fn describe(app: &str, view: &ConnectionView) -> String {
+    let Some(Connection { forge, url, branch, path, watch, wait_for_checks, checks }) = &view.connection else {
+        return format!("{app} is connected to no repository. Connect one with `bko-install app connect URL`.");
+    };
+    let list = |all: &[String]| (!all.is_empty()).then(|| all.join(", "));
+    let webhook = match (&view.webhook, &view.notified_at) {
+        (None, _) => "none, so the branch is polled".into(),
+        (Some(url), None) => format!("{url}, not called yet"),
+        (Some(url), Some(time)) => format!("{url}, called {} ago", age(Some(time))),
+    };
+    fields([
+        ("Repository", Some(format!("{url} ({})", forge.as_str()))),
+        ("Branch", branch.clone()),
+        ("Folder", path.clone()),
+        ("Watches", list(watch)),
+        ("Checks", list(checks).or_else(|| wait_for_checks.then(|| "all".into()))),
+        ("Previews", Some(if view.previews { "on" } else { "off" }.into())),
+        ("Webhook", Some(webhook)),
+        ("Commit", view.status.as_ref().and_then(commit)),
+        ("Trouble", view.status.as_ref().and_then(|status| status.trouble.clone())),
+    ])
+}
+
+fn commit(status: &ConnectionStatus) -> Option<String> {
+    match (status.head.as_deref(), &status.message) {
+        (None, message) => message.clone(),
+        (head, None) => Some(short(head)),
+        (head, Some(message)) => Some(format!("{} is not built: {message}", short(head))),
+    }
+}

@@ -1,0 +1,269 @@
+//! Connects an app to a repository at a forge, and ends that. Shell.
+
+use bko_api::Reason;
+use bko_apps_core::api::{App, Connection, ConnectionStatus, ForgeKind, Git, Source, annotation};
+use bko_apps_core::config::Config;
+use bko_apps_core::connection::{self, Repository};
+use bko_apps_core::credentials::{CredentialKind, origin};
+use bko_apps_core::preview;
+use bko_forge::address::Address;
+use bko_forge::{Kind, Trouble};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt as _;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::change::{self, Change};
+use super::context::{Context, Outcome, because, refused, usage};
+use super::credentials::{self, Asker, Typed};
+use super::deploy::Deploy;
+use super::event::Event;
+use super::follow::{Goal, Request};
+use super::{version, webhook};
+
+const LONGEST_URL: usize = 1024;
+
+/// A repository to connect. It replaces an earlier connection with all of its settings.
+#[derive(Default, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct NewConnection {
+    /// Such as `https://github.com/acme/shop`.
+    pub(crate) url: String,
+    /// Whose API the server has. It is needed for a server of your own, the first time.
+    pub(crate) forge: Option<ForgeKind>,
+    /// It becomes the project's Git credential for that host. Default: the one that is stored.
+    pub(crate) token: Option<String>,
+    /// The branch whose pushes deploy. Default: the repository's default branch.
+    pub(crate) branch: Option<String>,
+    /// The app's folder in the repository.
+    pub(crate) path: Option<String>,
+    /// Patterns of the paths whose change is built. `!` leaves paths out. Default: the folder that is built.
+    #[serde(default)]
+    pub(crate) watch: Vec<String>,
+    /// Whether a pushed commit is built only once its checks have passed.
+    #[serde(default)]
+    pub(crate) wait_for_checks: bool,
+    /// Waits for these checks, and for no others.
+    #[serde(default)]
+    pub(crate) checks: Vec<String>,
+    /// Whether pull requests get previews. A change needs the right to manage the project. Default: as it is.
+    pub(crate) previews: Option<bool>,
+    /// Whether the branch is deployed, now and at each push. Default: it is.
+    pub(crate) deploy: Option<bool>,
+    /// A note for the release.
+    pub(crate) note: Option<String>,
+}
+
+/// How an app is connected.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ConnectionView {
+    /// Its repository, if it has one.
+    pub(crate) connection: Option<Connection>,
+    /// Whether its source is the connected branch.
+    pub(crate) follows: bool,
+    /// Whether pull requests get previews.
+    pub(crate) previews: bool,
+    /// What has become of the newest commit.
+    pub(crate) status: Option<ConnectionStatus>,
+    /// The address that the forge calls, if it has taken the webhook.
+    pub(crate) webhook: Option<String>,
+    /// When it has called last.
+    pub(crate) notified_at: Option<Time>,
+}
+
+pub(crate) async fn view(ctx: &Context) -> Outcome<ConnectionView> {
+    let app = ctx.app().await?;
+    let is_connected = app.spec.connection.is_some();
+    let webhook = if is_connected { webhook::stored(ctx).await?.url } else { String::new() };
+    Ok(ConnectionView {
+        follows: connection::follows(&app),
+        previews: preview::is_enabled(&app),
+        webhook: Some(webhook).filter(|url| !url.is_empty()),
+        notified_at: app.annotations().get(annotation::NOTIFIED_AT).and_then(|time| time.parse().ok()).map(Time),
+        status: app.status.and_then(|status| status.connection).filter(|_| is_connected),
+        connection: app.spec.connection,
+    })
+}
+
+/// Tries the token at the repository, and then stores both. Returns the deploy of the branch, if one is asked for.
+pub(crate) async fn connect(
+    ctx: &Context,
+    asked: NewConnection,
+    asker: Asker,
+    may_manage: bool,
+) -> Outcome<Option<Request>> {
+    let (ctx, app) = (&ctx.acting_as_caller().await, ctx.app().await?);
+    version::check(ctx, &app)?;
+    if let Some(parent) = preview::parent(&app.metadata) {
+        return Err(refused(format!("{} is a preview, which follows its pull request", ctx.name))
+            .hint(format!("connect {parent} instead")));
+    }
+    if !may_manage && asked.previews.is_some_and(|wanted| wanted != preview::is_enabled(&app)) {
+        return Err(because(Reason::Forbidden, "only an admin of the project may turn previews on or off"));
+    }
+    let mut connection = asked.read(app.spec.connection.as_ref())?;
+    let (config, server) = (webhook::settings(ctx, asker).await?, origin(&connection.url));
+    let stored =
+        credentials::stored(ctx).await?.into_iter().find(|it| it.kind == CredentialKind::Git && it.server == server);
+    let typed = |token| Typed { kind: CredentialKind::Git, address: "", username: None, token };
+    let login = match (asked.token.as_deref(), stored) {
+        (Some(token), _) => credentials::stamped(ctx, &typed(token), server).await?,
+        (None, Some(login)) => login,
+        (None, None) => return Err(usage(format!("the project has no token for {server}")).hint("give one")),
+    };
+    let repository = Repository { forge: connection.forge, url: connection.url.clone(), token: login.token.clone() };
+    let known = config.clone().unwrap_or_default();
+    let forge = webhook::open(&repository, &known, asker).await?;
+    let default_branch = forge.default_branch().await.map_err(Trouble::failure)?;
+    connection.branch.get_or_insert(default_branch);
+
+    let link = Link { connection, previews: asked.previews, deploys: asked.deploy != Some(false), may_manage, config };
+    link.apply(&mut app.clone())?;
+    if app.spec.connection.as_ref().is_some_and(|old| old.url != link.connection.url) {
+        webhook::remove(ctx, &app, asker).await;
+    }
+    credentials::store(ctx, &app, &login).await?;
+    let request = if link.deploys {
+        let change = Change::new(Goal::stamped(annotation::DEPLOYED_AT, String::new()), move |app| link.apply(app));
+        Some(change.submit(ctx, asked.note).await?)
+    } else {
+        change::write(ctx, &[], &|app: &mut App| link.apply(app)).await?;
+        None
+    };
+    webhook::register(ctx, &app, &forge, &known).await;
+    Ok(request)
+}
+
+/// The app runs on as it is, and its previews go. The token stays, since a build of that commit needs it.
+pub(crate) async fn disconnect(ctx: &Context, asker: Asker) -> Outcome {
+    let app = ctx.app().await?;
+    version::check(ctx, &app)?;
+    if app.spec.connection.is_none() {
+        return Err(because(Reason::NotFound, format!("{} is connected to no repository", ctx.name)));
+    }
+    let edit = |app: &mut App| -> Outcome {
+        if connection::follows(app) {
+            connection::hold(app);
+        }
+        app.spec.connection = None;
+        app.spec.review.iter_mut().for_each(|review| review.enabled = false);
+        Ok(())
+    };
+    change::write(ctx, &[(annotation::NOTIFIED_AT, None)], &edit).await?;
+    webhook::remove(ctx, &app, asker).await;
+    Ok(())
+}
+
+/// Says so if a deploy of this source, or of an image, takes the app off its connected branch.
+pub(super) async fn warn_of_pause(ctx: &Context, source: Option<&Source>) {
+    let Some(mut app) = ctx.app().await.ok().filter(connection::follows) else { return };
+    app.spec.source = source.cloned();
+    if !connection::follows(&app) {
+        let cure = format!("`bko-install app connect --resume -a {}`", ctx.name);
+        ctx.emit(Event::Warning(format!("pushes to the connected branch no longer deploy the app, until {cure}")));
+    }
+}
+
+/// What a connect writes into the App.
+struct Link {
+    connection: Connection,
+    previews: Option<bool>,
+    deploys: bool,
+    may_manage: bool,
+    config: Option<Config>,
+}
+
+impl Link {
+    fn apply(&self, app: &mut App) -> Outcome {
+        let (followed, config) = (connection::follows(app), self.config.as_ref());
+        app.spec.connection = Some(self.connection.clone());
+        if let Some(enabled) = self.previews.filter(|enabled| *enabled || app.spec.review.is_some()) {
+            app.spec.review.get_or_insert_default().enabled = enabled;
+        }
+        if let Some(config) = config.filter(|_| self.previews == Some(true)) {
+            preview::check(&app.spec, config).map_err(usage)?;
+        }
+        if !self.deploys {
+            if followed || connection::follows(app) {
+                connection::hold(app);
+            }
+            return change::check(app, config);
+        }
+        let Connection { url, branch, path, .. } = self.connection.clone();
+        let git = Some(Git { url, revision: branch, credentials_secret: None });
+        let source = Some(Source { git, sub_path: path, ..Source::default() });
+        Deploy { source, may_not_set_access: !self.may_manage, ..Deploy::default() }.apply(app, config)
+    }
+}
+
+impl NewConnection {
+    /// No error repeats the URL, which may hold a token.
+    fn read(&self, old: Option<&Connection>) -> Outcome<Connection> {
+        let typed = self.url.trim();
+        let has_more = typed.contains(['?', '#']) || (typed.starts_with("http") && typed.contains('@'));
+        let address = Address::of_remote(typed).filter(|_| !has_more && typed.len() <= LONGEST_URL);
+        let address = address
+            .ok_or_else(|| usage("url: want one such as https://github.com/acme/shop, without a user or a token"))?;
+        let url = format!("{}/{}.git", address.origin, address.repository);
+        let public = address.kind().map(|kind| match kind {
+            Kind::GitHub => ForgeKind::GitHub,
+            Kind::GitLab => ForgeKind::GitLab,
+            Kind::Gitea => ForgeKind::Gitea,
+        });
+        let earlier = old.filter(|old| origin(&old.url) == origin(&url)).map(|old| old.forge);
+        let connection = Connection {
+            forge: self.forge.or(earlier).or(public).ok_or_else(|| {
+                usage(format!("forge: it is not known what runs at {}", address.origin))
+                    .hint("name it, as with --forge: github, gitlab, gitea or forgejo")
+            })?,
+            url,
+            branch: self.branch.clone().filter(|branch| !branch.is_empty()),
+            path: self.path.clone().filter(|path| !path.is_empty()),
+            watch: self.watch.clone(),
+            wait_for_checks: self.wait_for_checks || !self.checks.is_empty(),
+            checks: self.checks.clone(),
+        };
+        connection::check(&connection).map_err(usage)?;
+        Ok(connection)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(url: &str, old: Option<&Connection>) -> Result<Connection, String> {
+        let asked = NewConnection { url: url.into(), ..NewConnection::default() };
+        asked.read(old).map_err(|failure| failure.into_problem().error)
+    }
+
+    #[test]
+    fn a_connection_has_one_spelling_and_guesses_no_forge() {
+        for url in [" https://GitHub.com/a/b/", "https://github.com:443/a/b.git", "git@github.com:a/b.git"] {
+            let Connection { forge, url, .. } = read(url, None).unwrap();
+            assert_eq!((forge, url.as_str()), (ForgeKind::GitHub, "https://github.com/a/b.git"));
+        }
+        for url in ["https://canary@github.com/a/b", "https://github.com/a/b?canary", "https://github.com/a", "canary"]
+        {
+            let fault = read(url, None).unwrap_err();
+            assert!(fault.starts_with("url: ") && !fault.contains("canary"), "{fault}");
+        }
+        let old =
+            Connection { forge: ForgeKind::GitLab, url: "https://git.example/a/b.git".into(), ..Connection::default() };
+        assert_eq!(read("https://git.example/c/d", Some(&old)).unwrap().forge, ForgeKind::GitLab);
+        assert!(read("https://other.example/a/b", Some(&old)).unwrap_err().starts_with("forge: "));
+    }
+
+    #[test]
+    fn a_connection_without_a_deploy_leaves_the_source_and_stops_following() {
+        let (mut app, connection) = (App::default(), read("https://github.com/a/b", None).unwrap());
+        let mut link = Link { connection, previews: None, deploys: true, may_manage: true, config: None };
+        link.apply(&mut app).unwrap();
+        assert!(connection::follows(&app) && app.spec.review.is_none());
+        let source = app.spec.source.clone();
+        link.deploys = false;
+        link.apply(&mut app).unwrap();
+        assert!(!connection::follows(&app) && app.spec.source == source);
+    }
+}

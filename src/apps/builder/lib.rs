@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `args`, `run` | the command lines; fetch → choose → build → report |
 //! | `download`, `unpack`, `git`, `lfs`, `tree` | the source, and paths that stay inside it |
+//! | `packs`, `pushed` | a source that came by `git push`; its files |
 //! | `declared` | how open its `shpyrd.yaml` lets the app be |
 //! | `choose`, `buildpacks` | the strategy; Dockerfiles that run buildpacks |
 //! | `push`, `user` | the build that pushes; a user for an image that names none |
@@ -25,8 +26,10 @@ mod farm;
 mod git;
 mod lfs;
 mod log;
+mod packs;
 mod progress;
 mod push;
+mod pushed;
 mod report;
 mod run;
 mod source_file;
@@ -38,3 +41,4 @@ mod verdict;
 
 pub use args::{BuildArgs, InstallArgs};
 pub use awaited::AwaitArgs;
+pub use packs::Packs;

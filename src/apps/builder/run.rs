@@ -19,7 +19,7 @@ use crate::log::Log;
 use crate::push::push;
 use crate::report::{self, broken, failure};
 use crate::tree::{self, Tree};
-use crate::{BuildArgs, buildpacks, declared, git, lfs, source_file, unpack, user};
+use crate::{BuildArgs, buildpacks, declared, git, lfs, pushed, source_file, unpack, user};
 
 /// Builds, and writes the report whatever came of it.
 pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
@@ -167,10 +167,19 @@ async fn archive(farm: &mut Farm<'_>, blob: &Blob, root: &Path) -> Result<(), Bu
         }
     }
     let unread = |error| broken("read the archive", &error);
-    let file = BufReader::new(std::fs::File::open(&path).map_err(unread)?);
-    let unpacking = tokio::task::spawn_blocking(move || unpack::unpack(file, &root, unpack::LARGEST));
+    let mut file = BufReader::new(std::fs::File::open(&path).map_err(unread)?);
+    let packs = pushed::packs(&mut file).map_err(unread)?;
+    let (repository, commit) = (pushed::Repository(farm.path("pushed.git")), blob.r#ref.clone().unwrap_or_default());
+    let unpacking = tokio::task::spawn_blocking(move || match packs {
+        Some(packs) => repository.unpack(file, &packs, &commit, &root, unpack::LARGEST),
+        None => match unpack::unpack(file, &root, unpack::LARGEST) {
+            Ok(size) => Ok(pushed::Unpacked { size, notes: Vec::new() }),
+            Err(error) => Err(tree::invalid(error.to_string())),
+        },
+    });
     let unpacked = farm.unless_stopped(unpacking).await?.map_err(|error| unread(error.into()))?;
-    let size = unpacked.map_err(|error| tree::invalid(error.to_string()))?;
+    let pushed::Unpacked { size, notes } = unpacked?;
+    notes.iter().for_each(|note| farm.log.say(note));
     farm.log.say(&format!("unpacked {} entries, {} bytes", size.entries, size.bytes));
     std::fs::remove_file(path).map_err(unread)
 }

@@ -43,8 +43,13 @@ pub(crate) enum Error {
 
 /// Unpacks into an empty folder, and returns how much it was.
 pub(crate) fn unpack(archive: impl Read, root: &Path, most: Size) -> Result<Size, Error> {
+    from_tar(MultiGzDecoder::new(archive), root, most)
+}
+
+/// The same for an archive that is not compressed.
+pub(crate) fn from_tar(archive: impl Read, root: &Path, most: Size) -> Result<Size, Error> {
     let allowance = Allowance::new(LONGEST_HEADER);
-    let mut archive = tar::Archive::new(allowance.meter(MultiGzDecoder::new(archive)));
+    let mut archive = tar::Archive::new(allowance.meter(archive));
     let mut writer = Writer { root, most, size: Size { bytes: 0, entries: 0 } };
     for entry in archive.entries().map_err(Error::Read)? {
         let mut entry = entry.map_err(Error::Read)?;

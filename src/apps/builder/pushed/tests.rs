@@ -1,0 +1,127 @@
+//! Packs as the real Git makes them.
+
+use std::os::unix::fs::MetadataExt as _;
+
+use tempfile::TempDir;
+
+use super::*;
+use crate::unpack::LARGEST;
+
+/// A developer's repository.
+struct Work(TempDir);
+
+impl Work {
+    fn new(format: &str) -> Self {
+        let work = Self(tempfile::tempdir().unwrap());
+        work.shell(&format!("git init -q --object-format={format}"));
+        work
+    }
+
+    fn shell(&self, script: &str) -> Vec<u8> {
+        let mut command = Command::new("sh");
+        command.args(["-ec", script]).current_dir(&self.0).env("GIT_CONFIG_GLOBAL", "/dev/null");
+        for who in ["AUTHOR", "COMMITTER"] {
+            command.env(format!("GIT_{who}_NAME"), "a").env(format!("GIT_{who}_EMAIL"), "a@example.org");
+        }
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+        output.stdout
+    }
+
+    fn line(&self, script: &str) -> String {
+        String::from_utf8(self.shell(script)).unwrap().trim().into()
+    }
+
+    fn commit(&self, script: &str) -> String {
+        self.line(&format!("{script}; git add .; git commit -qm 'the subject'; git rev-parse HEAD"))
+    }
+
+    /// As a push makes it.
+    fn pack(&self, revisions: &str) -> Vec<u8> {
+        self.shell(&format!("printf '%s\\n' {revisions} | git pack-objects -q --revs --thin --stdout"))
+    }
+}
+
+fn unpacked(all: &[Vec<u8>], commit: &str, most: Size) -> (TempDir, Result<Vec<String>, String>) {
+    let earlier = all[..all.len() - 1].iter().map(|pack| pack.len() as u64).collect();
+    let source = [Packs { is_shallow: false, earlier }.line().into_bytes(), all.concat()].concat();
+    let (mut source, root, work) = (source.as_slice(), tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let packs = packs(&mut source).unwrap().unwrap();
+    let done = Repository(work.path().join("git")).unpack(source, &packs, commit, root.path(), most);
+    (root, done.map(|done| done.notes).map_err(|failure| format!("{}: {}", failure.reason, failure.cause)))
+}
+
+fn text(root: &TempDir, name: &str) -> String {
+    std::fs::read_to_string(root.path().join(name)).unwrap()
+}
+
+#[test]
+fn a_commit_is_unpacked_as_a_checkout_has_it() {
+    for format in ["sha1", "sha256"] {
+        let work = Work::new(format);
+        let commit = work.commit(
+            "mkdir bin; echo '$Format:%H$' >bin/run; chmod 700 bin/run; ln -s bin/run link; echo a >a.bat; \
+             printf 'bin export-ignore\\nbin/run export-subst\\n*.bat eol=crlf\\n' >.gitattributes",
+        );
+        let (root, notes) = unpacked(&[work.pack("HEAD")], &commit, LARGEST);
+        assert_eq!(notes.unwrap(), [format!("commit {commit}: the subject")]);
+        assert_eq!([text(&root, "link"), text(&root, "a.bat")], ["$Format:%H$\n", "a\r\n"]);
+        let mode = |name| root.path().join(name).metadata().unwrap().mode() & 0o7777;
+        assert_eq!(["bin", "bin/run", "a.bat"].map(mode), [0o755, 0o755, 0o644]);
+        assert!(root.path().join("link").is_symlink());
+        assert_eq!(root.path().read_dir().unwrap().count(), 4);
+    }
+}
+
+#[test]
+fn a_later_pack_builds_on_the_earlier_ones() {
+    let work = Work::new("sha1");
+    let (first, second) = (work.commit("seq 5000 >numbers; echo same >same"), work.commit("echo more >>numbers"));
+    let all = [work.pack(&first), work.pack(&format!("{second} ^{first}")), work.pack("HEAD ^HEAD")];
+    assert!(all[1].len() < 1000, "the second is not thin");
+    for (commit, end) in [(&second, "5000\nmore\n"), (&first, "5000\n")] {
+        let (root, notes) = unpacked(&all, commit, LARGEST);
+        notes.unwrap();
+        assert!(text(&root, "numbers").ends_with(end) && text(&root, "same") == "same\n");
+    }
+}
+
+#[test]
+fn a_shallow_clone_is_enough_and_what_a_push_cannot_bring_is_named() {
+    let work = Work::new("sha1");
+    let first = work.commit("echo a >a");
+    let commit = work.commit(&format!(
+        "echo 'version https://git-lfs.github.com/spec/v1' >big; touch .gitmodules; mkdir lib; \
+         git update-index --add --cacheinfo 160000,{first},lib"
+    ));
+    work.shell("git rev-parse HEAD >.git/shallow");
+    let (root, notes) = unpacked(&[work.pack("HEAD")], &commit, LARGEST);
+    let notes = notes.unwrap();
+    assert!(notes[1].contains("no submodules") && notes[2].contains("\"big\" is a Git LFS pointer"), "{notes:?}");
+    assert!(text(&root, "a") == "a\n" && root.path().join("lib").is_dir());
+}
+
+#[test]
+fn what_is_no_whole_commit_within_the_limits_is_refused() {
+    let work = Work::new("sha1");
+    let (first, commit) = (work.commit("seq 50000 >numbers"), work.commit("echo b >b"));
+    let (tag, whole) = (work.line("git tag -am v1 v1; git rev-parse v1"), work.pack("v1"));
+    let (absent, small) = ("1".repeat(40), Size { bytes: 1000, entries: 10 });
+    for (pack, commit, most, want) in [
+        (whole[..whole.len() / 2].to_vec(), commit.as_str(), LARGEST, "damaged on its way"),
+        (work.pack(&format!("HEAD ^{first}")), commit.as_str(), LARGEST, "git fsck"),
+        (whole.clone(), absent.as_str(), LARGEST, "lacks its commit"),
+        (whole.clone(), tag.as_str(), LARGEST, "a tag was pushed"),
+        (whole.clone(), "--help", LARGEST, "want the whole hash"),
+        (whole.clone(), commit.as_str(), small, "more than 1000 bytes"),
+    ] {
+        let said = unpacked(&[pack], commit, most).1.unwrap_err();
+        assert!(said.starts_with("InvalidSource: ") && said.contains(want), "want {want}: {said}");
+    }
+}
+
+#[test]
+fn nothing_is_taken_of_an_archive() {
+    let mut source = &b"\x1f\x8b\n"[..];
+    assert_eq!((packs(&mut source).unwrap(), source.len()), (None, 3));
+}

@@ -1,6 +1,7 @@
 //! The source store: archives by project and hash, in `DATA/sources/ID/SHA256`.
 //!
-//! In: `PUT`, `GET` and `HEAD /sources/ID/SHA256`. Out: archives, and refusals as plain text. IO: the volume.
+//! In: `PUT`, `GET` and `HEAD /sources/ID/SHA256`, and `PUT /sources/ID` from a sender who does not know the hash.
+//! Out: archives, the hash of an upload, and refusals as plain text. IO: the volume.
 #![expect(clippy::disallowed_methods, reason = "shell: an archive's time is its age for the collection")]
 
 use std::io::{self, ErrorKind};
@@ -13,7 +14,7 @@ use axum::body::{Body, BodyDataStream, HttpBody as _};
 use axum::extract::{self, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{get, put};
 use bko_apps_core::project::User;
 use futures::StreamExt as _;
 use sha2::{Digest as _, Sha256};
@@ -53,7 +54,8 @@ pub(crate) fn routes(data: &Path, key: Arc<[u8]>) -> Result<Router, Error> {
     for entry in std::fs::read_dir(&store.uploads).map_err(Error::file("read", &store.uploads))? {
         entry.and_then(|entry| std::fs::remove_file(entry.path())).map_err(Error::file("empty", &store.uploads))?;
     }
-    Ok(Router::new().route("/sources/{id}/{sha256}", get(download).put(upload)).with_state(Arc::new(store)))
+    let routes = Router::new().route("/sources/{id}/{sha256}", get(download).put(upload));
+    Ok(routes.route("/sources/{id}", put(add)).with_state(Arc::new(store)))
 }
 
 /// Whether it is a project's id.
@@ -68,8 +70,8 @@ pub(crate) fn is_hash(text: &str) -> bool {
 
 impl Store {
     /// The project's folder, if the names are well-formed and the caller owns it.
-    fn folder(&self, headers: &HeaderMap, id: &str, sha256: &str) -> Result<PathBuf, Refusal> {
-        if !is_id(id) || !is_hash(sha256) {
+    fn folder(&self, headers: &HeaderMap, id: &str, sha256: Option<&str>) -> Result<PathBuf, Refusal> {
+        if !is_id(id) || !sha256.is_none_or(is_hash) {
             let want = "want /sources/ID/SHA256, with a project's id and 64 digits of lower-case hex\n";
             return Err((StatusCode::BAD_REQUEST, want.into()));
         }
@@ -80,7 +82,8 @@ impl Store {
         Ok(self.archives.join(id))
     }
 
-    async fn receive(&self, body: &mut BodyDataStream, folder: &Path, sha256: &str) -> Result<(), Refusal> {
+    /// Returns the hash.
+    async fn receive(&self, body: &mut BodyDataStream, folder: &Path, sha256: Option<&str>) -> Result<String, Refusal> {
         // Dropping `temporary` removes the file, also when the connection drops this future.
         let (file, temporary) = tempfile::NamedTempFile::new_in(&self.uploads).map_err(disk)?.into_parts();
         let (mut file, mut hash, mut size) = (BufWriter::with_capacity(CHUNK, File::from_std(file)), Sha256::new(), 0);
@@ -93,29 +96,40 @@ impl Store {
             file.write_all(&chunk).await.map_err(disk)?;
         }
         let found = hex::encode(hash.finalize());
-        if found != sha256 {
+        if let Some(sha256) = sha256.filter(|sha256| *sha256 != found) {
             return Err((StatusCode::BAD_REQUEST, format!("the archive's SHA-256 is {found}, not {sha256}\n")));
         }
         file.flush().await.map_err(disk)?;
         file.get_ref().sync_all().await.map_err(disk)?;
         tokio::fs::create_dir_all(folder).await.map_err(disk)?;
-        temporary.persist(folder.join(sha256)).map_err(|error| disk(error.error))?;
+        temporary.persist(folder.join(&found)).map_err(|error| disk(error.error))?;
         for folder in [folder, &self.archives] {
             File::open(folder).await.map_err(disk)?.sync_all().await.map_err(disk)?;
         }
-        Ok(())
+        Ok(found)
     }
 }
 
 async fn upload(State(store): State<Arc<Store>>, named: Named, headers: HeaderMap, body: Body) -> Response {
     let (id, sha256) = &*named;
+    take(&store, id, Some(sha256), &headers, body).await
+}
+
+async fn add(State(store): State<Arc<Store>>, id: extract::Path<String>, headers: HeaderMap, body: Body) -> Response {
+    take(&store, &id, None, &headers, body).await
+}
+
+async fn take(store: &Store, id: &str, sha256: Option<&str>, headers: &HeaderMap, body: Body) -> Response {
     let (announced, mut body) = (body.size_hint().lower(), body.into_data_stream());
     let stored = async {
-        let folder = store.folder(&headers, id, sha256)?;
+        let folder = store.folder(headers, id, sha256)?;
         fits(announced)?;
         store.receive(&mut body, &folder, sha256).await
     };
-    let Err(refusal) = stored.await else { return StatusCode::CREATED.into_response() };
+    let refusal = match stored.await {
+        Ok(found) => return (StatusCode::CREATED, found).into_response(),
+        Err(refusal) => refusal,
+    };
     // A client that is still sending would see a broken pipe instead of the reason.
     let patience = if refusal.0.is_server_error() { SILENCE } else { Duration::from_secs(2) };
     let _ = timeout(patience, async { while let Some(Ok(_)) = body.next().await {} }).await;
@@ -124,7 +138,7 @@ async fn upload(State(store): State<Arc<Store>>, named: Named, headers: HeaderMa
 
 async fn download(State(store): State<Arc<Store>>, named: Named, headers: HeaderMap) -> Result<Response, Refusal> {
     let (id, sha256) = &*named;
-    let path = store.folder(&headers, id, sha256)?.join(sha256);
+    let path = store.folder(&headers, id, Some(sha256))?.join(sha256);
     let absent = || (StatusCode::NOT_FOUND, "there is no such archive; deploy again to upload it\n".to_owned());
     let file = optional(File::open(path).await).map_err(disk)?.ok_or_else(absent)?.into_std().await;
     // Who finds an archive does not upload it, so it must outlast the next collection as a new one would.
@@ -163,7 +177,7 @@ mod tests {
         let ask = |id: &str, hash: &str| {
             let token = User::Push(id.into()).token(&store.key).parse().unwrap();
             let headers = HeaderMap::from_iter([("x-shpyrd-token".parse().unwrap(), token)]);
-            store.folder(&headers, id, hash).map_err(|(status, _)| status.as_u16())
+            store.folder(&headers, id, Some(hash)).map_err(|(status, _)| status.as_u16())
         };
         let (id, hash) = ("a".repeat(25), "0".repeat(64));
         assert_eq!(ask(&id, &hash), Ok(Path::new("/s").join(&id)));

@@ -1,15 +1,10 @@
 //! Sources, and what leads to a release. A change is answered once it is written.
 
-use std::sync::{Arc, Mutex};
-
-use axum::Router;
 use axum::body::Body;
 use axum::http::Method;
-use axum::http::Request;
 use axum::http::header::CONTENT_LENGTH;
 use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
 use bko_apps_core::settings_file;
-use bko_runtime::lock;
 
 use super::{Events, change, read, waits};
 use crate::api::console::open;
@@ -18,6 +13,7 @@ use crate::api::wire::{
     StoredSource, Wait, check_sha256, check_text,
 };
 use crate::ops::hidden::{self, Listing};
+use crate::ops::store::streams::relayed;
 use crate::ops::store::{LARGEST_SOURCE, Sources};
 use crate::ops::{self, Checked, Context, Deploy, Order, Outcome, Settings, Submitted, because, usage};
 
@@ -179,35 +175,4 @@ async fn upload(call: Call, body: Body) -> Outcome<StoredSource> {
     let sources = sources(&open(&call, drop).await?).await?;
     sources.put(sha256, bytes, relayed(body).await?).await?;
     Ok(StoredSource { sha256: sha256.into(), stored: true })
-}
-
-/// The same bytes for the API server, read as they are sent.
-///
-/// The Kubernetes client makes a streamed `Body` only of an answer. So a service in this process answers with them.
-async fn relayed(body: Body) -> Outcome<kube::client::Body> {
-    let body = Arc::new(Mutex::new(body));
-    let answer = move || std::future::ready(std::mem::take::<Body>(&mut lock(&body)));
-    let client = kube::Client::new(Router::<()>::new().fallback(answer), "");
-    Ok(client.send(Request::new(kube::client::Body::empty())).await?.into_body())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io;
-
-    use futures::channel::mpsc;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn an_upload_is_passed_on_as_it_comes_and_so_is_its_cut() {
-        for (last, want) in [(Ok("after"), Some("before after")), (Err(io::Error::other("cut")), None)] {
-            let (sender, chunks) = mpsc::unbounded();
-            sender.unbounded_send(Ok("before ")).unwrap();
-            let body = relayed(Body::from_stream(chunks)).await.unwrap();
-            sender.unbounded_send(last).unwrap();
-            drop(sender);
-            assert_eq!(body.collect_bytes().await.ok().as_deref(), want.map(str::as_bytes));
-        }
-    }
 }

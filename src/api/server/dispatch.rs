@@ -106,7 +106,9 @@ impl Dispatcher {
                 Err(problem)
             }
         };
-        let reason = outcome.as_ref().err().map(|problem| problem.reason);
+        // Git must be told of a refusal by a success, which then carries the reason.
+        let carried = outcome.as_ref().ok().and_then(|response| response.extensions().get::<Reason>().copied());
+        let reason = outcome.as_ref().err().map(|problem| problem.reason).or(carried);
         if reason == Some(Reason::Failed) {
             // The words of a failure may quote what was sent.
             tracing::warn!(operation = route.id, project = event.project, "a request has failed");
@@ -146,13 +148,14 @@ impl Dispatcher {
             AuditEvent { actor: event.actor, credential: event.credential, .. } = trail::by(&caller);
             caller
         };
+        let caller = self.console.within(caller, rules::project(&parameters)?);
         projects::authorise(&self.console.settings.creators, &endpoint.route, &caller, rules::project(&parameters)?)?;
         let absent = || Problem::new(Reason::NotFound, format!("the family \"{family}\" is not installed"));
         let state = state.clone().ok_or_else(absent)?;
         bodies::check_length(endpoint, length)?;
         let room = match (endpoint.request, endpoint.response) {
             (Content::Socket(_), _) => Some(&self.sockets),
-            (Content::Bytes, _) => Some(&self.uploads),
+            (Content::Bytes, _) if need != Need::Nothing => Some(&self.uploads),
             (_, Content::Lines(_) | Content::File(_)) => Some(&self.streams),
             _ => rules::is_change(&endpoint.route).then_some(&self.changes),
         };
@@ -164,6 +167,11 @@ impl Dispatcher {
         let project = call.parameters.get("project").cloned();
         let body = bodies::bounded(endpoint, body).await?;
         if matches!(endpoint.response, Content::Lines(_) | Content::File(_)) {
+            // An upload gives its place back when its stream begins.
+            let (_upload, place) = match endpoint.request {
+                Content::Bytes => (place, Some(self.streams.take(rules::occupant(&call.caller))?)),
+                _ => (None, place),
+            };
             let mut cut = Box::pin(self.cut(endpoint.route.need, project, call.headers.clone(), place));
             return tokio::select! {
                 response = (endpoint.handler)(call, body) => Ok(bodies::until(response?, cut)),
@@ -224,6 +232,7 @@ impl Dispatcher {
                 let Ok(Some(caller)) = timeout(RECHECK_TIMEOUT, console.callers.again(&headers)).await else {
                     return Problem::new(Reason::Unauthenticated, "the credential can no longer be confirmed");
                 };
+                let caller = console.within(caller, project.as_deref());
                 if let Err(problem) = authorise(need, &caller, project.as_deref()) {
                     return problem;
                 }

@@ -11,7 +11,7 @@ mod tokens;
 use bko_api::{Endpoint, Part};
 use serde_json::Value;
 
-use crate::{openapi, sign_in};
+use crate::{git, openapi, sign_in};
 
 /// Stands where the other endpoints have their family.
 pub(crate) const OWN: &str = "console";
@@ -39,5 +39,7 @@ pub fn routes(parts: &[Part]) -> Vec<(&'static str, bko_api::Route)> {
 
 /// The OpenAPI document of a console with these parts.
 pub fn document(parts: &[Part]) -> Value {
-    openapi::document(all(parts).iter().map(|(family, endpoint)| (*family, endpoint)))
+    let mut all = all(parts);
+    all.retain(|(_, endpoint)| !git::is_path(endpoint.route.path));
+    openapi::document(all.iter().map(|(family, endpoint)| (*family, endpoint)))
 }

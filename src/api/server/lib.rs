@@ -9,6 +9,7 @@
 //! | `router`, `dispatch`, `rules` | the paths; the way of one request; its decisions |
 //! | `credential`, `callers`, `admin_token` | what a request shows, and who that is |
 //! | `admin_session`, `spent` | the admin token in a browser, and what of that is used up |
+//! | `git` | what Git needs beside that: a password, and refusals as text |
 //! | `limits`, `bodies` | how much a caller may have |
 //! | `endpoints`, `openapi` | the console's own endpoints, and the document of all |
 //! | `dashboard` | the pages below `/ui`, over those endpoints |
@@ -26,6 +27,7 @@ mod credential;
 mod dashboard;
 mod dispatch;
 mod endpoints;
+mod git;
 mod import;
 mod limits;
 mod metrics;

@@ -17,10 +17,10 @@ use bko_base::network::Networks;
 use bko_runtime::http::Arrival;
 use futures::FutureExt as _;
 
-use crate::bodies;
 use crate::credential::Source;
 use crate::dispatch::{Dispatcher, Served, panicked};
 use crate::sign_in::oversize;
+use crate::{bodies, git};
 
 /// An answer keeps those that it has set itself.
 const HEADERS: [(HeaderName, &str); 5] = [
@@ -70,7 +70,9 @@ async fn choose(
     };
     let Ok(parameters) = parameters else { return refusal(&Problem::new(Reason::Invalid, "the path is no UTF-8")) };
     let parameters = parameters.iter().map(|(name, value)| (name.into(), value.into())).collect();
-    dispatcher.answer(Arc::clone(served), parameters, request).await
+    let (is_of_git, served) = (git::is_path(served.endpoint.route.path), Arc::clone(served));
+    let dispatch = move |parameters, request| dispatcher.answer(served, parameters, request);
+    if is_of_git { git::answer(parameters, request, dispatch).await } else { dispatch(parameters, request).await }
 }
 
 fn wrong_method() -> Response {

@@ -161,6 +161,22 @@ fn network_policies_follow_those_of_the_farm() {
     assert_eq!(spec("bko-apps-daemons")["podSelector"], spec("buildkit-operator-daemon-egress")["podSelector"]);
     let registry = &body(&rendered, "Deployment bko-apps/registry")["spec"]["template"]["metadata"]["labels"];
     assert_eq!(spec("bko-apps-daemons")["egress"][0]["to"][0]["podSelector"]["matchLabels"], *registry);
+    let (previews, daemons) = (spec("bko-apps-previews"), spec("bko-apps-daemons"));
+    assert_eq!(
+        previews["podSelector"]["matchLabels"],
+        json!({"buildkit-operator.socialgouv.github.io/preview": "true"})
+    );
+    assert_eq!((&previews["ingress"], &previews["egress"]), (&daemons["ingress"], &json!([daemons["egress"][0]])));
+}
+
+#[test]
+fn the_farm_lets_previews_build_in_forks_of_their_parents() {
+    let rendered = apps(&[]);
+    let file = rendered.objects.iter().find_map(|object| object.body["data"]["oidc.yaml"].as_str()).unwrap();
+    let file: Value = serde_json::from_str(file.split_once('\n').unwrap().1).unwrap();
+    let repo = "apps/{namespace}/{serviceAccount}";
+    let rule = json!({"namespace": "app-*", "serviceAccount": "build-*", "repo": repo, "forks": true});
+    assert_eq!(file["providers"], json!([{"type": "kubernetes", "audience": "bko-route", "rules": [rule]}]));
 }
 
 #[test]

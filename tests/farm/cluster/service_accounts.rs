@@ -30,7 +30,7 @@ pub(crate) async fn an_account_builds_for_the_repository_of_its_rule(cluster: Ar
     let (ci, other) = (&names.system, &names.operator);
     let provider = json!({"type": "kubernetes", "audience": "farm", "rules": [
         {"namespace": ci, "serviceAccount": "review-*", "repo": "github.com/acme/shop", "untrusted": true},
-        {"namespace": ci, "serviceAccount": "*", "repo": "github.com/acme/{serviceAccount}"},
+        {"namespace": ci, "serviceAccount": "*", "repo": "github.com/acme/{serviceAccount}", "forks": true},
     ]});
     unsafe_settings_are_refused(&provider)?;
     let providers = json!([provider]).to_string();
@@ -48,7 +48,18 @@ pub(crate) async fn an_account_builds_for_the_repository_of_its_rule(cluster: Ar
         let (status, answer) = ask(token).await?;
         ensure!(status == 202 && answer["key"] == key.as_str(), "want {key}: {status} {answer}");
     }
+    let of_request = format!("{ci}-pr-7");
+    for name in [&of_request, &format!("{other}-pr-7")] {
+        let namespace = serde_json::from_value(json!({"metadata": {"name": name}}))?;
+        let all = Api::<k8s_openapi::api::core::v1::Namespace>::all(cluster.client());
+        all.create(&PostParams::default(), &namespace).await?;
+    }
+    let key = format!("fork7-{}", Project::new("github.com/acme/shop", "", "", "amd64", false)?.key());
+    let (status, answer) = ask(&token(&cluster, &of_request, "fork.shop", &["farm"]).await?).await?;
+    ensure!(status == 202 && answer["key"] == key.as_str(), "want {key}: {status} {answer}");
     for (what, token) in [
+        ("a request's account that is no fork", token(&cluster, &of_request, "shop", &["farm"]).await?),
+        ("a fork of another namespace", token(&cluster, &format!("{other}-pr-7"), "fork.shop", &["farm"]).await?),
         ("another namespace", token(&cluster, other, "shop", &["farm"]).await?),
         ("the API server's audience", token(&cluster, ci, "plain", &[]).await?),
         ("another audience", token(&cluster, ci, "vault", &["vault"]).await?),

@@ -28,6 +28,9 @@ use crate::validate::Valid;
 use crate::volume;
 pub use companion::{COMPANION, COMPANION_PORT, FEED_PORT};
 
+/// Label of the pod of a fork that builds for an app. No other fork may reach the registry of apps.
+const PREVIEW: &str = "buildkit-operator.socialgouv.github.io/preview";
+
 const RUNTIME_DIR: &str = "/run/user/1000";
 const SOCKET: &str = "unix:///run/user/1000/buildkit/buildkitd.sock";
 const CERTS_DIR: &str = "/certs";
@@ -67,6 +70,9 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
     let mut labels = labels(project);
     if project.key.is_fork() {
         labels.insert(UNTRUSTED.to_owned(), "true".to_owned());
+        if project.spec.repo.starts_with("apps/") {
+            labels.insert(PREVIEW.to_owned(), "true".to_owned());
+        }
     }
     let completed = base.with_mirror(settings).with_authority(&settings.own_registries, FARM_CA);
     let companion = settings.companion.as_deref();

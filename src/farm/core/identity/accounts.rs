@@ -1,5 +1,7 @@
 //! Maps Kubernetes service accounts to repositories. Pure; no IO.
 
+use std::num::NonZeroU32;
+
 use bko_base::dns;
 use bko_identity_core::TokenRefusal;
 use bko_identity_core::claims::Claims;
@@ -17,6 +19,8 @@ pub(super) struct RawRule {
     repo: String,
     #[serde(default)]
     untrusted: bool,
+    #[serde(default)]
+    forks: bool,
 }
 
 /// Which accounts build for which repository.
@@ -26,6 +30,8 @@ pub(super) struct Rule {
     service_account: Pattern,
     repo: String,
     untrusted: bool,
+    /// Whether the account `fork.ACCOUNT` of `NAMESPACE-pr-N` builds pull request N for each account that it matches.
+    forks: bool,
 }
 
 impl TryFrom<RawRule> for Rule {
@@ -48,6 +54,7 @@ impl TryFrom<RawRule> for Rule {
             service_account: pattern("serviceAccount", &raw.service_account)?,
             repo: raw.repo,
             untrusted: raw.untrusted,
+            forks: raw.forks,
         })
     }
 }
@@ -65,14 +72,24 @@ fn repo(template: &str, namespace: &str, account: &str) -> Option<Repo> {
     Repo::normalize(&text).ok().filter(|repo| repo.as_str() == text && !text.contains(['{', '}', '*']))
 }
 
-/// The repository of the first rule that matches, and whether its builds are untrusted.
-pub(super) fn identify(rules: &[Rule], claims: &Claims) -> Result<(Repo, bool), TokenRefusal> {
+/// The namespace and the account that this one would be a fork of, and its pull request.
+fn forked<'a>(namespace: &'a str, account: &'a str) -> Option<(&'a str, &'a str, Option<NonZeroU32>)> {
+    let (namespace, number) = namespace.rsplit_once("-pr-").filter(|(_, number)| !number.starts_with('0'))?;
+    Some((namespace, account.strip_prefix("fork.")?, Some(number.parse().ok()?)))
+}
+
+/// The repository of the first rule that matches, whether its builds are untrusted, and their pull request.
+pub(super) fn identify(rules: &[Rule], claims: &Claims) -> Result<(Repo, bool, Option<NonZeroU32>), TokenRefusal> {
     let names = claims.need_text("sub")?.strip_prefix("system:serviceaccount:").and_then(|rest| rest.split_once(':'));
     let names = names.filter(|(namespace, account)| dns::is_name(namespace) && dns::is_name(account));
     let (namespace, account) = names.ok_or_else(|| TokenRefusal::Claim("sub names no service account".to_owned()))?;
     let refuse = |why: &str| TokenRefusal::Claim(format!("sub names the service account {namespace}/{account}, {why}"));
-    let rule = rules.iter().find(|rule| rule.namespace.matches(namespace) && rule.service_account.matches(account));
-    let rule = rule.ok_or_else(|| refuse("which no rule of its provider matches"))?;
+    let found = rules.iter().find_map(|rule| {
+        let mut readings =
+            forked(namespace, account).filter(|_| rule.forks).into_iter().chain([(namespace, account, None)]);
+        Some((rule, readings.find(|it| rule.namespace.matches(it.0) && rule.service_account.matches(it.1))?))
+    });
+    let (rule, (namespace, account, request)) = found.ok_or_else(|| refuse("which no rule of its provider matches"))?;
     let repo = repo(&rule.repo, namespace, account).ok_or_else(|| refuse("whose name makes no repository"))?;
-    Ok((repo, rule.untrusted))
+    Ok((repo, rule.untrusted || request.is_some(), request))
 }

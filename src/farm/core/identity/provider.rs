@@ -241,16 +241,16 @@ impl Provider {
         claims: &Claims,
         trusted_events: &BTreeSet<String>,
     ) -> Result<Verified, TokenRefusal> {
-        let (repo, untrusted) = match self.kind {
+        let (repo, untrusted, pull_request) = match self.kind {
             Kind::Kubernetes => accounts::identify(&self.rules, claims)?,
-            _ => (self.repo(claims)?, self.untrusted(claims, trusted_events)),
+            _ => (self.repo(claims)?, self.untrusted(claims, trusted_events), self.pull_request(claims)),
         };
         Ok(Verified {
             provider: self.name.clone(),
             subject: claims.text("sub").unwrap_or_default().chars().filter(|c| !c.is_control()).take(256).collect(),
             repo,
             untrusted,
-            pull_request: self.pull_request(claims),
+            pull_request,
             ids: self.ids(claims)?,
         })
     }

@@ -1,0 +1,78 @@
+//! Where a preview builds: in a fork of the farm, a disposable daemon that writes to no other cache. Pure.
+//!
+//! The farm takes the account `fork.ACCOUNT` of `NAMESPACE-pr-N` for an untrusted build of that account in `NAMESPACE`,
+//! and begins its daemon with a clone of that project's last snapshot. Any other preview begins with an empty cache.
+
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::EnvVar;
+use serde_json::{Value, json};
+
+use crate::api::{App, label};
+use crate::{preview, project};
+
+/// On the App of a preview: the id of the project whose cache it may read. Without the account it opens nothing.
+pub const CACHE_OF: &str = "shpyrd.io/cache-of";
+
+fn account(id: &str) -> String {
+    format!("fork.{}", project::build_account(id))
+}
+
+/// The value of [`CACHE_OF`] for a preview, and the ServiceAccount for its namespace. None if the preview's name is
+/// shortened, since the farm then cannot tell its parent.
+pub fn lend(parent: &App, preview: &str) -> Option<(String, Value)> {
+    preview.strip_prefix(parent.metadata.name.as_deref()?)?.strip_prefix("-pr-")?.parse::<u32>().ok()?;
+    let id = project::id(parent);
+    let account = json!({
+        "apiVersion": "v1", "kind": "ServiceAccount", "automountServiceAccountToken": false,
+        "metadata": {"name": account(&id), "namespace": project::namespace(preview), "labels": {label::APP: preview}},
+    });
+    Some((id, account))
+}
+
+/// The Job of a build, which for a preview is an untrusted one.
+pub fn confine(mut job: Job, app: &App) -> Job {
+    let is_preview = preview::parent(&app.metadata).is_some();
+    let Some(pod) = job.spec.as_mut().and_then(|spec| spec.template.spec.as_mut()).filter(|_| is_preview) else {
+        return job;
+    };
+    if let Some(id) = app.metadata.annotations.as_ref().and_then(|all| all.get(CACHE_OF)) {
+        pod.service_account_name = Some(account(id));
+    }
+    let untrusted = EnvVar { name: "BUILDKIT_OPERATOR_UNTRUSTED".into(), value: Some("true".into()), value_from: None };
+    for container in &mut pod.containers {
+        container.env.get_or_insert_default().push(untrusted.clone());
+    }
+    job
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn app(metadata: Value) -> App {
+        serde_json::from_value(json!({"metadata": metadata, "spec": {}})).unwrap()
+    }
+
+    /// The account of its pod, and its variables.
+    fn confined(metadata: Value) -> (Value, Value) {
+        let pod = json!({"serviceAccountName": "build-own", "containers": [{"name": "build"}]});
+        let job = serde_json::from_value(json!({"spec": {"template": {"spec": pod}}})).unwrap();
+        let pod = json!(confine(job, &app(metadata)))["spec"]["template"]["spec"].take();
+        (pod["serviceAccountName"].clone(), pod["containers"][0]["env"].clone())
+    }
+
+    #[test]
+    fn a_preview_builds_untrusted_and_with_the_parents_cache_only_if_that_is_lent() {
+        let parent = app(json!({"name": "shop", "namespace": "app-shop", "uid": "1"}));
+        let (id, account) = lend(&parent, "shop-pr-7").unwrap();
+        assert_eq!(account["metadata"]["name"], format!("fork.build-{}", project::id(&parent)));
+        assert_eq!(account["metadata"]["namespace"], "app-shop-pr-7");
+        let (labels, annotations) = (json!({preview::PARENT: "shop"}), json!({CACHE_OF: id}));
+        let untrusted = json!([{"name": "BUILDKIT_OPERATOR_UNTRUSTED", "value": "true"}]);
+        let lent = confined(json!({"labels": labels, "annotations": annotations}));
+        assert_eq!(lent, (account["metadata"]["name"].clone(), untrusted.clone()));
+        assert_eq!(confined(json!({"labels": labels})), (json!("build-own"), untrusted));
+        assert_eq!(confined(json!({"annotations": annotations})), (json!("build-own"), Value::Null));
+        assert!(lend(&parent, "sho-1a2b-pr-7").is_none() && lend(&parent, "shop-pr-x-pr-7").is_none());
+    }
+}

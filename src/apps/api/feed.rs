@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use bko_api::{Call, problem};
-use futures::{FutureExt as _, StreamExt as _, stream};
+use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use k8s_openapi::jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -63,10 +63,32 @@ impl Feed {
         drop(items.wait_for(|items| is_so(items.len())).await);
     }
 
-    fn pop(&self) -> Option<Item> {
+    /// None after the longest silence.
+    async fn next(&self) -> Option<Item> {
+        let _ = timeout(KEEP_ALIVE, self.until(|waiting| waiting > 0)).await;
         let mut first = None;
         self.items.send_modify(|items| first = items.pop_front());
         first
+    }
+
+    /// A task of its own, since it shares a lock with other followers, who must not wait for this one's reader.
+    fn run(&self, work: impl Future<Output = Outcome> + Send + 'static) -> AbortOnDropHandle<()> {
+        let feed = self.clone();
+        AbortOnDropHandle::new(tokio::spawn(async move {
+            let ended = AssertUnwindSafe(work).catch_unwind().await.unwrap_or_else(|_| Err(failed("it has panicked")));
+            feed.push(ended.map_or_else(|failure| Item::Problem(problem(failure)), |()| Item::End {}));
+        }))
+    }
+
+    /// Runs `work`, which feeds this, for an answer in another format. The last item is its end or its problem.
+    pub(super) fn items(self, work: impl Future<Output = Outcome> + Send + 'static) -> impl Stream<Item = Item> + Send {
+        let task = self.run(work);
+        stream::unfold(Some((self, task)), |running| async move {
+            let (feed, task) = running?;
+            let item = feed.next().await.unwrap_or(Item::Alive {});
+            let is_last = matches!(item, Item::End {} | Item::Problem(_));
+            Some((item, (!is_last).then_some((feed, task))))
+        })
     }
 
     /// Runs `work`, which feeds this. If that fails within `patience` and before its first line, there is no stream.
@@ -76,20 +98,14 @@ impl Feed {
         work: impl Future<Output = Outcome> + Send + 'static,
         patience: Duration,
     ) -> Outcome<Response> {
-        let (began, feed) = (self.has_events.then(|| line(Some(&Item::Began(Timestamp::now())))), self.clone());
-        // A task of its own, since it shares a lock with other followers, who must not wait for this one's reader.
-        let task = AbortOnDropHandle::new(tokio::spawn(async move {
-            let ended = AssertUnwindSafe(work).catch_unwind().await.unwrap_or_else(|_| Err(failed("it has panicked")));
-            feed.push(ended.map_or_else(|failure| Item::Problem(problem(failure)), |()| Item::End {}));
-        }));
+        let (began, task) = (self.has_events.then(|| line(Some(&Item::Began(Timestamp::now())))), self.run(work));
         let _ = timeout(patience, self.until(|waiting| waiting > 0)).await;
         if let Some(Item::Problem(problem)) = self.items.borrow().front() {
             return Err(problem.clone().into());
         }
         let lines = stream::unfold(Some((self, task)), |running| async move {
             let (feed, task) = running?;
-            let _ = timeout(KEEP_ALIVE, feed.until(|waiting| waiting > 0)).await;
-            let item = feed.pop().or(feed.has_events.then_some(Item::Alive {}));
+            let item = feed.next().await.or(feed.has_events.then_some(Item::Alive {}));
             match item {
                 Some(Item::End {}) if !feed.has_events => None,
                 Some(Item::Problem(problem)) if feed.is_in_process => Some((Err(problem), None)),

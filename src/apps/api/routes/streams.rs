@@ -52,7 +52,7 @@ fn stream<F: Future<Output = Outcome<Response>> + Send + 'static>(route: Route, 
 }
 
 /// The project, with its events going into the feed.
-async fn feeding(call: &Call, feed: &Feed) -> Outcome<Context> {
+pub(super) async fn feeding(call: &Call, feed: &Feed) -> Outcome<Context> {
     let (sink, feed) = (feed.clone(), feed.clone());
     let room = move || {
         let feed = feed.clone();

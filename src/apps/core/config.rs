@@ -88,8 +88,13 @@ pub struct Config {
     pub closed_networks: Vec<String>,
     /// The addresses of the cluster's servers, which pods reach only at the ports of the edge.
     pub server_addresses: Vec<String>,
-    /// Private networks in which the console may try the credentials of Git servers and registries.
+    /// Private networks in which the console may try the credentials of Git servers and registries, and in which forges
+    /// may be.
     pub credential_networks: Vec<String>,
+    /// The address at which people reach the console; empty for the one behind the edge, or for none.
+    pub console_url: String,
+    /// The most previews that an app may ask for.
+    pub max_previews: u32,
     /// How `web` is reached from outside.
     pub routing: Routing,
     /// The ports of the pods in `routing.namespaces` that apps may dial, where the edge does not route.
@@ -240,6 +245,8 @@ impl Default for Config {
             closed_networks: Vec::new(),
             server_addresses: Vec::new(),
             credential_networks: Vec::new(),
+            console_url: String::new(),
+            max_previews: 20,
             routing: Routing::default(),
             routing_ports: Vec::new(),
             edge: Edge::default(),

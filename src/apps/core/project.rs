@@ -206,7 +206,7 @@ pub const CLUSTER: &[Rule] = role![
     ("", "resourcequotas", WATCH),
     ("", "limitranges", WATCH),
     ("", "nodes", WATCH),
-    ("", "namespaces", &["get"]),
+    ("", "namespaces", &["get", "list"]),
     ("", "events", &["list"]),
     ("policy", "poddisruptionbudgets", WATCH),
     ("autoscaling", "horizontalpodautoscalers", WATCH),

@@ -107,8 +107,9 @@ fn short_label(text: &str, longest: usize, what: &str) -> Result<(), String> {
 /// # Errors
 /// The first problem.
 pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
-    if spec.review.as_ref().is_some_and(|review| review.enabled) {
-        return Err(Problem::new("Unsupported", "review is not supported yet: remove it"));
+    if spec.connection.is_none() && spec.review.as_ref().is_some_and(|review| review.enabled) {
+        let message = "review needs a connected repository: remove it, or run `bko-install app connect URL --previews`";
+        return Err(Problem::new("Unsupported", message));
     }
     bindings::check(&spec.bindings).or_else(|fault| invalid(format!("bindings: {fault}")))?;
     edge::check(spec, config)?;
@@ -123,6 +124,10 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     let mut arguments = spec.build.env.iter().filter(|one| !RESERVED.contains(&one.name.as_str()));
     arguments.try_for_each(|one| build_variable(&one.name)).map_err(|fault| wrong("build.env", fault))?;
     spec.source.iter().try_for_each(source)?;
+    spec.connection
+        .iter()
+        .try_for_each(crate::connection::check)
+        .or_else(|fault| invalid(format!("connection.{fault}")))?;
     build(spec)?;
     reach(spec, config)?;
     let deadline = quantity::seconds(spec.rollout.deadline.as_ref(), DEADLINE_SECONDS);
@@ -241,6 +246,7 @@ mod tests {
             (json!({"build": {"env": [{"name": "A", "value": "x".repeat(125_000)}]}}), "InvalidSpec: build.env: want"),
             (json!({"rollout": {"watch": "10m"}}), "InvalidSpec: rollout.watch: want less"),
             (json!({"access": "authenticated"}), "Unsupported: access"),
+            (json!({"review": {"enabled": true}}), "Unsupported: review needs a connected repository"),
             (json!({"source": {"subPath": "a/../.."}}), "InvalidSpec: source.subPath"),
             (json!({"processes": {"web": {"size": "smal"}}}), "UnknownSize: processes.web.size: there is no size"),
             (json!({"processes": {"web": {"resources": {"limits": {"memory": 512}}}}}), "InvalidSpec: processes.web"),

@@ -14,7 +14,7 @@ use super::{Question, Unavailable, Write, environment, images, quota, rollout, s
 use crate::api::{Build, BuildFailure, BuildPhase, BuildStatus, Image, Strategy};
 use crate::job::{CONTAINER, REPORT_PIECES, Report};
 use crate::validate::Problem;
-use crate::{image, project, render};
+use crate::{fork, image, project, render};
 
 /// How long after its timeout a build ends whatever its Job does, in seconds.
 const OVERTIME: i64 = 120;
@@ -161,7 +161,7 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
         return Ok(fail(status, late("")));
     }
     let Some(job) = job else {
-        pass.write(Write::create(&render::build_job(build, &pass.id, pass.config)));
+        pass.write(Write::create(&fork::confine(render::build_job(build, &pass.id, pass.config), pass.app)));
         return Ok((build.phase(), String::new()));
     };
     let pods = job::pods(job, pass.pods()?);

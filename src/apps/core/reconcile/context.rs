@@ -13,6 +13,7 @@ use sha2::{Digest as _, Sha256};
 use super::{Observed, Plan, Question, Settings, Write};
 use crate::api::{App, AppPhase, AppStatus, Build, Release};
 use crate::config::Config;
+use crate::preview::Terms;
 use crate::quantity::seconds;
 use crate::validate::Problem;
 use crate::{project, render};
@@ -75,6 +76,8 @@ pub(super) struct Pass<'a> {
     pub(super) is_asleep: bool,
     /// Whether requests wait for its first instance after a sleep.
     pub(super) is_waking: bool,
+    /// What the App is held to, if it is a preview.
+    pub(super) preview: Option<Terms>,
 }
 
 pub(super) fn owns(owner: &ObjectMeta, object: &ObjectMeta) -> bool {
@@ -120,6 +123,7 @@ impl<'a> Pass<'a> {
             plan: Plan::default(),
             is_asleep: false,
             is_waking: false,
+            preview: Terms::of(app),
         }
     }
 

@@ -40,8 +40,9 @@ pub(super) fn with_timeouts(pass: &Pass<'_>, mut all: BTreeMap<String, Process>)
 }
 
 /// Whether a CronJob must be suspended. It knows only the runs that it has started, and would start one beside another.
+/// A preview has only the runs that somebody asks for.
 pub(super) fn is_held(pass: &Pass<'_>, process: &str) -> bool {
-    request(pass, process).is_some() || runs::under_way(pass, process).any(runs::is_manual)
+    pass.preview.is_some() || request(pass, process).is_some() || runs::under_way(pass, process).any(runs::is_manual)
 }
 
 /// The name of the run that somebody asks for.
@@ -85,7 +86,9 @@ fn observe(pass: &mut Pass<'_>, name: &str, live: &Value) -> Step<ScheduleStatus
     let since = old.since.clone().or(Some(Time(pass.now)));
     let mut status = ScheduleStatus { cron, time_zone, timeout, since, next_at, ..old };
     runs::observe(pass, name, &mut status)?;
-    if let Some(seconds) = skips::count(&mut status, live, pass.now) {
+    if pass.preview.is_none()
+        && let Some(seconds) = skips::count(&mut status, live, pass.now)
+    {
         pass.again(seconds);
     }
     Ok(status)

@@ -1,4 +1,4 @@
-//! The `shpyrd.yaml` that a build has read → the App. It is the only write of an App's spec by the controller, and
+//! The `shpyrd.yaml` that a build has read → the App. It is the only write of an App's spec by its own pass, and
 //! happens only where a deploy has asked for it.
 
 use bko_base::error;
@@ -9,7 +9,7 @@ use super::context::{Pass, State, Step, Stop, ask};
 use super::{Question, Write, environment};
 use crate::api::{App, AppPhase, Build, label};
 use crate::settings_file::source::{Following, SourceFile};
-use crate::{settings_file, switches, validate};
+use crate::{preview, settings_file, switches, validate};
 
 /// The folder in which a new build is to read the file, if it is to.
 pub(super) fn folder(pass: &Pass<'_>, is_automatic: bool) -> Option<String> {
@@ -49,6 +49,10 @@ fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_auto
         ..State::new(AppPhase::Failed, reason, problem.error)
     };
     let (mut app, present) = (pass.app.clone(), pass.app.spec.access.unwrap_or_default());
+    let is_preview = pass.preview.is_some();
+    if is_preview {
+        preview::confine(&mut file.settings, present);
+    }
     // A stricter access holds the image back by itself, until an admin has closed the app.
     let forbidden = file.settings.access.take_if(|_| !following.may_set_access);
     if let Some(wanted) = forbidden.filter(|wanted| !present.is_more_open_than(*wanted)) {
@@ -57,8 +61,11 @@ fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_auto
     let live = pass.release(pass.status.live_release).map(|live| &live.spec.bindings[..]);
     let config_vars = Vec::from_iter(environment::config_vars(pass).into_keys());
     let agreed = if is_automatic { &[][..] } else { &following.switch_to };
-    switches::check(&app, Some((&file.place, &file.settings.bindings)), live, &config_vars, agreed)
-        .map_err(|why| refusal("SwitchRefused", why))?;
+    // A preview has no data to lose, and no deployer who could agree.
+    if !is_preview {
+        switches::check(&app, Some((&file.place, &file.settings.bindings)), live, &config_vars, agreed)
+            .map_err(|why| refusal("SwitchRefused", why))?;
+    }
     settings_file::apply(&file.settings, &mut app);
     if let Some(source) = &mut app.spec.source {
         (source.sub_path, source.app_path) = (file.sub_path, file.app_path);

@@ -15,7 +15,7 @@ use super::context::{Pass, Step, ask, hash, label, owns};
 use super::{Question, Write};
 use crate::api::{self, AppPhase, Build, BuildPhase, BuildStatus, annotation};
 use crate::job::CONTAINER;
-use crate::{project, render, stores};
+use crate::{connection, credentials, project, render, stores};
 
 /// How long after its time a standby ends without a controller, in seconds.
 const OVERTIME: i64 = 120;
@@ -29,12 +29,15 @@ const RECHECK_AT_REST: i64 = 300;
 /// Until when a standby follows a build that ends now. Only the build of a person is likely to be followed soon, and
 /// only a pod that mounts none of the project's own Secrets cannot have old values of them.
 pub(super) fn earned(pass: &Pass<'_>, build: &Build, phase: BuildPhase) -> Option<Time> {
-    let (spec, seconds) = (&build.spec, pass.config.standby_seconds);
+    // An idle preview runs no pod.
+    let (spec, seconds) = (&build.spec, if pass.preview.is_some() { 0 } else { pass.config.standby_seconds });
     let has_login = spec.source.git.as_ref().is_some_and(|git| git.credentials_secret.is_some());
-    let is_plain = spec.settings.secrets.is_empty() && spec.pull_secret.is_none() && !has_login;
+    // The pushes to a connected branch are those of people, and the fingerprint has the version of its token.
+    let is_pushed = connection::follows(pass.app) && has_stored_login(build);
+    let is_plain = spec.settings.secrets.is_empty() && spec.pull_secret.is_none() && (is_pushed || !has_login);
     let is_done = build.phase() != BuildPhase::Queued && matches!(phase, BuildPhase::Succeeded | BuildPhase::Failed);
     let until = pass.now.checked_add(SignedDuration::from_secs(seconds.into())).ok();
-    until.filter(|_| seconds > 0 && is_done && is_plain && !spec.automatic).map(Time)
+    until.filter(|_| seconds > 0 && is_done && is_plain && (is_pushed || !spec.automatic)).map(Time)
 }
 
 /// Makes the standby once the App is at rest, and deletes it when no build can or may use it.
@@ -159,7 +162,13 @@ fn has_given_up(job: &Job, pods: &[&Pod]) -> bool {
 fn fingerprint(pass: &Pass<'_>, build: &Build) -> String {
     let template = render::standby_job(build, &pass.id, pass.config).spec.map(|spec| spec.template);
     let version = |name| pass.secret(name).map(|secret| &secret.metadata.resource_version);
-    hash(&json!([template, version(project::PUSH_SECRET), version(stores::SECRET)]))
+    let mut parts = vec![json!(template), json!(version(project::PUSH_SECRET)), json!(version(stores::SECRET))];
+    parts.extend(has_stored_login(build).then(|| json!(version(credentials::SECRET))));
+    hash(&json!(parts))
+}
+
+fn has_stored_login(build: &Build) -> bool {
+    build.spec.source.git.as_ref().and_then(|git| git.credentials_secret.as_deref()) == Some(credentials::SECRET)
 }
 
 /// The seconds that count against its deadline.

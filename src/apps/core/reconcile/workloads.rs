@@ -44,7 +44,9 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
     let over = quota::check(pass, &release.spec.processes).err();
     for (name, process) in release.spec.processes.iter().filter(|(name, _)| *name != RELEASE) {
         let metadata = render::labelled(pass.metadata(project::workload(pass.name, name)), label::PROCESS, name);
-        let dormancy = if name == WEB { of_web } else { Dormancy::default() };
+        // All processes of a preview sleep with `web`.
+        let of_others = Dormancy { is_down: of_web.is_down && pass.preview.is_some(), ..Dormancy::default() };
+        let dormancy = if name == WEB { of_web } else { of_others };
         let fenced = fenced(pass, &metadata, dormancy);
         if process.schedule.is_some() {
             objects.push(json!(render::cron_job(fenced, release, name, schedules::is_held(pass, name), pass.config)));

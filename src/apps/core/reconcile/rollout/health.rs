@@ -30,7 +30,7 @@ pub(super) fn judge<'a>(pass: &mut Pass<'a>, workloads: &[Value]) -> Step<Health
         let schedule = before.remove(name).and_then(|old| old.schedule).filter(|_| is_scheduled);
         let mut status = ProcessStatus { desired, ready, schedule, ..ProcessStatus::default() };
         let found = match live.filter(|live| workloads::is_current(live, wanted)) {
-            _ if name == WEB && pass.is_asleep => Health::Complete,
+            _ if pass.is_asleep && (name == WEB || pass.preview.is_some()) => Health::Complete,
             // A run that is started by name suspends its CronJob, which is no rollout.
             None if is_scheduled && live.is_some() && pass.status.rolling_since.is_none() => Health::Complete,
             None if live.is_none() || desired == 0 => starts(name),

@@ -37,7 +37,7 @@ impl Sleep {
     /// Those of the Ingress.
     pub(super) fn annotations(&self, pass: &Pass<'_>) -> BTreeMap<&'static str, String> {
         let all = [
-            (annotation::RESUMING, settings(pass).and_then(|it| it.resuming.clone()).filter(|how| how == "page")),
+            (annotation::RESUMING, settings(pass).and_then(|it| it.resuming).filter(|how| how == "page")),
             (annotation::SLEEP, self.state.map(|state| state.as_str().to_owned())),
             (annotation::SLEEP_NUMBER, self.state.map(|_| self.number.to_string())),
             (annotation::SLEEP_BASIS, matches!(self.state, Some(Drowsy | Asleep)).then(|| basis(pass))),
@@ -94,8 +94,11 @@ fn next(pass: &mut Pass<'_>, ingress: &Value, is_woken: bool) -> Step<Option<Sle
     })
 }
 
-fn settings<'a>(pass: &Pass<'a>) -> Option<&'a api::Sleep> {
-    pass.app.spec.processes.get(WEB)?.sleep.as_ref()
+/// A preview sleeps whatever its spec says.
+fn settings(pass: &Pass<'_>) -> Option<api::Sleep> {
+    let own = pass.app.spec.processes.get(WEB).and_then(|web| web.sleep.clone());
+    let Some(terms) = &pass.preview else { return own };
+    Some(api::Sleep { after: Some(terms.sleep_after.clone()), ..own.unwrap_or_default() })
 }
 
 fn is_release_lost(pass: &Pass<'_>) -> bool {
@@ -120,7 +123,7 @@ fn is_at_rest(pass: &Pass<'_>) -> bool {
 
 /// After how long without requests the app sleeps, if it may now.
 fn idle_time(pass: &Pass<'_>) -> Option<Duration> {
-    validate::sleep(settings(pass)?).ok().filter(|_| is_at_rest(pass) && !pass.app.spec.maintenance)
+    validate::sleep(&settings(pass)?).ok().filter(|_| is_at_rest(pass) && !pass.app.spec.maintenance)
 }
 
 /// An app whose instances are not well counts as busy. Sleep would hide what is wrong.

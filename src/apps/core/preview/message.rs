@@ -1,0 +1,85 @@
+//! What a pull request is told. Whoever can read the repository reads it, so it quotes neither a user nor a log.
+
+use bko_base::condition;
+
+use super::terms::Terms;
+use crate::api::{App, AppPhase, PreviewState, READY, RequestStatus};
+use crate::config::Config;
+use crate::connection::{self, Notice, Progress};
+
+/// The comment on a pull request, and the status of its newest commit.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Message {
+    /// The request.
+    pub number: u32,
+    /// In Markdown.
+    pub comment: String,
+    /// There is none for a commit that is not deployed.
+    pub notice: Option<Notice>,
+}
+
+/// How far an App has come with a commit, and the number of its build.
+fn progress(app: &App, commit: &str) -> Option<(Progress, Option<u32>)> {
+    Terms::of(app).filter(|terms| terms.commit == commit)?;
+    let status = app.status.as_ref().filter(|status| status.observed_generation == app.metadata.generation)?;
+    let is_waking = condition::find(&status.conditions, READY).is_some_and(|ready| ready.reason == "Waking");
+    let state = match status.phase? {
+        AppPhase::Running | AppPhase::Sleeping => Progress::Success,
+        AppPhase::Deploying if is_waking => Progress::Success,
+        AppPhase::Failed => Progress::Failure,
+        _ => Progress::Pending,
+    };
+    Some((state, status.latest_build))
+}
+
+/// `app` is that of the request's preview.
+pub(super) fn of(parent: &str, request: &RequestStatus, app: Option<&App>, config: &Config) -> Message {
+    let (number, head, name) = (request.number, &request.head, super::name(parent, request.number));
+    let commit = format!("`{}`", head.get(..7).unwrap_or(head));
+    let live = app.and_then(|app| app.status.as_ref()).filter(|status| status.live_release.is_some());
+    let url = live.and_then(|status| status.url.as_deref()).filter(|url| url.starts_with("https://"));
+    let earlier = url.map(|url| format!("\n\nIts last good release runs at <{url}>.")).unwrap_or_default();
+    let approve = format!("`bko-install app previews approve {number} --commit {head} -a {parent}`");
+    let (state, build) = app.and_then(|app| progress(app, head)).unwrap_or((Progress::Pending, None));
+    let log = build.and_then(|build| connection::build_url(config, &name, build));
+    let link = log.as_ref().map(|log| format!(" [See its build]({log}).")).unwrap_or_default();
+    let notice = |state, description: &str| Notice {
+        commit: head.clone(),
+        name: connection::status_name(&format!("{parent}/preview")),
+        state,
+        description: description.into(),
+        url: log.clone(),
+    };
+    let (text, notice) = match (request.state, state) {
+        (PreviewState::Active, Progress::Success) => {
+            let place = url.map(|url| format!(" at <{url}>")).unwrap_or_default();
+            (format!("{commit} is ready{place}.{link}"), Some(notice(Progress::Success, "The preview is ready")))
+        }
+        (PreviewState::Active, Progress::Failure) => (
+            format!("{commit} has failed. `bko-install app info -a {name}` says why.{link}{earlier}"),
+            Some(notice(Progress::Failure, "The preview has failed")),
+        ),
+        (PreviewState::Active, _) => (
+            format!("{commit} is being deployed.{link}{earlier}"),
+            Some(notice(Progress::Pending, "The preview is being deployed")),
+        ),
+        (PreviewState::Blocked, _) => (
+            format!("{commit} cannot be deployed. `bko-install app previews -a {parent}` says why.{earlier}"),
+            Some(notice(Progress::Failure, "The preview cannot be deployed")),
+        ),
+        (PreviewState::WaitingForApproval, _) => {
+            let how = format!("A member of the project who has read it runs {approve}.");
+            (format!("{commit} is of a fork, and waits for approval. {how}{earlier}"), None)
+        }
+        (PreviewState::WaitingForRoom, _) => {
+            (format!("{commit} waits for room, since the app has as many previews as it may."), None)
+        }
+        (PreviewState::Expired, _) => {
+            let how = format!("A push brings it back, and so does {approve}.");
+            (format!("there was no new commit for too long, so any preview was removed with its data. {how}"), None)
+        }
+        (PreviewState::Unchanged, _) => (format!("there is none, since {commit} changes no path of this app."), None),
+        (PreviewState::Closed, _) => ("any preview of this pull request was removed with its data.".into(), None),
+    };
+    Message { number, comment: format!("**Preview of `{parent}`:** {text}"), notice }
+}

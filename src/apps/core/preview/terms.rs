@@ -1,0 +1,56 @@
+//! What the App of a preview is held to. Anybody can write the `shpyrd.yaml` of a pull request.
+
+use kube_core::ResourceExt as _;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::api::{Access, App, AppSpec, EdgeSettings, VolumeRequest};
+
+/// The annotation, in JSON.
+const TERMS: &str = "shpyrd.io/preview-terms";
+/// The size of a volume that the parent has made by hand.
+const VOLUME_SIZE: &str = "1Gi";
+
+/// What the App of a preview was last given.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Terms {
+    /// The commit to run.
+    pub commit: String,
+    /// Who may open it.
+    pub access: Access,
+    /// After how long without requests it sleeps.
+    pub sleep_after: String,
+    /// A keyed hash of the config vars that it has got.
+    pub variables: String,
+}
+
+impl Terms {
+    /// None for an App that is no preview.
+    pub fn of(app: &App) -> Option<Self> {
+        serde_json::from_str(app.annotations().get(TERMS)?).ok()
+    }
+
+    /// Puts them on an App. An access that somebody gave this one preview stays until the terms name another.
+    pub fn write(&self, app: &mut App) {
+        if Self::of(app).is_none_or(|old| old.access != self.access) {
+            app.spec.access = Some(self.access);
+        }
+        app.annotations_mut().insert(TERMS.into(), json!(self).to_string());
+    }
+}
+
+/// Takes out of `settings` what a preview whose access is `present` may not have. The same file serves the parent, so
+/// nothing in it is an error.
+pub fn confine(settings: &mut AppSpec, present: Access) {
+    (settings.domains, settings.tls, settings.allow) = Default::default();
+    settings.edge = EdgeSettings { redirect: None, cdn: false, ..settings.edge };
+    settings.access = settings.access.filter(|wanted| present.is_more_open_than(*wanted));
+    for process in settings.processes.values_mut() {
+        (process.replicas, process.autoscale) = (process.replicas.map(|count| count.min(1)), None);
+        for mount in &process.volumes {
+            let fresh = || VolumeRequest { size: VOLUME_SIZE.into(), ..VolumeRequest::default() };
+            settings.volumes.entry(mount.name.clone()).or_insert_with(fresh);
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! How the App of a preview differs from others.
+
+use serde_json::{Value, json};
+
+use super::World;
+use super::source_file::{after, by};
+use crate::api::{Access, AppPhase};
+use crate::edge::Traffic;
+use crate::preview::Terms;
+use crate::settings_file::parse;
+use crate::settings_file::source::{Following, SourceFile};
+
+fn make_preview(world: &mut World) {
+    let terms = Terms { access: Access::Authenticated, sleep_after: "10s".into(), ..Terms::default() };
+    terms.write(&mut world.observed.app);
+}
+
+#[test]
+fn the_file_of_a_pull_request_gets_no_host_and_opens_nothing() {
+    let mut world = after(json!({}), by(true), "env: {A: a}");
+    make_preview(&mut world);
+    let text = "access: public\ndomains: [shop.example]\nallow: [other]\nenv: {A: b}\n\
+                processes: {web: {autoscale: {min: 5, max: 9}}}";
+    let file = SourceFile::new("", parse("shpyrd.yaml", text).unwrap()).unwrap();
+    world.observed.builds[0].status.as_mut().unwrap().source_file = Some(json!(file).to_string());
+    Following { applied: None, ..by(true) }.write(&mut world.observed.app);
+    world.run();
+    let spec = &world.observed.app.spec;
+    assert_eq!((spec.env[0].value.as_str(), spec.access), ("b", Some(Access::Authenticated)));
+    assert_eq!((world.hosts(), world.replicas(), spec.allow.len()), (vec![super::OWN.to_owned()], 1, 0));
+}
+
+#[test]
+fn an_idle_preview_runs_no_process_and_a_request_wakes_them_all() {
+    let others = |command: &str, schedule: Value| json!({"command": [command], "schedule": schedule});
+    let processes = json!({"web": {}, "worker": others("work", Value::Null), "tidy": others("tidy", json!("@hourly"))});
+    let mut world = World::running(json!({"processes": processes}));
+    make_preview(&mut world);
+    for traffic in [Traffic::Busy, Traffic::Idle, Traffic::Checked, Traffic::Busy] {
+        world.traffic = traffic;
+        world.run();
+    }
+    let counts =
+        |world: &World| json!([world.replicas(), world.object("Deployment", "shop-worker")["spec"]["replicas"]]);
+    assert_eq!((counts(&world), world.status().phase), (json!([0, 0]), Some(AppPhase::Sleeping)));
+    assert_eq!(world.object("CronJob", "shop-tidy")["spec"]["suspend"], true);
+    world.knock("waking");
+    world.run();
+    assert_eq!((counts(&world), world.status().phase), (json!([1, 1]), Some(AppPhase::Running)));
+}

@@ -14,7 +14,7 @@ pub use bko_api_core::problem::{Problem, Reason};
 pub use bko_api_core::rights::{Caller, Right};
 pub use call::{Call, LONGEST_BODY, problem, refusal};
 pub use endpoint::{Answer, Content, Endpoint, Handler, Route, Schema};
-pub use need::{Need, authorise};
+pub use need::{Need, authorise, inheriting};
 pub use part::{Folder, Host, Part, Projects, Running, Site, Sites};
 pub use room::{Place, Room};
 

@@ -1,6 +1,6 @@
 //! Whom an endpoint lets in. Pure.
 
-use bko_api_core::rights::Role;
+use bko_api_core::rights::{Grant, Role};
 
 use crate::{Caller, Outcome, Problem, Reason, Right};
 
@@ -37,4 +37,34 @@ pub fn authorise(need: Need, caller: &Caller, project: Option<&str>) -> Outcome<
     let hint = if is_granted { "this token is limited to less; use another" } else { "ask an admin to grant it" };
     Err(Problem::new(Reason::Forbidden, format!("{} needs at least the role {role} {place}", caller.actor()))
         .hint(hint))
+}
+
+/// The caller in a project that has the roles of a parent. Those that were granted for its own name do not hold.
+pub fn inheriting(mut caller: Caller, project: &str, parent: &str) -> Caller {
+    let inherited = |grant: &Grant| {
+        (grant.project.as_deref() == Some(parent)).then(|| Grant { role: grant.role, project: Some(project.into()) })
+    };
+    let further = Vec::from_iter(caller.grants.iter().filter_map(inherited));
+    caller.grants.retain(|grant| grant.project.as_deref() != Some(project));
+    caller.grants.extend(further);
+    caller.ceiling = caller.ceiling.map(|most| inherited(&most).unwrap_or(most));
+    caller
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_project_with_a_parent_has_that_ones_roles_and_none_of_its_own() {
+        let of = |role, project: &str| Grant { role, project: Some(project.into()) };
+        let may = |grant, ceiling| {
+            let caller = inheriting(Caller { grants: vec![grant], ceiling, ..Caller::admin() }, "shop-pr-7", "shop");
+            [Right::View, Right::Change].map(|right| caller.may(right, Some("shop-pr-7")))
+        };
+        assert_eq!(may(of(Role::Viewer, "shop"), None), [true, false]);
+        assert_eq!(may(of(Role::Admin, "shop"), Some(of(Role::Viewer, "shop"))), [true, false]);
+        assert_eq!(may(of(Role::Admin, "shop"), Some(of(Role::Admin, "blog"))), [false; 2]);
+        assert_eq!(["shop-pr-7", "blog"].map(|project| may(of(Role::Admin, project), None)), [[false; 2]; 2]);
+    }
 }

@@ -64,6 +64,11 @@ impl Running {
 pub trait Projects: Send + Sync {
     /// When the project that has this name was made. None if there is no such project.
     fn created_at<'a>(&'a self, project: &'a str) -> BoxFuture<'a, Outcome<Option<SystemTime>>>;
+
+    /// The project whose roles hold in this one, in place of its own. It answers from a cache.
+    fn parent(&self, _project: &str) -> Option<String> {
+        None
+    }
 }
 
 /// Which project is served at a host.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::body::Bytes;
-use bko_api::{Projects, Sites};
+use bko_api::{Caller, Projects, Sites};
 use bko_api_store::Store;
 use bko_base::clock::Clock;
 
@@ -26,4 +26,19 @@ pub(crate) struct Console {
     pub(crate) callers: Callers,
     /// Every endpoint is audited by the dispatcher. A page adds its own events.
     pub(crate) trail: Trail,
+}
+
+impl Console {
+    /// The project whose roles hold in this one, if it has none of its own.
+    pub(crate) fn parent(&self, project: Option<&str>) -> Option<String> {
+        self.projects.as_ref()?.parent(project?)
+    }
+
+    /// The caller with the roles that hold in this project.
+    pub(crate) fn within(&self, caller: Caller, project: Option<&str>) -> Caller {
+        match project.zip(self.parent(project)) {
+            Some((project, parent)) => bko_api::inheriting(caller, project, &parent),
+            None => caller,
+        }
+    }
 }

@@ -52,7 +52,12 @@ impl Api for Operations {
     }
 
     fn authorise(&self, route: &Route, caller: &Caller, project: Option<&str>) -> Outcome<()> {
-        projects::authorise(&self.console.settings.creators, route, caller, project)
+        projects::authorise(
+            &self.console.settings.creators,
+            route,
+            &self.console.within(caller.clone(), project),
+            project,
+        )
     }
 
     fn visitor<'a>(&'a self, head: &'a Parts) -> BoxFuture<'a, Outcome<Visitor>> {

@@ -14,7 +14,7 @@ use crate::credential::Source;
 /// The fields of an answer that say what was made, set or removed, and why.
 const NAMES: [&str; 9] = ["id", "name", "email", "team", "role", "project", "access", "act", "because"];
 /// The fields of a request that hold only names, numbers and switches.
-const ASKED: [&str; 12] = [
+const ASKED: [&str; 14] = [
     "image",
     "release",
     "processes",
@@ -27,6 +27,8 @@ const ASKED: [&str; 12] = [
     "rebuild",
     "add",
     "remove",
+    "number",
+    "commit",
 ];
 
 /// The project of a path that has one.

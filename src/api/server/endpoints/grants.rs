@@ -1,7 +1,7 @@
 //! Grants: those of the workspace, and a project's members. The path's project tells them apart.
 
 use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Outcome, Reason, Right, Route};
+use bko_api::{Call, Endpoint, Need, Outcome, Problem, Reason, Right, Route};
 use bko_api_core::page::{Page, PageQuery};
 use bko_api_core::people::{Member, NewMember};
 use schemars::JsonSchema;
@@ -60,7 +60,9 @@ fn project(call: &Call) -> Option<&str> {
 }
 
 async fn list(call: Call) -> Outcome<Page<Member>> {
-    call.state::<Console>()?.store.members(project(&call), &call.query()?).await
+    let console = call.state::<Console>()?;
+    let parent = console.parent(project(&call));
+    console.store.members(parent.as_deref().or(project(&call)), &call.query()?).await
 }
 
 async fn of_person(call: Call) -> Outcome<Page<Member>> {
@@ -72,7 +74,13 @@ async fn of_team(call: Call) -> Outcome<Page<Member>> {
 }
 
 async fn grant(call: Call, member: NewMember) -> Outcome<GrantedMember> {
-    let store = &call.state::<Console>()?.store;
+    let console = call.state::<Console>()?;
+    // Such a role would hold nowhere now, and later in the next project of this name.
+    if let Some(parent) = console.parent(project(&call)) {
+        let problem = Problem::new(Reason::Refused, format!("this project has the members of \"{parent}\""));
+        return Err(problem.hint("grant the role there"));
+    }
+    let store = &console.store;
     let is_new_person = match &member.email {
         Some(email) => store.person(email).await.is_err_and(|problem| problem.reason == Reason::NotFound),
         None => false,

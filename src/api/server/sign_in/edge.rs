@@ -82,8 +82,9 @@ async fn authenticate(visit: &Visit, app: &App, uri: &str) -> Outcome<Response> 
         return Err(problem.hint("sign in with a browser, or send a person's token as a bearer token"));
     };
     if !person.may(Right::Open, Some(&app.project)) {
+        let granting = visit.console.parent(Some(&app.project)).unwrap_or_else(|| app.project.clone());
         let problem = Problem::new(Reason::Forbidden, format!("you may not open this app as {}", person.actor()))
-            .hint(format!("ask an admin of the project {:?} for the role \"user\"", app.project));
+            .hint(format!("ask an admin of the project {granting:?} for the role \"user\""));
         let event = AuditEvent { project: app.project.clone(), ..event_by("openApp", &person, &app.host) };
         visit.audit(event, Some(&problem)).await;
         return Err(problem);
@@ -97,11 +98,12 @@ async fn authenticate(visit: &Visit, app: &App, uri: &str) -> Outcome<Response> 
 async fn visitor(visit: &Visit, app: &App) -> Outcome<Option<Caller>> {
     let callers = &visit.console.callers;
     let token = bearer(&visit.headers).filter(|token| is_of_a_person(token));
-    match (token, visit.cookie(EDGE)) {
-        (Some(token), _) => callers.of_secret(token, Via::Bearer, &visit.source).await.map(Some),
-        (None, Some(session)) => callers.find(session, Via::Edge(app.scope())).await,
-        (None, None) => Ok(None),
-    }
+    let found = match (token, visit.cookie(EDGE)) {
+        (Some(token), _) => Some(callers.of_secret(token, Via::Bearer, &visit.source).await?),
+        (None, Some(session)) => callers.find(session, Via::Edge(app.scope())).await?,
+        (None, None) => None,
+    };
+    Ok(found.map(|person| visit.console.within(person, Some(&app.project))))
 }
 
 fn named(visit: &Visit, app: &App, person: &Caller) -> HeaderMap {

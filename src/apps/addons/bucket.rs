@@ -106,12 +106,14 @@ async fn leave(pass: &mut Pass<'_>, deleted: &ObjectBucket) -> Option<State> {
     };
     let was_made = deleted.status.as_ref().is_some_and(|status| status.bucket.is_some())
         || pass.own_secret(&secret).is_ok_and(|found| found.is_some());
+    // Nobody else would empty the bucket of a preview.
+    let may_wait = !pass.project.is_leaving || (pass.project.is_preview && pass.config.garage.is_some());
     match is_done {
         Ok(false) => {
             pass.again(Duration::from_secs(1));
             Some(State::new(Phase::Deleting, "Emptying", "its objects are being deleted"))
         }
-        Err(problem) if was_made && !pass.project.is_leaving => Some(State { phase: Phase::Deleting, ..problem }),
+        Err(problem) if was_made && may_wait => Some(State { phase: Phase::Deleting, ..problem }),
         Err(State { message: error, .. }) => {
             tracing::warn!(object.namespace = pass.namespace, object.name = pass.name, error, "left a bucket as it is");
             None

@@ -4,6 +4,7 @@ use bko_apps_addons_core::pass::State;
 use bko_apps_addons_core::project::{KINDS, Project, released};
 use bko_apps_core::api::{API_VERSION, App, Release, label};
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::preview;
 use bko_apps_core::project::namespace;
 use bko_runtime::queue::Key;
 use bko_runtime::requests::{Error, path};
@@ -18,8 +19,9 @@ use crate::context::{Context, Stop};
 pub(crate) async fn observe(context: &Context, kind: AddonKind, addon: &ObjectMeta) -> Result<Project, Stop> {
     let key = Key::of(addon);
     let space = context.requests.of::<Namespace>(None).get_metadata(&key.namespace).await?;
+    let is_preview = space.as_ref().and_then(preview::parent).is_some();
     let Some(space) = space.filter(|space| space.deletion_timestamp.is_none()) else {
-        return Ok(Project { is_leaving: true, ..Project::default() });
+        return Ok(Project { is_leaving: true, is_preview, ..Project::default() });
     };
     let app = space.labels.as_ref().and_then(|labels| labels.get(label::APP));
     let Some(app) = app.filter(|app| namespace(app) == key.namespace) else {
@@ -29,7 +31,7 @@ pub(crate) async fn observe(context: &Context, kind: AddonKind, addon: &ObjectMe
     };
     let reader = Reader { context, namespace: &key.namespace };
     match reader.project(kind, addon, app).await {
-        Ok(project) => Ok(Project { new_password: password()?, ..project }),
+        Ok(project) => Ok(Project { new_password: password()?, is_preview, ..project }),
         Err(error) if error.code() == Some(403) => {
             let cure = format!("run `bko-install app create {app}`, which changes nothing that runs");
             let message = format!("the controller lacks rights in the namespace \"{}\": {cure}", key.namespace);

@@ -150,9 +150,9 @@ impl<'a> Pass<'a> {
         self.metadata.deletion_timestamp.is_some()
     }
 
-    /// Whether its data is to go with it: by its policy, or by the annotation.
+    /// Whether its data is to go with it: by its policy, by the annotation, or as that of a preview.
     pub fn deletes_data(&self, by_policy: bool) -> bool {
-        by_policy || self.annotation(annotation::DELETE_DATA) == Some("true")
+        by_policy || self.project.is_preview || self.annotation(annotation::DELETE_DATA) == Some("true")
     }
 
     /// The state of a deleted add-on that must go on serving its app.

@@ -19,6 +19,8 @@ pub const KINDS: [(&str, &str, &str); 6] = [
 pub struct Project {
     /// Its namespace is being deleted, with all that is in it. Nothing else was read then.
     pub is_leaving: bool,
+    /// Whether it is the preview of a pull request, whose data is neither kept nor backed up.
+    pub is_preview: bool,
     /// Whether the cluster serves CloudNativePG's Clusters.
     pub has_cnpg: bool,
     /// Its App, unless it has none or that is being deleted.

@@ -23,6 +23,8 @@ use crate::pass::{Pass, Phase, State, Write};
 const BACKUPS: &str = "Backups";
 /// How late a good backup may be, as for the alert `DatabaseBackupIsOld`.
 const OVERDUE: SignedDuration = SignedDuration::from_hours(12);
+/// The reason of the condition of a database that no schedule backs up, since it goes with its pull request.
+const OF_PREVIEW: &str = "Preview";
 const NO_PLACE: &str = "the installation has no place for backups; hint: an administrator sets the value backup.url";
 
 /// What is wrong with a schedule, a retention or the disk space.
@@ -41,7 +43,7 @@ pub fn has_failed(status: &PostgresStatus) -> bool {
 /// `None` if the database is not meant to be backed up by a schedule.
 pub fn due(database: &Postgres) -> Option<Timestamp> {
     let status = database.status.as_ref()?;
-    if condition::find(&status.addon.conditions, BACKUPS)?.reason == "NoPlace" {
+    if ["NoPlace", OF_PREVIEW].contains(&condition::find(&status.addon.conditions, BACKUPS)?.reason.as_str()) {
         return None;
     }
     let since = status.last_good_backup.as_ref().or(database.metadata.creation_timestamp.as_ref())?.0;
@@ -144,7 +146,10 @@ fn wanted(
         return Some(Some(asked.into()));
     }
     let created = pass.metadata.creation_timestamp.as_ref()?.0;
-    let due = schedule(database, status).filter(|_| has_place)?.ok()?.due(created, &status.backups)?;
+    let due = schedule(database, status)
+        .filter(|_| has_place && !pass.project.is_preview)?
+        .ok()?
+        .due(created, &status.backups)?;
     if due > now {
         pass.again(due.duration_since(now).unsigned_abs());
     }
@@ -220,6 +225,7 @@ fn tell(pass: &Pass<'_>, database: &Postgres, status: &mut PostgresStatus) -> Op
     let limit = "it can return to a backup, and not to a point in time between two";
     let (reason, message) = match (schedule(database, status), retention, last_failure(status)) {
         _ if pass.config.backup.url.is_empty() => ("NoPlace", format!("it is not backed up: {NO_PLACE}")),
+        _ if pass.project.is_preview => (OF_PREVIEW, "the database of a preview is backed up only on request".into()),
         (Some(Err(why)), ..) => ("InvalidSchedule", format!("it is backed up only on request: {why}")),
         (.., Some(DatabaseBackup { name, phase, message, .. })) => {
             let reason = if phase == UNPROVED { "BackupUnproved" } else { "BackupFailed" };

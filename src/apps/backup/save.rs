@@ -8,7 +8,7 @@ use bko_apps_core::api::{API_VERSION, MANAGER, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::edge::{self, CertificateRecord};
-use bko_apps_core::project;
+use bko_apps_core::{preview, project};
 use bko_backup_cluster::{Contribution, Installation, Saved, api};
 use bko_base::object::Live;
 use serde_json::Value;
@@ -31,7 +31,7 @@ pub(super) async fn contribution(installation: &Installation) -> Result<Contribu
     let key = sources::key(client).await?;
     let mut dumps = Dumps::new(installation, &key).await?;
     all.objects.extend(own_secrets(installation).await?.into_iter().map(|object| Saved { project: None, object }));
-    let mut certificates = certificates(installation).await?;
+    let (mut certificates, mut has_previews) = (certificates(installation).await?, false);
     for namespace in api::list(client, &format!("/api/v1/namespaces?labelSelector={}", label::APP)).await? {
         let name = Live(&namespace).label(label::APP).unwrap_or_default().to_owned();
         let space = project::namespace(&name);
@@ -42,14 +42,21 @@ pub(super) async fn contribution(installation: &Installation) -> Result<Contribu
         if Live(&namespace).is_terminating() {
             continue;
         }
+        let of_project =
+            Vec::from_iter(certificates.extract_if(.., |secret| Live(secret).label(label::APP) == Some(&name)));
+        if Live(&namespace).label(preview::PARENT).is_some() {
+            has_previews = true;
+            continue;
+        }
         let mut objects = vec![namespace];
         objects.extend(secrets(installation, &name).await?.into_iter().chain(resources));
         sources::save(client, &key, &name, &objects, &mut all).await?;
         dumps.save(&name, &objects, &mut all).await?;
-        objects.extend(certificates.extract_if(.., |secret| Live(secret).label(label::APP) == Some(&name)));
+        objects.extend(of_project);
         all.objects.extend(objects.into_iter().map(|object| Saved { project: Some(name.clone()), object }));
     }
     all.objects.extend(certificates.into_iter().map(|object| Saved { project: None, object }));
+    all.not_held.extend(has_previews.then(|| "the previews of pull requests, which are made again".to_owned()));
     all.not_held.extend(spaces.keys().map(|space| format!("the objects of apps in {space}, which is no project")));
     Ok(all)
 }

@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use bko_apps_addons_core::postgres;
 use bko_apps_core::api::{AddonStatus, AppPhase, AppStatus, Postgres, READY, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::edge::{self, CertificateRecord};
-use bko_apps_core::project;
+use bko_apps_core::{preview, project};
 use bko_base::{condition, elapsed};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -70,6 +73,16 @@ pub(crate) fn app(App { metadata, status }: &App) -> Seen {
         _ => Sight::Unsure,
     };
     Some((format!("app/{app}"), sight))
+}
+
+/// Leaves out the faults of previews. They are a pull request's, whose comment tells of them.
+pub(crate) fn without_previews(seen: &mut Vec<Seen>, apps: &[Arc<App>]) {
+    let previews = apps.iter().filter(|app| preview::parent(&app.metadata).is_some());
+    let previews = BTreeSet::from_iter(previews.filter_map(|app| Some(names(&app.metadata)?.0)));
+    seen.retain(|one| match one {
+        Some((_, Sight::Failing(Fault { app: Some(app), .. }))) => !previews.contains(app.as_str()),
+        _ => true,
+    });
 }
 
 pub(crate) fn addon(kind: AddonKind, metadata: &ObjectMeta, status: Option<&AddonStatus>) -> Seen {
@@ -195,6 +208,20 @@ mod tests {
         assert_eq!(judged("Failed", "Cancelled", json!(null)), "Unsure");
         assert_eq!(judged("Building", "Building", json!(null)), "Unsure");
         assert_eq!(judged("Sleeping", "Sleeping", json!(null)), "Well");
+    }
+
+    #[test]
+    fn a_failed_deploy_of_a_preview_is_not_told() {
+        let failed = |name: &str, labels: Value| {
+            let status =
+                json!({"phase": "Failed", "conditions": [condition::new(READY, false, "Crash", "", None, hour(0))]});
+            let metadata = json!({"namespace": project::namespace(name), "name": name, "labels": labels});
+            Arc::new(read::<App>(json!({"metadata": metadata, "status": status})))
+        };
+        let apps = [failed("shop-pr-7", json!({preview::PARENT: "shop"})), failed("shop-pr-8", json!({}))];
+        let mut seen = Vec::from_iter(apps.iter().map(|one| app(one)));
+        without_previews(&mut seen, &apps);
+        assert_eq!(Vec::from_iter(seen.into_iter().flatten().map(|(key, _)| key)), ["app/shop-pr-8"]);
     }
 
     #[test]

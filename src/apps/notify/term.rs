@@ -287,7 +287,8 @@ impl World {
     }
 
     fn sights(&self, settings: &Settings, now: Timestamp) -> Sights {
-        let mut seen = Vec::from_iter(self.apps.all().iter().map(|app| faults::app(app)));
+        let apps = self.apps.all();
+        let mut seen = Vec::from_iter(apps.iter().map(|app| faults::app(app)));
         for database in self.databases.all() {
             let status = database.status.as_ref().map(|status| &status.addon);
             seen.extend([
@@ -298,6 +299,7 @@ impl World {
         for (kind, cache) in &self.addons {
             seen.extend(cache.all().iter().map(|addon| faults::addon(*kind, &addon.metadata, Some(&addon.status))));
         }
+        faults::without_previews(&mut seen, &apps);
         seen.extend(self.certificates.all().iter().map(|record| faults::certificate(record)));
         seen.extend(self.nodes.all().iter().map(|node| disks::pressure(node)));
         if let Some(namespace) = &settings.archive_namespace {

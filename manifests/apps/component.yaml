@@ -34,6 +34,12 @@ values:
     type: bool
     default: true
     description: Whether projects.defaults gets a last rule by which the daemons of apps reserve little, unless it has one for apps/*
+  apps.previews.max:
+    type: int
+    min: 0
+    max: 100
+    default: 20
+    description: Most previews of pull requests that one app may ask for, each a project with the quota of that app; 0 means none
   apps.keep:
     type: int
     min: 1
@@ -189,7 +195,7 @@ values:
     items: string
     format: cidr
     default: []
-    description: Private or in-cluster address ranges of Git servers and registries at which the console may try the credentials of every project
+    description: Private or in-cluster address ranges of Git servers and registries at which the console may try the credentials of every project, and of the forges that app connect may use
   apps.generateKey:
     type: bool
     default: true

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bko_apps_core::api::{Access, App, Build, MANAGER, ProcessStatus, Release, Volume, label};
+use bko_apps_core::api::{Access, App, Build, MANAGER, ProcessStatus, Release, Review, Volume, label};
 use bko_apps_core::config::{Config, RoutingMode};
 use bko_apps_core::reconcile::KINDS;
 use bko_apps_core::{edge, kinds, project};
@@ -14,6 +14,7 @@ use k8s_openapi::api::core::v1::{LimitRange, Node, PersistentVolumeClaim, Resour
 use kube::Client;
 use kube::core::ObjectMeta;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 const ARCHITECTURE: &str = "kubernetes.io/arch";
@@ -34,6 +35,7 @@ struct Spec {
     #[serde(default)]
     domains: Vec<String>,
     access: Option<Access>,
+    review: Option<Box<Review>>,
 }
 
 #[derive(Deserialize)]
@@ -42,6 +44,7 @@ struct Status {
     domains: Vec<Served>,
     #[serde(default)]
     processes: BTreeMap<String, ProcessStatus>,
+    previews: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -54,6 +57,12 @@ struct Served {
 impl Outline {
     pub(crate) fn access(&self) -> Access {
         self.spec.access.unwrap_or_default()
+    }
+
+    /// Whether it asks for previews, or its status still tells of some.
+    pub(crate) fn has_previews(&self) -> bool {
+        self.spec.review.as_ref().is_some_and(|review| review.enabled)
+            || self.status.as_ref().is_some_and(|status| status.previews.is_some())
     }
 
     pub(crate) fn processes(&self) -> Option<&BTreeMap<String, ProcessStatus>> {

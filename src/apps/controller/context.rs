@@ -21,6 +21,7 @@ use crate::edge::Edge;
 use crate::environment::Environment;
 use crate::hosts::Hosts;
 use crate::metrics::Metrics;
+use crate::notices::Notices;
 use crate::projects::Projects;
 use crate::readings::Readings;
 
@@ -38,6 +39,9 @@ pub(crate) struct Context {
     pub(crate) queue: Queue,
     /// The apps that may be waking, or whose route may lack their access.
     pub(crate) wakes: Queue,
+    /// The apps whose previews may need a pass.
+    pub(crate) previews: Queue,
+    pub(crate) notices: Notices,
     pub(crate) architectures: Mutex<Vec<String>>,
 }
 
@@ -60,6 +64,8 @@ impl Context {
             readings: Readings::default(),
             queue: Queue::default(),
             wakes: Queue::default(),
+            previews: Queue::default(),
+            notices: Notices::default(),
             architectures: Mutex::default(),
         }
     }
@@ -95,7 +101,11 @@ impl Context {
     /// Queues a project at each change of its Secrets after `version`. No right allows to watch those of all.
     pub(crate) fn watch_secrets(&self, key: &Key, version: String) -> impl Future<Output = ()> + use<> {
         let (readings, queue, own) = (self.readings.clone(), self.queue.clone(), key.clone());
+        let (apps, previews) = (self.caches.apps.clone(), self.previews.clone());
         let changed = move |new: Option<&ObjectMeta>| {
+            if apps.get(&own.namespace, &own.name).is_some_and(|app| app.has_previews()) {
+                previews.add(own.clone());
+            }
             readings.note(&own, "Secret", new);
             queue.add(own.clone());
         };

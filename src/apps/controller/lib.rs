@@ -10,6 +10,8 @@
 //! | `pass` | observe, plan, write; and the same for a waking alone |
 //! | `environment`, `files` | all that is not the API server, and the real one |
 //! | `images`, `git`, `refs`, `traefik` | the answers of registries, Git servers and the edge's pods |
+//! | `forge`, `notices` | the answers of a connected forge; the statuses that its commits get, in the background |
+//! | `previews`, `pull_requests` | the loop that keeps a project for each pull request; what it asks of a forge |
 //! | `layers`, `root` | files in an image; whether a project may have root |
 //! | `metrics` | counters |
 
@@ -19,14 +21,18 @@ mod context;
 mod edge;
 mod environment;
 mod files;
+mod forge;
 mod git;
 mod hosts;
 mod images;
 mod layers;
 mod metrics;
+mod notices;
 mod parting;
 mod pass;
+mod previews;
 mod projects;
+mod pull_requests;
 mod readings;
 mod refs;
 mod root;

@@ -16,7 +16,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use crate::context::Context;
 use crate::environment::Environment;
 use crate::metrics::Metrics;
-use crate::{caches, pass};
+use crate::{caches, notices, pass, previews};
 
 /// Passes at once. Some may wait for a slow registry.
 const PASSES: usize = 32;
@@ -50,7 +50,8 @@ async fn term(server: Server, environment: Arc<dyn Environment>, metrics: Metric
     let follow = watch.for_each(async |_| lacks_rights());
     let work = |key| pass::run(context.clone(), key).boxed();
     let addons = context.environment.addons(&server);
-    let beside = futures::future::join(addons, context.environment.notifications(&server));
+    let notifications = context.environment.notifications(&server);
+    let beside = futures::future::join4(addons, notifications, notices::run(&context), previews::run(&context));
     futures::join!(follow, reload(&context), context.queue.run(PASSES, &work), beside_the_edge(&context), beside);
 }
 

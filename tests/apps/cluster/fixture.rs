@@ -74,6 +74,7 @@ impl Platform {
             // The tests would take such a pod for that of a build.
             standby_seconds: 0,
             git_poll_seconds: 1,
+            credential_networks: vec!["127.0.0.1/32".into()],
             watch_seconds: 0,
             ..Config::default()
         };

@@ -31,6 +31,7 @@ mod model;
 mod notify;
 mod openness;
 mod ops;
+mod previews;
 mod processes;
 mod project;
 mod refusals;
@@ -82,6 +83,7 @@ fn main() -> ExitCode {
         stores::tests(),
         crashes::tests(),
         notify::tests(),
+        previews::tests(),
     ];
     let mut arguments = libtest_mimic::Arguments::from_args();
     // They mostly wait, each in a namespace of its own.

@@ -14,7 +14,8 @@ use super::{Folder, Node, Plan, choice};
 
 /// The runtimes for which the default builder has a buildpack.
 const NATIVE: [&str; 4] = ["node", "python", "ruby", "go"];
-const PREVIEWS: &str = "there are no preview environments; deploy a branch as another app";
+pub(super) const PREVIEWS: &str =
+    "previews follow shpyrd.yaml; switch them on and give them variables with `bko-install app previews`";
 const OUTSIDE: &str = "the Dockerfile lies outside of the folder that is built; move it there";
 const ANYWHERE: &str = "the cluster decides where it runs";
 

@@ -35,7 +35,9 @@ const NO_QUESTIONS: [&str; 5] = ["--force", "--noinput", "--no-input", "--no-int
 /// With `has_manifest`, `heroku.yml` says how the app is built.
 pub(super) fn read(top: &Node<'_>, has_manifest: bool, types: &mut Types, folder: &Folder<'_>, plan: &mut Plan) {
     top.needless_all(&DESCRIBING.map(|key| (key, "it only describes the app to Heroku")));
-    top.get("environments").needless("there are no review apps, and tests run in your own CI");
+    let environments = top.get("environments");
+    environments.get("review").leave(crate::import::render::PREVIEWS);
+    environments.get("test").needless("tests run in your own CI");
     if has_manifest {
         top.needless_all(&["stack", "buildpacks"].map(|key| (key, "heroku.yml says how the app is built")));
     } else {
@@ -98,7 +100,7 @@ fn variable(entry: &Node<'_>, plan: &mut Plan) {
 }
 
 fn scripts(scripts: &Node<'_>, types: &mut Types, plan: &mut Plan) {
-    scripts.get("pr-predestroy").needless("there are no review apps, and tests run in your own CI");
+    scripts.get("pr-predestroy").needless("a preview goes with all its data, and runs nothing before that");
     let script = scripts.get("postdeploy");
     let from = if script.peek().is_object() { script.get("command") } else { script.clone() };
     match from.text().filter(|line| is_migration(line)) {

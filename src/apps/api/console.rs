@@ -6,9 +6,10 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, SystemTime};
 
-use bko_api::{Call, Caller, Host, Projects, Reason, Running, problem};
+use bko_api::{Call, Caller, Host, Projects, Reason, Right, Running, problem};
 use bko_api_client::Transport;
 use bko_apps_core::api::{App, Postgres, label};
+use bko_apps_core::{preview, project};
 use bko_runtime::lock;
 use bko_runtime::watches::{Cache, Signal, Source};
 use futures::future::BoxFuture;
@@ -48,8 +49,12 @@ struct Watched<K> {
     is_filled: watch::Receiver<bool>,
 }
 
-/// Asks the API server, since a cache may still hold the app before the present one.
-struct Creations(Client);
+/// What the console asks about projects.
+struct Lineage {
+    /// A cache may still hold the app before the present one.
+    client: Client,
+    namespaces: Cache<Namespace>,
+}
 
 pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let client = host.server.client.clone();
@@ -58,10 +63,10 @@ pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let (namespaces, watch_namespaces) = Watched::start(&client, Cache::new(of_projects));
     let (databases, watch_databases) = Watched::start(&client, Cache::new(Source::of::<Postgres>()));
     let work = future::join3(watch_apps, watch_namespaces, watch_databases).map(drop);
-    let creations = Creations(client.clone());
+    let lineage = Lineage { client: client.clone(), namespaces: namespaces.cache.clone() };
     let max_projects = serde_json::from_value(host.settings["maxProjects"].clone())?;
     let console = Console { max_projects, ..Console::new(client, Process::Server { apps, namespaces, databases }) };
-    let part = Running { work: work.boxed(), projects: Some(Arc::new(creations)), ..Running::new(console) };
+    let part = Running { work: work.boxed(), projects: Some(Arc::new(lineage)), ..Running::new(console) };
     Ok(if host.settings["edge"] == true { bko_apps_console::with_edge(part, host.server, host.registry) } else { part })
 }
 
@@ -87,14 +92,23 @@ impl<K: Send + Sync + 'static> Watched<K> {
     }
 }
 
-impl Projects for Creations {
+impl Projects for Lineage {
     fn created_at<'a>(&'a self, project: &'a str) -> BoxFuture<'a, bko_api::Outcome<Option<SystemTime>>> {
         Box::pin(async move {
             // What cannot be the name of an app has none.
-            let Ok(ctx) = Context::new(self.0.clone(), project, drop) else { return Ok(None) };
+            let Ok(ctx) = Context::new(self.client.clone(), project, drop) else { return Ok(None) };
             Ok(kept::created_at(&ctx).await.map_err(problem)?.map(SystemTime::from))
         })
     }
+
+    fn parent(&self, project: &str) -> Option<String> {
+        parent(&self.namespaces, project)
+    }
+}
+
+/// Of a preview. Only its namespace is believed, since a developer's kubeconfig can label an App.
+fn parent(namespaces: &Cache<Namespace>, name: &str) -> Option<String> {
+    preview::parent(&namespaces.get("", &project::namespace(name))?.metadata).map(str::to_owned)
 }
 
 impl Console {
@@ -113,6 +127,18 @@ impl Console {
             Process::Server { apps, .. } => apps.filled("apps").await?.all(),
             Process::CommandLine(_) => inspect::apps(self.client.clone()).await?.into_iter().map(Arc::new).collect(),
         })
+    }
+
+    /// Whether a caller may view a project, which may be a preview.
+    pub(super) fn lets_view(&self, caller: &Caller, project: Option<&str>) -> bool {
+        let parent = match &self.process {
+            Process::Server { namespaces, .. } => project.and_then(|name| parent(&namespaces.cache, name)),
+            Process::CommandLine(_) => None,
+        };
+        match project.zip(parent) {
+            Some((name, parent)) => bko_api::inheriting(caller.clone(), name, &parent).may(Right::View, project),
+            None => caller.may(Right::View, project),
+        }
     }
 
     /// All databases. No verb asks for them.

@@ -57,22 +57,29 @@ struct WriteArgs {
 pub(super) async fn run(cli: &Cli, args: ConfigArgs) -> Outcome {
     let (changes, args) = match args.verb.unwrap_or(ConfigVerb::List) {
         ConfigVerb::List => return list(cli).await,
-        ConfigVerb::Set { pairs, from_file, write } => {
-            let mut changes = from_file.map(|path| read(cli, &path)).transpose()?.unwrap_or_default();
-            for (pair, at) in pairs.iter().zip(1..) {
-                let (name, value) = assignment(pair).map_err(|why| usage(format!("variable {at}: {why}")))?;
-                changes.insert(name.into(), Some(value.into()));
-            }
-            (changes, write)
-        }
-        ConfigVerb::Unset { names, .. } if names.iter().any(|name| name.contains('=')) => {
-            return Err(usage("want names without values"));
-        }
-        ConfigVerb::Unset { names, write } => (names.into_iter().map(|name| (name, None)).collect(), write),
+        ConfigVerb::Set { pairs, from_file, write } => (assignments(cli, &pairs, from_file)?, write),
+        ConfigVerb::Unset { names, write } => (removals(names)?, write),
     };
     let subject = config::subject(&changes).unwrap_or_else(|| "warning: the file sets no variable".into());
     let order = Order::Config { changes, if_match: args.if_match };
     args.change.submit(cli, &cli.open().await?, order, instant(), Some(&subject)).await
+}
+
+/// Those of the file, and then those of the command line.
+pub(super) fn assignments(cli: &Cli, pairs: &[String], from_file: Option<PathBuf>) -> Outcome<Changes> {
+    let mut changes = from_file.map(|path| read(cli, &path)).transpose()?.unwrap_or_default();
+    for (pair, at) in pairs.iter().zip(1..) {
+        let (name, value) = assignment(pair).map_err(|why| usage(format!("variable {at}: {why}")))?;
+        changes.insert(name.into(), Some(value.into()));
+    }
+    Ok(changes)
+}
+
+pub(super) fn removals(names: Vec<String>) -> Outcome<Changes> {
+    if names.iter().any(|name| name.contains('=')) {
+        return Err(usage("want names without values"));
+    }
+    Ok(names.into_iter().map(|name| (name, None)).collect())
 }
 
 /// After a stray space, an argument is a part of a value, so the error repeats nothing of it.

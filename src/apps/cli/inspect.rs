@@ -129,7 +129,11 @@ pub(super) async fn list(cli: &Cli) -> Outcome {
     let (json, rows): (Vec<_>, Vec<_>) = (apps.into_iter())
         .map(|app| {
             let (name, phase, live, url) = (app.name, app.phase, app.release, app.url);
-            let json = json!({"app": name, "namespace": app.namespace, "phase": phase, "release": live, "url": url});
+            let mut json =
+                json!({"app": name, "namespace": app.namespace, "phase": phase, "release": live, "url": url});
+            if let Some(parent) = app.preview_of {
+                json["previewOf"] = parent.into();
+            }
             let (ready, age) = (ready_counts(&app.processes), age(app.created_at.as_ref()));
             (json, [name, format!("{phase:?}"), version(live), ready, cell(url), age])
         })

@@ -28,8 +28,13 @@ fn version(secret: &Secret) -> String {
 
 /// The version of the config vars, and their names.
 pub async fn list(ctx: &Context) -> Outcome<(String, Vec<String>)> {
+    names(ctx, &project::config_secret(&ctx.name)).await
+}
+
+/// The same for those in this Secret.
+pub(super) async fn names(ctx: &Context, secret: &str) -> Outcome<(String, Vec<String>)> {
     ctx.app().await?;
-    let secret = ctx.get::<Secret>(&project::config_secret(&ctx.name)).await?.unwrap_or_default();
+    let secret = ctx.get::<Secret>(secret).await?.unwrap_or_default();
     Ok((version(&secret), secret.data.unwrap_or_default().into_keys().collect()))
 }
 
@@ -41,9 +46,7 @@ pub async fn write(
     if_match: Option<&str>,
     note: Option<String>,
 ) -> Outcome<(String, Change)> {
-    for (name, value) in changes.iter().filter_map(|(name, value)| Some((name, value.as_ref()?))) {
-        validate::variable(name).and_then(|()| validate::value(name, value.as_bytes())).map_err(usage)?;
-    }
+    check(changes)?;
     let app = ctx.app().await?;
     let hidden = Hidden::among(changes.keys(), &hidden::bindings(ctx, &app).await?);
     // The controller may make the release before the App is written.
@@ -52,9 +55,31 @@ pub async fn write(
         (annotation::RELEASE_NOTE, note),
         (annotation::SUBJECT, subject(changes)),
     ];
-    let name = project::config_secret(&ctx.name);
+    let version = store(ctx, &app, &project::config_secret(&ctx.name), changes, if_match, &marks).await?;
+    let set = hidden.iter().filter(|one| changes[&one.name].is_some());
+    set.for_each(|one| ctx.emit(Event::Warning(one.as_config_var())));
+    let goal = Goal { is_without_effect: !hidden.is_empty() && hidden.len() == changes.len(), ..Goal::default() };
+    Ok((version, Change::new(goal, |_| Ok(()))))
+}
+
+pub(super) fn check(changes: &Changes) -> Outcome {
+    for (name, value) in changes.iter().filter_map(|(name, value)| Some((name, value.as_ref()?))) {
+        validate::variable(name).and_then(|()| validate::value(name, value.as_bytes())).map_err(usage)?;
+    }
+    Ok(())
+}
+
+/// Changes the Secret of this name, and returns its new version.
+pub(super) async fn store(
+    ctx: &Context,
+    app: &App,
+    name: &str,
+    changes: &Changes,
+    if_match: Option<&str>,
+    marks: &[(&str, Option<String>)],
+) -> Outcome<String> {
     let edited = || async {
-        let mut secret = ctx.get::<Secret>(&name).await?.unwrap_or_default();
+        let mut secret = ctx.get::<Secret>(name).await?.unwrap_or_default();
         if let Some(wanted) = if_match.filter(|wanted| *wanted != version(&secret)) {
             let failure = outdated(format!("the config vars have version {}, not {wanted}", version(&secret)));
             return Err(
@@ -71,17 +96,13 @@ pub async fn write(
         }
         // Removing is the way out of too many, so it is never refused.
         if changes.values().any(Option::is_some) {
-            check_total(&app, data)?;
+            check_total(app, data)?;
         }
         secret.labels_mut().insert(label::APP.into(), ctx.name.clone());
         marks.iter().for_each(|(key, value)| set_annotation(&mut secret, key, value.clone()));
         Ok(secret)
     };
-    let written = ctx.update(&format!("write Secret {name}"), &name, edited).await?;
-    let set = hidden.iter().filter(|one| changes[&one.name].is_some());
-    set.for_each(|one| ctx.emit(Event::Warning(one.as_config_var())));
-    let goal = Goal { is_without_effect: !hidden.is_empty() && hidden.len() == changes.len(), ..Goal::default() };
-    Ok((version(&written), Change::new(goal, |_| Ok(()))))
+    Ok(version(&ctx.update(&format!("write Secret {name}"), name, edited).await?))
 }
 
 /// A release keeps the config vars in one Secret with the variables of `env` that they do not hide.

@@ -12,8 +12,8 @@ use bko_api::{Caller, Reason, Right};
 use bko_apps_core::api::annotation::EARLIER_BINDINGS;
 use bko_apps_core::api::{App, label};
 use bko_apps_core::config::Config;
-use bko_apps_core::project;
 use bko_apps_core::switches::earlier_bindings;
+use bko_apps_core::{preview, project};
 use bko_engine::cli::exit::Failure;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -61,9 +61,9 @@ pub struct KeptProject {
 }
 
 impl KeptProject {
-    /// None if the namespace is no project's, is being deleted, or is not for the caller to see.
+    /// None if the namespace is no project's, is being deleted, is a preview's, or is not for the caller to see.
     fn of(namespace: &Namespace, caller: Option<&Caller>) -> Option<Self> {
-        let name = namespace.labels().get(label::APP)?;
+        let name = namespace.labels().get(label::APP).filter(|_| preview::parent(&namespace.metadata).is_none())?;
         if namespace.name_any() != project::namespace(name) || namespace.metadata.deletion_timestamp.is_some() {
             return None;
         }

@@ -1,9 +1,9 @@
-//! The apps that somebody may open. It is all that the roles `user` and `reader` are shown of a project.
+//! The apps that somebody may open, without previews. The roles `user` and `reader` are shown no more of a project.
 
 use axum::http::Method;
 use bko_api::{Call, Caller, Endpoint, Need, Right, Route};
 use bko_apps_core::api::{App, AppStatus};
-use bko_apps_core::project;
+use bko_apps_core::{preview, project};
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -41,11 +41,13 @@ fn openable(caller: &Caller, app: &App) -> Option<OpenableApp> {
     let name = app.name_any();
     // An App of the same name in another namespace is not the project's.
     let is_project = app.metadata.namespace == Some(project::namespace(&name));
-    (is_project && caller.may(Right::Open, Some(&name))).then(|| OpenableApp {
-        urls: app.status.as_ref().map(urls).unwrap_or_default(),
-        maintenance: app.spec.maintenance,
-        may_view: caller.may(Right::View, Some(&name)),
-        name,
+    (is_project && preview::parent(&app.metadata).is_none() && caller.may(Right::Open, Some(&name))).then(|| {
+        OpenableApp {
+            urls: app.status.as_ref().map(urls).unwrap_or_default(),
+            maintenance: app.spec.maintenance,
+            may_view: caller.may(Right::View, Some(&name)),
+            name,
+        }
     })
 }
 

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use axum::http::Method;
-use bko_api::{Call, Caller, Endpoint, Need, Reason, Right, Route};
+use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
 use bko_apps_core::api::{App, Build, ProcessStatus, Release};
 use bko_apps_core::project;
-use kube::ResourceExt as _;
 
 use super::{Events, number, read, waits};
 use crate::api::console::{Console, context, open, signed_in};
@@ -17,7 +16,7 @@ use crate::api::wire::{
 use crate::ops::inspect::{self, Info};
 use crate::ops::instances::{self, Instances};
 use crate::ops::lifecycle::{self, Created};
-use crate::ops::{Context, Event, Outcome, because, claim, kept, rights, root, settings, version};
+use crate::ops::{Context, Event, Outcome, because, claim, kept, previews, rights, root, settings, version};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     const ALL: &str = "/api/projects";
@@ -59,15 +58,15 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 }
 
 async fn list(call: Call) -> Outcome<Vec<Project>> {
-    let apps = call.state::<Console>()?.apps().await?;
-    Ok(apps.iter().filter(|app| may_view(&call.caller, app)).map(|app| Project::from(&**app)).collect())
+    let console = call.state::<Console>()?;
+    let apps = console.apps().await?;
+    let shown = apps.iter().filter(|app| console.lets_view(&call.caller, project_of(app)));
+    Ok(shown.map(|app| Project::from(&**app)).collect())
 }
 
 /// An App of the same name in another namespace is not the project's.
-fn may_view(caller: &Caller, app: &App) -> bool {
-    let name = app.name_any();
-    let is_project = app.metadata.namespace == Some(project::namespace(&name));
-    caller.may(Right::View, is_project.then_some(&*name))
+fn project_of(app: &App) -> Option<&str> {
+    app.metadata.name.as_deref().filter(|name| app.metadata.namespace == Some(project::namespace(name)))
 }
 
 async fn create(call: Call, body: NewProject) -> Outcome<Reported<CreatedProject>> {
@@ -93,7 +92,11 @@ async fn create_own(call: &Call, ctx: &Context, inherit: bool, wait: bool) -> Ou
         let failure = because(Reason::Forbidden, "only a platform-admin may let an app inherit another's data");
         return Err(failure.hint("choose a name that is free, and leave out --inherit"));
     };
-    claim::claim(ctx, person, call.state::<Console>()?.max_projects).await?;
+    let console = call.state::<Console>()?;
+    if previews::is_reserved(&ctx.name, &console.apps().await?) {
+        return Err(claim::taken(&ctx.name));
+    }
+    claim::claim(ctx, person, console.max_projects).await?;
     rights::prepare(ctx).await?;
     let created = lifecycle::create(ctx, false).await?;
     if !created.is_new {
@@ -183,6 +186,7 @@ pub(super) fn shown_release(mut release: Release) -> Release {
 
 #[cfg(test)]
 mod tests {
+    use bko_api::Caller;
     use bko_api_core::rights::{Grant, Role};
     use serde_json::json;
 
@@ -196,7 +200,7 @@ mod tests {
         });
         let shown = |role, project: Option<&str>| {
             let caller = Caller { grants: vec![Grant { role, project: project.map(Into::into) }], ..Caller::admin() };
-            apps.each_ref().map(|app| may_view(&caller, app))
+            apps.each_ref().map(|app| caller.may(Right::View, project_of(app)))
         };
         assert_eq!(shown(Role::Viewer, Some("shop")), [true, false, false]);
         assert_eq!([shown(Role::User, Some("shop")), shown(Role::PlatformViewer, None)], [[false; 3], [true; 3]]);

@@ -2,7 +2,7 @@
 
 use axum::http::Method;
 use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
-use bko_apps_core::project;
+use bko_apps_core::{preview, project};
 use kube::ResourceExt as _;
 
 use super::{number, read};
@@ -37,6 +37,8 @@ fn project(call: &Call) -> Outcome<Context> {
 async fn backed_up(call: Call) -> Outcome<Vec<Database>> {
     let console = call.state::<Console>()?;
     let (mut apps, databases) = (console.apps().await?, console.databases().await?);
+    // The databases of previews are never backed up.
+    apps.retain(|app| preview::parent(&app.metadata).is_none());
     apps.sort_by_cached_key(|app| app.name_any());
     let mut all = Vec::new();
     for app in apps {

@@ -1,0 +1,75 @@
+//! The previews of a project. Each of them is a project too, with all the other endpoints.
+
+use axum::http::Method;
+use bko_api::{Call, Endpoint, Need, Right, Route};
+use bko_apps_core::api::App;
+
+use super::{Events, change, read};
+use crate::api::console::{Console, open, signed_in};
+use crate::api::wire::{ConfigChange, Reported};
+use crate::ops::previews::{self, PreviewApproval, PreviewSettings, PreviewVars, Previews};
+use crate::ops::{Context, Outcome, usage};
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    const ALL: &str = "/api/projects/{project}/previews";
+    const APPROVALS: &str = "/api/projects/{project}/previews/approvals";
+    const SECRETS: &str = "/api/projects/{project}/previews/secrets";
+    let sets = "Switches previews on or off, and sets their limits and their access.";
+    let approves = "Lets one commit of a pull request be built and run.";
+    let changes = "Sets and unsets the config vars that previews get.";
+    vec![
+        read(ALL, "listPreviews", "Lists the open pull requests with their previews.").gives(answers!(list)),
+        Route::new(Method::PATCH, ALL, "setPreviews", Need::Project(Right::Manage), sets)
+            .audited_as("Change the settings of previews")
+            .versioned()
+            .takes(answers!(set, body)),
+        change(Method::POST, APPROVALS, "approvePreview", "Approve a commit for a preview", approves)
+            .versioned()
+            .takes(answers!(approve, body)),
+        read(SECRETS, "listPreviewVars", "Lists the names of the config vars that previews get.").gives(answers!(vars)),
+        change(Method::PUT, SECRETS, "changePreviewVars", "Change the config vars of previews", changes)
+            .versioned()
+            .takes(answers!(change_vars, body)),
+    ]
+}
+
+async fn described(call: &Call, ctx: &Context, parent: App) -> Outcome<Previews> {
+    let apps = match call.state::<Console>()?.apps().await {
+        // A kubeconfig may open this project alone.
+        Err(_) if signed_in(call).is_none() => Vec::new(),
+        other => other?,
+    };
+    Ok(previews::describe(&parent, &apps, &ctx.config().await?))
+}
+
+async fn list(call: Call) -> Outcome<Previews> {
+    let ctx = open(&call, drop).await?;
+    let parent = ctx.app().await?;
+    described(&call, &ctx, parent).await
+}
+
+async fn set(call: Call, body: PreviewSettings) -> Outcome<Previews> {
+    let ctx = open(&call, drop).await?;
+    let parent = previews::set(&ctx, &body).await?;
+    described(&call, &ctx, parent).await
+}
+
+async fn approve(call: Call, body: PreviewApproval) -> Outcome<Previews> {
+    let ctx = open(&call, drop).await?;
+    let parent = previews::approve(&ctx, &body).await?;
+    described(&call, &ctx, parent).await
+}
+
+async fn vars(call: Call) -> Outcome<PreviewVars> {
+    previews::vars(&open(&call, drop).await?).await
+}
+
+async fn change_vars(call: Call, body: ConfigChange) -> Outcome<Reported<PreviewVars>> {
+    if body.note.is_some() {
+        return Err(usage("note: this change makes no release of the project, so it takes none"));
+    }
+    let (events, changes, version) = (Events::default(), body.changes()?, call.version());
+    let ctx = open(&call, events.sink()).await?;
+    let vars = previews::change_vars(&ctx, &changes, version.as_deref()).await?;
+    Ok(events.with(vars))
+}

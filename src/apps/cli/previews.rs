@@ -1,0 +1,160 @@
+//! `app previews`. Shell.
+
+use std::path::PathBuf;
+
+use bko_apps_core::api::{Access, PreviewState};
+use bko_base::table;
+use clap::builder::{PossibleValuesParser, TypedValueParser as _};
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use super::config::{assignments, removals};
+use super::inspect::short;
+use super::session::{Cli, cell};
+use crate::api::Backend;
+use crate::api::wire::ConfigChange;
+use crate::ops::Outcome;
+use crate::ops::previews::{Preview, PreviewApproval, PreviewSettings, PreviewVars, Previews};
+
+#[derive(Args)]
+pub(super) struct PreviewArgs {
+    #[command(subcommand)]
+    verb: Option<PreviewVerb>,
+}
+
+#[derive(Subcommand)]
+enum PreviewVerb {
+    /// List the open pull requests with their previews
+    List,
+    /// Give each open pull request a preview, or change their settings
+    On {
+        /// How many there may be [default: as before, at first 5]
+        #[arg(long, value_name = "N")]
+        max: Option<i32>,
+        /// How long one is kept after its last new commit [default: as before, at first 120h]
+        #[arg(long, value_name = "DURATION")]
+        ttl: Option<String>,
+        /// Who may open them; never more people than their parent [default: as before, at first authenticated]
+        #[arg(long, value_parser = PossibleValuesParser::new(["public", "authenticated", "identified"]).try_map(|name| name.parse::<Access>()))]
+        access: Option<Access>,
+        /// After how long without requests they sleep [default: as before, at first 30m]
+        #[arg(long, value_name = "DURATION")]
+        sleep_after: Option<String>,
+    },
+    /// Remove all previews with their data, and make no more
+    Off,
+    /// Let one commit of a fork's pull request be built and run, or bring an expired preview back
+    Approve {
+        /// The pull request
+        #[arg(value_name = "N")]
+        number: u32,
+        /// The whole hash of the commit that you have read
+        #[arg(long, value_name = "HASH")]
+        commit: String,
+    },
+    /// List, set and unset the config vars that previews get. Those of forks get none
+    Config {
+        #[command(subcommand)]
+        verb: Option<VarVerb>,
+    },
+}
+
+#[derive(Subcommand)]
+enum VarVerb {
+    /// List their names. Values are never shown
+    List,
+    /// Set some, also in the previews that run
+    Set {
+        /// The variables
+        #[arg(value_name = "NAME=VALUE", required_unless_present = "from_file")]
+        pairs: Vec<String>,
+        /// A .env file, or - for standard input
+        #[arg(long, value_name = "FILE")]
+        from_file: Option<PathBuf>,
+    },
+    /// Remove some
+    Unset {
+        /// Their names
+        #[arg(value_name = "NAME", required = true)]
+        names: Vec<String>,
+    },
+}
+
+pub(super) async fn run(cli: &Cli, args: PreviewArgs) -> Outcome {
+    let app = &cli.open().await?;
+    let set = |settings: PreviewSettings| app.call("setPreviews", &[]).map(|call| call.json(&settings));
+    let (call, done) = match args.verb.unwrap_or(PreviewVerb::List) {
+        PreviewVerb::List => (app.call("listPreviews", &[])?, None),
+        PreviewVerb::On { max, ttl, access, sleep_after } => {
+            (set(PreviewSettings { enabled: Some(true), max, ttl, access, sleep_after })?, None)
+        }
+        PreviewVerb::Off => {
+            let done = format!("Previews of {} are off. Those that exist are removed with their data.", app.name());
+            (set(PreviewSettings { enabled: Some(false), ..PreviewSettings::default() })?, Some(done))
+        }
+        PreviewVerb::Approve { number, commit } => {
+            let done = format!("Commit {} of pull request {number} is approved.", short(Some(&commit)));
+            (app.call("approvePreview", &[])?.json(&PreviewApproval { number, commit }), Some(done))
+        }
+        PreviewVerb::Config { verb } => return configure(cli, app, verb.unwrap_or(VarVerb::List)).await,
+    };
+    let all: Previews = call.send().await?;
+    cli.show(&json!(all), &done.unwrap_or_else(|| text(app.name(), &all)))
+}
+
+async fn configure(cli: &Cli, app: &Backend, verb: VarVerb) -> Outcome {
+    let changes = match verb {
+        VarVerb::List => None,
+        VarVerb::Set { pairs, from_file } => Some(assignments(cli, &pairs, from_file)?),
+        VarVerb::Unset { names } => Some(removals(names)?),
+    };
+    let vars: PreviewVars = match changes {
+        None => app.call("listPreviewVars", &[])?.send().await?,
+        Some(changes) => {
+            let unset = changes.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| name.clone()).collect();
+            let set = changes.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+            app.reported(app.call("changePreviewVars", &[])?.json(&ConfigChange { set, unset, note: None })).await?
+        }
+    };
+    if vars.names.is_empty() && !cli.json {
+        cli.say("Previews get no config var");
+        return Ok(());
+    }
+    cli.show(&json!(vars), &vars.names.join("\n"))
+}
+
+fn text(name: &str, all: &Previews) -> String {
+    if !all.enabled {
+        let verb = if all.connected { "previews on" } else { "connect URL --previews" };
+        return format!("App {name} has no previews. `bko-install app {verb} -a {name}` switches them on.");
+    }
+    let mut lines = vec![format!(
+        "App {name} has up to {} previews, with the access {}. Each sleeps after {}, and goes {} after its last commit.",
+        cell(all.max),
+        cell(all.access.map(Access::as_str)),
+        cell(all.sleep_after.as_ref()),
+        cell(all.ttl.as_ref()),
+    )];
+    lines.extend(all.problem.iter().map(|problem| format!("None is made or removed at present: {problem}")));
+    let row = |one: &Preview| {
+        let state = match one.phase.filter(|_| one.state == PreviewState::Active) {
+            Some(phase) => format!("{phase:?}"),
+            None => format!("{:?}", one.state),
+        };
+        let (app, url) = (cell(one.app.as_ref()), cell(one.url.as_ref()));
+        [one.number.to_string(), state, short(Some(&one.commit)), app, url, one.author.clone(), one.title.clone()]
+    };
+    lines.push(if all.previews.is_empty() {
+        "No open pull request is known.".into()
+    } else {
+        table::plain(["NUMBER", "STATE", "COMMIT", "APP", "URL", "AUTHOR", "TITLE"], all.previews.iter().map(row))
+    });
+    for Preview { number, commit, state, message, .. } in &all.previews {
+        lines.extend(message.iter().map(|message| format!("{number}: {message}")));
+        let command = format!("bko-install app previews approve {number} --commit {commit} -a {name}");
+        lines.extend(
+            (*state == PreviewState::WaitingForApproval).then(|| format!("{number}: read it, then `{command}`")),
+        );
+    }
+    lines.join("\n")
+}

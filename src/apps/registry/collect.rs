@@ -28,6 +28,7 @@ use crate::distribution::{Distribution, Mode};
 use crate::error::Error;
 use crate::token::caller;
 use named::Named;
+pub(crate) use volume::link;
 
 /// The first collection comes this early, or a server that restarts daily would never collect.
 const FIRST: Duration = Duration::from_secs(3600);

@@ -5,12 +5,13 @@
 //!
 //! | | |
 //! |---|---|
-//! | [`RegistryArgs`] | `app-agent registry`: supervises Distribution, issues its tokens, stores sources, hands out orders, collects |
+//! | [`RegistryArgs`] | `app-agent registry`: supervises Distribution, issues its tokens, stores sources, hands out orders, copies images, collects |
 //! | [`NodeArgs`] | `app-agent node`: tells containerd and CRI-O where the registry is |
 //! | [`streamed`] | an archive as the body of an upload |
 //! | [`install`] | the family's manifests and checks |
 
 mod collect;
+mod copies;
 mod distribution;
 mod error;
 pub mod install;

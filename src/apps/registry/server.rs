@@ -26,7 +26,7 @@ use futures::future::OptionFuture;
 use crate::collect::{self, Collector};
 use crate::distribution::{Distribution, Settings};
 use crate::token::Issuer;
-use crate::{metrics, orders, sources};
+use crate::{copies, metrics, orders, sources};
 
 /// Serves the images and sources of apps
 #[derive(Debug, Args)]
@@ -109,6 +109,7 @@ impl RegistryArgs {
         routes = routes.merge(orders::routes(key.clone(), global.clone(), shutdown.closing.clone()));
         let mut distribution = None;
         if let Some(settings) = self.settings(&key, tls)? {
+            routes = routes.merge(copies::routes(&self.data, key.clone()));
             let issuer = Issuer::new(key)?;
             distribution = Some(Distribution::new(settings, &issuer.certificate, readiness.clone())?);
             routes = routes.merge(issuer.routes());

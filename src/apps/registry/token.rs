@@ -158,7 +158,12 @@ fn login(key: &[u8], token: &str) -> Option<User> {
 
 /// The user of the header `X-Shpyrd-Token`. The API server's proxy would drop `Authorization`.
 pub(crate) fn caller(key: &[u8], headers: &HeaderMap) -> Option<User> {
-    login(key, headers.get("x-shpyrd-token")?.to_str().ok()?)
+    user_of(key, headers, "x-shpyrd-token")
+}
+
+/// The user whose `NAME:PASSWORD` is in this header.
+pub(crate) fn user_of(key: &[u8], headers: &HeaderMap, name: &str) -> Option<User> {
+    login(key, headers.get(name)?.to_str().ok()?)
 }
 
 fn wrong_password() -> Response {

@@ -6,6 +6,7 @@
 mod access;
 mod cluster;
 mod collection;
+mod copies;
 mod node;
 mod orders;
 mod released;

@@ -1,10 +1,11 @@
-//! Reads and unlinks in the volume: the source store, and the layout that Distribution 2 and 3 share.
+//! Reads, links and unlinks in the volume: the source store, and the layout that Distribution 2 and 3 share.
 //!
 //! In: the volume's folder. Out: what it holds. IO: files, blocking. What vanishes meanwhile is not there.
 #![expect(clippy::disallowed_methods, reason = "shell: reads the volume")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -18,6 +19,7 @@ use crate::{distribution, sources};
 
 const REVISIONS: &str = "_manifests/revisions/sha256";
 const TAGS: &str = "_manifests/tags";
+const LAYERS: &str = "_layers/sha256";
 
 fn repositories(data: &Path) -> PathBuf {
     data.join(distribution::FOLDER).join("docker/registry/v2/repositories")
@@ -119,7 +121,7 @@ fn repository(folder: &Path, path: String) -> Result<Repository, Error> {
         let link = read(&folder.join(TAGS).join(&tag).join("current/link"))?.unwrap_or_default();
         tags.insert(tag, String::from_utf8_lossy(&link).trim().trim_start_matches("sha256:").to_owned());
     }
-    for part in ["", REVISIONS, TAGS, "_layers/sha256", "_uploads"] {
+    for part in ["", REVISIONS, TAGS, LAYERS, "_uploads"] {
         changed = stored(&folder.join(part))?.map_or(changed, |found| found.changed.max(changed));
     }
     Ok(Repository { path, revisions, tags, changed })
@@ -130,6 +132,47 @@ fn references(manifest: &[u8]) -> Vec<String> {
     let lists = ["manifests", "layers"].into_iter().filter_map(|list| manifest[list].as_array()).flatten();
     let digests = lists.chain([&manifest["config"]]).filter_map(|descriptor| descriptor["digest"].as_str());
     digests.map(|digest| digest.trim_start_matches("sha256:").to_owned()).collect()
+}
+
+/// Enters an image of one project into the repository of another. Returns whether the first has it.
+///
+/// Only what the first may pull is linked, whatever its manifests name. The image itself comes last, so that it is whole
+/// once it can be found. A collection meanwhile keeps all of it, since a Release of the first project names it.
+pub(crate) fn link(data: &Path, from: &str, to: &str, digest: &str) -> Result<bool, Error> {
+    let [from, to] = [from, to].map(|id| repositories(data).join(repository_path(id)));
+    let has = |part: &str, digest: &str| is_hash(digest) && from.join(part).join(digest).join("link").is_file();
+    if !has(REVISIONS, digest) {
+        return Ok(false);
+    }
+    let (mut pending, mut seen, mut manifests) = (vec![digest.to_owned()], BTreeSet::new(), Vec::new());
+    while let Some(next) = pending.pop() {
+        let Some(manifest) = read(&blob_store(data).join(&next[..2]).join(&next).join("data"))? else {
+            return Ok(false);
+        };
+        for named in references(&manifest).into_iter().filter(|named| seen.insert(named.clone())) {
+            if has(LAYERS, &named) {
+                write_link(&to.join(LAYERS), &named)?;
+            }
+            pending.extend(has(REVISIONS, &named).then_some(named));
+        }
+        manifests.push(next);
+    }
+    manifests.iter().rev().try_for_each(|manifest| write_link(&to.join(REVISIONS), manifest))?;
+    Ok(true)
+}
+
+/// By a rename, since a link that is cut short would stop Distribution's collection.
+fn write_link(parent: &Path, digest: &str) -> Result<(), Error> {
+    let folder = parent.join(digest);
+    let write = || -> std::io::Result<()> {
+        fs::create_dir_all(&folder)?;
+        let mut file = tempfile::NamedTempFile::new_in(&folder)?;
+        write!(file, "sha256:{digest}")?;
+        file.as_file().sync_all()?;
+        file.persist(folder.join("link"))?;
+        File::open(&folder)?.sync_all()
+    };
+    write().map_err(Error::file("write a link in", &folder))
 }
 
 /// Tags go first, so that a crash leaves none that points at nothing.

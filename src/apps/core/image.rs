@@ -18,7 +18,7 @@ const BUILDPACKS: &str = "io.buildpacks.build.metadata";
 /// The key in that label with the default type.
 const DEFAULT: &str = "buildpack-default-process-type";
 /// An App has no more either.
-const MOST_PROCESSES: usize = 32;
+pub(crate) const MOST_PROCESSES: usize = 32;
 
 /// Reads an image's configuration. Its process types are those of its labels. Names in its `USER` are left to
 /// [`user::resolve`].

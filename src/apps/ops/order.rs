@@ -16,6 +16,13 @@ pub enum Order {
     Deploy(Box<Deploy>),
     /// See [`Change::rollback`].
     Rollback(Option<u32>),
+    /// See [`Change::promote`].
+    Promote {
+        /// The app that runs the image.
+        from: String,
+        /// The release that must still be live there.
+        release: Option<u32>,
+    },
     /// See [`Change::redeploy`].
     Redeploy {
         /// Whether the source is built or the image resolved again.
@@ -69,12 +76,14 @@ impl Order {
                 let config = ctx.config().await.ok();
                 switches::require_consent(ctx, &deploy).await?;
                 deploy.provide(ctx, config.as_ref()).await?;
+                super::connection::warn_of_pause(ctx, deploy.source.as_ref()).await;
                 Change::deploy(*deploy, config)
             }
             Self::Attach(kind, name, prefix) => Change::attach(ctx, kind, &name, prefix).await?,
             Self::Replace { kind, name, old } => Change::replace(ctx, kind, &name, old).await?,
             Self::Detach(kind, name) => Change::detach(ctx, kind, name).await?,
             Self::Rollback(number) => Change::rollback(number),
+            Self::Promote { from, release } => Change::promote(ctx, &from, release).await?,
             Self::Redeploy { rebuild } => Change::redeploy(rebuild),
             Self::Restart => Change::restart(ctx).await?,
             Self::Scale(counts) => Change::scale(ctx, counts).await?,

@@ -1,5 +1,7 @@
 //! The source store and the registry, through the API server's proxy. Shell.
 
+pub(crate) mod streams;
+
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -120,15 +122,36 @@ impl Sources {
         accepted("upload the source", answer).map(drop)
     }
 
+    /// Enters an image of the other app into this one's repository. Returns whether the other has it.
+    pub(super) async fn copy_image(&self, other: &Self, sha256: &str) -> Outcome<bool> {
+        hex::decode_to_slice(sha256, &mut [0; 32]).map_err(|_| usage("want a SHA-256 in hex"))?;
+        let request = request(Method::PUT, &format!("/images/{}/{sha256}", self.id), &self.token)?;
+        let request = request.header("X-Shpyrd-Source-Token", sensitive(&other.token)?).body(Body::empty())?;
+        let answer = exchange(&self.client, request, SILENCE_TIMEOUT).await?;
+        match answer.0 {
+            StatusCode::GONE => Ok(false),
+            StatusCode::NOT_FOUND if answer.1.is_empty() => {
+                Err(because(Reason::Unavailable, "the registry cannot give an image to another project")
+                    .hint("upgrade the installation with `bko-install cluster init`"))
+            }
+            _ => accepted("copy the image", answer).map(|_| true),
+        }
+    }
+
     fn path(&self, sha256: &str) -> Outcome<String> {
         hex::decode_to_slice(sha256, &mut [0; 32]).map_err(|_| usage("want a SHA-256 in hex"))?;
         Ok(project::source_path(&self.id, sha256))
     }
 }
 
-fn request(method: Method, path: &str, token: &str) -> Outcome<http::request::Builder> {
+fn sensitive(token: &str) -> Outcome<http::HeaderValue> {
     let mut token = http::HeaderValue::from_str(token)?;
     token.set_sensitive(true);
+    Ok(token)
+}
+
+fn request(method: Method, path: &str, token: &str) -> Outcome<http::request::Builder> {
+    let token = sensitive(token)?;
     Ok(http::Request::builder().method(method).uri(format!("{STORE_PROXY}{path}")).header("X-Shpyrd-Token", token))
 }
 
@@ -146,6 +169,10 @@ async fn send(
         Some((None, body)) => request.body(body)?,
         None => request.body(Body::empty())?,
     };
+    exchange(client, request, limit).await
+}
+
+async fn exchange(client: &Client, request: http::Request<Body>, limit: Duration) -> Outcome<(StatusCode, String)> {
     let answer = async {
         let (head, body) = client.send(request).await?.into_parts();
         Ok((head.status, String::from_utf8_lossy(&body.collect_bytes().await?).into_owned()))

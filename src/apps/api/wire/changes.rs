@@ -55,6 +55,26 @@ pub struct Deployment {
     pub note: Option<String>,
 }
 
+/// The app whose image is released.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Promote {
+    /// Its name.
+    pub from: String,
+    /// The release that must still be live there. Default: whichever is.
+    pub release: Option<u32>,
+    /// A note for the release.
+    pub note: Option<String>,
+}
+
+/// The app whose image would be released.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PromotionQuery {
+    /// Default: that of the last promotion.
+    pub from: Option<String>,
+}
+
 /// Where the settings of a deploy come from. It is no part of the body, which an earlier console would then refuse.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -20,7 +20,7 @@ use super::{
 use crate::api::{Basis, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
 use crate::quantity::seconds;
 use crate::validate::{self, Past, Problem};
-use crate::{project, render, root};
+use crate::{project, promotion, render, root};
 
 /// Between two looks at a namespace, which nothing watches, while an image waits for consent.
 const CONSENT_SECONDS: u64 = 60;
@@ -161,7 +161,7 @@ fn next(
     let mut new = ReleaseSpec { basis, rollback_to: None, image_defaults: past.image_defaults, ..old.clone() };
     match origin {
         Some(Origin { image, build, revision, pull_secret }) if is_deploy || image != old.image => {
-            let run_as = root::is_needed(&image, build.is_some(), pass.app.spec.build.root).then(RunAs::default);
+            let run_as = root::is_needed(&image, build.is_some(), promotion::root(pass.app)).then(RunAs::default);
             let processes = resolved.unwrap_or_default();
             new = ReleaseSpec { image, build, revision, pull_secret, processes, run_as, ..new };
         }

@@ -6,12 +6,15 @@ use super::context::{POLL_INTERVAL, Pass, State, Step, Stop, ask};
 use super::{Question, Unavailable, Write, bindings, desired, images, status};
 use crate::api::{AppPhase, Build, BuildPhase, BuildSpec, Image, Reason, Release, ReleaseSpec, Restored, label};
 use crate::bindings::{Addon, AddonKind};
+use crate::promotion::Promotion;
 use crate::{job, project, render};
 
 /// Returns what the App waits for. Its workloads and its other requests wait with it.
 pub(super) fn hold(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let Some(restored) = pass.status.restored.clone() else { return Ok(None) };
-    let built = pass.release(pass.status.live_release).filter(|live| live.spec.build.is_some());
+    // Of the releases without a build, only a promoted one has an image that the platform has made.
+    let is_made = |live: &&Release| live.spec.build.is_some() || Promotion::last(pass.app).is_some();
+    let built = pass.release(pass.status.live_release).filter(is_made);
     let is_released =
         restored.build.is_some() && pass.releases.last().is_some_and(|new| new.spec.build == restored.build);
     let waiting = match (built, &restored.request) {
@@ -62,6 +65,12 @@ fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<Sta
     let building = |number| {
         State::new(AppPhase::Building, "Building", format!("build {number} makes the image of v{version} again"))
     };
+    if let Some(Promotion { from, .. }) = Promotion::last(pass.app).filter(|_| live.spec.build.is_none()) {
+        let message = format!(
+            "the image of v{version} is gone, and was not built here: deploy one, or run `app promote --from {from}`"
+        );
+        return Ok(State::new(AppPhase::Failed, "ImageGone", message));
+    }
     let Some(build) = find(pass, number) else {
         let unused = number.filter(|number| Some(*number) > pass.status.latest_build);
         let Some((number, old)) = unused.zip(find(pass, live.spec.build)) else { return Ok(gone("so is its build")) };

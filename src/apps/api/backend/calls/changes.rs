@@ -10,8 +10,8 @@ use tokio_util::io::ReaderStream;
 
 use crate::api::Backend;
 use crate::api::wire::{
-    Cancelled, ConfigChange, DeployQuery, Deployment, Detachment, LONGEST_TEXT, NewBinding, Redeploy, Resize, Restart,
-    Rollback, Scale, StoredSource,
+    Cancelled, ConfigChange, DeployQuery, Deployment, Detachment, LONGEST_TEXT, NewBinding, Promote, Redeploy, Resize,
+    Restart, Rollback, Scale, StoredSource,
 };
 use crate::ops::{Checked, Deploy, Order, Outcome, Submitted};
 
@@ -44,6 +44,7 @@ impl Backend {
         let call = match order {
             Order::Deploy(deploy) => self.deployment("deploy", &deploy, note)?,
             Order::Rollback(release) => call("rollback")?.json(&Rollback { release, note }),
+            Order::Promote { from, release } => call("promote")?.json(&Promote { from, release, note }),
             Order::Redeploy { rebuild } => call("redeploy")?.json(&Redeploy { rebuild, note }),
             Order::Restart => call("restart")?.json(&Restart { note }),
             Order::Scale(counts) => call("scale")?.json(&Scale { processes: counts.into_iter().collect(), note }),

@@ -1,0 +1,101 @@
+//! The way of an image from one app to another. The caller needs the same right in both.
+
+use axum::http::Method;
+use bko_api::{Call, Endpoint, Reason, Right};
+use bko_apps_core::promotion::Promotion;
+use bko_apps_core::validate;
+use kube::ResourceExt as _;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::changes::submit;
+use super::{change, read};
+use crate::api::console::{Console, open, signed_in};
+use crate::api::wire::{Promote, PromotionQuery, Reported};
+use crate::ops::credentials::Asker;
+use crate::ops::promote::{self, Plan};
+use crate::ops::{Context, Order, Outcome, Submitted, because, rights, usage};
+
+/// Where the images of an app come from and go to.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "AppPipeline")]
+struct Pipeline {
+    /// The app that it was last promoted from.
+    from: Option<Stage>,
+    /// The apps that were last promoted from it, and that the caller may view.
+    to: Vec<Stage>,
+    /// All other apps that the caller may change.
+    others: Vec<String>,
+}
+
+/// An app at the other end of a promotion.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "PipelineStage")]
+struct Stage {
+    /// Its name.
+    project: String,
+    /// What was promoted last, by its number in the app that it came from.
+    release: u32,
+}
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    const PATH: &str = "/api/projects/{project}/promotion";
+    let releases = "Releases the image that another app runs. It needs the same right in that app.";
+    vec![
+        read("/api/projects/{project}/pipeline", "getPipeline", "Names the apps that an app is promoted from and to.")
+            .gives(answers!(pipeline)),
+        read(PATH, "getPromotion", "Shows what a promotion would bring. It needs the same right in the other app.")
+            .with_query::<PromotionQuery>()
+            .gives(answers!(plan)),
+        change(Method::POST, PATH, "promote", "Promote", releases).versioned().takes(answers!(release, body)),
+    ]
+}
+
+/// Lets the console into the other project. A refusal does not tell whether that exists.
+async fn enter(call: &Call, from: &str, right: Right) -> Outcome {
+    validate::name(from).map_err(|fault| usage(format!("from: {fault}")))?;
+    let Some(caller) = signed_in(call) else { return Ok(()) };
+    if !caller.may(right, Some(from)) {
+        let role = if right == Right::View { "viewer" } else { "developer" };
+        let failure = because(Reason::Forbidden, format!("this needs the role {role} in {from} too"));
+        return Err(failure.hint(format!("ask an admin of {from}; a token that is limited to one project will not do")));
+    }
+    rights::ensure(&Context::new(call.state::<Console>()?.client.clone(), from, drop)?).await
+}
+
+async fn plan(call: Call) -> Outcome<Plan> {
+    let (PromotionQuery { from }, ctx) = (call.query()?, open(&call, drop).await?);
+    let from = match from {
+        Some(from) => Some(from),
+        None => Promotion::last(&ctx.app().await?).map(|last| last.from),
+    };
+    let hint = "name the app that runs the image with --from (in the API, `from`)";
+    let from = from.ok_or_else(|| usage(format!("nothing was promoted to {} yet", ctx.name)).hint(hint))?;
+    enter(&call, &from, Right::View).await?;
+    promote::plan(&ctx, &from, if signed_in(&call).is_some() { Asker::Console } else { Asker::CommandLine }).await
+}
+
+async fn release(call: Call, Promote { from, release, note }: Promote) -> Outcome<Reported<Submitted>> {
+    enter(&call, &from, Right::Change).await?;
+    submit(&call, Order::Promote { from, release }, note).await
+}
+
+async fn pipeline(call: Call) -> Outcome<Pipeline> {
+    let (own, mut apps) = (call.parameter("project"), call.state::<Console>()?.apps().await?);
+    apps.retain(|app| app.namespace() == Some(bko_apps_core::project::namespace(&app.name_any())));
+    apps.sort_by_key(|app| app.name_any());
+    let mut pipeline = Pipeline { from: None, to: Vec::new(), others: Vec::new() };
+    for app in apps {
+        let (project, last) = (app.name_any(), Promotion::last(&app));
+        if project == own {
+            pipeline.from = last.map(|last| Stage { project: last.from, release: last.release });
+            continue;
+        }
+        if call.caller.may(Right::Change, Some(&project)) {
+            pipeline.others.push(project.clone());
+        }
+        let last = last.filter(|last| last.from == own && call.caller.may(Right::View, Some(&project)));
+        pipeline.to.extend(last.map(|last| Stage { project, release: last.release }));
+    }
+    Ok(pipeline)
+}

@@ -14,8 +14,9 @@ use crate::credential::Source;
 /// The fields of an answer that say what was made, set or removed, and why.
 const NAMES: [&str; 9] = ["id", "name", "email", "team", "role", "project", "access", "act", "because"];
 /// The fields of a request that hold only names, numbers and switches.
-const ASKED: [&str; 14] = [
+const ASKED: [&str; 15] = [
     "image",
+    "from",
     "release",
     "processes",
     "hosts",

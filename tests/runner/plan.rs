@@ -125,10 +125,11 @@ fn apps_soak() -> Vec<Stage> {
     let (first, second) = (
         ["apps_node-edge", "apps_node-calls", "apps_node-console", "apps_node-access", "apps_node-addons",
          "apps_node-drains", "apps_node-kept", "apps_node-metrics", "apps_node-doors", "apps_node-streams",
-         "apps_node-sites", "apps_node-checks", "apps_node-server", "apps_node-crowd", "apps_node-idle"],
+         "apps_node-sites", "apps_node-checks", "apps_node-server", "apps_node-crowd", "apps_node-idle",
+         "apps_node-pushes"],
         ["apps_node-dumps", "apps_node-proofs", "apps_node-wayback", "apps_node-restore", "apps_node-archives",
          "apps_node-browser", "apps_node-journey", "apps_node-django", "apps_node-schedules", "apps_node-uploads",
-         "apps_node-greed", "apps_node-room", "apps_node-verify", "apps_node-notify"],
+         "apps_node-greed", "apps_node-room", "apps_node-verify", "apps_node-notify", "apps_node-previews"],
     );
     let story = Tier { environment: vec![("BKO_HALF", "shared")], ..tier("apps_node") };
     let mut first = Vec::from(first.map(alone));

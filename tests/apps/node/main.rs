@@ -16,6 +16,7 @@ mod doors;
 mod drains;
 mod dumps;
 mod edge;
+mod forge;
 mod greed;
 mod hello;
 mod history;
@@ -30,7 +31,9 @@ mod notify;
 mod ordinary;
 mod other;
 mod policies;
+mod previews;
 mod proofs;
+mod pushes;
 mod registry;
 mod restore;
 mod room;
@@ -121,6 +124,8 @@ fn main() -> ExitCode {
         test!(idle::an_idle_platform_asks_little).limit(limit).guard().on_k3s().only_in(Part::Soak),
         test!(verify::it_passes_and_names_each_planted_fault).limit(limit).guard().serial().only_in(Part::Soak),
         test!(notify::a_filling_disk_is_told_once_and_so_is_its_end).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(pushes::every_git_deploys).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(previews::a_pull_request_goes_to_production).limit(limit).guard().serial().only_in(Part::Soak),
         test!(ordinary::apps_run_unchanged_or_say_why_not).limit(Duration::from_secs(2400)).only_in(Part::OrdinaryApps),
     ])
 }

@@ -11,7 +11,10 @@
 
 - path: /apps/{project}
   template: overview.html
-  reads: {app: getAppOverview, resources: {operation: listResources, optional: true, once: true}}
+  reads:
+    app: getAppOverview
+    resources: {operation: listResources, optional: true, once: true}
+    site: {operation: getConfig, when: not app.isDeployed}
   live: {every: 2s}
 
 - path: /apps/{project}/releases

@@ -15,4 +15,7 @@
     kept: {operation: getKeptProject, path: {project: query.name}, when: query.name, optional: true}
   action:
     call: {operation: createProject, body: {name: form.name|trim, inherit: form.inherit is defined}}
-    then: none if answer.inherited or answer.events|selectattr('warning')|list else url('/apps', answer.project)
+    then: >-
+      none if answer.inherited or answer.events|selectattr('warning')|list
+      else url('/apps', answer.project, 'connect', new='true') if answer.isNew
+      else url('/apps', answer.project)

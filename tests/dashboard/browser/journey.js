@@ -88,6 +88,8 @@ await tell({
     await nina.check();
     await nina.follow("New app");
     await nina.submit("Create the app", { name: given.app });
+    mentions(await nina.text(), "Connect a repository");
+    await nina.follow("Cancel");
     mentions(await nina.text(), "Nothing is deployed yet");
   },
 

@@ -11,6 +11,7 @@ import account from "./pages/account.js";
 import forms from "./pages/forms.js";
 import home from "./pages/home.js";
 import long from "./pages/long.js";
+import pipeline from "./pages/pipeline.js";
 import projects from "./pages/projects.js";
 import settings from "./pages/settings.js";
 import sources from "./pages/sources.js";
@@ -157,6 +158,7 @@ await tell({
   ...settings(tour),
   ...long(tour),
   ...home(tour),
+  ...pipeline(tour),
 
   async "people, teams, tokens and the audit trail"() {
     await send("/people/new", "Add the person", { email: email("linus"), name: "<i>Linus</i>" });

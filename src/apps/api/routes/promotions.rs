@@ -3,7 +3,7 @@
 use axum::http::Method;
 use bko_api::{Call, Endpoint, Reason, Right};
 use bko_apps_core::promotion::Promotion;
-use bko_apps_core::validate;
+use bko_apps_core::{preview, validate};
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -24,7 +24,7 @@ struct Pipeline {
     from: Option<Stage>,
     /// The apps that were last promoted from it, and that the caller may view.
     to: Vec<Stage>,
-    /// All other apps that the caller may change.
+    /// All other apps that the caller may change, without previews.
     others: Vec<String>,
 }
 
@@ -91,7 +91,7 @@ async fn pipeline(call: Call) -> Outcome<Pipeline> {
             pipeline.from = last.map(|last| Stage { project: last.from, release: last.release });
             continue;
         }
-        if call.caller.may(Right::Change, Some(&project)) {
+        if call.caller.may(Right::Change, Some(&project)) && preview::parent(&app.metadata).is_none() {
             pipeline.others.push(project.clone());
         }
         let last = last.filter(|last| last.from == own && call.caller.may(Right::View, Some(&project)));

@@ -1,6 +1,7 @@
 //! An app at a glance. Pure.
 
 use bko_apps_core::api::{Access, AppPhase, Autoscale, Git, Process, ScheduleStatus, VolumePhase};
+use bko_apps_core::preview;
 use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::validate::RELEASE;
 use bko_base::printable::printable;
@@ -32,6 +33,8 @@ pub(in crate::api) struct Overview {
     /// The hosts that it has beside the platform's own.
     domains: Vec<String>,
     maintenance: bool,
+    /// The project whose pull request it shows, if it is a preview.
+    preview_of: Option<String>,
     /// Whether it asks for an image, a repository or an archive.
     is_deployed: bool,
     /// The image that it asks for.
@@ -112,6 +115,7 @@ impl From<&Snapshot> for Overview {
             access: spec.access.unwrap_or_default(),
             domains: spec.domains.clone(),
             maintenance: spec.maintenance,
+            preview_of: preview::parent(&now.app.metadata).map(str::to_owned),
             is_deployed: spec.image.is_some() || spec.source.is_some(),
             image: spec.image.clone(),
             git: spec.source.as_ref().and_then(|source| source.git.clone()).map(without_credentials),

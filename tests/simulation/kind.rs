@@ -5,6 +5,7 @@ use serde_json::Value;
 const FARM: &str = "buildkit-operator.socialgouv.github.io/v1alpha1";
 const DELIVERY: &str = "datakit.infoblox.dev/v1alpha1";
 const APPS: &str = "shpyrd.io/v1alpha1";
+const RBAC: &str = "rbac.authorization.k8s.io/v1";
 
 macro_rules! kinds {
     ($($name:ident: $version:expr, $kind:literal, $plural:literal;)*) => {
@@ -47,6 +48,10 @@ kinds! {
     Release: APPS, "Release", "releases";
     Postgres: APPS, "Postgres", "postgres";
     Redis: APPS, "Redis", "redis";
+    Namespace: "v1", "Namespace", "namespaces";
+    Quota: "v1", "ResourceQuota", "resourcequotas";
+    Role: RBAC, "Role", "roles";
+    RoleBinding: RBAC, "RoleBinding", "rolebindings";
 }
 
 impl Kind {
@@ -71,7 +76,10 @@ impl Kind {
 
     pub(crate) fn has_status(self) -> bool {
         use Kind::*;
-        !matches!(self, ConfigMap | Secret | Lease | Slice | Event | ServiceAccount | NetworkPolicy)
+        !matches!(
+            self,
+            ConfigMap | Secret | Lease | Slice | Event | ServiceAccount | NetworkPolicy | Role | RoleBinding
+        )
     }
 
     pub(crate) fn has_generation(self) -> bool {

@@ -154,7 +154,7 @@ impl Model {
         }
         self.born += 1;
         let metadata = object(&mut value, "metadata");
-        if kind != Kind::Cell {
+        if !matches!(kind, Kind::Cell | Kind::Namespace) {
             metadata.entry("namespace").or_insert_with(|| NAMESPACE.into());
         }
         metadata.insert("uid".into(), format!("uid-{}", self.born).into());
@@ -227,8 +227,10 @@ impl Model {
         }
         let mut value = (*stored.value).clone();
         let protected = value["metadata"]["finalizers"].is_array();
-        // A pod ends when its kubelet says so.
-        if (protected || kind == Kind::Pod) && value["metadata"]["deletionTimestamp"].is_null() {
+        // A pod ends when its kubelet says so, and a namespace when its controller has emptied it.
+        if (protected || matches!(kind, Kind::Pod | Kind::Namespace))
+            && value["metadata"]["deletionTimestamp"].is_null()
+        {
             object(&mut value, "metadata").insert("deletionTimestamp".into(), now().into());
             if kind.is_custom() {
                 advance(&mut value);

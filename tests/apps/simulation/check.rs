@@ -25,6 +25,8 @@ pub(crate) struct Ledger {
     pub(crate) migrated: BTreeSet<u32>,
     pub(crate) builds: BTreeSet<u32>,
     pub(crate) addons: AddonLedger,
+    /// Whether it is a preview, and a controller may have learned that it is not wanted.
+    pub(crate) may_go: bool,
 }
 
 pub(crate) fn release_of(workload: &Value) -> u32 {

@@ -15,6 +15,9 @@ const QUOTA: &str = "pods is forbidden: exceeded quota: bko, requested: pods=1, 
 impl State {
     /// One round of all of them in a project.
     pub(crate) fn run_cluster(&mut self, at: usize) {
+        if self.projects[at].is_leaving() {
+            return self.empty_namespace(at);
+        }
         self.collect_orphans(at);
         self.run_kubelet(at);
         self.run_servers(at);

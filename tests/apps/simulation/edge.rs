@@ -26,7 +26,7 @@ const INSTALLER: &str = "installer";
 #[derive(Default)]
 pub(crate) struct Edge {
     /// As the API server has them.
-    objects: Objects,
+    pub(crate) objects: Objects,
     /// Empty without the edge.
     pub(crate) pods: Vec<Traefik>,
     /// The requests that the console holds.
@@ -84,7 +84,7 @@ impl State {
         }
         self.edge.has_had_faults |= self.servers.weather != Weather::default() || self.servers.started > 1;
         self.edge.pods.iter_mut().for_each(Traefik::load);
-        for at in 0..self.projects.len() {
+        for at in self.alive() {
             self.run_endpoints(at);
             self.check_sleep(at);
         }
@@ -139,7 +139,8 @@ impl State {
             require(is_told == servers.contains(&project.name), format_args!("the status errs about {host}"));
         }
         require(self.has_its_access(at), "a route lacks the access of its app");
-        let may_sleep = project.app().spec.processes.get("web").is_some_and(|web| web.sleep.is_some());
+        let asks_for_sleep = project.app().spec.processes.get("web").is_some_and(|web| web.sleep.is_some());
+        let may_sleep = asks_for_sleep || project.is_preview();
         let (found, wanted) = (self.sleep(at), may_sleep.then_some(SleepState::Asleep));
         require(found == wanted, format_args!("an idle app is {found:?}, and not {wanted:?}"));
         let keeps = self.edge.pods.iter().all(|pod| pod.keeps_connections(project.name));

@@ -225,7 +225,8 @@ impl State {
     }
 
     fn build(&mut self, order: &Order) -> PodState {
-        let report = match Flavour::of(&order.source.blob.as_ref().unwrap().sha256) {
+        let hash = order.source.blob.as_ref().map(|blob| &blob.sha256).or(order.revision.as_ref());
+        let report = match Flavour::of(hash.unwrap()) {
             Flavour::Hangs => return PodState::Unready,
             Flavour::Unbuildable => {
                 let failure =

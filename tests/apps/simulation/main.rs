@@ -1,9 +1,10 @@
 //! The controller of apps in a simulated cluster: the real watches, caches, queue, passes and requests, over a
 //! modelled API server with faults, on simulated time. A story and a seed are always the same history.
 //!
-//! The kubelet, the registry, Traefik, the console and Kubernetes' controllers are models that are not compared with
-//! the real ones. No story has a Git source, a volume, a certificate, a bucket, a backup or an election.
-//! `tests/apps/cluster/model.rs` compares the model's writes with a real API server.
+//! The kubelet, the registry, Traefik, the console, the forge and Kubernetes' controllers are models that are not
+//! compared with the real ones. No story has a monorepo, a `shpyrd.yaml`, a volume, a certificate, a bucket, a backup
+//! or an election. `tests/apps/cluster/model.rs` compares the model's writes with a real API server, but not those of
+//! namespaces, roles and quotas.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -11,9 +12,12 @@ mod addons;
 mod check;
 mod cluster;
 mod edge;
+mod forge;
 mod kubelet;
+mod namespaces;
 mod objects;
 mod plots;
+mod previews;
 mod registry;
 mod requests;
 mod rest;

@@ -3,12 +3,17 @@
 mod addons;
 mod cancelling;
 mod edge;
+mod previews;
 
 use addons::{addon_storm, held_addon, kept_data, late_removal, lost_parts};
 use bko_apps_core::api::{AppPhase, label};
 use bko_simulation::{Kind, Story, has_reached, require};
 use cancelling::{cancelled_build, cancelled_command, cancelled_rollout, hanging_build};
 use edge::{busy_app, closing, contested_host, kept_connections, late_sleep, restless_sleep, slow_edge, waking};
+use previews::{
+    erratic_webhooks, forge_storm, killed_at_each_step, lone_namespace, only_polls, only_webhooks, orphan,
+    preview_data, silent_forge,
+};
 
 use crate::check::is_running;
 use crate::kubelet::PodState;
@@ -62,6 +67,15 @@ pub(crate) const PLOTS: &[(&str, Story<World>)] = bko_simulation::plots![
     late_removal,
     lost_parts,
     addon_storm,
+    only_webhooks,
+    only_polls,
+    erratic_webhooks,
+    killed_at_each_step,
+    silent_forge,
+    preview_data,
+    lone_namespace,
+    orphan,
+    forge_storm,
 ];
 
 fn config(name: &'static str, value: &str) -> Request {

@@ -1,12 +1,16 @@
 //! The controller's requests: what is checked of them, and those that the model does not answer.
 
-use bko_apps_core::api::{annotation, label};
+use bko_apps_core::api::annotation;
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::project::Rule;
 use bko_apps_core::{edge, job, project};
-use bko_simulation::{Call, Cluster, Event, Kind, Model, ModelRefusal, NOT_FOUND, Weather, percent, reach, require};
+use bko_simulation::{
+    Call, Cluster, Event, Kind, Model, ModelRefusal, NOT_FOUND, Weather, Write, Written, percent, reach, require,
+};
 use serde_json::{Value, json};
 
 use crate::kubelet::Pod;
+use crate::namespaces::is_apply;
 use crate::world::{Project, State, World, second};
 
 /// What every container prints before it crashes.
@@ -14,6 +18,15 @@ pub(crate) const LAST_WORDS: &str = "fatal: no database\n";
 
 /// No history needs nearly so many. A controller in a loop is stopped here.
 const MOST_WRITES: u64 = 3000;
+
+/// The ClusterRole of `manifests/apps/previews.yaml`.
+const PREVIEWS: &[Rule] = &[
+    ("", "namespaces", &["create", "delete"]),
+    ("", "resourcequotas", &["create"]),
+    ("shpyrd.io", "apps", &["create", "delete"]),
+    ("rbac.authorization.k8s.io", "roles", &["patch"]),
+    ("rbac.authorization.k8s.io", "rolebindings", &["patch"]),
+];
 
 impl Cluster for World {
     fn model<T>(&self, with: impl FnOnce(&mut Model) -> T) -> T {
@@ -27,7 +40,15 @@ impl Cluster for World {
     }
 
     fn intercept(&self, call: &Call) -> Option<Result<String, ModelRefusal>> {
-        require(is_allowed(call), format_args!("no role allows to {} {}", call.method, call.plural));
+        let role = match call.namespace.as_str() {
+            "" => &[],
+            edge::NAMESPACE => project::EDGE,
+            _ => project::PROJECT,
+        };
+        require(is_allowed(call, role), format_args!("no role allows to {} {}", call.method, call.plural));
+        if let Some(refusal) = self.refusal(call) {
+            return Some(Err(refusal));
+        }
         if call.is_write() {
             return Some(self.serve_write(call));
         }
@@ -36,9 +57,6 @@ impl Cluster for World {
             ("nodes", _) => {
                 let node = json!({"metadata": {"name": "node", "labels": {"kubernetes.io/arch": "amd64"}}});
                 json!({"metadata": {"resourceVersion": "1"}, "items": [node]})
-            }
-            ("namespaces", _) => {
-                json!({"metadata": {"name": call.name, "labels": {label::APP: call.name.strip_prefix("app-")}}})
             }
             // CloudNativePG is not installed, and the servers of add-ons have no pods here.
             ("clusters", _) => return Some(Err(NOT_FOUND)),
@@ -70,6 +88,21 @@ impl World {
         with(&mut state.projects[at])
     }
 
+    fn refusal(&self, call: &Call) -> Option<ModelRefusal> {
+        let state = self.state();
+        let at = state.find_project(if call.kind == Some(Kind::Namespace) { &call.name } else { &call.namespace })?;
+        state.projects[at].refusal(call, !is_allowed(call, &[]))
+    }
+
+    fn apply_or_create(&self, call: &Call) -> Written {
+        let (kind, name) = (call.kind.unwrap(), &format!("{}/{}", call.namespace, call.name));
+        if !is_apply(call) || self.get(kind, name).is_some() {
+            return self.apply(call);
+        }
+        let write = Write { method: "POST", kind, name, status: false, dry_run: false, body: &call.body };
+        self.write(&call.sender.name, write)
+    }
+
     fn serve_write(&self, call: &Call) -> Result<String, ModelRefusal> {
         let is_deposed = {
             let mut state = self.state();
@@ -77,12 +110,17 @@ impl World {
             require(state.servers.writes <= MOST_WRITES, "it never becomes still");
             state.servers.is_deposed(&call.sender)
         };
-        let is_of_a_project = call.namespace != edge::NAMESPACE;
+        let is_of_a_project = !["", edge::NAMESPACE].contains(&call.namespace.as_str());
         if is_deposed && is_of_a_project && is_forgotten(&self.state(), call) {
             return Err(ModelRefusal { code: 503, reason: "Forgotten" });
         }
-        let answer = self.apply(call);
+        let before = self.state().model.version();
+        let answer = self.apply_or_create(call);
         match &answer {
+            Ok(_) if call.is("DELETE", Kind::Namespace) => {
+                let state = self.state();
+                state.check_deletion(state.project_in(&call.name));
+            }
             Ok(_) if is_of_a_project => self.project(call, |project| check_written(project, call)),
             Ok(_) => {}
             Err(refused) => {
@@ -92,6 +130,9 @@ impl World {
         if is_deposed && answer.is_ok() {
             reach("a deposed controller writes");
         }
+        if !is_deposed && self.state().model.version() != before {
+            self.after_step();
+        }
         answer.map(|stored| stored.json.to_string())
     }
 }
@@ -100,8 +141,8 @@ fn is_for_an_addon(call: &Call) -> bool {
     call.query.get("labelSelector").is_some_and(|it| AddonKind::ALL.iter().any(|kind| it.starts_with(kind.label())))
 }
 
-/// Whether the controller's roles allow a request. Everybody may read the version.
-fn is_allowed(call: &Call) -> bool {
+/// Whether the controller's ClusterRoles or this Role allow a request. Everybody may read the version.
+fn is_allowed(call: &Call, role: &[Rule]) -> bool {
     let verb = match call.method.as_str() {
         "GET" if call.is_watch() => "watch",
         "GET" if call.name.is_empty() => "list",
@@ -113,12 +154,7 @@ fn is_allowed(call: &Call) -> bool {
         other => other,
     };
     let resource = format!("{}/{}", call.plural, call.subresource);
-    let role = match call.namespace.as_str() {
-        "" => &[],
-        edge::NAMESPACE => project::EDGE,
-        _ => project::PROJECT,
-    };
-    let mut rules = project::CLUSTER.iter().chain(role);
+    let mut rules = project::CLUSTER.iter().chain(PREVIEWS).chain(role);
     call.plural.is_empty() || rules.any(|rule| rule.1 == resource.trim_end_matches('/') && rule.2.contains(&verb))
 }
 
@@ -133,8 +169,15 @@ fn is_forgotten(state: &State, call: &Call) -> bool {
 
 /// A write has just succeeded.
 fn check_written(project: &mut Project, call: &Call) {
+    if call.is("DELETE", Kind::App) {
+        require(project.is_leaving(), format_args!("an App is deleted before its namespace: {}", project.name));
+    }
+    if !project.is_alive() {
+        return;
+    }
     let answered = project.app().status.as_ref().and_then(|status| Some(status.rollback.as_ref()?.request.clone()));
-    let (app, has_written) = project.readers.get_mut(&call.sender.name).unwrap();
+    // The loop of previews writes without that read.
+    let Some((app, has_written)) = project.readers.get_mut(&call.sender.name) else { return };
     if call.kind == Some(Kind::App) && std::mem::replace(has_written, true) {
         reach("a pass plans again without reading");
     }

@@ -22,9 +22,10 @@ impl World {
     pub(crate) async fn rest(&self) {
         let (all, begin) = (0..self.state().projects.len(), second());
         self.state().registry.is_away = false;
+        self.state().forge.is_silent = false;
         all.clone().for_each(|at| self.fill_quota(at, false));
         self.end_faults().await;
-        let unrest = |state: &State| all.clone().find_map(|at| state.unrest(at));
+        let unrest = |state: &State| state.unrest_of_forge().or_else(|| all.clone().find_map(|at| state.unrest(at)));
         let is_still = |state: &State| second() > state.last_write.max(begin) + STILL;
         // A release command has half an hour.
         if !self.within(4000, |state| is_still(state) && unrest(state).is_none()).await {
@@ -32,11 +33,12 @@ impl World {
         }
         // A resync, a day later.
         let writes = self.state().servers.writes;
+        let alive = self.state().alive();
         leap(86_400_000);
-        all.clone().for_each(|at| self.touch(at));
+        alive.iter().for_each(|at| self.touch(*at));
         self.wait(10).await;
         require(self.state().servers.writes == writes, "it writes at rest");
-        all.for_each(|at| self.state().check_rest(at));
+        alive.iter().for_each(|at| self.state().check_rest(*at));
     }
 
     /// One request in a quiet cluster, whatever befalls the controller, makes exactly what it should.
@@ -78,6 +80,9 @@ impl World {
 
 impl State {
     fn unrest(&self, at: usize) -> Option<String> {
+        if !self.projects[at].is_alive() {
+            return self.projects[at].is_leaving().then(|| "a namespace never goes".into());
+        }
         let (project, status) = (&self.projects[at], self.projects[at].status());
         let metadata = &project.app().metadata;
         let request = metadata.annotations.as_ref().and_then(|annotations| annotations.get(annotation::REQUEST));

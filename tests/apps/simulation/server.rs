@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use bko_apps_controller::{DnsAnswer, Environment, Lookup};
 use bko_apps_core::api::{Git, Image};
+use bko_apps_core::connection::{Check, Notice, Repository};
+use bko_apps_core::preview::Request;
 use bko_apps_core::reconcile::{Settings, Unavailable};
 use bko_base::clock::Clock;
 use bko_runtime::server::Server;
@@ -28,6 +30,8 @@ pub(crate) struct Servers {
     pub(crate) started: usize,
     /// Whether they run the controller of add-ons, whose watches and passes cost every history time.
     pub(crate) keep_addons: bool,
+    /// Whether each one is killed as soon as it has changed anything, before it hears of that.
+    pub(crate) die_at_each_step: bool,
     /// The request of a deposed one that waits for [`World::thaw`].
     held: Option<Held>,
     mishaps: Option<AbortOnDropHandle<()>>,
@@ -51,6 +55,15 @@ impl World {
 
     pub(crate) fn crash_leaders(&self) {
         self.state().servers.leaders.drain(..).for_each(|node| node.set(Condition::Dead));
+    }
+
+    /// The controller has just changed something, in the cluster or at the forge.
+    pub(crate) fn after_step(&self) {
+        if self.state().servers.die_at_each_step {
+            announce("killer", "a controller dies at a step");
+            self.crash_leaders();
+            self.leader();
+        }
     }
 
     /// A successor takes over, and the controller does not know.
@@ -99,7 +112,8 @@ impl World {
     async fn mishaps(self) {
         loop {
             let is_write = percent(80);
-            let is_of_a_pass = move |call: &Call| call.is_write() == is_write && !call.namespace.is_empty();
+            let is_of_a_pass =
+                move |call: &Call| call.is_write() == is_write && (is_write || !call.namespace.is_empty());
             let held = trap(move |call| is_of_a_pass(call) && !call.is_watch() && percent(5), Hold::Freeze).await;
             self.depose(&held.sender);
             let (node, request) = (Arc::clone(&held.sender), if is_write { "write" } else { "read" });
@@ -150,8 +164,28 @@ impl Environment for World {
         self.look_up(|state| state.registry.inspect(reference))
     }
 
-    fn head<'a>(&'a self, _: &'a Git, _: Option<&'a str>, _: Option<&'a str>) -> Lookup<'a, String> {
-        unreachable!("no story has a Git source")
+    fn head<'a>(&'a self, _: &'a Git, _: Option<&'a str>, token: Option<&'a str>) -> Lookup<'a, String> {
+        self.ask_forge(token.unwrap_or_default(), |state| state.forge.main.last().unwrap().clone())
+    }
+
+    fn checks<'a>(&'a self, repository: &'a Repository, commit: &'a str) -> Lookup<'a, Vec<Check>> {
+        self.ask_forge(&repository.token, move |state| state.forge.checks(commit))
+    }
+
+    fn set_status<'a>(&'a self, repository: &'a Repository, notice: &'a Notice) -> Lookup<'a, ()> {
+        self.ask_forge(&repository.token, move |state| state.take_notice(notice))
+    }
+
+    fn open_requests<'a>(&'a self, repository: &'a Repository, _: &'a [u32]) -> Lookup<'a, Vec<Request>> {
+        self.ask_forge(&repository.token, State::open_requests)
+    }
+
+    fn comment<'a>(&'a self, repository: &'a Repository, number: u32, key: &'a str, text: &'a str) -> Lookup<'a, ()> {
+        self.ask_forge(&repository.token, move |state| state.comment(number, key, text))
+    }
+
+    fn store_commit<'a>(&'a self, repository: &'a Repository, commit: &'a str, id: &'a str) -> Lookup<'a, String> {
+        self.ask_forge(&repository.token, move |state| state.store_commit(commit, id))
     }
 
     /// Every name leads to the edge.

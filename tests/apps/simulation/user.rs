@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::addons::Slot;
 use crate::registry::Flavour;
-use crate::world::{Project, World};
+use crate::world::World;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Request {
@@ -42,10 +42,20 @@ pub(crate) const USER: &str = "user";
 impl World {
     /// `app create`. Its builds and rollouts may take so long.
     pub(crate) fn create(&self, name: &'static str, limit: &str) {
-        self.state().projects.push(Project { name, ..Project::default() });
+        self.state().add_project(name);
+        let objects = project::objects(name, &self.state().settings.config);
+        for kind in [Kind::Namespace, Kind::RoleBinding] {
+            self.put(USER, kind, objects.iter().find(|object| object["kind"] == kind.type_meta().1).unwrap().clone());
+        }
         let metadata = json!({"name": name, "namespace": project::namespace(name)});
         let spec = json!({"rollout": {"deadline": limit}, "build": {"timeout": limit}});
         self.put(USER, Kind::App, json!({"metadata": metadata, "spec": spec}));
+    }
+
+    /// `app destroy`.
+    pub(crate) fn destroy(&self, at: usize) {
+        let namespace = project::namespace(self.state().projects[at].name);
+        self.delete(USER, Kind::Namespace, &format!("/{namespace}"));
     }
 
     fn app(&self, at: usize) -> Value {

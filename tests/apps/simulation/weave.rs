@@ -52,6 +52,13 @@ fn main() -> std::io::Result<()> {
     let names = include_str!("../../../src/apps/core/reconcile.rs").lines();
     let names = names.filter_map(|line| line.strip_prefix("mod ")?.strip_suffix(';'));
     let steps: String = names.map(|name| copy("apps/core/reconcile", name)).collect();
+    let root = include_str!("../../../src/apps/core/preview.rs").lines();
+    let part = |line: &str| match line.strip_prefix("mod ").and_then(|name| name.strip_suffix(';')) {
+        Some(name) if name != "tests" => copy("apps/core/preview", name),
+        _ if line.starts_with("pub use self::") => format!("{line}\n"),
+        _ => String::new(),
+    };
+    let preview: String = root.map(part).collect();
     let others = MODULES.map(|name| copy("apps/core", name)).concat();
     let shell = CONTROLLER.map(|name| {
         let text = weaver.module(&format!("apps/controller/{name}")).replace("crate::", "crate::copy::controller::");
@@ -64,6 +71,7 @@ fn main() -> std::io::Result<()> {
     // A copied module hides the library's of the same name.
     weaver.write(format!(
         "pub use bko_apps_core::*;\n{others}pub mod reconcile {{\n{RECONCILE}\n{steps}}}\n\
+         pub mod preview {{\npub use bko_apps_core::preview::*;\n{preview}}}\n\
          pub mod controller {{\nuse bko_apps_controller as environment;\n{}}}\n\
          pub mod addons {{\n{UNREACHED}\n{}}}\n",
         shell.concat(),

@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 use crate::check::Ledger;
 use crate::cluster::deadline;
 use crate::edge::{Edge, Endpoints};
+use crate::forge::Forge;
 use crate::kubelet::Pod;
 use crate::objects::Objects;
 use crate::registry::Registry;
@@ -79,6 +80,7 @@ pub(crate) struct State {
     pub(crate) projects: Vec<Project>,
     pub(crate) registry: Registry,
     pub(crate) edge: Edge,
+    pub(crate) forge: Forge,
     pub(crate) servers: Servers,
     /// When an object last changed, or a server tried to change one.
     pub(crate) last_write: i64,
@@ -119,6 +121,7 @@ impl World {
                 }
             }
             state.run_edge();
+            state.run_webhooks();
             state.moved.notify_waiters();
         }
     }
@@ -158,13 +161,31 @@ impl State {
         self.counter
     }
 
+    /// The place of the project with this name. It has one before and after it exists.
+    pub(crate) fn add_project(&mut self, name: &'static str) -> usize {
+        self.find_project(&project::namespace(name)).unwrap_or_else(|| {
+            self.projects.push(Project { name, ..Project::default() });
+            self.projects.len() - 1
+        })
+    }
+
+    pub(crate) fn find_project(&self, namespace: &str) -> Option<usize> {
+        self.projects.iter().position(|project| project::namespace(project.name) == namespace)
+    }
+
     pub(crate) fn project_in(&self, namespace: &str) -> usize {
-        self.projects.iter().position(|project| project::namespace(project.name) == namespace).unwrap()
+        self.find_project(namespace).unwrap()
+    }
+
+    /// The projects that have their App, and stay.
+    pub(crate) fn alive(&self) -> Vec<usize> {
+        (0..self.projects.len()).filter(|at| self.projects[*at].is_alive()).collect()
     }
 
     /// Checks a change of the model, and tells the cluster.
     pub(crate) fn changed(&mut self, event: &Event) {
-        match text(&event.object.value, "/metadata/namespace") {
+        let field = if event.id.0 == Kind::Namespace { "/metadata/name" } else { "/metadata/namespace" };
+        match text(&event.object.value, field) {
             edge::NAMESPACE => self.edge_changed(event),
             namespace => self.project_changed(self.project_in(namespace), event),
         }
@@ -174,10 +195,16 @@ impl State {
 
     fn project_changed(&mut self, at: usize, event: &Event) {
         let [old, new] = self.projects[at].objects.follow(event);
-        self.check_change(at, event.id.0, old.as_deref(), new.as_deref());
-        self.projects[at].check_addons(old.as_deref().filter(|_| new.is_none()));
-        self.check_images(at);
-        self.check_sleep(at);
+        if self.projects[at].namespace().is_none() {
+            self.projects[at] = Project { name: self.projects[at].name, ..Project::default() };
+        }
+        self.check_previews(at, new.as_deref().filter(|_| old.is_none()), new.as_deref());
+        if self.projects[at].is_alive() {
+            self.check_change(at, event.id.0, old.as_deref(), new.as_deref());
+            self.projects[at].check_addons(old.as_deref().filter(|_| new.is_none()));
+            self.check_images(at);
+            self.check_sleep(at);
+        }
         self.projects[at].stir();
     }
 }

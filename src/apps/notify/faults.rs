@@ -2,9 +2,6 @@
 
 use std::sync::Arc;
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
 use bko_apps_addons_core::postgres;
 use bko_apps_core::api::{AddonStatus, AppPhase, AppStatus, Postgres, READY, label};
 use bko_apps_core::bindings::AddonKind;
@@ -40,9 +37,13 @@ fn names(metadata: &ObjectMeta) -> Option<(&str, &str)> {
     Some((project_of(metadata.namespace.as_deref()?)?, metadata.name.as_deref()?))
 }
 
-/// Drops the faults of the projects of `cluster verify`, whose report has them.
-pub(crate) fn drop_scratch(sights: &mut Sights, apps: &[Arc<App>]) {
-    let is_marked = |app: &&Arc<App>| app.metadata.labels.as_ref().is_some_and(|all| all.contains_key(label::SCRATCH));
+/// Drops the faults of the projects of `cluster verify`, whose report has them, and of previews, whose pull
+/// request is told.
+pub(crate) fn drop_passing(sights: &mut Sights, apps: &[Arc<App>]) {
+    let is_marked = |app: &&Arc<App>| {
+        app.metadata.labels.iter().any(|all| all.contains_key(label::SCRATCH))
+            || preview::parent(&app.metadata).is_some()
+    };
     for (project, _) in apps.iter().filter(is_marked).filter_map(|app| names(&app.metadata)) {
         sights.retain(|_, sight| !matches!(sight, Sight::Failing(fault) if fault.app.as_deref() == Some(project)));
     }
@@ -73,16 +74,6 @@ pub(crate) fn app(App { metadata, status }: &App) -> Seen {
         _ => Sight::Unsure,
     };
     Some((format!("app/{app}"), sight))
-}
-
-/// Leaves out the faults of previews. They are a pull request's, whose comment tells of them.
-pub(crate) fn without_previews(seen: &mut Vec<Seen>, apps: &[Arc<App>]) {
-    let previews = apps.iter().filter(|app| preview::parent(&app.metadata).is_some());
-    let previews = BTreeSet::from_iter(previews.filter_map(|app| Some(names(&app.metadata)?.0)));
-    seen.retain(|one| match one {
-        Some((_, Sight::Failing(Fault { app: Some(app), .. }))) => !previews.contains(app.as_str()),
-        _ => true,
-    });
 }
 
 pub(crate) fn addon(kind: AddonKind, metadata: &ObjectMeta, status: Option<&AddonStatus>) -> Seen {
@@ -211,20 +202,6 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_deploy_of_a_preview_is_not_told() {
-        let failed = |name: &str, labels: Value| {
-            let status =
-                json!({"phase": "Failed", "conditions": [condition::new(READY, false, "Crash", "", None, hour(0))]});
-            let metadata = json!({"namespace": project::namespace(name), "name": name, "labels": labels});
-            Arc::new(read::<App>(json!({"metadata": metadata, "status": status})))
-        };
-        let apps = [failed("shop-pr-7", json!({preview::PARENT: "shop"})), failed("shop-pr-8", json!({}))];
-        let mut seen = Vec::from_iter(apps.iter().map(|one| app(one)));
-        without_previews(&mut seen, &apps);
-        assert_eq!(Vec::from_iter(seen.into_iter().flatten().map(|(key, _)| key)), ["app/shop-pr-8"]);
-    }
-
-    #[test]
     fn a_dump_that_failed_or_is_overdue_is_a_fault_until_a_good_one_has_ended() {
         let judged = |reason: &str, backups: Value, now: i64| {
             let conditions = [condition::new("Backups", false, reason, "", None, hour(0))];
@@ -283,7 +260,10 @@ mod tests {
         let failing = |app: &str| Sight::Failing(Fault { app: Some(app.into()), ..Fault::default() });
         let all = [("app/verify-1", "verify-1"), ("pg/verify-1/db", "verify-1"), ("app/verify-2", "verify-2")];
         let mut sights = Sights::from(all.map(|(key, app)| (key.to_owned(), failing(app))));
-        drop_scratch(&mut sights, &[of("verify-1", json!({label::SCRATCH: "true"})), of("verify-2", json!({}))]);
+        drop_passing(&mut sights, &[of("verify-1", json!({label::SCRATCH: "true"})), of("verify-2", json!({}))]);
         assert_eq!(Vec::from_iter(sights.into_keys()), ["app/verify-2"]);
+        let mut sights = Sights::from([("app/shop-pr-7".to_owned(), failing("shop-pr-7"))]);
+        drop_passing(&mut sights, &[of("shop-pr-7", json!({preview::PARENT: "shop"}))]);
+        assert!(sights.is_empty());
     }
 }

@@ -188,7 +188,7 @@ impl Term<'_> {
         let sights = world.map(|world| {
             let mut sights = world.sights(settings, now);
             sights.extend(measured.iter().flat_map(|measured| measured.sights.clone()));
-            faults::drop_scratch(&mut sights, &world.apps.all());
+            faults::drop_passing(&mut sights, &world.apps.all());
             let delay = SignedDuration::from_secs(settings.delay_seconds.into());
             patience.settle(&mut sights, |key| stored.ledger.open.contains_key(key), delay, now);
             sights
@@ -287,8 +287,7 @@ impl World {
     }
 
     fn sights(&self, settings: &Settings, now: Timestamp) -> Sights {
-        let apps = self.apps.all();
-        let mut seen = Vec::from_iter(apps.iter().map(|app| faults::app(app)));
+        let mut seen = Vec::from_iter(self.apps.all().iter().map(|app| faults::app(app)));
         for database in self.databases.all() {
             let status = database.status.as_ref().map(|status| &status.addon);
             seen.extend([
@@ -299,7 +298,6 @@ impl World {
         for (kind, cache) in &self.addons {
             seen.extend(cache.all().iter().map(|addon| faults::addon(*kind, &addon.metadata, Some(&addon.status))));
         }
-        faults::without_previews(&mut seen, &apps);
         seen.extend(self.certificates.all().iter().map(|record| faults::certificate(record)));
         seen.extend(self.nodes.all().iter().map(|node| disks::pressure(node)));
         if let Some(namespace) = &settings.archive_namespace {

@@ -148,6 +148,43 @@ spec:
                     type: "object"
                   description: "The config vars that the app needs, by name. Their values are not here."
                   type: "object"
+                connection:
+                  description: "The repository at a forge that it is connected to, as `app connect` sets it."
+                  properties:
+                    branch:
+                      description: "The branch whose pushes deploy the app, while `source.git` names the same URL and this revision."
+                      type: "string"
+                    checks:
+                      description: "The checks that count, by name. Default: all that the commit has."
+                      items:
+                        type: "string"
+                      type: "array"
+                    forge:
+                      description: "Whose API the server has."
+                      enum:
+                        - "github"
+                        - "gitlab"
+                        - "gitea"
+                        - "forgejo"
+                      type: "string"
+                    path:
+                      description: "The app's folder in the repository. Default: its top."
+                      type: "string"
+                    url:
+                      description: "The repository's `https` or `http` URL, without credentials."
+                      type: "string"
+                    waitForChecks:
+                      description: "Whether a pushed commit is built only once its checks have passed."
+                      type: "boolean"
+                    watch:
+                      description: "Patterns of the paths whose change is built. `!` leaves paths out. Default: the folder that is built."
+                      items:
+                        type: "string"
+                      type: "array"
+                  required:
+                    - "forge"
+                    - "url"
+                  type: "object"
                 domains:
                   description: "Further host names of `web`."
                   items:
@@ -384,16 +421,23 @@ spec:
                   type: "object"
                   maxProperties: 32
                 review:
-                  description: "Review apps. Not supported yet."
+                  description: "Previews of pull requests. They need `connection`."
                   properties:
+                    access:
+                      description: "Who may open an app."
+                      enum:
+                        - "public"
+                        - "authenticated"
+                        - "identified"
+                      type: "string"
                     addons:
-                      description: "Where their add-ons come from."
+                      description: "Where their add-ons come from. Only `fresh`, the default, is supported."
                       type: "string"
                     enabled:
                       description: "Whether they are made."
                       type: "boolean"
                     env:
-                      description: "Their variables."
+                      description: "Their variables that are not secret."
                       items:
                         description: "An environment variable."
                         properties:
@@ -408,16 +452,19 @@ spec:
                         type: "object"
                       type: "array"
                     inherit:
-                      description: "Config vars that they inherit."
+                      description: "Must be empty: a preview gets no config var of its parent."
                       items:
                         type: "string"
                       type: "array"
                     max:
-                      description: "How many there may be."
+                      description: "How many there may be. Default: 5."
                       format: "int32"
                       type: "integer"
+                    sleepAfter:
+                      description: "After how long without requests they sleep. Default: `30m`."
+                      type: "string"
                     ttl:
-                      description: "How long one is kept."
+                      description: "How long one is kept after its last new commit. Default: `120h`."
                       type: "string"
                   type: "object"
                 rollout:
@@ -561,6 +608,38 @@ spec:
                       - "type"
                     type: "object"
                   type: "array"
+                connection:
+                  description: "What has become of the newest commit of its connected branch."
+                  properties:
+                    head:
+                      description: "That commit."
+                      type: "string"
+                    message:
+                      description: "For people."
+                      type: "string"
+                    since:
+                      description: "Since when `head` has had that state."
+                      format: "date-time"
+                      type: "string"
+                    state:
+                      description: "In one word."
+                      enum:
+                        - "Unknown"
+                        - "Taken"
+                        - "Unchanged"
+                        - "WaitingForChecks"
+                        - "ChecksFailed"
+                        - "Paused"
+                      type: "string"
+                    trouble:
+                      description: "Why commits get no status at the forge."
+                      type: "string"
+                    unchangedFrom:
+                      description: "The commit that was built last, if `head` has the same files of the app."
+                      type: "string"
+                  required:
+                    - "state"
+                  type: "object"
                 domains:
                   description: "Its hosts behind the edge, the platform's own first."
                   items:
@@ -860,6 +939,73 @@ spec:
                     - "Sleeping"
                     - "Failed"
                   type: "string"
+                previews:
+                  description: "Its previews, and the pull requests that have none."
+                  properties:
+                    problem:
+                      description: "Why none is made or removed at present."
+                      type: "string"
+                    repository:
+                      description: "The repository that the requests are of."
+                      type: "string"
+                    requests:
+                      description: "The open pull requests, by number. Of very many, those with a preview and those that changed last."
+                      items:
+                        description: "A pull request. Its author has chosen its title and its branch."
+                        properties:
+                          announced:
+                            description: "Whether it gets a comment."
+                            type: "boolean"
+                          app:
+                            description: "The project of its preview, while there is one."
+                            type: "string"
+                          author:
+                            description: "Who has opened it."
+                            type: "string"
+                          branch:
+                            description: "Its branch."
+                            type: "string"
+                          fromFork:
+                            description: "Whether that is of another repository, and so needs an approval."
+                            type: "boolean"
+                          head:
+                            description: "Its newest commit."
+                            type: "string"
+                          message:
+                            description: "What is in the way."
+                            type: "string"
+                          number:
+                            description: "Its number."
+                            format: "int64"
+                            minimum: 0
+                            type: "integer"
+                          since:
+                            description: "When that commit was first seen, or was approved. The age of the preview counts from then."
+                            format: "date-time"
+                            type: "string"
+                          state:
+                            description: "Whether it has a preview, or why not."
+                            enum:
+                              - "Active"
+                              - "WaitingForApproval"
+                              - "WaitingForRoom"
+                              - "Expired"
+                              - "Unchanged"
+                              - "Blocked"
+                              - "Closed"
+                            type: "string"
+                          title:
+                            description: "Its title."
+                            type: "string"
+                          url:
+                            description: "Its page."
+                            type: "string"
+                        required:
+                          - "number"
+                          - "state"
+                        type: "object"
+                      type: "array"
+                  type: "object"
                 processes:
                   additionalProperties:
                     description: "The instances of a process type."

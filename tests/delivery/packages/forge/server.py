@@ -46,7 +46,7 @@ def page(items, query, wrap=lambda items: items):
     return 200, wrap(items[at - 1 : at]), {"Link": '</followed>; rel="next"'} if at < len(items) else {}
 
 
-def add(name, **fields):
+def add(name, /, **fields):
     STATE[name].append(dict(fields, id=next(IDS)))
 
 

@@ -75,11 +75,6 @@ impl Kind {
         }
     }
 
-    /// Where a repository has the newest commit of a pull request, also of one from a fork.
-    pub fn request_reference(self, number: u64) -> String {
-        format!("refs/{}/{number}/head", if self == Self::GitLab { "merge-requests" } else { "pull" })
-    }
-
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::GitHub => "GitHub",

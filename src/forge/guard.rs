@@ -21,12 +21,7 @@ impl Guard {
         Ok(Self { is_open: false, allowed: allowed.join(",").parse()?, closed: closed.join(",").parse()? })
     }
 
-    /// For the user's own machine.
-    pub fn anywhere() -> Self {
-        Self { is_open: true, ..Self::default() }
-    }
-
-    /// The same, but with every address permitted.
+    /// The same with every address permitted, for the user's own machine.
     #[must_use]
     pub fn opened(self) -> Self {
         Self { is_open: true, ..self }
@@ -75,7 +70,7 @@ mod tests {
         let permits = |allowed: &str, address: &str| guard(allowed).permits(address.parse().unwrap());
         for address in ["10.1.2.3", "127.0.0.1", "::1", "::ffff:10.1.2.3", "64:ff9b::a00:1", "2600:1f00::5"] {
             assert!(!permits("", address) && permits("0.0.0.0/0, ::/0", address), "{address}");
-            assert!(Guard::anywhere().permits(address.parse().unwrap()), "{address}");
+            assert!(guard("").opened().permits(address.parse().unwrap()), "{address}");
         }
         assert!(permits("", "2600:1f01::5") && !permits("10.1.0.0/16", "10.2.0.1"));
         assert!(ranges::METADATA.iter().all(|range| !guard("0.0.0.0/0, ::/0").permits(range.network())));

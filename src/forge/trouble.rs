@@ -1,7 +1,5 @@
 //! Why a forge has not done what it was asked, in words that a tenant may read. Pure.
 
-use std::time::Duration;
-
 use bko_base::error::{Failure, refused};
 
 /// Of an answer it holds only the status.
@@ -14,13 +12,11 @@ pub struct Trouble {
     pub hint: String,
     /// Whether it may pass by itself.
     pub is_temporary: bool,
-    /// How long the forge wants to be left alone.
-    pub retry_after: Option<Duration>,
 }
 
 impl Trouble {
     pub(crate) fn new(message: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { message: message.into(), hint: hint.into(), is_temporary: false, retry_after: None }
+        Self { message: message.into(), hint: hint.into(), is_temporary: false }
     }
 
     pub(crate) fn temporary(message: impl Into<String>, hint: impl Into<String>) -> Self {

@@ -1,17 +1,11 @@
 //! The status of a refusal → what to tell the tenant. Pure.
 
-use std::time::Duration;
-
 use bko_base::printable;
 use bko_runtime::http_client::{causes, of_tls};
 use reqwest::StatusCode;
 use reqwest::header::HeaderMap;
 
 use crate::{Kind, Trouble};
-
-/// The pause after a rate limit that names none, and the longest that is granted, in seconds.
-const USUAL_PAUSE: u64 = 60;
-const LONGEST_PAUSE: u64 = 3600;
 
 /// What a request is for, which decides the right that it takes.
 #[derive(Clone, Copy)]
@@ -65,13 +59,11 @@ impl Need {
 
 pub(super) fn of(kind: Kind, host: &str, need: Need, status: StatusCode, headers: &HeaderMap) -> Trouble {
     let message = format!("{host} answered {status} when asked to {}", need.action());
-    let pause = number(headers, "retry-after");
     // GitHub also answers 403 at a limit.
-    let is_limited = pause.is_some() || number(headers, "x-ratelimit-remaining") == Some(0);
+    let is_limited = headers.contains_key("retry-after") || number(headers, "x-ratelimit-remaining") == Some(0);
     let hint = match status.as_u16() {
         code if code == 429 || (code == 403 && is_limited) => {
-            let retry_after = Some(Duration::from_secs(pause.unwrap_or(USUAL_PAUSE).min(LONGEST_PAUSE)));
-            return Trouble { retry_after, ..Trouble::temporary(message, "it limits requests, so try again later") };
+            return Trouble::temporary(message, "it limits requests, so try again later");
         }
         408 | 409 | 500.. => return Trouble::temporary(message, "try again later"),
         300..=399 => "if the repository has moved, connect its new address".into(),
@@ -107,18 +99,18 @@ mod tests {
 
     #[test]
     fn a_rate_limit_passes_and_a_missing_right_does_not() {
-        for (status, name, value, is_temporary, pause) in [
-            (403, "x-ratelimit-remaining", "0", true, Some(60)),
-            (403, "retry-after", "7", true, Some(7)),
-            (429, "retry-after", "999999", true, Some(3600)),
-            (502, "x-ratelimit-remaining", "9", true, None),
-            (403, "x-ratelimit-remaining", "9", false, None),
-            (404, "x-ratelimit-remaining", "0", false, None),
+        for (status, name, value, is_temporary) in [
+            (403, "x-ratelimit-remaining", "0", true),
+            (403, "retry-after", "7", true),
+            (429, "x-ratelimit-remaining", "9", true),
+            (502, "x-ratelimit-remaining", "9", true),
+            (403, "x-ratelimit-remaining", "9", false),
+            (404, "x-ratelimit-remaining", "0", false),
         ] {
             let mut headers = HeaderMap::new();
             headers.insert(name, value.parse().unwrap());
             let trouble = of(Kind::GitHub, "h", Need::Hooks, StatusCode::from_u16(status).unwrap(), &headers);
-            assert_eq!((trouble.is_temporary, trouble.retry_after), (is_temporary, pause.map(Duration::from_secs)));
+            assert_eq!(trouble.is_temporary, is_temporary, "{trouble}");
             assert_eq!(trouble.hint.contains("Webhooks: write"), !is_temporary, "{trouble}");
         }
     }

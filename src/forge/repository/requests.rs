@@ -33,8 +33,6 @@ pub struct Request {
     pub head: String,
     /// False only if the forge says that the branch is in this repository.
     pub from_fork: bool,
-    /// Whether it is marked as unfinished.
-    pub is_draft: bool,
     /// When anything about it last changed, which a comment does too.
     pub updated: Timestamp,
 }
@@ -109,7 +107,6 @@ fn read(kind: Kind, item: &Value) -> Option<Request> {
         base: line(&request.base),
         head: hash(text(item, head)).ok()?,
         from_fork: request.from_fork || !is_own || !item.pointer(source).is_some_and(Value::is_u64),
-        is_draft: item["draft"].as_bool().unwrap_or_default(),
         updated: text(item, "/updated_at").parse().ok()?,
     })
 }

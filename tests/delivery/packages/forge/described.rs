@@ -1,7 +1,6 @@
 //! GitHub and GitLab, as stand-ins that hold every request against the vendor's description.
 
 use std::process::Command;
-use std::time::Duration;
 
 use bko_forge::{Guard, Kind, Repository, State};
 use bko_testkit::service::{Service, finish, program};
@@ -113,8 +112,7 @@ async fn of_a_bad_answer_a_tenant_learns_the_status_alone() {
         let repository = open(Kind::GitHub, &server.url(&format!("team/{name}")), token).await;
         let trouble = repository.open_requests(&[1]).await.unwrap_err();
         assert!(trouble.to_string().contains(words) && !format!("{trouble:?}").contains("canary"), "{trouble}");
-        let pause = (name == "limited").then_some(Duration::from_secs(7));
-        assert_eq!((trouble.is_temporary, trouble.retry_after), (is_temporary, pause), "{name}");
+        assert_eq!(trouble.is_temporary, is_temporary, "{name}");
     }
     let page = open(Kind::GitHub, &server.url("team/page"), TOKEN).await;
     assert!(archived(&page, &"a".repeat(40), 1000).await.unwrap_err().message.contains("does not answer as"));

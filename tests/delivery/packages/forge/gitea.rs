@@ -113,7 +113,6 @@ async fn requests_tell_their_heads_and_whether_a_stranger_wrote_them() {
     assert_eq!([&first.branch, &first.base, &first.title, &first.author], [branch, "main", "<b>new</b>", USER]);
     assert_eq!(repository.changed_by(1).await.unwrap().unwrap(), ["new", "old"]);
 
-    assert!(hosted.sh(&format!("git ls-remote origin {}", Kind::Gitea.request_reference(2))).starts_with(&theirs));
     let files = archived(repository, &theirs, 1 << 20).await.unwrap();
     assert!(files.contains("requests/added") && files.contains("of-the-fork"));
     let trouble = archived(repository, &theirs, 10).await.unwrap_err();

@@ -86,6 +86,7 @@ async fn story(shop: &Shop<'_>) -> Result<()> {
 fn dockerfile(world: &World) -> String {
     format!(
         r#"FROM {}/{CLIENTS}
+USER root
 WORKDIR /app
 COPY version ./
 RUN --mount=type=cache,id=versions,target=/cache --mount=type=secret,id=API_KEY \

@@ -45,8 +45,8 @@ async fn waits(shop: &Shop<'_>) -> Result<(u64, String)> {
     write(&format!("{FOLDER}/version"), "forked")?;
     write(&format!("{FOLDER}/shpyrd.yaml"), greedy_settings().to_string())?;
     // All that a step is given goes into the page.
-    let looks = "RUN { env; cat /run/secrets/* || true; } >>build.txt\nUSER";
-    write(&format!("{FOLDER}/Dockerfile"), dockerfile(shop.world).replace("USER", looks))?;
+    let looks = "RUN { env; cat /run/secrets/* || true; } >>build.txt\nUSER 1000";
+    write(&format!("{FOLDER}/Dockerfile"), dockerfile(shop.world).replace("USER 1000", looks))?;
     let commit = shop.forge.push(FOLDER, "Ask for everything").await?;
     let number = shop.forge.propose(STRANGER, REPOSITORY, BRANCH).await?;
     let entry = shop.listed(number, &commit, "WaitingForApproval").await?;

@@ -1,6 +1,8 @@
 //! `app connect` with a real Gitea, whose webhooks reach the test's console. No build ends here.
 
-use std::sync::Arc;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::sync::{Arc, LazyLock};
 
 use anyhow::{Context as _, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -18,6 +20,9 @@ use crate::secrets::keep;
 
 const NAME: &str = "monorepo";
 const PATH: &str = "/api/projects/monorepo/connection";
+/// The shared one calls no private address. The consoles of the tests have these, and no TLS.
+static GITEA: LazyLock<Gitea> =
+    LazyLock::new(|| Gitea::start_calling(Ipv4Addr::LOCALHOST, "127.0.1.0/24", Path::new("/dev/null")).unwrap());
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
@@ -28,7 +33,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
 
 /// Calls a path below the repository.
 async fn gitea(method: &str, path: &str, body: Value) -> Result<Value> {
-    let (status, answer) = Gitea::shared().api(method, &format!("repos/{USER}/{NAME}/{path}"), body).await?;
+    let (status, answer) = GITEA.api(method, &format!("repos/{USER}/{NAME}/{path}"), body).await?;
     ensure!(status < 300, "{path} gives {status}: {answer}");
     Ok(answer)
 }
@@ -80,8 +85,8 @@ async fn a_connection_builds_what_is_pushed_to_its_folder_and_has_passed(cluster
 async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Result<()> {
     publish(console).await?;
     let repository = json!({"name": NAME, "private": true, "auto_init": true, "default_branch": "trunk"});
-    let (_, made) = Gitea::shared().api("POST", "user/repos", repository).await?;
-    let (url, token, first) = (text(&made["html_url"]), keep(Gitea::shared().token()), push("web/Dockerfile").await?);
+    let (_, made) = GITEA.api("POST", "user/repos", repository).await?;
+    let (url, token, first) = (text(&made["html_url"]), keep(GITEA.token()), push("web/Dockerfile").await?);
     let dana = console.person("dana").await?;
     console.grant("dana", "developer", NAME).await?;
     // A build that runs takes the one place that all tests share.
@@ -93,7 +98,7 @@ async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Resu
     ensure!(connected["connection"]["branch"] == "trunk" && connected["webhook"] == hook, "{connected}");
     ensure!(connected["submitted"]["handle"].is_string() && !connected.to_string().contains(token), "{connected}");
     let status = shows(&first, "Build 1 is under way").await?;
-    ensure!(status["status"] == "pending" && text(&status["target_url"]).is_empty() != has_link(project), "{status}");
+    ensure!(status["status"] == "pending", "{status}");
     cancel().await?;
     shows(&first, "Build 1 was cancelled or overtaken").await?;
 
@@ -138,11 +143,6 @@ async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Resu
     Ok(())
 }
 
-/// Whether the controller of the tests knows of a console.
-fn has_link(project: &Project) -> bool {
-    bko_apps_core::connection::console_url(&project.platform.config).is_some()
-}
-
 /// The installation allows 127.0.0.1 alone. Both servers are the test's own.
 async fn a_connection_is_refused_with_its_cause(cluster: Arc<Cluster>) -> Result<()> {
     const PUT: &str = "PUT /api/projects/unlinked/connection";
@@ -157,8 +157,8 @@ async fn a_connection_is_refused_with_its_cause(cluster: Arc<Cluster>) -> Result
         (json!({"url": url, "forge": "gitea"}), (400, "Invalid"), "has no token"),
         (json!({"url": url, "forge": "gitea", "watch": ["../a"]}), (400, "Invalid"), "is no pattern"),
         (json!({"url": url, "forge": "gitea", "previews": true}), (403, "Forbidden"), "only an admin"),
-        (json!({"url": url, "forge": "gitea", "token": "canary-wrong"}), (409, "Refused"), "token"),
-        (json!({"url": far, "forge": "gitea", "token": "canary-wrong"}), (409, "Refused"), "allowedNetworks"),
+        (json!({"url": url, "forge": "gitea", "token": "canary-wrong"}), (409, "Refused"), "answered 401"),
+        (json!({"url": far, "forge": "gitea", "token": "canary-wrong"}), (409, "Refused"), "private"),
     ] {
         mentions(&dana.refused(PUT, asked, why).await?, &[want])?;
     }

@@ -69,7 +69,7 @@ impl Call {
     /// Whether a list or a watch is about an object.
     pub(crate) fn selects(&self, object: &Value) -> bool {
         let fits = |selector: &str, value_of: &dyn Fn(&str) -> Option<String>| {
-            let mut terms = self.query.get(selector).into_iter().flat_map(|terms| terms.split(','));
+            let mut terms = self.query.get(selector).into_iter().flat_map(|terms| terms.split_terminator(','));
             terms.all(|term| match (term.split_once("!="), term.split_once('=')) {
                 (Some((name, other)), _) => value_of(name).as_deref() != Some(other),
                 (None, Some((name, wanted))) => value_of(name).as_deref() == Some(wanted),

@@ -38,6 +38,7 @@ pub(crate) async fn no_dump_is_hidden_or_counted_unopened(node: Arc<Node>) -> Re
         host,
         world.stage("an unchanged project has no conflict", nothing_conflicts(world)).await,
         world.stage("a file while the location is down", a_file_is_written(world, &s3)).await,
+        world.stage("a preview is left out", a_preview_is_left_out(world)).await,
         world.stage("a restore", a_restore_warns_and_keeps_hosts(world, token)).await,
         world.stage("a deleted database", a_deleted_database_has_backups(world)).await,
         world.stage("uninstall and init", the_key_outlives_an_uninstall(world)).await,
@@ -113,6 +114,20 @@ async fn nothing_conflicts(world: &World) -> Result<()> {
     mentions(&sh(world, &format!("bko-install cluster backup; {restore}")).await?, &["make 0 objects"])?;
     pg(world, "update db --retention 30d").await?;
     mentions(&world.exits(5, "", &restore).await?, &["than the archive: Postgres app-shop/db\n"])
+}
+
+async fn a_preview_is_left_out(world: &World) -> Result<()> {
+    let script = format!(
+        "bko-install app create passing > /dev/null 2>&1
+        kubectl label namespace app-passing shpyrd.io/preview-of={APP} > /dev/null
+        bko-install cluster backup --to previews.tar.zst.age
+        age --decrypt --identity key.txt previews.tar.zst.age | zstd --decompress > previews.tar
+        tar --extract --to-stdout --file previews.tar apps/objects.json | grep -o -E 'app-(passing|{APP})' | sort -u
+        kubectl delete namespace app-passing --wait=false > /dev/null"
+    );
+    let printed = sh(world, &script).await?;
+    ensure!(!printed.contains("app-passing"), "{printed}");
+    mentions(&printed, &["the previews of pull requests", &format!("app-{APP}\n")])
 }
 
 async fn a_file_is_written(world: &World, s3: &S3) -> Result<()> {

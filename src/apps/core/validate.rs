@@ -1,6 +1,7 @@
 //! What is wrong with an App's spec, and its process types with every default resolved. Pure.
 
 pub(crate) mod config_vars;
+mod connection;
 mod defaults;
 mod edge;
 mod health_host;
@@ -10,6 +11,7 @@ mod values;
 pub(crate) mod volumes;
 
 use bko_base::{dns, printable};
+pub use connection::connection;
 pub use edge::{access, sleep};
 pub(crate) use processes::sized;
 pub use processes::{RELEASE, WEB};
@@ -124,10 +126,7 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     let mut arguments = spec.build.env.iter().filter(|one| !RESERVED.contains(&one.name.as_str()));
     arguments.try_for_each(|one| build_variable(&one.name)).map_err(|fault| wrong("build.env", fault))?;
     spec.source.iter().try_for_each(source)?;
-    spec.connection
-        .iter()
-        .try_for_each(crate::connection::check)
-        .or_else(|fault| invalid(format!("connection.{fault}")))?;
+    spec.connection.iter().try_for_each(connection).or_else(|fault| invalid(format!("connection.{fault}")))?;
     build(spec)?;
     reach(spec, config)?;
     let deadline = quantity::seconds(spec.rollout.deadline.as_ref(), DEADLINE_SECONDS);

@@ -13,13 +13,10 @@ use crate::api::annotation::{DEPLOYED_AT, HELD};
 use crate::api::{App, Connection, ForgeKind, HeadState};
 use crate::config::{Config, RoutingMode};
 use crate::credentials::{self, CredentialKind};
-use crate::settings_file::source::join;
 use crate::{edge, project};
 
 /// What the names of our own statuses begin with.
 const OURS: &str = "bko/";
-const MOST_CHECKS: usize = 20;
-const LONGEST_NAME: usize = 255;
 
 /// A connected repository, and what opens it.
 #[derive(Clone, PartialEq)]
@@ -148,37 +145,6 @@ pub fn obstacle(connection: &Connection, all: &[Check]) -> Option<(HeadState, St
     Some((HeadState::WaitingForChecks, why))
 }
 
-/// Checks a connection.
-///
-/// # Errors
-/// The first fault. It begins with its field.
-pub fn check(connection: &Connection) -> Result<(), String> {
-    let Connection { url, branch, path, watch, wait_for_checks, checks, .. } = connection;
-    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://")).unwrap_or_default();
-    let is_odd = |c: char| matches!(c, '@' | '?' | '#' | '\\') || c.is_whitespace();
-    if rest.split('/').filter(|part| !part.is_empty()).count() < 3 || rest.starts_with('/') || url.contains(is_odd) {
-        return Err("url: want one such as https://github.com/acme/shop, without a user or a token".into());
-    }
-    let is_name = |text: &str| (1..=LONGEST_NAME).contains(&text.len()) && !text.contains(char::is_control);
-    if branch
-        .as_deref()
-        .is_some_and(|branch| !is_name(branch) || branch.contains([' ', ':']) || branch.starts_with('-'))
-    {
-        return Err("branch: want the name of one, such as main".into());
-    }
-    if path.as_deref().is_some_and(|path| !is_name(path) || join("", path).is_none()) {
-        return Err("path: want a folder inside the repository, without a leading /".into());
-    }
-    paths::check(watch).map_err(|fault| format!("watch: {fault}"))?;
-    if checks.len() > MOST_CHECKS || !checks.iter().all(|name| is_name(name)) {
-        return Err(format!("checks: want at most {MOST_CHECKS} names of up to {LONGEST_NAME} bytes"));
-    }
-    if !checks.is_empty() && !wait_for_checks {
-        return Err("checks: they count only with waitForChecks".into());
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -207,23 +173,6 @@ mod tests {
         assert_eq!(state(&["test"], &[("lint", Success)]), Some(WaitingForChecks));
         assert_eq!(state(&["test"], &[("lint", Failure), ("test", Success)]), None);
         assert_eq!(state(&["bko/staging"], &[("bko/staging", Failure)]), Some(ChecksFailed));
-    }
-
-    #[test]
-    fn a_wrong_connection_is_told_by_its_field() {
-        assert_eq!(check(&connection(json!({"branch": "a/$(b)", "path": "./web/", "watch": ["!*.md"]}))), Ok(()));
-        for (fields, want) in [
-            (json!({"url": "https://canary@git.example/a/b"}), "url: "),
-            (json!({"url": "https://git.example/a"}), "url: "),
-            (json!({"url": "ssh://git.example/a/b"}), "url: "),
-            (json!({"branch": "main:web"}), "branch: "),
-            (json!({"path": "../web"}), "path: "),
-            (json!({"watch": ["*.{js,ts}"]}), "watch: "),
-            (json!({"checks": ["test"]}), "checks: "),
-        ] {
-            let fault = check(&connection(fields)).unwrap_err();
-            assert!(fault.starts_with(want) && !fault.contains("canary"), "{fault}");
-        }
     }
 
     #[test]

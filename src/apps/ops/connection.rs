@@ -5,7 +5,7 @@ use bko_apps_core::api::{App, Connection, ConnectionStatus, ForgeKind, Git, Sour
 use bko_apps_core::config::Config;
 use bko_apps_core::connection::{self, Repository};
 use bko_apps_core::credentials::{CredentialKind, origin};
-use bko_apps_core::preview;
+use bko_apps_core::{preview, validate};
 use bko_forge::address::Address;
 use bko_forge::{Kind, Trouble};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -224,7 +224,7 @@ impl NewConnection {
             wait_for_checks: self.wait_for_checks || !self.checks.is_empty(),
             checks: self.checks.clone(),
         };
-        connection::check(&connection).map_err(usage)?;
+        validate::connection(&connection).map_err(usage)?;
         Ok(connection)
     }
 }

@@ -1,32 +1,11 @@
 //! Which paths of a repository concern an app.
 
-use bko_base::printable;
-
 use crate::api::App;
 use crate::settings_file::NAMES;
 use crate::settings_file::source::{Following, join};
 
-const MOST_PATTERNS: usize = 20;
-const LONGEST_PATTERN: usize = 128;
 /// A change whose paths have more bytes concerns every app, since matching takes time.
 const LARGEST_CHANGE: usize = 256 << 10;
-
-pub(super) fn check(patterns: &[String]) -> Result<(), String> {
-    if patterns.len() > MOST_PATTERNS {
-        return Err(format!("want at most {MOST_PATTERNS} patterns"));
-    }
-    for pattern in patterns {
-        let parts = parts(pattern.strip_prefix('!').unwrap_or(pattern));
-        if pattern.len() > LONGEST_PATTERN || parts.is_empty() || parts.contains(&"..") || pattern.contains('{') {
-            return Err(format!(
-                "\"{}\" is no pattern: want a path from the top of the repository in up to {LONGEST_PATTERN} bytes, \
-                 with *, ? and ** as its only wildcards",
-                printable::line(pattern, 64)
-            ));
-        }
-    }
-    Ok(())
-}
 
 /// Whether some change could leave a connected app as it is.
 pub fn has_paths(app: &App) -> bool {

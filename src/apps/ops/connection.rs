@@ -5,6 +5,7 @@ use bko_apps_core::api::{App, Connection, ConnectionStatus, ForgeKind, Git, Sour
 use bko_apps_core::config::Config;
 use bko_apps_core::connection::{self, Repository};
 use bko_apps_core::credentials::{CredentialKind, origin};
+use bko_apps_core::settings_file::source::app_folder;
 use bko_apps_core::{preview, validate};
 use bko_forge::address::Address;
 use bko_forge::{Kind, Trouble};
@@ -35,7 +36,7 @@ pub(crate) struct NewConnection {
     pub(crate) token: Option<String>,
     /// The branch whose pushes deploy. Default: the repository's default branch.
     pub(crate) branch: Option<String>,
-    /// The app's folder in the repository.
+    /// The app's folder in the repository. Default: its top, or at a first connection the folder that is deployed.
     pub(crate) path: Option<String>,
     /// Patterns of the paths whose change is built. `!` leaves paths out. Default: the folder that is built.
     #[serde(default)]
@@ -177,7 +178,7 @@ struct Link {
 impl Link {
     fn apply(&self, app: &mut App) -> Outcome {
         let (followed, config) = (connection::follows(app), self.config.as_ref());
-        app.spec.connection = Some(self.connection.clone());
+        let is_first = app.spec.connection.replace(self.connection.clone()).is_none();
         if let Some(enabled) = self.previews.filter(|enabled| *enabled || app.spec.review.is_some()) {
             app.spec.review.get_or_insert_default().enabled = enabled;
         }
@@ -193,7 +194,12 @@ impl Link {
         let Connection { url, branch, path, .. } = self.connection.clone();
         let git = Some(Git { url, revision: branch, credentials_secret: None });
         let source = Some(Source { git, sub_path: path, ..Source::default() });
-        Deploy { source, may_not_set_access: !self.may_manage, ..Deploy::default() }.apply(app, config)
+        // Without a path, a deploy keeps the folder that the app has. Only a first connection is to, and it says so.
+        app.spec.source.take_if(|_| !is_first);
+        Deploy { source, may_not_set_access: !self.may_manage, ..Deploy::default() }.apply(app, config)?;
+        let folder = app.spec.source.as_ref().map(app_folder).filter(|folder| !folder.is_empty());
+        app.spec.connection = Some(Connection { path: folder, ..self.connection.clone() });
+        Ok(())
     }
 }
 
@@ -253,6 +259,18 @@ mod tests {
             Connection { forge: ForgeKind::GitLab, url: "https://git.example/a/b.git".into(), ..Connection::default() };
         assert_eq!(read("https://git.example/c/d", Some(&old)).unwrap().forge, ForgeKind::GitLab);
         assert!(read("https://other.example/a/b", Some(&old)).unwrap_err().starts_with("forge: "));
+    }
+
+    #[test]
+    fn a_connection_keeps_the_folder_of_the_app_only_the_first_time() {
+        let (mut app, connection) = (App::default(), read("https://github.com/a/b", None).unwrap());
+        app.spec.source = Some(Source { sub_path: Some("web".into()), ..Source::default() });
+        let link = Link { connection, previews: None, deploys: true, may_manage: true, config: None };
+        for want in [Some("web".to_owned()), None] {
+            link.apply(&mut app).unwrap();
+            let (source, connection) = (app.spec.source.as_ref().unwrap(), app.spec.connection.as_ref().unwrap());
+            assert_eq!((&source.sub_path, &connection.path), (&want, &want));
+        }
     }
 
     #[test]

@@ -179,7 +179,9 @@ impl Link {
     fn apply(&self, app: &mut App) -> Outcome {
         let (followed, config) = (connection::follows(app), self.config.as_ref());
         let is_first = app.spec.connection.replace(self.connection.clone()).is_none();
-        if let Some(enabled) = self.previews.filter(|enabled| *enabled || app.spec.review.is_some()) {
+        // What an App says of previews from before it was connected is no admin's choice.
+        let previews = self.previews.or(is_first.then_some(false));
+        if let Some(enabled) = previews.filter(|enabled| *enabled || app.spec.review.is_some()) {
             app.spec.review.get_or_insert_default().enabled = enabled;
         }
         if let Some(config) = config.filter(|_| self.previews == Some(true)) {
@@ -270,6 +272,17 @@ mod tests {
             link.apply(&mut app).unwrap();
             let (source, connection) = (app.spec.source.as_ref().unwrap(), app.spec.connection.as_ref().unwrap());
             assert_eq!((&source.sub_path, &connection.path), (&want, &want));
+        }
+    }
+
+    #[test]
+    fn a_connection_turns_on_no_previews_that_were_not_asked_for() {
+        let (mut app, connection) = (App::default(), read("https://github.com/a/b", None).unwrap());
+        let link = Link { connection, previews: None, deploys: false, may_manage: false, config: None };
+        for is_connected in [false, true] {
+            app.spec.review.get_or_insert_default().enabled = true;
+            link.apply(&mut app).unwrap();
+            assert_eq!(preview::is_enabled(&app), is_connected);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Where forges call. Anybody may, so each call is bounded, and nothing of its body is read but for its signature.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use axum::body::{Body, to_bytes};
@@ -20,7 +20,13 @@ use crate::ops::{Outcome, because, instant, version, webhook};
 
 const LARGEST: usize = 2 << 20;
 /// Bodies in memory at once.
-static PLACES: Semaphore = Semaphore::const_new(16);
+static PLACES: Semaphore = Semaphore::const_new(32);
+/// How many of those one address may take, so that a slow caller keeps no other out. Its further calls wait.
+const SHARE: usize = 2;
+static SHARES: Mutex<BTreeMap<String, Weak<Semaphore>>> = Mutex::new(BTreeMap::new());
+/// When each project's App was marked last, or is about to be, and the least time between two marks.
+static MARKS: Mutex<BTreeMap<String, Instant>> = Mutex::new(BTreeMap::new());
+const BETWEEN_MARKS: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// By the version of their App, so that forged calls do not reach the API server.
 static SECRETS: Mutex<BTreeMap<String, (String, Instant)>> = Mutex::new(BTreeMap::new());
@@ -49,11 +55,36 @@ async fn receive(call: Call, body: Body) -> Outcome<Heard> {
         let failure = because(Reason::NotFound, "there is no such webhook, or its signature is wrong");
         return Err(failure.hint("`bko-install app connect URL` registers it anew"));
     }
-    webhook::note(&context(&call, &project, drop)?).await?;
+    let pause = until_mark(&mut lock(&MARKS), &project, instant());
+    if let Some(pause) = pause {
+        tokio::time::sleep(pause).await;
+        webhook::note(&context(&call, &project, drop)?).await?;
+    }
     Ok(Heard { project })
 }
 
+/// How long this call waits before it marks the App. None if the mark of another call is still to come.
+fn until_mark(marks: &mut BTreeMap<String, Instant>, project: &str, now: Instant) -> Option<Duration> {
+    marks.retain(|_, at| *at + BETWEEN_MARKS > now);
+    let due = match marks.get(project) {
+        Some(at) if *at > now => return None,
+        Some(at) => *at + BETWEEN_MARKS,
+        None => now,
+    };
+    marks.insert(project.into(), due);
+    Some(due - now)
+}
+
+fn share(source: &str) -> Arc<Semaphore> {
+    let mut all = lock(&SHARES);
+    all.retain(|_, share| share.strong_count() > 0);
+    let share = all.get(source).and_then(Weak::upgrade).unwrap_or_else(|| Arc::new(Semaphore::new(SHARE)));
+    all.insert(source.into(), Arc::downgrade(&share));
+    share
+}
+
 async fn is_signed(call: &Call, name: &str, body: Body) -> Outcome<bool> {
+    let _own = share(&call.source).acquire_owned().await;
     let _place = PLACES.acquire().await;
     let long = |_| because(Reason::TooLarge, format!("the body is cut off, or has more than {LARGEST} bytes"));
     let body = to_bytes(body, LARGEST).await.map_err(long)?;
@@ -76,4 +107,28 @@ async fn secret(call: &Call, app: &App) -> Outcome<String> {
     all.retain(|_, (_, since)| since.elapsed() < REMEMBERED);
     all.insert(key, (secret.clone(), instant()));
     Ok(secret)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_burst_of_webhooks_makes_one_mark_at_once_and_one_after_its_last() {
+        let (mut marks, start) = (BTreeMap::new(), instant());
+        let calls = [("a", 0), ("a", 300), ("a", 900), ("b", 900), ("a", 1100), ("a", 5000)];
+        let pauses = calls.map(|(project, at)| until_mark(&mut marks, project, start + Duration::from_millis(at)));
+        assert_eq!(
+            pauses,
+            [Some(0), Some(700), None, Some(0), Some(900), Some(0)].map(|it| it.map(Duration::from_millis))
+        );
+    }
+
+    #[test]
+    fn the_webhooks_of_one_address_take_only_its_share() {
+        let held = [(); SHARE].map(|()| share("slow").try_acquire_owned().unwrap());
+        assert_eq!([share("slow").available_permits(), share("other").available_permits()], [0, SHARE]);
+        drop(held);
+        assert_eq!(share("slow").available_permits(), SHARE);
+    }
 }

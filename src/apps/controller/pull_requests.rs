@@ -68,6 +68,9 @@ fn repack(mut fetched: File) -> io::Result<(File, String)> {
     let (mut file, mut hash) = (tempfile::tempfile()?, Sha256::new());
     fetched.rewind()?;
     without_top(BufReader::new(fetched), &mut file)?;
+    if file.stream_position()? > LARGEST {
+        return Err(io::Error::other(format!("it is larger than {} MiB", LARGEST >> 20)));
+    }
     file.rewind()?;
     io::copy(&mut file, &mut hash)?;
     file.rewind()?;

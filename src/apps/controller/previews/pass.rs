@@ -22,6 +22,8 @@ use crate::context::Context;
 
 /// Previews that one pass deploys, and messages that it sends. After them other parents have their turn.
 const AT_ONCE: usize = 5;
+/// Seconds after which it begins no further deploy or message, since a forge may be slow.
+const TURN: i64 = 30;
 const NO_TOKEN: &str = "the project has no token for its repository: run `bko-install app connect` again";
 
 struct Pass<'a> {
@@ -171,7 +173,7 @@ impl Pass<'_> {
 
     /// Returns whether it has tried a deploy. One preview that fails holds up no other.
     async fn keep(&mut self, maker: &Maker<'_>, previews: &[Preview]) -> Result<bool, Error> {
-        let (mut tried, mut failure) = (0, None);
+        let (mut tried, mut failure, end) = (0, None, self.now().as_second() + TURN);
         for preview in previews {
             // After a write, the rest is for the next pass.
             match maker.adjust(preview).await {
@@ -187,7 +189,8 @@ impl Pass<'_> {
                 tried += usize::from(self.memory.obstacles.remove(&attempt).is_some());
                 continue;
             }
-            if tried >= AT_ONCE || self.memory.obstacles.get(&attempt).is_some_and(|last| self.now() < last.until) {
+            let is_over = tried >= AT_ONCE || (tried > 0 && self.now().as_second() > end);
+            if is_over || self.memory.obstacles.get(&attempt).is_some_and(|last| self.now() < last.until) {
                 continue;
             }
             tried += 1;
@@ -212,6 +215,9 @@ impl Pass<'_> {
         messages.retain(|message| self.memory.unheard.get(&message.number).is_none_or(|last| last.until <= now));
         let is_any = !messages.is_empty();
         for message in messages.into_iter().take(AT_ONCE) {
+            if self.now().as_second() > now.as_second() + TURN {
+                break;
+            }
             let (environment, number) = (&self.context.environment, message.number);
             // Whether a request that has failed has arrived is unknown.
             let last = self.memory.told.remove(&number);

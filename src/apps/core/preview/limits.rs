@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bko_base::printable;
 
-use crate::api::{Access, AppSpec, Sleep};
+use crate::api::{Access, AppSpec, Exposure, Sleep};
 use crate::config::{Config, RoutingMode};
 use crate::validate;
 
@@ -24,6 +24,8 @@ pub struct Limits {
     pub ttl: Duration,
     /// Who may open them.
     pub access: Access,
+    /// Whether they have no route, like their parent.
+    pub is_internal: bool,
     /// After how long without requests they sleep.
     pub sleep_after: String,
 }
@@ -66,7 +68,8 @@ impl Limits {
             let cure = "make previews public, or install with console.database.enabled=true";
             return Err(format!("review.access: nobody can sign in, since the console has no database: {cure}"));
         }
-        Ok(Self { max: max.unsigned_abs().min(config.max_previews), ttl, access, sleep_after })
+        let is_internal = spec.exposure == Some(Exposure::Internal);
+        Ok(Self { max: max.unsigned_abs().min(config.max_previews), ttl, access, is_internal, sleep_after })
     }
 }
 

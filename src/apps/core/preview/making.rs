@@ -111,6 +111,11 @@ impl Preview {
         app.annotations_mut().extend(self.cache(parent).map(|(whose, _)| (fork::CACHE_OF.to_owned(), whose)));
         let mut settings = parent.spec.clone();
         confine(&mut settings, self.limits.access);
+        // These values need not be in the repository. The commit's own file brings back those that are.
+        if self.from_fork {
+            (settings.env, settings.build.env) = Default::default();
+            settings.config.values_mut().for_each(|variable| variable.from = None);
+        }
         settings_file::apply(&settings, &mut app);
         // The paths of an uploaded archive say nothing of the repository.
         let sub_path = parent.spec.connection.as_ref().and_then(|connection| connection.path.clone());
@@ -121,7 +126,8 @@ impl Preview {
 
     /// Its terms, while it runs this commit and has the variables with this hash.
     pub fn terms(&self, commit: String, variables: String) -> Terms {
-        Terms { commit, access: self.limits.access, sleep_after: self.limits.sleep_after.clone(), variables }
+        let Limits { access, is_internal, sleep_after, .. } = self.limits.clone();
+        Terms { commit, access, is_internal, sleep_after, variables }
     }
 
     /// Deploys the commit of `terms`, whose archive has this SHA-256, with the `shpyrd.yaml` in it.

@@ -132,7 +132,10 @@ pub fn plan(observed: &Observed, config: &Config, now: Timestamp) -> Result<Plan
     let mut pass = Pass { observed, parent, name: parent.name_any(), now, projects, leaving, before, plan };
     let (mut requests, problem) = match wanting.map(|_| Limits::of(&parent.spec, config)) {
         None => (pass.with_closed(Vec::new()), None),
-        Some(Err(problem)) => (pass.as_before(), Some(problem)),
+        Some(Err(problem)) => match pass.open_requests()? {
+            Ok(open) => (pass.only_close(open), Some(problem)),
+            Err(_) => (pass.as_before(), Some(problem)),
+        },
         Some(Ok(limits)) => match pass.open_requests()? {
             Ok(open) => (pass.follow(open, &limits)?, None),
             Err(problem) => {
@@ -142,7 +145,7 @@ pub fn plan(observed: &Observed, config: &Config, now: Timestamp) -> Result<Plan
             }
         },
     };
-    if problem.is_none() {
+    if !matches!(observed.requests, Some(Err(_))) {
         pass.tell(&mut requests, config);
     }
     if wanting.is_some() || !requests.is_empty() {
@@ -202,6 +205,17 @@ impl<'a> Pass<'a> {
         }
         self.before.retain(|number, _| open.iter().all(|one| one.number != *number));
         Ok(self.with_closed(all))
+    }
+
+    /// While a setting is wrong, nothing is made, and a typo in a limit removes nothing.
+    fn only_close(&mut self, open: &[Request]) -> Vec<RequestStatus> {
+        let is_open = |number: &u32| open.iter().any(|request| request.number == *number);
+        for number in Vec::from_iter(self.projects.keys().copied().filter(|number| !is_open(number))) {
+            self.remove(number);
+        }
+        let kept = self.as_before().into_iter().filter(|request| is_open(&request.number)).collect();
+        self.before.retain(|number, _| !is_open(number));
+        self.with_closed(kept)
     }
 
     fn remove(&mut self, number: u32) {

@@ -19,6 +19,8 @@ pub struct Terms {
     pub commit: String,
     /// Who may open it.
     pub access: Access,
+    /// Whether it has no route, like its parent.
+    pub is_internal: bool,
     /// After how long without requests it sleeps.
     pub sleep_after: String,
     /// A keyed hash of the config vars that it has got.

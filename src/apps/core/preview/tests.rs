@@ -158,7 +158,7 @@ fn a_preview_appears_changes_and_goes_with_its_request() {
 }
 
 #[test]
-fn a_silent_forge_or_a_wrong_setting_removes_nothing_however_old() {
+fn a_silent_forge_removes_nothing_and_a_wrong_setting_only_what_is_closed() {
     let mut world = World::new(json!({"access": "public"}));
     world.push(1, 'a', false);
     world.settle();
@@ -167,10 +167,13 @@ fn a_silent_forge_or_a_wrong_setting_removes_nothing_however_old() {
     assert_eq!(world.plan().status.unwrap().problem.as_deref(), Some("no answer"));
     world.parent().spec.access = Some(Access::Authenticated);
     assert_eq!(world.plan().previews[0].limits.access, Access::Authenticated, "closing it needs no forge");
-    world.open = Ok(Vec::new());
+    world.open = Ok(vec![Request { number: 1, ..Request::default() }]);
     world.parent().spec.review.as_mut().unwrap().ttl = Some("5".into());
     assert_eq!(world.settle(), ["shop-pr-1 a"]);
     assert!(world.plan().status.unwrap().problem.unwrap().starts_with("review.ttl: want 10s to 2160h"));
+    world.close(1);
+    assert_eq!(world.settle(), NONE);
+    assert!(world.comment(1).contains("was removed"));
 }
 
 #[test]

@@ -9,11 +9,13 @@ use super::context::Pass;
 use crate::api::{Access, App, Exposure, Image};
 use crate::validate::Problem;
 
-/// Whether the app has no route, by its App or by the source of a release that runs or is about to.
+/// Whether the app has no route, by its App, by the parent of a preview, or by the source of a release that runs or
+/// is about to.
 pub(super) fn is_internal(pass: &Pass<'_>) -> bool {
     let coming = pass.releases.last().copied().filter(|release| release.phase().is_under_way());
     let releases = [pass.release(pass.status.live_release), pass.release(pass.status.target_release), coming];
     pass.app.spec.exposure == Some(Exposure::Internal)
+        || pass.preview.as_ref().is_some_and(|terms| terms.is_internal)
         || releases.into_iter().flatten().any(|release| release.spec.image.is_internal())
 }
 

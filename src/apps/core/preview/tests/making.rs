@@ -19,20 +19,27 @@ fn its_app_has_the_settings_of_the_parent_but_no_host_no_secret_and_one_instance
         "id": "parent", "access": "public", "domains": ["shop.example"], "allow": ["other"], "maintenance": true,
         "imagePullSecret": "login", "env": [{"name": "A", "value": "b"}], "edge": {"redirect": "www", "compress": true},
         "source": {"git": {"url": "https://git.example/a/shop.git", "credentialsSecret": "token"}, "subPath": "web"},
+        "build": {"env": [{"name": "B", "value": "c"}]},
         "processes": {"web": {"replicas": 9, "volumes": [{"name": "data", "path": "/data"}]}},
     }));
     let namespace = serde_json::from_value(json!({"name": "app-shop-pr-7", "uid": "own"})).unwrap();
-    let preview = preview(&parent, true);
+    let fork = preview(&parent, true).app(&parent, &namespace);
+    assert!(fork.spec.env.is_empty() && fork.spec.build.env.is_empty(), "{:?}", fork.spec);
+    assert!(!fork.metadata.annotations.unwrap_or_default().contains_key(crate::fork::CACHE_OF));
+    let preview = preview(&parent, false);
     let mut app = preview.app(&parent, &namespace);
     preview.deploy(&mut app, &preview.terms(commit('a'), String::new()), "0".repeat(64), at(0));
     let want = json!({
         "id": "own", "access": "authenticated", "env": [{"name": "A", "value": "b"}], "edge": {"compress": true},
         "source": {"blob": {"sha256": "0".repeat(64), "ref": commit('a')}, "subPath": "web"},
+        "build": {"env": [{"name": "B", "value": "c"}]},
         "processes": {"web": {"replicas": 1, "volumes": [{"name": "data", "path": "/data"}]}},
         "volumes": {"data": {"size": "1Gi"}},
     });
     assert_eq!(json!(app.spec), want);
-    assert!(!app.metadata.annotations.unwrap().contains_key(crate::fork::CACHE_OF));
+    assert!(app.metadata.annotations.unwrap().contains_key(crate::fork::CACHE_OF));
+    let internal = shop(json!({"exposure": "internal"}));
+    assert!(self::preview(&internal, true).terms(commit('a'), String::new()).is_internal);
 }
 
 #[test]

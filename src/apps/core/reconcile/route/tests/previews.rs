@@ -31,6 +31,14 @@ fn the_file_of_a_pull_request_gets_no_host_and_opens_nothing() {
 }
 
 #[test]
+fn the_preview_of_an_internal_app_has_no_route_whatever_its_spec_says() {
+    let mut world = World::running(json!({}));
+    Terms { is_internal: true, ..Terms::default() }.write(&mut world.observed.app);
+    world.run();
+    assert!(world.routed("Ingress").is_null());
+}
+
+#[test]
 fn an_idle_preview_runs_no_process_and_a_request_wakes_them_all() {
     let others = |command: &str, schedule: Value| json!({"command": [command], "schedule": schedule});
     let processes = json!({"web": {}, "worker": others("work", Value::Null), "tidy": others("tidy", json!("@hourly"))});

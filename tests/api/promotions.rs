@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
+use bko_apps_core::preview;
 use bko_testkit::{Cluster, Test, test};
 use serde_json::{Value, json};
 
@@ -82,5 +83,7 @@ async fn by_the_command_line(cluster: &Cluster, staging: &Project, shop: &Projec
 
     mentions(&run(0, "promote").await?, &["staged runs v3, and promoted runs v4", "Add a cart", "v5"])?;
     ensure!(shop.live(5).await?["spec"]["image"]["reference"] == staging.live(3).await?["spec"]["image"]["reference"]);
-    Ok(())
+
+    staging.patch("App", "staged", json!({"metadata": {"labels": {preview::PARENT: "other"}}})).await?;
+    mentions(&run(5, "promote").await?, &["staged is a preview"])
 }

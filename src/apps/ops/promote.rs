@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use bko_apps_core::api::{App, Binding, Process, ReleaseSpec, annotation};
 use bko_apps_core::config::Config;
+use bko_apps_core::preview;
 use bko_apps_core::promotion::{Promotion, private_digest};
 use bko_base::error::{Code, Failure};
 use bko_base::printable;
@@ -63,6 +64,11 @@ impl Origin {
         }
         let ctx = Context::new(to.client.clone(), from, drop)?;
         let app = ctx.app().await?;
+        // Its code may be a stranger's, approved for no more than a preview. And its roles are those of its parent.
+        if let Some(parent) = preview::parent(&app.metadata) {
+            return Err(refused(format!("{from} is a preview, and none is promoted"))
+                .hint(format!("merge its pull request, and promote from {parent}")));
+        }
         let live = live(&ctx, &app).await?;
         let live = live.ok_or_else(|| refused(format!("{from} has no live release")).hint("deploy it first"))?;
         Ok(Self { ctx, app, live })

@@ -130,7 +130,8 @@ impl World {
         if is_deposed && answer.is_ok() {
             reach("a deposed controller writes");
         }
-        if !is_deposed && self.state().model.version() != before {
+        // A new controller knows no traffic, and so takes a drowsy app for busy. To fall asleep is one step.
+        if !is_deposed && !call.is("PUT", Kind::Ingress) && self.state().model.version() != before {
             self.after_step();
         }
         answer.map(|stored| stored.json.to_string())

@@ -6,6 +6,7 @@ use bko_testkit::gitea::USER;
 use reqwest::Method;
 
 use super::{MEMBER, OWNER, PREVIEW_KEY, REPOSITORY, STAGING, STAGING_ROW, Shop, links_to_its_build, preview, url};
+use crate::console::URL;
 use crate::world::{all, items, mentions, text, write};
 
 pub(super) const FOLDER: &str = "proposal";
@@ -54,6 +55,8 @@ async fn stays_text(shop: &Shop<'_>, number: u64) -> Result<()> {
     let entry = shop.listed(number, commit.trim(), "Active").await?;
     ensure!(entry["branch"] == BRANCH && entry["title"] == BRANCH, "{entry}");
     mentions(&shop.sh(MEMBER, &format!("bko-install app previews -a {STAGING}")).await?, &["a$(echo${IFS}ran)`id`"])?;
+    let page = shop.browser.open(&format!("{URL}/ui/apps/{STAGING}/pipeline")).await?.is(200)?.body;
+    ensure!(page.contains("&lt;b&gt;bold") && page.contains("{{7}}") && !page.contains("<b>bold"), "{page}");
     let comment = shop.forge.comment(REPOSITORY, number, &[]).await?;
     let body = text(&comment["body"]);
     ensure!(!body.contains("<b>") && !body.contains("@all"), "{body}");

@@ -117,7 +117,7 @@ async fn previews_follow_the_forge_within_the_rights_of_the_controller(cluster: 
                 let all = format!("{}s", kind.to_lowercase()).replace("policys", "policies");
                 let place = format!("/apis/admissionregistration.k8s.io/v1/{all}/{name}?fieldManager=test");
                 edge.platform.send("PATCH", &place, &object).await?;
-            } else if name == "bko-apps-previews" {
+            } else if kind.starts_with("ClusterRole") && name == "bko-apps-previews" {
                 edge.platform.put(&object).await?;
             }
         }

@@ -68,7 +68,10 @@ fn refusal(mut problem: Problem) -> Response {
         problem = problem.hint("give a token as the password, with any user name; the dashboard makes one");
         headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"shpyrd\""));
     }
-    let hint = problem.hint.map(|hint| format!("hint: {hint}\n")).unwrap_or_default();
+    // Who has no role is not told whether the app exists.
+    let absent = (problem.reason == Reason::Forbidden).then_some("a push makes no app, so create a new one first");
+    let hint =
+        String::from_iter(problem.hint.as_deref().into_iter().chain(absent).map(|hint| format!("hint: {hint}\n")));
     (status, headers, printable(&format!("error: {}\n{hint}", problem.error))).into_response()
 }
 
@@ -96,7 +99,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_password_is_the_token_and_a_refusal_is_text() {
-        assert_eq!(answered(Some("ana:a:b"), "").await, (403, "error: shop a:b\nhint: ask\n".into()));
+        let want = "error: shop a:b\nhint: ask\nhint: a push makes no app, so create a new one first\n";
+        assert_eq!(answered(Some("ana:a:b"), "").await, (403, want.into()));
     }
 
     #[tokio::test]

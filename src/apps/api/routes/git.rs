@@ -76,7 +76,7 @@ async fn submit(
     let may_not_set_access = !call.caller.may(Right::Manage, Some(call.parameter("project")));
     let (push, ctx) = (Push { may_not_set_access, ..commands.push()? }, feeding(call, feed).await?);
     if commands.has_tags() {
-        ctx.emit(Event::Warning("tags are not kept here".into()));
+        ctx.emit(Event::Warning("tags are not kept here, although Git will list them as new".into()));
     }
     let begun = format!("Deploying {:.12} to {}. That goes on if this connection ends.", push.commit, ctx.name);
     let request = push.submit(&ctx, pack).await?;

@@ -124,8 +124,12 @@ impl Commands {
     /// The one deploy that they ask for.
     pub(super) fn push(&self) -> Outcome<Push> {
         let branches = Vec::from_iter(self.updates.iter().filter(|update| !update.is_tag()));
-        let are_deployed = !branches.is_empty() && branches.iter().all(|one| BRANCHES.contains(&one.name.as_str()));
+        let are_deployed = branches.iter().all(|one| BRANCHES.contains(&one.name.as_str()));
         let update = match branches.as_slice() {
+            [] => {
+                let hint = "to deploy the commit of a tag, run `git push REMOTE 'TAG^{commit}:refs/heads/main'`";
+                return Err(usage("tags are neither kept nor deployed").hint(hint));
+            }
             [update] if are_deployed => *update,
             _ if are_deployed => return Err(usage("main and master are the same here").hint("push only one of them")),
             _ => {
@@ -222,7 +226,7 @@ mod tests {
         let main = (NEW, "heads/main");
         for (updates, options, want) in [
             (vec![(NEW, "heads/$(id)")], vec![], "only main and master"),
-            (vec![(NEW, "tags/v1")], vec![], "only main and master"),
+            (vec![(NEW, "tags/v1")], vec![], "'TAG^{commit}:refs/heads/main'"),
             (vec![main, (NEW, "heads/other")], vec![], "only main and master"),
             (vec![main, (NEW, "heads/master")], vec![], "only one of them"),
             (vec![(NONE, "heads/main")], vec![], "cannot be deleted"),

@@ -83,6 +83,24 @@ impl Repository {
         })
     }
 
+    /// Whether it has a branch of this name.
+    pub async fn has_branch(&self, name: &str) -> Result<bool, Trouble> {
+        // No branch has such a part, and in a path it would lead elsewhere.
+        if name.split('/').any(|part| part.is_empty() || part.starts_with('.')) {
+            return Ok(false);
+        }
+        let encoded = percent_encoding::utf8_percent_encode(name, percent_encoding::NON_ALPHANUMERIC).to_string();
+        let path = match self.kind {
+            Kind::GitLab => format!("/repository/branches/{encoded}"),
+            Kind::GitHub | Kind::Gitea => format!("/branches/{}", encoded.replace("%2F", "/")),
+        };
+        let answer = self.exchange(Method::GET, &path, Value::Null).await?;
+        if answer.status == reqwest::StatusCode::NOT_FOUND {
+            return Ok(false);
+        }
+        self.accept(Need::Repository, answer).map(|_| true)
+    }
+
     /// `path` is below the repository, with its first slash.
     fn prepare(&self, method: Method, path: &str) -> RequestBuilder {
         let request = self.http.request(method, format!("{}{path}", self.url));

@@ -1,12 +1,13 @@
 //! Connects an app to a repository at a forge, and ends that. Shell.
 
 use bko_api::Reason;
-use bko_apps_core::api::{App, Connection, ConnectionStatus, ForgeKind, Git, Source, annotation};
+use bko_apps_core::api::{App, Connection, ConnectionStatus, ForgeKind, Git, HeadState, Source, annotation};
 use bko_apps_core::config::Config;
 use bko_apps_core::connection::{self, Repository};
 use bko_apps_core::credentials::{CredentialKind, origin};
 use bko_apps_core::settings_file::source::app_folder;
 use bko_apps_core::{preview, validate};
+use bko_base::printable;
 use bko_forge::address::Address;
 use bko_forge::{Kind, Trouble};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -79,12 +80,23 @@ pub(crate) async fn view(ctx: &Context) -> Outcome<ConnectionView> {
     let webhook = if is_connected { webhook::stored(ctx).await?.url } else { String::new() };
     Ok(ConnectionView {
         follows: connection::follows(&app),
+        status: status(&app),
         previews: preview::is_enabled(&app),
         webhook: Some(webhook).filter(|url| !url.is_empty()),
         notified_at: app.annotations().get(annotation::NOTIFIED_AT).and_then(|time| time.parse().ok()).map(Time),
-        status: app.status.and_then(|status| status.connection).filter(|_| is_connected),
         connection: app.spec.connection,
     })
+}
+
+/// A pause is told at once, before the controller has seen it.
+fn status(app: &App) -> Option<ConnectionStatus> {
+    let told = app.spec.connection.as_ref().and(app.status.as_ref()).and_then(|status| status.connection.clone());
+    let is_told = told.as_ref().is_some_and(|told| told.state == HeadState::Paused);
+    if app.spec.connection.is_none() || connection::follows(app) || is_told {
+        return told;
+    }
+    let (message, trouble) = (Some("pushes do not deploy the app".into()), told.and_then(|told| told.trouble));
+    Some(ConnectionStatus { state: HeadState::Paused, message, trouble, ..ConnectionStatus::default() })
 }
 
 /// Tries the token at the repository, and then stores both. Returns the deploy of the branch, if one is asked for.
@@ -104,6 +116,9 @@ pub(crate) async fn connect(
         return Err(because(Reason::Forbidden, "only an admin of the project may turn previews on or off"));
     }
     let mut connection = asked.read(app.spec.connection.as_ref())?;
+    if app.spec.connection.as_ref().is_some_and(|old| old.url != connection.url) {
+        require_right_to_previews(&app, may_manage, "another repository")?;
+    }
     let (config, server) = (webhook::settings(ctx, asker).await?, origin(&connection.url));
     let stored =
         credentials::stored(ctx).await?.into_iter().find(|it| it.kind == CredentialKind::Git && it.server == server);
@@ -116,8 +131,7 @@ pub(crate) async fn connect(
     let repository = Repository { forge: connection.forge, url: connection.url.clone(), token: login.token.clone() };
     let known = config.clone().unwrap_or_default();
     let forge = webhook::open(&repository, &known, asker).await?;
-    let default_branch = forge.default_branch().await.map_err(Trouble::failure)?;
-    connection.branch.get_or_insert(default_branch);
+    connection.branch = Some(branch(&forge, &connection).await?);
 
     let link = Link { connection, previews: asked.previews, deploys: asked.deploy != Some(false), may_manage, config };
     link.apply(&mut app.clone())?;
@@ -136,14 +150,39 @@ pub(crate) async fn connect(
     Ok(request)
 }
 
+/// The branch that is asked for, or else the default one. An answer shows that URL, kind and token are right.
+async fn branch(forge: &bko_forge::Repository, connection: &Connection) -> Outcome<String> {
+    let url = &connection.url;
+    let default = forge.default_branch().await.map_err(|trouble| {
+        let shape = "the URL must be the repository's HTTPS URL, and end after its name";
+        refused(format!("{url}: {}", trouble.message)).hint(format!("{}; {shape}", trouble.hint))
+    })?;
+    let Some(name) = connection.branch.clone().filter(|name| *name != default) else { return Ok(default) };
+    if forge.has_branch(&name).await.map_err(Trouble::failure)? {
+        return Ok(name);
+    }
+    let failure = usage(format!("branch: {url} has no branch \"{}\"", printable::line(&name, 100)));
+    Err(failure.hint(format!("its default branch is \"{default}\"")))
+}
+
+/// `what` would remove the previews.
+fn require_right_to_previews(app: &App, may_manage: bool, what: &str) -> Outcome {
+    if may_manage || !preview::is_enabled(app) {
+        return Ok(());
+    }
+    let why = format!("{what} removes the previews with their data, and only an admin of the project may do that");
+    Err(because(Reason::Forbidden, why).hint("ask one to run `bko-install app previews off`"))
+}
+
 /// The app runs on as it is, and its previews go. The token stays, since a build of that commit needs it.
-pub(crate) async fn disconnect(ctx: &Context, asker: Asker) -> Outcome {
+pub(crate) async fn disconnect(ctx: &Context, asker: Asker, may_manage: bool) -> Outcome {
     let app = ctx.app().await?;
     version::check(ctx, &app)?;
     if app.spec.connection.is_none() {
         return Err(because(Reason::NotFound, format!("{} is connected to no repository", ctx.name)));
     }
     let edit = |app: &mut App| -> Outcome {
+        require_right_to_previews(app, may_manage, "a disconnect")?;
         if connection::follows(app) {
             connection::hold(app);
         }
@@ -152,6 +191,12 @@ pub(crate) async fn disconnect(ctx: &Context, asker: Asker) -> Outcome {
         Ok(())
     };
     change::write(ctx, &[(annotation::NOTIFIED_AT, None)], &edit).await?;
+    let requests = app.status.iter().flat_map(|status| &status.previews).flat_map(|previews| &previews.requests);
+    let previews = Vec::from_iter(requests.filter_map(|request| request.app.as_deref()));
+    if !previews.is_empty() {
+        let (count, names) = (previews.len(), previews.join(", "));
+        ctx.emit(Event::Warning(format!("its previews are removed with their data, {count} in all: {names}")));
+    }
     webhook::remove(ctx, &app, asker).await;
     Ok(())
 }
@@ -210,7 +255,9 @@ impl NewConnection {
     fn read(&self, old: Option<&Connection>) -> Outcome<Connection> {
         let typed = self.url.trim();
         let has_more = typed.contains(['?', '#']) || (typed.starts_with("http") && typed.contains('@'));
-        let address = Address::of_remote(typed).filter(|_| !has_more && typed.len() <= LONGEST_URL);
+        // `HOST:PORT/owner/name` would be read as an address of SSH.
+        let is_url = typed.contains("://") || typed.contains('@');
+        let address = Address::of_remote(typed).filter(|_| is_url && !has_more && typed.len() <= LONGEST_URL);
         let address = address
             .ok_or_else(|| usage("url: want one such as https://github.com/acme/shop, without a user or a token"))?;
         let url = format!("{}/{}.git", address.origin, address.repository);
@@ -252,8 +299,13 @@ mod tests {
             let Connection { forge, url, .. } = read(url, None).unwrap();
             assert_eq!((forge, url.as_str()), (ForgeKind::GitHub, "https://github.com/a/b.git"));
         }
-        for url in ["https://canary@github.com/a/b", "https://github.com/a/b?canary", "https://github.com/a", "canary"]
-        {
+        for url in [
+            "https://canary@github.com/a/b",
+            "https://github.com/a/b?canary",
+            "https://github.com/a",
+            "git.example:3000/a/b",
+            "canary",
+        ] {
             let fault = read(url, None).unwrap_err();
             assert!(fault.starts_with("url: ") && !fault.contains("canary"), "{fault}");
         }
@@ -287,14 +339,29 @@ mod tests {
     }
 
     #[test]
+    fn a_connection_with_previews_is_ended_only_by_an_admin() {
+        let mut app = App::default();
+        app.spec.connection = read("https://github.com/a/b", None).ok();
+        assert!(require_right_to_previews(&app, false, "it").is_ok());
+        app.spec.review.get_or_insert_default().enabled = true;
+        assert_eq!(
+            [false, true].map(|is_admin| require_right_to_previews(&app, is_admin, "it").is_ok()),
+            [false, true]
+        );
+    }
+
+    #[test]
     fn a_connection_without_a_deploy_leaves_the_source_and_stops_following() {
         let (mut app, connection) = (App::default(), read("https://github.com/a/b", None).unwrap());
         let mut link = Link { connection, previews: None, deploys: true, may_manage: true, config: None };
         link.apply(&mut app).unwrap();
         assert!(connection::follows(&app) && app.spec.review.is_none());
         let source = app.spec.source.clone();
+        app.status.get_or_insert_default().connection =
+            Some(ConnectionStatus { state: HeadState::Taken, ..ConnectionStatus::default() });
         link.deploys = false;
         link.apply(&mut app).unwrap();
+        assert_eq!(status(&app).unwrap().state, HeadState::Paused);
         assert!(!connection::follows(&app) && app.spec.source == source);
     }
 }

@@ -30,15 +30,19 @@ fn asker(call: &Call) -> Asker {
     if signed_in(call).is_some() { Asker::Console } else { Asker::CommandLine }
 }
 
+fn may_manage(call: &Call) -> bool {
+    call.caller.may(Right::Manage, Some(call.parameter("project")))
+}
+
 async fn view(call: Call) -> Outcome<ConnectionView> {
     connection::view(&open(&call, drop).await?).await
 }
 
 async fn connect(call: Call, body: NewConnection) -> Outcome<Reported<Connected>> {
     check_text("note", body.note.as_ref())?;
-    let (events, may_manage) = (Events::default(), call.caller.may(Right::Manage, Some(call.parameter("project"))));
+    let events = Events::default();
     let ctx = open(&call, events.sink()).await?;
-    let request = Box::pin(connection::connect(&ctx, body, asker(&call), may_manage)).await?;
+    let request = Box::pin(connection::connect(&ctx, body, asker(&call), may_manage(&call))).await?;
     let submitted =
         request.map(|request| Submitted { handle: request.handle(), request: request.token, version: None });
     Ok(events.with(Connected { view: connection::view(&ctx).await?, submitted }))
@@ -47,6 +51,6 @@ async fn connect(call: Call, body: NewConnection) -> Outcome<Reported<Connected>
 async fn disconnect(call: Call) -> Outcome<Reported<ConnectionView>> {
     let events = Events::default();
     let ctx = open(&call, events.sink()).await?;
-    connection::disconnect(&ctx, asker(&call)).await?;
+    connection::disconnect(&ctx, asker(&call), may_manage(&call)).await?;
     Ok(events.with(connection::view(&ctx).await?))
 }

@@ -93,6 +93,12 @@ async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Resu
     let cancel = async || dana.send("POST /api/projects/monorepo/cancel?wait=true", Value::Null).await;
 
     let asked = json!({"url": url, "forge": "gitea", "token": token, "path": "web", "waitForChecks": true});
+    let mut astray = asked.clone();
+    astray["branch"] = json!("release/1.0");
+    mentions(&dana.refused(&format!("PUT {PATH}"), astray.clone(), (400, "Invalid")).await?, &["has no branch"])?;
+    astray["url"] = json!(format!("{url}/pulls"));
+    mentions(&dana.refused(&format!("PUT {PATH}"), astray, (409, "Refused")).await?, &[&format!("{url}/pulls")])?;
+    ensure!(dana.get(PATH).await?["connection"].is_null(), "a refused connection is stored");
     let connected = dana.send(&format!("PUT {PATH}"), asked).await?;
     let hook = format!("{}/api/hooks/{NAME}", console.url);
     ensure!(connected["connection"]["branch"] == "trunk" && connected["webhook"] == hook, "{connected}");
@@ -126,20 +132,24 @@ async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Resu
     let image = project.image("1").await?;
     mentions(&run(0, &format!("deploy --image {image}")).await?, &["no longer deploy the app"])?;
     ensure!(dana.get(PATH).await?["status"]["state"] == "Paused");
+    mentions(&run(0, "info").await?, &["pushes do not deploy the app"])?;
     mentions(&run(0, "connect --resume --no-wait").await?, &["Each push to trunk deploys"])?;
     shows(&second, "Build 3 is under way").await?;
     cancel().await?;
     let hooks = gitea("GET", "hooks", Value::Null).await?;
     ensure!(hooks.as_array().map(Vec::len) == Some(1) && hooks[0]["config"]["url"] == hook, "{hooks}");
 
+    mentions(&run(0, "rollback 1 --no-wait").await?, &["after a rollback, pushes no longer deploy"])?;
     run(0, "disconnect").await?;
     ensure!(gitea("GET", "hooks", Value::Null).await? == json!([]), "the webhook is left");
     mentions(&run(1, "disconnect").await?, &["connected to no repository"])?;
-    let linked = run(0, &format!("connect {url} --forge forgejo --stored-token --no-deploy")).await?;
-    mentions(&linked, &["(forgejo)", &hook])?;
+    gitea("POST", "branches", json!({"new_branch_name": "release/1.0"})).await?;
+    let linked =
+        run(0, &format!("connect {url} --forge forgejo --branch release/1.0 --stored-token --no-deploy")).await?;
+    mentions(&linked, &["(forgejo)", "release/1.0", "pushes do not deploy the app", &hook])?;
     ensure!(dana.get(PATH).await?["follows"] == false && project.list("Build", "").await?.len() == 3);
     let trail = console.admin.get("/api/projects/monorepo/audit?action=connect").await?;
-    ensure!(column(&trail, "outcome") == ["ok"], "{trail}");
+    ensure!(column(&trail, "outcome").contains(&"ok"), "{trail}");
     Ok(())
 }
 

@@ -1,11 +1,11 @@
 //! `app connect` and `app disconnect`. Shell.
 
-use bko_apps_core::api::{Connection, ConnectionStatus, ForgeKind};
+use bko_apps_core::api::{Connection, ForgeKind};
 use clap::Args;
 use serde_json::json;
 
 use super::follow::ChangeArgs;
-use super::inspect::{fields, short};
+use super::inspect::{fields, newest_commit};
 use super::session::{Cli, age};
 use crate::api::Backend;
 use crate::api::wire::Connected;
@@ -134,15 +134,7 @@ fn describe(app: &str, view: &ConnectionView) -> String {
         ("Checks", list(checks).or_else(|| wait_for_checks.then(|| "all".into()))),
         ("Previews", Some(if view.previews { "on" } else { "off" }.into())),
         ("Webhook", Some(webhook)),
-        ("Commit", view.status.as_ref().and_then(commit)),
+        ("Commit", view.status.as_ref().and_then(newest_commit)),
         ("Trouble", view.status.as_ref().and_then(|status| status.trouble.clone())),
     ])
-}
-
-fn commit(status: &ConnectionStatus) -> Option<String> {
-    match (status.head.as_deref(), &status.message) {
-        (None, message) => message.clone(),
-        (head, None) => Some(short(head)),
-        (head, Some(message)) => Some(format!("{} is not built: {message}", short(head))),
-    }
 }

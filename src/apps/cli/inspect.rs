@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::{AppPhase, AppStatus, Build, ProcessStatus, ReleaseSpec};
+use bko_apps_core::api::{AppPhase, AppStatus, Build, ConnectionStatus, ProcessStatus, ReleaseSpec};
 use bko_apps_core::validate;
 use bko_base::table;
 use serde_json::{Value, json};
@@ -19,6 +19,15 @@ pub(super) fn version(number: Option<u32>) -> String {
 
 pub(super) fn short(revision: Option<&str>) -> String {
     cell(revision.map(|revision| revision.chars().take(12).collect::<String>()))
+}
+
+/// What has become of the newest commit of a connected branch.
+pub(super) fn newest_commit(status: &ConnectionStatus) -> Option<String> {
+    match (status.head.as_deref(), &status.message) {
+        (None, message) => message.clone(),
+        (head, None) => Some(short(head)),
+        (head, Some(message)) => Some(format!("{} is not built: {message}", short(head))),
+    }
 }
 
 fn ready_counts(processes: &BTreeMap<String, ProcessStatus>) -> String {
@@ -91,6 +100,7 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         ("Now", activity(status)),
         ("Release", Some(version(status.live_release))),
         ("Revision", revision),
+        ("Branch", status.connection.as_ref().filter(|it| it.message.is_some()).and_then(newest_commit)),
         ("Image", live.map(|live| image_name(&live.spec))),
         ("Processes", has_instances.then(|| format!("{} ready", ready_counts(&status.processes)))),
         ("Schedules", (!schedules.is_empty()).then_some(schedules)),

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use bko_api::Reason;
 use bko_apps_core::api::{App, annotation};
 use bko_apps_core::config::Config;
-use bko_apps_core::validate;
+use bko_apps_core::{connection, validate};
 use bko_base::value::did_you_mean;
 use kube::ResourceExt as _;
 
 use super::context::{Context, Outcome, because, refused, until, usage, uuid};
+use super::event::Event;
 use super::follow::{Before, Goal, Request};
 use super::update::set_annotation;
 use super::version;
@@ -122,6 +123,10 @@ impl Change {
             edit(app)
         };
         let app = write(ctx, &marks, &edit).await?;
+        if goal.stamp.as_ref().is_some_and(|(key, _)| *key == annotation::ROLLBACK_TO) && connection::follows(&app) {
+            let cure = format!("`bko-install app connect --resume -a {}`", ctx.name);
+            ctx.emit(Event::Warning(format!("after a rollback, pushes no longer deploy the app, until {cure}")));
+        }
         Ok(Request::new(ctx.clone(), goal, token, Before::of(&app.status.unwrap_or_default())))
     }
 }

@@ -75,6 +75,8 @@ async fn by_the_command_line(cluster: &Cluster, staging: &Project, shop: &Projec
         Terminal("promotions").exits(code, &words).await
     };
     mentions(&run(0, "promote --dry-run").await?, &["Both have the same image"])?;
+    mentions(&run(0, "promote").await?, &["nothing to promote"])?;
+    shop.live(3).await?;
     mentions(&run(2, "promote --from promoted").await?, &["to itself"])?;
     mentions(&run(1, "promote --from no-such-app").await?, &["there is no app \"no-such-app\""])?;
     run(0, "rollback").await?;

@@ -4,7 +4,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::follow::ChangeArgs;
-use super::inspect::short;
+use super::inspect::{short, summary};
 use super::session::Cli;
 use crate::api::wire::PromotionQuery;
 use crate::ops::promote::{Plan, Witness};
@@ -30,6 +30,11 @@ pub(super) async fn run(cli: &Cli, PromoteArgs { from, dry_run, change }: Promot
         return cli.show(&json!(plan), &text);
     }
     cli.say(&text);
+    if plan.is_done {
+        let (mut json, _) = summary(&app, &app.info().await?);
+        (json["ok"], json["request"]) = (json!(true), json!(null));
+        return cli.show(&json, "There is nothing to promote, so no release was made.");
+    }
     change.submit(cli, &app, Order::Promote { from: plan.from, release: Some(plan.release) }, start, None).await
 }
 

@@ -4,7 +4,7 @@ mod commits;
 
 use std::collections::BTreeSet;
 
-use bko_apps_core::api::{App, Binding, Process, ReleaseSpec, annotation};
+use bko_apps_core::api::{App, AppPhase, Binding, Process, ReleaseSpec, annotation};
 use bko_apps_core::config::Config;
 use bko_apps_core::preview;
 use bko_apps_core::promotion::{Promotion, private_digest};
@@ -41,6 +41,9 @@ pub(crate) struct Plan {
     pub(crate) live_revision: Option<String>,
     /// Whether that one has the same image.
     pub(crate) is_current: bool,
+    /// Whether it also runs that image in the same way, so that a promotion would only restart it.
+    #[serde(default)]
+    pub(crate) is_done: bool,
     #[serde(flatten)]
     pub(crate) brings: Commits,
     /// How the process types change, in sentences.
@@ -136,6 +139,8 @@ pub(crate) async fn plan(ctx: &Context, from: &str, asker: Asker) -> Outcome<Pla
     if !missing.is_empty() {
         warnings.push(format!("{from} has variables that {} lacks: {}", ctx.name, missing.join(", ")));
     }
+    let is_current = old.is_some_and(|old| digest(old) == digest(new));
+    let is_done = is_current && old.is_some_and(|old| changes_nothing(old, new, &before, &after));
     if before.spec.source.is_some_and(|source| source.git.is_some()) {
         warnings.push(format!("{} will no longer deploy new commits of its repository", ctx.name));
     }
@@ -147,11 +152,24 @@ pub(crate) async fn plan(ctx: &Context, from: &str, asker: Asker) -> Outcome<Pla
         revision: new.revision.clone(),
         live_release: old.map(|old| old.number),
         live_revision: old.and_then(|old| old.revision.clone()),
-        is_current: old.is_some_and(|old| digest(old) == digest(new)),
+        is_current,
+        is_done,
         brings,
         processes: process_changes(old, new, &after),
         warnings: warnings.iter().map(|warning| printable::line(warning, 1000)).collect(),
     })
+}
+
+/// Whether an App at rest already asks for all that a promotion would write, and runs it.
+fn changes_nothing(old: &ReleaseSpec, new: &ReleaseSpec, before: &App, after: &App) -> bool {
+    let is_at_rest = before.status.as_ref().is_some_and(|status| {
+        matches!(status.phase, Some(AppPhase::Running | AppPhase::Sleeping))
+            && status.latest_release == status.live_release
+            && status.observed_generation >= before.metadata.generation
+    });
+    let mut shared = old.clone();
+    shared.processes.retain(|name, _| new.processes.contains_key(name));
+    is_at_rest && before.spec == after.spec && process_changes(Some(&shared), new, after).is_empty()
 }
 
 /// The names of those that an app gets from its own project.

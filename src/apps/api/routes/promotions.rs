@@ -57,8 +57,10 @@ async fn enter(call: &Call, from: &str, right: Right) -> Outcome {
     let Some(caller) = signed_in(call) else { return Ok(()) };
     if !caller.may(right, Some(from)) {
         let role = if right == Right::View { "viewer" } else { "developer" };
-        let failure = because(Reason::Forbidden, format!("this needs the role {role} in {from} too"));
-        return Err(failure.hint(format!("ask an admin of {from}; a token that is limited to one project will not do")));
+        let what = format!("you are no {role} in {from}, or there is no such app, or it is a preview");
+        let hint = "check its name with `bko-install app list`; no preview is promoted, and a token that is limited to \
+                    one project will not do";
+        return Err(because(Reason::Forbidden, what).hint(hint));
     }
     rights::ensure(&Context::new(call.state::<Console>()?.client.clone(), from, drop)?).await
 }

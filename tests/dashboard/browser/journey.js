@@ -112,7 +112,8 @@ await tell({
     const address = await page.getByRole("link", { name: "Open the app" }).getAttribute("href");
     assert.equal(new URL(address).origin, given.appUrl);
     await serves("greeting: none", "note: none");
-    await tab("Builds");
+    await tab("Releases");
+    await nina.follow("Builds");
     await nina.check();
     await nina.navigates(() => page.locator('main a[href$="/builds/1"]').first().click());
     await nina.sees("COPY migrate.sql");

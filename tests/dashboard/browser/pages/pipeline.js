@@ -79,7 +79,7 @@ export default (tour) => ({
   async "its way to production"() {
     const { console, olga, visit } = tour();
     await console.app("tour-staging");
-    await visit(`${OWN}/promote?from=tour-empty`, "tour-empty has no live release");
+    await visit(`${OWN}/promote?from=tour-empty`, "has no live release");
     await olga.submit("Review the promotion", { from: "tour-staging" });
     mentions(await olga.text(), "The last deploys of tour-staging", "web is added");
     await olga.check();

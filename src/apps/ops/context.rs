@@ -247,8 +247,11 @@ pub(super) fn outdated(message: impl Display) -> Failure {
 }
 
 pub(super) fn no_app(name: &str) -> Failure {
-    because(Reason::NotFound, format!("there is no app \"{name}\""))
-        .hint(format!("make it with `bko-install app create {name}`"))
+    let hint = match name.rsplit_once("-pr-").filter(|(_, number)| number.parse::<u32>().is_ok()) {
+        Some(_) => "a preview goes with its pull request; `bko-install app previews -a PARENT` lists them".into(),
+        None => format!("make it with `bko-install app create {name}`"),
+    };
+    because(Reason::NotFound, format!("there is no app \"{name}\"")).hint(hint)
 }
 
 pub(super) fn not_installed() -> Failure {

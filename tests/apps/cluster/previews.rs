@@ -229,6 +229,8 @@ async fn story(cluster: &Cluster, parent: &Project, played: &Played) -> Result<(
     played.says(1, "was removed").await?;
     ensure!(is_gone(&own).await && !is_gone(&fork).await && !is_gone(&taken).await, "the wrong one was removed");
     own.has_no("Redis").await?;
-    parent.delete("App", name).await?;
-    eventually("the last preview goes with its parent", async || is_gone(&fork).await.then_some(()).context("no")).await
+    parent.request(json!({}), json!({"connection": null, "review": null})).await?;
+    played.says(2, "was removed").await?;
+    eventually("the last preview goes with the connection", async || is_gone(&fork).await.then_some(()).context("no"))
+        .await
 }

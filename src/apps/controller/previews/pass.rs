@@ -73,7 +73,10 @@ impl Pass<'_> {
             self.memory.listing = None;
             plan = self.plan(&mut observed).await?;
         }
-        self.forget_all_but(&plan, &observed);
+        let is_disconnected = observed.parent.as_ref().is_some_and(|parent| parent.spec.connection.is_none());
+        if !is_disconnected {
+            self.forget_all_but(&plan, &observed);
+        }
         // First, so that a pass which has seen an older parent goes no further, and no comment is forgotten.
         if let Some(mut parent) = observed.parent.clone() {
             let status = parent.status.get_or_insert_default();
@@ -86,6 +89,16 @@ impl Pass<'_> {
             project::remove(self.context, namespace, &observed.apps).await?;
         }
         let Some(parent) = &observed.parent else { return Ok(Next::Done) };
+        // Once, and with the repository that is remembered: the App no longer names it.
+        let last_told = self.memory.told.values().filter(|_| is_disconnected);
+        let farewells = Vec::from_iter(last_told.map(|last| last.farewell(&self.key.name)));
+        self.memory.unheard.retain(|_, _| !is_disconnected);
+        for some in farewells.chunks(AT_ONCE) {
+            self.tell(parent, some.to_vec()).await;
+            if !self.memory.unheard.is_empty() {
+                break;
+            }
+        }
         let (context, settings) = (self.context, self.settings.clone());
         let maker = Maker { context, settings: &settings, observed: &observed, parent, secrets: &secrets };
         let has_deployed = self.keep(&maker, &plan.previews).await;

@@ -7,6 +7,8 @@ use crate::api::{App, AppPhase, PreviewState, READY, RequestStatus};
 use crate::config::Config;
 use crate::connection::{self, Notice, Progress};
 
+const REMOVED: &str = "any preview of this pull request was removed with its data.";
+
 /// The comment on a pull request, and the status of its newest commit.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Message {
@@ -14,7 +16,7 @@ pub struct Message {
     pub number: u32,
     /// In Markdown.
     pub comment: String,
-    /// There is none for a commit that is not deployed.
+    /// There is none for a commit that waits for room, or that concerns another app.
     pub notice: Option<Notice>,
 }
 
@@ -32,8 +34,28 @@ fn progress(app: &App, commit: &str) -> Option<(Progress, Option<u32>)> {
     Some((state, status.latest_build))
 }
 
-/// `app` is that of the request's preview.
-pub(super) fn of(parent: &str, request: &RequestStatus, app: Option<&App>, config: &Config) -> Message {
+impl Message {
+    /// What follows this one when the parent is disconnected from its repository.
+    #[must_use]
+    pub fn farewell(&self, parent: &str) -> Self {
+        Self { number: self.number, comment: comment(parent, REMOVED), notice: self.ended() }
+    }
+
+    /// Its status once the preview is gone. That keeps its verdict, and no longer leads to the build.
+    fn ended(&self) -> Option<Notice> {
+        let last = self.notice.clone()?;
+        let state = if last.state == Progress::Pending { Progress::Cancelled } else { last.state };
+        Some(Notice { state, description: "There is no preview any more".into(), url: None, ..last })
+    }
+}
+
+fn comment(parent: &str, text: &str) -> String {
+    format!("**Preview of `{parent}`:** {text}")
+}
+
+/// `app` is that of the request's preview, and `last` what the request was told before.
+pub(super) fn of(parent: &str, request: &RequestStatus, app: Option<&App>, last: Option<&Message>, config: &Config) -> Message {
+    let ended = last.and_then(Message::ended);
     let (number, head, name) = (request.number, &request.head, super::name(parent, request.number));
     let commit = format!("`{}`", head.get(..7).unwrap_or(head));
     let live = app.and_then(|app| app.status.as_ref()).filter(|status| status.live_release.is_some());
@@ -69,17 +91,17 @@ pub(super) fn of(parent: &str, request: &RequestStatus, app: Option<&App>, confi
         ),
         (PreviewState::WaitingForApproval, _) => {
             let how = format!("A member of the project who has read it runs {approve}.");
-            (format!("{commit} is of a fork, and waits for approval. {how}{earlier}"), None)
+            (format!("{commit} is of a fork, and waits for approval. {how}{earlier}"), Some(notice(Progress::Pending, "The preview waits for the approval of a member")))
         }
         (PreviewState::WaitingForRoom, _) => {
             (format!("{commit} waits for room, since the app has as many previews as it may."), None)
         }
         (PreviewState::Expired, _) => {
             let how = format!("A push brings it back, and so does {approve}.");
-            (format!("there was no new commit for too long, so any preview was removed with its data. {how}"), None)
+            (format!("there was no new commit for too long, so any preview was removed with its data. {how}"), ended)
         }
         (PreviewState::Unchanged, _) => (format!("there is none, since {commit} changes no path of this app."), None),
-        (PreviewState::Closed, _) => ("any preview of this pull request was removed with its data.".into(), None),
+        (PreviewState::Closed, _) => (REMOVED.into(), ended),
     };
-    Message { number, comment: format!("**Preview of `{parent}`:** {text}"), notice }
+    Message { number, comment: comment(parent, &text), notice }
 }

@@ -319,8 +319,9 @@ impl<'a> Pass<'a> {
     fn tell(&mut self, requests: &mut Vec<RequestStatus>, config: &Config) {
         requests.retain_mut(|request| {
             let app = request.app.as_ref().and_then(|name| self.observed.app(name));
-            let message = request.announced.then(|| message::of(&self.name, request, app, config));
-            let Some(due) = message.filter(|message| self.observed.told.get(&message.number) != Some(message)) else {
+            let last = self.observed.told.get(&request.number);
+            let message = request.announced.then(|| message::of(&self.name, request, app, last, config));
+            let Some(due) = message.filter(|message| last != Some(message)) else {
                 return request.state != Closed;
             };
             request.message = request.message.take().or(self.observed.unheard.get(&request.number).cloned());

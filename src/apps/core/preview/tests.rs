@@ -155,6 +155,8 @@ fn a_preview_appears_changes_and_goes_with_its_request() {
     assert_eq!(world.states(), [PreviewState::Closed]);
     assert_eq!(world.settle(), NONE);
     assert!(world.comment(7).contains("was removed") && world.states().is_empty());
+    let last = world.observed.told[&7].notice.clone().unwrap();
+    assert_eq!((last.state, last.url), (Progress::Cancelled, None));
 }
 
 #[test]
@@ -203,6 +205,7 @@ fn a_fork_runs_only_the_very_commit_that_is_approved() {
     world.approve(3, 'b');
     assert_eq!(world.settle(), NONE);
     assert!(world.comment(3).contains(&format!("approve 3 --commit {} -a shop", commit('a'))));
+    assert_eq!(world.observed.told[&3].notice.as_ref().unwrap().state, Progress::Pending);
     world.approve(3, 'a');
     assert_eq!(world.settle(), ["shop-pr-3 a"]);
     world.second = 119 * HOUR;

@@ -201,11 +201,18 @@ pub(crate) async fn disconnect(ctx: &Context, asker: Asker, may_manage: bool) ->
     Ok(())
 }
 
-/// Says so if a deploy of this source, or of an image, takes the app off its connected branch.
+/// Says so if a deploy of this source, or of an image, takes the app off its connected branch, or if the app is a preview.
 pub(super) async fn warn_of_pause(ctx: &Context, source: Option<&Source>) {
-    let Some(mut app) = ctx.app().await.ok().filter(connection::follows) else { return };
+    let Ok(mut app) = ctx.app().await else { return };
+    if preview::parent(&app.metadata).is_some() {
+        ctx.emit(Event::Warning(format!(
+            "{} is a preview, so the next commit of its pull request replaces this",
+            ctx.name
+        )));
+    }
+    let followed = connection::follows(&app);
     app.spec.source = source.cloned();
-    if !connection::follows(&app) {
+    if followed && !connection::follows(&app) {
         let cure = format!("`bko-install app connect --resume -a {}`", ctx.name);
         ctx.emit(Event::Warning(format!("pushes to the connected branch no longer deploy the app, until {cure}")));
     }

@@ -150,6 +150,7 @@ fn a_preview_appears_changes_and_goes_with_its_request() {
     world.push(7, 'b', false);
     let notice = world.plan().messages.remove(0).notice.unwrap();
     assert_eq!((notice.commit, notice.state), (commit('b'), Progress::Pending), "the old release is not the commit's");
+    world.observed.apps[0].status = None;
     assert_eq!(world.settle(), ["shop-pr-7 b"]);
     world.close(7);
     assert_eq!(world.states(), [PreviewState::Closed]);

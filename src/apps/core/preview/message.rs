@@ -54,7 +54,13 @@ fn comment(parent: &str, text: &str) -> String {
 }
 
 /// `app` is that of the request's preview, and `last` what the request was told before.
-pub(super) fn of(parent: &str, request: &RequestStatus, app: Option<&App>, last: Option<&Message>, config: &Config) -> Message {
+pub(super) fn of(
+    parent: &str,
+    request: &RequestStatus,
+    app: Option<&App>,
+    last: Option<&Message>,
+    config: &Config,
+) -> Message {
     let ended = last.and_then(Message::ended);
     let (number, head, name) = (request.number, &request.head, super::name(parent, request.number));
     let commit = format!("`{}`", head.get(..7).unwrap_or(head));
@@ -91,7 +97,10 @@ pub(super) fn of(parent: &str, request: &RequestStatus, app: Option<&App>, last:
         ),
         (PreviewState::WaitingForApproval, _) => {
             let how = format!("A member of the project who has read it runs {approve}.");
-            (format!("{commit} is of a fork, and waits for approval. {how}{earlier}"), Some(notice(Progress::Pending, "The preview waits for the approval of a member")))
+            (
+                format!("{commit} is of a fork, and waits for approval. {how}{earlier}"),
+                Some(notice(Progress::Pending, "The preview waits for the approval of a member")),
+            )
         }
         (PreviewState::WaitingForRoom, _) => {
             (format!("{commit} waits for room, since the app has as many previews as it may."), None)

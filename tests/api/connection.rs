@@ -165,7 +165,7 @@ async fn a_connection_is_refused_with_its_cause(cluster: Arc<Cluster>) -> Result
     for (asked, why, want) in [
         (json!({"url": url, "token": "canary-wrong"}), (400, "Invalid"), "forge: "),
         (json!({"url": url, "forge": "gitea"}), (400, "Invalid"), "has no token"),
-        (json!({"url": url, "forge": "gitea", "watch": ["../a"]}), (400, "Invalid"), "is no pattern"),
+        (json!({"url": url, "forge": "gitea", "watch": ["../outside"]}), (400, "Invalid"), "is no pattern"),
         (json!({"url": url, "forge": "gitea", "previews": true}), (403, "Forbidden"), "only an admin"),
         (json!({"url": url, "forge": "gitea", "token": "canary-wrong"}), (409, "Refused"), "answered 401"),
         (json!({"url": far, "forge": "gitea", "token": "canary-wrong"}), (409, "Refused"), "private"),

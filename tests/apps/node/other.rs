@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
+use bko_apps_core::project;
 use bko_testkit::held::Held;
 use bko_testkit::{ADDRESS, eventually};
 use rustix::process::{Pid, Signal, kill_process};
@@ -81,8 +82,9 @@ async fn a_cut_upload_leaves_nothing(world: &World) -> Result<()> {
         () = stalled.notified() => {}
         ended = deploy.prints("\0") => return ended.context("it has ended before its upload"),
     }
-    // All other sources are small.
-    let find = format!("cd {}; find uploads sources -ignore_readdir_race -size +100k", registry::volume(world).await?);
+    let id = project::id(&serde_json::from_value(world.app(APP).await?)?);
+    let large = format!(r"-ignore_readdir_race -size +100k \( -path 'uploads/*' -o -path 'sources/{id}/*' \)");
+    let find = format!("cd {}; find uploads sources {large}", registry::volume(world).await?);
     let stored = async |want: bool| {
         let files = world.sh("", &find).await?;
         ensure!(files.is_empty() != want, "the store has: {files:?}");

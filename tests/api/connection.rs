@@ -26,7 +26,8 @@ static GITEA: LazyLock<Gitea> =
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
-        test!(a_connection_builds_what_is_pushed_to_its_folder_and_has_passed),
+        // It edits the settings of apps, which another test would see as drift.
+        test!(a_connection_builds_what_is_pushed_to_its_folder_and_has_passed).serial(),
         test!(a_connection_is_refused_with_its_cause).guard(),
     ]
 }

@@ -133,6 +133,9 @@ impl State {
     }
 }
 
+/// A request that is under way for so long is lost.
+const LATE_SECONDS: i64 = 10;
+
 impl World {
     /// A request of the controller. While there are faults, it may be slow, and be lost before or after its effect.
     pub(crate) fn ask_forge<'a, T: Send + 'a>(
@@ -148,8 +151,11 @@ impl World {
             Err(Unavailable::Away("the forge does not answer".into()))
         };
         Box::pin(async move {
+            let sent = wall(0).as_second();
             travel(weather).await;
-            if self.state().forge.is_silent || has_faults && percent(5) {
+            // A real forge would take the late request of a frozen controller. docs/apps/previews.md has that limit.
+            let is_late = wall(0).as_second() - sent >= LATE_SECONDS;
+            if is_late || self.state().forge.is_silent || has_faults && percent(5) {
                 return fail("a request to the forge is lost");
             }
             let before = self.state().forge.changes;
@@ -158,7 +164,7 @@ impl World {
                 self.after_step();
             }
             travel(weather).await;
-            if has_faults && percent(5) { fail("a reply of the forge is lost") } else { Ok(answer) }
+            if has_faults && percent(25) { fail("a reply of the forge is lost") } else { Ok(answer) }
         })
     }
 }

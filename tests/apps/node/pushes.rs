@@ -97,9 +97,12 @@ impl Pusher<'_> {
         write(&format!("{name}/shpyrd.yaml"), file.to_string())?;
         write(&format!("{name}/Dockerfile"), DOCKERFILE)?;
         write(&format!("{name}/index.html"), "the first page\n")?;
-        // Above a megabyte, Git sends a probe first and then the pack in chunks.
+        // Above a megabyte, Git sends a probe first and then the pack in chunks. Debian 12's may damage those over
+        // HTTP/2, so it gets the setting that the manual gives.
         let script = "head -c 1500000 /dev/urandom >large
-            git init --quiet; git add .; git commit --quiet -m Begin; git push $REMOTE main";
+            git init --quiet; git add .; git commit --quiet -m Begin
+            case $(git version) in *' 2.39.'*) git config http.version HTTP/1.1 ;; esac
+            git push $REMOTE main";
         let live = format!("remote: Release v1 is live: {}", self.app.url(""));
         mentions(&self.sh(0, script).await?, &["COPY index.html", &live, "main -> main"])?;
         self.serves(1, "the first page").await

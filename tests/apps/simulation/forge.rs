@@ -133,9 +133,6 @@ impl State {
     }
 }
 
-/// A request that is under way for so long is lost.
-const LATE_SECONDS: i64 = 10;
-
 impl World {
     /// A request of the controller. While there are faults, it may be slow, and be lost before or after its effect.
     pub(crate) fn ask_forge<'a, T: Send + 'a>(
@@ -151,11 +148,8 @@ impl World {
             Err(Unavailable::Away("the forge does not answer".into()))
         };
         Box::pin(async move {
-            let sent = wall(0).as_second();
             travel(weather).await;
-            // A real forge would take the late request of a frozen controller. docs/apps/previews.md has that limit.
-            let is_late = wall(0).as_second() - sent >= LATE_SECONDS;
-            if is_late || self.state().forge.is_silent || has_faults && percent(5) {
+            if self.state().forge.is_silent || has_faults && percent(5) {
                 return fail("a request to the forge is lost");
             }
             let before = self.state().forge.changes;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use bko_apps_controller::{DnsAnswer, Environment, Lookup};
@@ -143,15 +144,41 @@ async fn resume(held: Held) {
 async fn serve(world: Arc<World>, node: Arc<Node>) {
     let server = Server { clock: Clock::new(|| wall(0)), ..Server::new(connect(&world, &node, "system"), None) };
     let is_product = code() == Code::Product;
+    let outside = Arc::new(Outside { world: World::clone(&world), node: Arc::clone(&node) });
     tokio::select! {
         biased;
         () = node.died() => {}
-        () = bko_apps_controller::run(&server, world.clone(), Default::default()), if is_product => {}
-        () = crate::copy::controller::server::run(&server, world.clone(), Default::default()), if !is_product => {}
+        () = bko_apps_controller::run(&server, outside.clone(), Default::default()), if is_product => {}
+        () = crate::copy::controller::server::run(&server, outside.clone(), Default::default()), if !is_product => {}
     }
 }
 
-impl Environment for World {
+/// The world as one controller meets it.
+struct Outside {
+    world: World,
+    node: Arc<Node>,
+}
+
+impl Deref for Outside {
+    type Target = World;
+
+    fn deref(&self) -> &World {
+        &self.world
+    }
+}
+
+impl Outside {
+    /// A real forge would take the late write of a deposed controller. docs/apps/previews.md has that limit.
+    fn tell_forge<'a>(&'a self, token: &str, write: impl FnOnce(&mut State) + Send + 'a) -> Lookup<'a, ()> {
+        self.ask_forge(token, move |state| {
+            if !state.servers.is_deposed(&self.node) {
+                write(state);
+            }
+        })
+    }
+}
+
+impl Environment for Outside {
     fn settings(&self) -> Arc<Settings> {
         Arc::clone(&self.state().settings)
     }
@@ -173,7 +200,7 @@ impl Environment for World {
     }
 
     fn set_status<'a>(&'a self, repository: &'a Repository, notice: &'a Notice) -> Lookup<'a, ()> {
-        self.ask_forge(&repository.token, move |state| state.take_notice(notice))
+        self.tell_forge(&repository.token, move |state| state.take_notice(notice))
     }
 
     fn open_requests<'a>(&'a self, repository: &'a Repository, _: &'a [u32]) -> Lookup<'a, Vec<Request>> {
@@ -181,7 +208,7 @@ impl Environment for World {
     }
 
     fn comment<'a>(&'a self, repository: &'a Repository, number: u32, key: &'a str, text: &'a str) -> Lookup<'a, ()> {
-        self.ask_forge(&repository.token, move |state| state.comment(number, key, text))
+        self.tell_forge(&repository.token, move |state| state.comment(number, key, text))
     }
 
     fn store_commit<'a>(&'a self, repository: &'a Repository, commit: &'a str, id: &'a str) -> Lookup<'a, String> {

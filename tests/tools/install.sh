@@ -5,11 +5,12 @@
 #   2. programs written in Go: from conda-forge where prebuilt.txt names them and micromamba is
 #      installed, else built as their go.mod beside this script pins them;
 #   3. image archives: pause, busybox, a registry, the rootless BuildKit, Traefik, an app behind it, PostgreSQL,
-#      Valkey, Garage and Prometheus;
+#      Valkey, Garage, Prometheus, restic and rclone;
 #   4. definitions of Flux, Argo CD, cert-manager, CloudNativePG and the Gateway API, from their modules;
 #   5. schemathesis and openapi-python-client, which try the HTTP API, and cargo-deny, from PyPI;
 #   6. the packages of tests/dashboard from npm, and a link to Node.js, into the folder dashboard beside bin;
-#   7. Incus, unpacked into the folder incus beside bin.
+#   7. Incus, unpacked into the folder incus beside bin;
+#   8. PostgreSQL 18 with pgvector from conda-forge, into the folder postgres18 beside bin.
 #
 # An argument names something else to install:
 #
@@ -240,14 +241,14 @@ programs() {
     for module in "${build[@]}"; do go_tools "$module"; done
 }
 
-# Traefik, Valkey and Garage have no go.mod here, so they are prebuilt or yours to bring.
+# Traefik, Valkey, Garage, restic and rclone have no go.mod here, so they are prebuilt or yours to bring.
 # The echo stays out of bin, where it would hide a command.
 apps_programs() {
     if [ "${BKO_PREBUILT:-}" != no ] && [ "$(uname -m)" = x86_64 ] && command -v micromamba >/dev/null; then
-        programs traefik valkey garage
+        programs traefik valkey garage restic rclone
     fi
     local program
-    for program in traefik valkey-server valkey-cli garage; do
+    for program in traefik valkey-server valkey-cli garage restic rclone; do
         [ -x "$bin/$program" ] || fail "$program is missing, and is not built from source" \
             "install micromamba on x86_64, or put that program at $bin/$program; tests/tools/prebuilt.txt has its version"
     done
@@ -605,7 +606,13 @@ fi
 if [ "${1:-}" = server-images ]; then # the same
     # shellcheck source=tests/tools/servers.sh
     . "$here/servers.sh"
-    images postgres valkey garage prometheus clients
+    images postgres valkey garage prometheus clients restic rclone
+    exit
+fi
+if [ "${1:-}" = postgres18-image ]; then # the same
+    # shellcheck source=tests/tools/servers.sh
+    . "$here/servers.sh"
+    images postgres18
     exit
 fi
 if [ "${1:-}" = base-images ]; then # the same
@@ -645,6 +652,8 @@ all)
     apps_programs
     programs "${node[@]}" oras referrers policies distribution gitea cosign helm3 helm4 lifecycle versitygw grpcurl
     logged "$here/migrators.sh" || fail "goose and golang-migrate could not be built" "see above"
+    "$here/postgres.sh"
+    made_as_root postgres18-image "$here"/{servers.sh,postgres.sh} "${image_lists[@]}"
     chdb
     zfs_fuse
     incus_packages

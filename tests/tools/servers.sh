@@ -15,13 +15,14 @@ system_into() { # ROOT USER ID HOME
 
 # Debian's newest server. As in its maker's image, LANG names a locale that initdb would take by default.
 postgres_image() {
-    local root=$1 programs shared file extensions=(plpgsql citext hstore pgcrypto pg_trgm uuid-ossp)
+    local root=$1 programs shared file extensions=(plpgsql amcheck citext hstore pgcrypto pg_stat_statements pg_trgm uuid-ossp)
     programs=$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
     shared=/usr/share/postgresql/$(basename "${programs%/bin}")
     system_into "$root" postgres 999 /var/lib/postgresql
     mkdir -p "$root"/{run/postgresql,var/lib/postgresql} "$root$shared/extension"
     ln -s /run "$root/var/run"
     local files=("$programs"/{postgres,initdb,pg_ctl,pg_isready,pg_controldata,psql,pg_dump,pg_restore,createdb,dropdb})
+    files+=("$programs"/{pg_amcheck,pg_basebackup,pg_receivewal,pg_verifybackup,pg_waldump,pgbench})
     files+=("${programs%/bin}/lib/dict_snowball.so" /usr/bin/{openssl,locale,perl})
     for file in "${extensions[@]}"; do
         files+=("${programs%/bin}/lib/$file.so")
@@ -37,6 +38,41 @@ postgres_image() {
         \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"postgres\"], \"StopSignal\":\"SIGINT\",
         \"Env\":[\"PATH=$system_path:$programs\", \"LANG=en_US.utf8\", \"PGDATA=/var/lib/postgresql/data\"]}"
 }
+
+# conda-forge's build with pgvector. It looks for its files where it was installed.
+postgres18_image() {
+    local root=$1 folder=${bin%/bin}/postgres18 library
+    system_into "$root" postgres 999 /var/lib/postgresql
+    mkdir -p "$root"/{run/postgresql,var/lib/postgresql}
+    ln -s /run "$root/var/run"
+    install -D -t "$root$folder/bin" "$folder"/bin/{postgres,initdb,psql,createdb,dropdb,pgbench,pg_*}
+    mkdir "$root$folder/lib"
+    cp -a "$folder"/lib/*.so* "$root$folder/lib/"
+    cp -a "$folder/share" "$root$folder/"
+    for library in $(ldd "$root$folder"/bin/* "$root$folder"/lib/*.so 2>/dev/null | grep -o '[[:space:]]/lib[^ ]*' | sort -u); do
+        install -D "$(realpath "$library")" "$root$library"
+    done
+    install -D -t "$root/usr/bin" /usr/bin/{locale,perl}
+    libraries_into "$root" /usr/bin/{locale,perl}
+    cp -rL --parents /usr/lib/locale/C.utf8 /usr/lib/*/perl-base "$root"
+    cp -rL /usr/lib/locale/C.utf8 "$root/usr/lib/locale/en_US.utf8"
+    archive "$bin/postgres18.tar" "$(names library/postgres:18)" "$root" "{
+        \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"postgres\"], \"StopSignal\":\"SIGINT\",
+        \"Env\":[\"PATH=$system_path:$folder/bin\", \"LANG=en_US.utf8\", \"PGDATA=/var/lib/postgresql/18/docker\"]}"
+}
+
+# Their makers' images are Alpine with one program. These builds need no library, but a loader.
+program_image() { # ROOT PROGRAM FOLDER
+    local loader
+    system_into "$1" "$2" 1009 /
+    install -D "$bin/$2" "$1$3/$2"
+    install -D -m 644 {,"$1"}/etc/ssl/certs/ca-certificates.crt
+    loader=$(readelf --program-headers "$bin/$2" 2>/dev/null | sed -n 's/.*interpreter: \(.*\)]$/\1/p')
+    [ -z "$loader" ] || install -D "$(realpath "$loader")" "$1$loader"
+    archive "$bin/$2.tar" "$(names "$2/$2:")" "$1" "{\"Entrypoint\":[\"$3/$2\"], \"Env\":[\"PATH=$system_path\"]}"
+}
+restic_image() { program_image "$1" restic /usr/bin; }
+rclone_image() { program_image "$1" rclone /usr/local/bin; }
 
 valkey_image() {
     local root=$1 program

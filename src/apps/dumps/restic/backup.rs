@@ -1,0 +1,108 @@
+//! Takes a snapshot in, lets it into the repository once it is checked, proves it, and writes its record.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use bko_apps_addons_core::restic::job::{KEY, Report};
+use bko_apps_addons_core::restic::{About, FORMAT, Kind, SUFFIX, Saved};
+use bko_backup::{Backup, Identity, Place, Recipient, Upload};
+use bko_base::printable;
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::bucket::Bucket;
+use super::job::{Done, Job, sentence};
+use super::rclone::{Rclone, STAGING};
+use super::staging::{self, ids};
+use super::{objects, proof, retention, store};
+
+const DAMAGED: &str = "check the storage, and mend the repository with `restic repair index`";
+
+pub(super) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
+    let (place, name) = (job.place()?, job.order.name.clone().context("the order names no backup")?);
+    let mut recipients = Recipient::parse_list(&job.order.place.recipients.join("\n"))?;
+    let operators = recipients.iter().map(ToString::to_string).collect();
+    recipients.push(Identity::from_hex(&job.secret(KEY)?)?.recipient());
+    let (password, staging) = (job.password()?, format!("{STAGING}/{name}"));
+    let rclone = Rclone::new(job, Some(&staging))?;
+    let clear = |patience| rclone.run_within(patience, &["delete", "--rmdirs", &format!("here:{STAGING}")]);
+    // What a killed run has left may be what fills the place.
+    if !job.wait(place.below(STAGING)?.places())?.is_empty() {
+        clear(job.patience())?;
+    }
+    let mut upload = job.wait(Upload::begin(&place, &format!("{name}{SUFFIX}"), &recipients, Timestamp::now()))?;
+    let made = snapshot(job, &rclone, &place, &staging);
+    // What stays here goes with the next run.
+    let _ = clear(Duration::ZERO);
+    let (about, unproved) = match made.and_then(|made| job.wait(upload.write(password.as_bytes())).map(|()| made)) {
+        Ok((about, unproved)) => (About { recipients: operators, ..about }, unproved),
+        Err(error) => {
+            job.wait(upload.abort());
+            return Err(error);
+        }
+    };
+    job.wait(upload.finish(json!(about)))?;
+    let mut report = Report { name, contents: about.saved.contents, added: about.added, unproved, ..Report::default() };
+    if let Some(hours) = job.order.retention_hours.filter(|_| about.proved) {
+        let left = retention::apply(job, &rclone, &place, hours, &mut report.expired).err();
+        report.warning = left.map(|error| printable::line(&format!("old backups are left: {error:#}"), 400));
+    }
+    report.warning = report.warning.or_else(|| job.wait(place.hoards()));
+    Ok(report)
+}
+
+/// Also returns why it is unproved.
+fn snapshot(
+    job: &Job<'_>,
+    rclone: &Rclone<'_>,
+    place: &Place,
+    staging: &str,
+) -> anyhow::Result<(About, Option<String>)> {
+    let repository = place.below(&rclone.repository)?;
+    prepare(job, rclone, &repository)?;
+    let Done { saved, remark, .. } = receive(job, rclone, place, &repository)?;
+    let added = staging::admit(job, rclone, place, staging, &saved.snapshot)?;
+    let failure = proof::run(job, rclone, &saved)?.err();
+    let unproved =
+        failure.map(|error| format!("it cannot be restored: {}; hint: {DAMAGED}", sentence(&error))).or(remark);
+    let (repository, proved) = (rclone.repository.clone(), unproved.is_none());
+    Ok((About { format: FORMAT, repository, saved, proved, added, recipients: Vec::new() }, unproved))
+}
+
+/// Makes the repository if there is none.
+fn prepare(job: &Job<'_>, rclone: &Rclone<'_>, repository: &Place) -> anyhow::Result<()> {
+    let empty = |folder: &str| {
+        let (place, files) = (repository.below(folder)?, job.wait(ids(repository, folder))?);
+        files.iter().try_for_each(|id| job.wait(place.delete(id)))
+    };
+    // The controller runs one backup of a repository at a time, and restores take no lock. So any is a killed run's.
+    empty("locks")?;
+    if job.wait(repository.has("config"))? {
+        return Ok(());
+    }
+    let is_new = job.wait(ids(repository, "index"))?.is_empty();
+    ensure!(is_new, "{} is gone; hint: put it back, or move the repository away", repository.locate("config"));
+    // restic writes the key first, and makes no repository where a killed run has left one.
+    empty("keys")?;
+    rclone.restic(rclone.url(&rclone.repository), "init")?.run(&["init"])
+}
+
+fn receive(job: &Job<'_>, rclone: &Rclone<'_>, place: &Place, repository: &Place) -> anyhow::Result<Done> {
+    let (kind, restic) = (job.order.kind, rclone.restic("rclone:both:".into(), "save")?);
+    match kind {
+        Kind::Volume => {
+            let (stored, backups) = (job.wait(ids(repository, "snapshots"))?, job.wait(place.backups())?);
+            let mut abouts = backups.iter().filter_map(Backup::record).filter_map(|it| About::parse(&it.about).ok());
+            let done = rclone.serve(Ok(abouts.find(|about| about.proved && stored.contains(&about.saved.snapshot))))?;
+            Ok(Done { saved: Saved { sha256: None, ..done.saved }, ..done })
+        }
+        Kind::Bucket => {
+            let (bucket, mut remark) = (Bucket::of(job)?, None);
+            let saved = restic.save_stream(kind, |output| objects::pack(&bucket, output, &mut remark))?;
+            Ok(Done { saved, remark, is_kept: false })
+        }
+        Kind::Redis => {
+            Ok(Done { saved: restic.save_stream(kind, |output| store::copy(job, output))?, ..Done::default() })
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! What the steps share, and what a pod of the project and the other Job say to each other.
+
+use std::io::{self, Read, Write};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use bko_apps_addons_core::restic::job::{KEY, Order, TOKEN};
+use bko_apps_addons_core::restic::{self, About, Saved};
+use bko_backup::{Hasher, Place};
+use bko_base::printable;
+use serde::{Deserialize, Serialize};
+use tokio::runtime::Handle;
+
+/// The file or object that marks a restore as unfinished. It holds the order's `restore`.
+pub(super) const MARKER: &str = ".bko-restoring";
+/// Where the pod of the project finds its [`Task`]: a path at the server, and in the server's scratch folder.
+pub(super) const TASK: &str = "mail/task";
+/// Where it leaves its [`Outcome`].
+pub(super) const OUTCOME: &str = "mail/outcome";
+
+pub(super) struct Job<'a> {
+    pub(super) order: Order,
+    pub(super) root: &'a Path,
+    pub(super) scratch: &'a Path,
+    pub(super) secrets: &'a Path,
+    pub(super) listen: Option<SocketAddr>,
+    pub(super) runtime: Handle,
+}
+
+#[derive(Deserialize, Serialize)]
+pub(super) struct Task {
+    /// The one to restore, or the one that a new one builds on. An error is none if the data turns out to be there.
+    pub(super) backup: Result<Option<About>, String>,
+    /// How long the place may fail.
+    pub(super) patience: Duration,
+}
+
+/// What has come of a task.
+pub(super) type Outcome = Result<Done, String>;
+
+#[derive(Default, Deserialize, Serialize)]
+pub(super) struct Done {
+    /// Of a backup.
+    pub(super) saved: Saved,
+    /// What a backup has left out, or how restored data differs.
+    pub(super) remark: Option<String>,
+    /// A restore has found data, and left it as it is.
+    pub(super) is_kept: bool,
+}
+
+impl Job<'_> {
+    pub(super) fn wait<T>(&self, work: impl Future<Output = T>) -> T {
+        self.runtime.block_on(work)
+    }
+
+    pub(super) fn secret(&self, name: &str) -> anyhow::Result<String> {
+        std::fs::read_to_string(self.secrets.join(name)).with_context(|| format!("cannot read the Job's {name:?}"))
+    }
+
+    pub(super) fn token(&self) -> anyhow::Result<String> {
+        let token = self.secret(TOKEN)?;
+        ensure!(token.len() >= 16, "the Job's {TOKEN:?} has fewer than 16 characters");
+        Ok(token)
+    }
+
+    pub(super) fn password(&self) -> anyhow::Result<String> {
+        Ok(restic::password(&self.secret(KEY)?, &self.order.folder))
+    }
+
+    /// The folder with the records.
+    pub(super) fn place(&self) -> anyhow::Result<Place> {
+        crate::location::open(&self.order.place)?.below(&self.order.folder)
+    }
+
+    /// How long the place may fail.
+    pub(super) fn patience(&self) -> Duration {
+        Duration::from_secs(self.order.place.patience_seconds.into())
+    }
+
+    /// Whether a restore may write where it has found this [`MARKER`], and perhaps data.
+    pub(super) fn may_fill(&self, marker: Option<&[u8]>, has_data: bool) -> anyhow::Result<bool> {
+        match marker {
+            _ if !has_data => Ok(true),
+            Some(marker) if marker == self.order.restore.as_bytes() => Ok(true),
+            Some(_) => bail!(
+                "it holds what an earlier restore has left unfinished, and perhaps newer data, so nothing was changed; \
+                 hint: restore under another name"
+            ),
+            None if self.order.keeps_data => Ok(false),
+            None => bail!("it has data already, so nothing was changed; hint: restore under another name"),
+        }
+    }
+}
+
+/// An error as it goes to the other Job, or into a report.
+pub(super) fn sentence(error: &anyhow::Error) -> String {
+    printable::line(&format!("{error:#}"), 500)
+}
+
+/// A stream, and the digest of what has passed.
+pub(super) struct Hashed<T>(pub(super) T, Hasher);
+
+impl<T> Hashed<T> {
+    pub(super) fn new(stream: T) -> Self {
+        Self(stream, Hasher::default())
+    }
+
+    pub(super) fn sha256(&self) -> Option<String> {
+        Some(self.1.digest().sha256)
+    }
+}
+
+impl<T: Read> Hashed<T> {
+    /// Reads the rest, and fails unless all of it was the one file of this snapshot.
+    pub(super) fn expect_all_of(mut self, saved: &Saved) -> anyhow::Result<()> {
+        io::copy(&mut self, &mut io::sink())?;
+        ensure!(self.sha256() == saved.sha256, "what came back has another SHA-256 than what was read");
+        Ok(())
+    }
+}
+
+impl<T: Read> Read for Hashed<T> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).inspect(|count| self.1.update(&buffer[..*count]))
+    }
+}
+
+impl<T: Write> Write for Hashed<T> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(bytes).inspect(|count| self.1.update(&bytes[..*count]))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}

@@ -1,0 +1,192 @@
+//! The steps in a pod of the project. They have the claim, and reach one repository through the other Job.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, ErrorKind, Write as _};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use bko_apps_addons_core::restic::job::PASSWORD;
+use bko_apps_addons_core::restic::{About, Kind, Owner, Saved};
+use bko_base::printable;
+use bko_runtime::http_client::{self, Proxy};
+use bko_runtime::s3::cause;
+use reqwest::{Client, Method};
+use rustix::process::{getegid, geteuid};
+
+use super::job::{Done, Hashed, Job, MARKER, OUTCOME, Outcome, TASK, Task, sentence};
+use super::objects;
+use super::program::{Restic, USER};
+
+/// The other Job may have to wait for the place, or to make the repository.
+const PATIENCE: Duration = Duration::from_secs(300);
+/// What a claim may have at its top without having data. The first belongs to the file system.
+const NO_DATA: [&str; 2] = ["lost+found", MARKER];
+/// A server with a log of its own ignores `dump.rdb`. It takes a file of this name, in that format, as its log's base.
+const LOG: &str = "appendonly.aof";
+
+/// As the task has it.
+type Backup = Result<Option<About>, String>;
+
+struct Link<'a> {
+    job: &'a Job<'a>,
+    client: Client,
+    token: String,
+}
+
+impl<'a> Link<'a> {
+    fn open(job: &'a Job<'a>) -> anyhow::Result<(Self, Restic, Backup)> {
+        let client = http_client::builder(http_client::tls::config(&[])?, Proxy::Never);
+        let client = client.connect_timeout(Duration::from_secs(2)).timeout(Duration::from_secs(30)).build()?;
+        let link = Self { job, client, token: job.token()? };
+        let Task { backup, patience } = serde_json::from_slice(&link.ask(Method::GET, TASK, &[], PATIENCE)?)?;
+        let env = [("RESTIC_REST_USERNAME", USER), ("RESTIC_REST_PASSWORD", link.token.as_str())];
+        let restic = Restic {
+            repository: format!("rest:http://{}/repository/", job.order.address),
+            password: job.secret(PASSWORD)?,
+            env: env.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            patience,
+            folder: job.scratch.join("project"),
+        };
+        Ok((link, restic, backup))
+    }
+
+    fn ask(&self, method: Method, path: &str, body: &[u8], patience: Duration) -> anyhow::Result<Vec<u8>> {
+        let (address, begun) = (&self.job.order.address, Instant::now());
+        loop {
+            let request = self.client.request(method.clone(), format!("http://{address}/{path}"));
+            let request = request.basic_auth(USER, Some(&self.token)).body(body.to_vec());
+            match self.job.wait(async { request.send().await?.error_for_status()?.bytes().await }) {
+                Ok(answer) => return Ok(answer.into()),
+                Err(error) if error.is_status() || error.is_builder() || begun.elapsed() > patience => {
+                    bail!("cannot reach the Job in the namespace of backups at {address}: {}", cause(error))
+                }
+                Err(_) => std::thread::sleep(Duration::from_millis(100)),
+            }
+        }
+    }
+
+    /// Says what has come of the task, and fails if that has.
+    fn tell(&self, done: anyhow::Result<Done>) -> anyhow::Result<()> {
+        let outcome: Outcome = done.map_err(|error| sentence(&error));
+        let told = self.ask(Method::POST, OUTCOME, &serde_json::to_vec(&outcome)?, Duration::from_secs(20));
+        outcome.map_err(|why| anyhow!(why))?;
+        told.map(drop)
+    }
+}
+
+pub(super) fn save(job: &Job<'_>) -> anyhow::Result<()> {
+    let (link, restic, parent) = Link::open(job)?;
+    link.tell(snapshot(job, &restic, parent.ok().flatten()))
+}
+
+fn snapshot(job: &Job<'_>, restic: &Restic, parent: Option<About>) -> anyhow::Result<Done> {
+    let data = job.root.join(Kind::Volume.entry());
+    let top = fs::metadata(&data).context("cannot look at the volume")?;
+    let [lost, marker] = NO_DATA.map(|name| format!("--exclude={}", data.join(name).display()));
+    let parent = parent.map_or("--force".into(), |parent| format!("--parent={}", parent.saved.snapshot));
+    let (saved, left_out) = restic.save_folder(job.root, &[&lost, &marker, &parent])?;
+    let reader = Owner { uid: geteuid().as_raw(), gid: getegid().as_raw() };
+    let top = Some((Owner { uid: top.uid(), gid: top.gid() }, top.mode() & 0o7777));
+    let remark = left_out.map(|files| {
+        let files = printable::line(&files, 280);
+        format!("it lacks what cannot be read: {files}; hint: let the user {} read those files", reader.uid)
+    });
+    Ok(Done { saved: Saved { reader: Some(reader), top, ..saved }, remark, is_kept: false })
+}
+
+pub(super) fn fill(job: &Job<'_>) -> anyhow::Result<()> {
+    let ((link, restic, backup), data) = (Link::open(job)?, job.root.join(Kind::Volume.entry()));
+    let done = restore(job, &restic, backup, &data);
+    let is_filled = done.as_ref().is_ok_and(|done| !done.is_kept);
+    // Until the other Job knows, there may be another attempt.
+    link.tell(done)?;
+    if is_filled {
+        fs::remove_file(data.join(MARKER))?;
+        File::open(&data)?.sync_all()?;
+    }
+    Ok(())
+}
+
+fn restore(job: &Job<'_>, restic: &Restic, backup: Backup, data: &Path) -> anyhow::Result<Done> {
+    let marker = match fs::read(data.join(MARKER)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => None,
+        marker => Some(marker.context("cannot look at the claim")?),
+    };
+    let mut entries = fs::read_dir(data).context("cannot look at the claim")?;
+    let has_data = entries.any(|entry| !entry.is_ok_and(|entry| NO_DATA.iter().any(|name| entry.file_name() == *name)));
+    if !job.may_fill(marker.as_deref(), has_data)? {
+        return Ok(Done { is_kept: true, ..Done::default() });
+    }
+    let about = chosen(backup)?;
+    if !has_data {
+        let mut file = File::create(data.join(MARKER)).context("cannot write to the claim")?;
+        file.write_all(job.order.restore.as_bytes())?;
+        file.sync_all()?;
+    }
+    let remark = match job.order.kind {
+        Kind::Volume => files(restic, &about.saved, data)?,
+        Kind::Redis => keys(restic, &about.saved, data).map(|()| None)?,
+        Kind::Bucket => bail!("a bucket has no claim"),
+    };
+    // restic leaves that to the kernel, and the node may fail a moment after the restore counts as done.
+    rustix::fs::syncfs(File::open(data)?).context("cannot write to the claim")?;
+    Ok(Done { remark, ..Done::default() })
+}
+
+fn chosen(backup: Backup) -> anyhow::Result<About> {
+    backup.map_err(|why| anyhow!(why))?.context("the other Job serves no backup")
+}
+
+/// Returns how the owners differ.
+fn files(restic: &Restic, saved: &Saved, data: &Path) -> anyhow::Result<Option<String>> {
+    let user = geteuid().as_raw();
+    let [lost, marker] = NO_DATA.map(|name| format!("--exclude=/{name}"));
+    let (source, target) = (format!("{}:/{}", saved.snapshot, Kind::Volume.entry()), data.display().to_string());
+    restic.run(&["restore", "--no-lock", &source, "--target", &target, "--sparse", "--delete", &lost, &marker])?;
+    if user != 0 {
+        let differs = format!("all files now belong to the user {user}, since only root can give them to others");
+        return Ok(restic.has_others(&saved.snapshot, user)?.then_some(differs));
+    }
+    if let Some((Owner { uid, gid }, mode)) = saved.top {
+        std::os::unix::fs::chown(data, Some(uid), Some(gid)).context("cannot give the volume its owner")?;
+        fs::set_permissions(data, Permissions::from_mode(mode)).context("cannot give the volume its mode")?;
+    }
+    Ok(None)
+}
+
+fn keys(restic: &Restic, saved: &Saved, data: &Path) -> anyhow::Result<()> {
+    // A server that starts after a failure here finds no log, and not half of one.
+    let draft = data.join(format!("{LOG}.draft"));
+    let copied = restic.dump(&saved.snapshot, Kind::Redis.entry(), |file| {
+        let mut file = Hashed::new(file);
+        io::copy(&mut file, &mut File::create(&draft)?).context("cannot write to the claim")?;
+        file.expect_all_of(saved)
+    });
+    copied.inspect_err(|_| drop(fs::remove_file(&draft)))?;
+    Ok(fs::rename(draft, data.join(LOG))?)
+}
+
+/// Prints a file, a folder as a tar, or an object.
+pub(super) fn cat(job: &Job<'_>, path: &str) -> anyhow::Result<()> {
+    let (_, restic, backup) = Link::open(job)?;
+    let (snapshot, kind, mut output) = (chosen(backup)?.saved.snapshot, job.order.kind, io::stdout().lock());
+    let mut print = |file: &mut dyn io::Read| io::copy(file, &mut output).and_then(|_| output.flush());
+    if kind == Kind::Volume {
+        let folder = format!("{snapshot}:/{}", kind.entry());
+        return restic.dump(&folder, path.trim_start_matches('/'), |file| Ok(print(file)?));
+    }
+    restic.dump(&snapshot, kind.entry(), |file| {
+        if kind == Kind::Redis {
+            return Ok(print(file)?);
+        }
+        let mut is_found = false;
+        objects::unpack(file, |object, _, body| {
+            is_found |= object.key == path;
+            if object.key == path { Ok(print(body)?) } else { Ok(()) }
+        })?;
+        ensure!(is_found, "the backup has no object {:?}", printable::line(path, 200));
+        Ok(())
+    })
+}

@@ -1,0 +1,145 @@
+//! Chooses a backup, and serves it to the pod of the project or loads it into a bucket.
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use bko_apps_addons_core::restic::job::{KEY, NO_BACKUP, Order, Report};
+use bko_apps_addons_core::restic::{About, Kind, SUFFIX};
+use bko_backup::{Backup, Place, State};
+
+use super::bucket::Bucket;
+use super::job::{Hashed, Job, MARKER, sentence};
+use super::objects;
+use super::rclone::Rclone;
+
+const KEPT: &str = "it has data already, which stays";
+
+/// The warning of its report says how it differs from the newest proved backup, or from the newest one.
+type Chosen = (About, Report);
+
+pub(super) fn serve(job: &Job<'_>) -> anyhow::Result<Report> {
+    let place = job.place()?;
+    let chosen = match find(job, &place) {
+        Err(error) if !job.order.keeps_data => return Err(error),
+        chosen => chosen,
+    };
+    let task = chosen.as_ref().map(|(about, _)| Some(about.clone())).map_err(sentence);
+    let done = Rclone::new(job, None)?.serve(task)?;
+    if done.is_kept {
+        return Ok(kept());
+    }
+    let (_, report) = chosen?;
+    let warning = report.warning.into_iter().chain(done.remark).reduce(|first, next| format!("{first}; {next}"));
+    Ok(Report { warning, ..report })
+}
+
+pub(super) fn load(job: &Job<'_>) -> anyhow::Result<Report> {
+    let bucket = Bucket::of(job)?;
+    let marker = bucket.get(MARKER)?.map(std::io::read_to_string).transpose()?;
+    if !job.may_fill(marker.as_deref().map(str::as_bytes), bucket.keys().next().transpose()?.is_some())? {
+        return Ok(kept());
+    }
+    let place = job.place()?;
+    let (About { saved, .. }, report) = find(job, &place)?;
+    bucket.put(MARKER, &[], job.order.restore.len() as u64, &mut job.order.restore.as_bytes())?;
+    for key in bucket.keys() {
+        bucket.delete(&key?)?;
+    }
+    let rclone = Rclone::new(job, None)?;
+    rclone.restic(rclone.url(&rclone.repository), "load")?.dump(&saved.snapshot, Kind::Bucket.entry(), |tar| {
+        let mut tar = Hashed::new(tar);
+        objects::unpack(&mut tar, |object, size, body| bucket.put(&object.key, &object.headers, size, body))?;
+        tar.expect_all_of(&saved)
+    })?;
+    let count = bucket.keys().try_fold(0, |count, key| key.map(|_| count + 1))?;
+    ensure!(saved.contents.count == count, "the backup has {} objects, and the bucket {count}", saved.contents.count);
+    bucket.delete(MARKER)?;
+    Ok(report)
+}
+
+fn kept() -> Report {
+    Report { warning: Some(KEPT.into()), ..Report::default() }
+}
+
+fn find(job: &Job<'_>, place: &Place) -> anyhow::Result<Chosen> {
+    let (about, report) = choose(&job.wait(place.backups())?, &job.order)?;
+    ensure!(
+        about.is_opened_by(&job.secret(KEY)?),
+        "the project's key does not open the backup {}; the private key of backup.recipients does",
+        report.name
+    );
+    Ok((about, report))
+}
+
+fn short(backup: &Backup) -> &str {
+    backup.name.strip_suffix(SUFFIX).unwrap_or(&backup.name)
+}
+
+fn is_proved(backup: &Backup) -> Option<bool> {
+    Some(About::parse(&backup.record()?.about).ok()?.proved)
+}
+
+/// `backups` has the newest first. One that is unusable or unproved is never passed over in silence.
+fn choose(backups: &[Backup], order: &Order) -> anyhow::Result<Chosen> {
+    let ended = || backups.iter().filter(|backup| backup.state != State::Unfinished);
+    ensure!(ended().next().is_some(), "{NO_BACKUP} of a {} of that name in this project", order.kind.word());
+    let proved = Vec::from_iter(backups.iter().filter(|backup| is_proved(backup) == Some(true)).map(short).take(10));
+    let hint = match proved.is_empty() {
+        true => "none is proved".to_owned(),
+        false => format!("hint: the newest proved ones are {}", proved.join(", ")),
+    };
+    let mut fitting = ended().filter(|backup| match &order.name {
+        Some(name) => short(backup) == name,
+        None => order.not_after.is_none_or(|latest| backup.created <= latest),
+    });
+    let newest = fitting.next().with_context(|| format!("no backup has that name, or is that old; {hint}"))?;
+    let name = short(newest);
+    // Under its own name the data goes back to its app, which must not start on older data unasked.
+    let older = fitting.find(|backup| is_proved(backup) != Some(false)).filter(|_| !order.keeps_data);
+    let (backup, warning) = match (is_proved(newest), older) {
+        (Some(false), Some(older)) => {
+            (older, Some(format!("the backup {name} is newer, but not proved; `--backup {name}` restores that one")))
+        }
+        (Some(false), None) => (newest, Some("that backup was not proved, and may lack something".to_owned())),
+        _ => (newest, None),
+    };
+    let name = short(backup).to_owned();
+    let Some(record) = backup.record() else { bail!("the backup {name} is {}; {hint}", backup.state.word()) };
+    let about = About::parse(&record.about).map_err(|why| anyhow!("the backup {name} cannot be used: {why}"))?;
+    let report = Report { name, contents: about.saved.contents, added: about.added, warning, ..Report::default() };
+    Ok((about, report))
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_apps_addons_core::restic::Saved;
+    use bko_backup::{Hasher, Record};
+    use jiff::Timestamp;
+    use serde_json::json;
+
+    use super::*;
+
+    fn backup(second: i64, proved: bool) -> Backup {
+        let (name, created) = (format!("{second}{SUFFIX}"), Timestamp::from_second(second).unwrap());
+        let saved = Saved { snapshot: "a".repeat(64), ..Saved::default() };
+        let (about, digest) = (json!(About { saved, proved, ..About::default() }), Hasher::default().digest());
+        let record = Record { format: 1, name: name.clone(), created, verified: created, digest, about };
+        Backup { name, created, size: Some(0), state: State::Good(record) }
+    }
+
+    #[test]
+    fn no_backup_is_passed_over_in_silence() {
+        let unfinished = Backup { state: State::Unfinished, ..backup(5, true) };
+        let all = [unfinished, backup(4, false), backup(3, true), Backup { state: State::Damaged, ..backup(2, true) }];
+        let chosen = |backups: &[Backup], order: Order| match choose(backups, &order) {
+            Ok((_, report)) => format!("{} {}", report.name, report.warning.unwrap_or_default()),
+            Err(error) => error.to_string(),
+        };
+        let until = |second| Order { not_after: Timestamp::from_second(second).ok(), ..Order::default() };
+        assert!(chosen(&all, until(9)).starts_with("3 the backup 4 is newer, but not proved"));
+        assert!(chosen(&all, Order { keeps_data: true, ..until(9) }).starts_with("4 that backup was not proved"));
+        assert!(chosen(&all, Order { name: Some("4".into()), ..until(9) }).starts_with("4 that backup"));
+        assert_eq!(chosen(&all, until(3)), "3 ");
+        assert_eq!(chosen(&all, until(2)), "the backup 2 is damaged; hint: the newest proved ones are 3");
+        assert!(chosen(&all, until(1)).starts_with("no backup has that name, or is that old"));
+        assert!(chosen(&all[..1], until(9)).starts_with(NO_BACKUP));
+    }
+}

@@ -1,34 +1,40 @@
-//! A real S3 server behind a relay that injects faults: the prebuilt MinIO, or else versitygw.
+//! A real S3 server behind a relay that injects faults: the prebuilt MinIO, or else versitygw, or on request Garage.
 //!
-//! Both check the signature of a lifecycle request. Then versitygw answers 501, and MinIO keeps the rules without
-//! their part on unfinished uploads. So the relay keeps them whole, as S3 does.
+//! The first two check the signature of a lifecycle request. Then versitygw answers 501, and MinIO keeps the rules
+//! without their part on unfinished uploads. So the relay keeps them whole, as S3 does.
 
+mod relay;
+mod servers;
+
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
-use http_body_util::{BodyExt as _, Full};
-use hyper::body::{Bytes, Incoming};
+use anyhow::{Context as _, Result};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::client::legacy::Client;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
+use tokio::sync::oneshot;
 
+use self::relay::{State, Trap, relay};
 use crate::host::ROOM;
-use crate::process::{Process, START, answers};
+use crate::process::{Process, output};
+use crate::task::Task;
+use crate::tcp_proxy::{Held, Moment};
 use crate::tools::Tools;
 
 /// The one bucket.
 pub const BUCKET: &str = "cold-cache";
 
-/// The variables that open it.
-pub const CREDENTIALS: [(&str, &str); 2] = [("AWS_ACCESS_KEY_ID", "farm"), ("AWS_SECRET_ACCESS_KEY", "bucket-hush")];
+/// The variables that hold a key, with their values.
+pub type Credentials = [(&'static str, &'static str); 2];
+
+/// Those that open it, unless the server is Garage.
+pub const CREDENTIALS: Credentials = [("AWS_ACCESS_KEY_ID", "farm"), ("AWS_SECRET_ACCESS_KEY", "bucket-hush")];
 
 /// What the relay does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,44 +50,79 @@ pub enum Mode {
     Forbidden,
     /// It gives back only half of each file of age, as a store would that has lost the end of an upload.
     Truncated,
+    /// Each request loses its connection.
+    Down,
+    /// Each write gets MinIO's answer for a full disk. Reading, listing and deleting work.
+    Full,
+    /// The server gets half of each upload, and then both connections are closed.
+    Cut,
 }
 
-#[derive(Default)]
-struct State {
-    mode: Mode,
-    rules: Vec<String>,
+/// What a listing says of an object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Object {
+    pub bytes: u64,
+    pub etag: String,
 }
 
 /// A running server.
 pub struct S3 {
+    /// That of the relay, which holds each body in memory.
     pub address: SocketAddr,
-    /// The bucket's folder, in which each object and each prefix has an entry.
+    /// That of the server itself, on loopback.
+    pub behind: SocketAddr,
+    /// The bucket's folder, in which each object and each prefix has an entry. Garage has none.
     pub objects: PathBuf,
+    pub credentials: Credentials,
     state: Arc<Mutex<State>>,
     server: Process,
-    relay: JoinHandle<()>,
+    _relay: Task,
+}
+
+/// A free port for the relay, the address of the server, and its folder. The two ports after the server's are free too.
+fn reserve() -> (u16, SocketAddr, PathBuf) {
+    static NEXT: AtomicU16 = AtomicU16::new(19_000);
+    let port = NEXT.fetch_add(4, Ordering::Relaxed);
+    (port, SocketAddr::from(([127, 0, 0, 1], port + 1)), PathBuf::from(format!("{ROOM}/s3-{port}")))
 }
 
 impl S3 {
     /// Starts one on an address of the sandbox.
-    pub async fn start(tools: &Tools, ip: &str) -> anyhow::Result<Self> {
-        static NEXT: AtomicU16 = AtomicU16::new(19_000);
-        let port = NEXT.fetch_add(2, Ordering::Relaxed);
-        let (root, behind) = (PathBuf::from(format!("{ROOM}/s3-{port}")), SocketAddr::from(([127, 0, 0, 1], port + 1)));
-        std::fs::create_dir_all(root.join(BUCKET))?;
-        let server = Process::spawn("s3", command(tools, &root, behind))?;
-        let health = format!("http://{behind}{HEALTH}");
-        server.wait_until(START, async move || answers(&health).await).await?;
-        let (listener, state) = (TcpListener::bind((ip, port)).await?, Arc::<Mutex<State>>::default());
+    pub async fn start(tools: &Tools, ip: &str) -> Result<Self> {
+        let (port, behind, root) = reserve();
+        let server = servers::minio(tools, &root, behind).await?;
+        Self::before(server, (ip, port), behind, root, CREDENTIALS).await
+    }
+
+    /// The same with Garage, which takes a write with `If-None-Match` as one without.
+    pub async fn garage(tools: &Tools, ip: &str) -> Result<Self> {
+        let (port, behind, root) = reserve();
+        let server = servers::garage(tools, &root, behind).await?;
+        Self::before(server, (ip, port), behind, root, servers::GARAGE_KEY).await
+    }
+
+    async fn before(
+        server: Process,
+        at: (&str, u16),
+        behind: SocketAddr,
+        root: PathBuf,
+        credentials: Credentials,
+    ) -> Result<Self> {
+        let (listener, state) = (TcpListener::bind(at).await?, Arc::<Mutex<State>>::default());
         let (address, shared) = (listener.local_addr()?, state.clone());
-        let relay = tokio::spawn(async move {
+        let task = Task::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let state = shared.clone();
                 let service = service_fn(move |request| relay(request, behind, state.clone()));
                 tokio::spawn(http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service));
             }
         });
-        Ok(Self { address, objects: root.join(BUCKET), state, server, relay })
+        Ok(Self { address, behind, objects: root.join(BUCKET), credentials, state, server, _relay: task })
+    }
+
+    /// The URL of the relay.
+    pub fn endpoint(&self) -> String {
+        format!("http://{}", self.address)
     }
 
     /// Changes how the next requests are treated.
@@ -89,73 +130,60 @@ impl S3 {
         self.state.lock().unwrap().mode = mode;
     }
 
+    /// How many requests [`Mode::Down`], [`Mode::Full`] and [`Mode::Cut`] have spoiled.
+    pub fn faults(&self) -> usize {
+        self.state.lock().unwrap().faults
+    }
+
+    /// Stops the next request of this method that has `text` in its path or query. A trap goes with its receiver.
+    pub fn trap(&self, method: &str, text: &str, moment: Moment) -> oneshot::Receiver<Held> {
+        let (sprung, held) = oneshot::channel();
+        self.state.lock().unwrap().traps.push(Trap { method: method.into(), text: text.into(), moment, sprung });
+        held
+    }
+
     /// Every lifecycle configuration that was written.
     pub fn rules(&self) -> Vec<String> {
         self.state.lock().unwrap().rules.clone()
     }
+
+    /// The objects whose keys begin so, whatever the mode.
+    pub async fn list(&self, prefix: &str) -> Result<BTreeMap<String, Object>> {
+        let ([(_, key), (_, secret)], mut found) = (self.credentials, BTreeMap::<String, Object>::new());
+        loop {
+            // curl signs the query as it is given, so its parts are sorted and encoded.
+            let after = found.keys().next_back().map(|last| format!("&start-after={}", encoded(last)));
+            let query = format!("list-type=2&prefix={}{}", encoded(prefix), after.unwrap_or_default());
+            let mut curl = Command::new("curl");
+            curl.args(["--silent", "--show-error", "--fail-with-body", "--noproxy", "*"]);
+            curl.args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]);
+            curl.args(["--user", &format!("{key}:{secret}"), &format!("http://{}/{BUCKET}?{query}", self.behind)]);
+            let page = output(curl).await?;
+            for entry in page.split("<Contents>").skip(1) {
+                let (bytes, etag) = (element(entry, "Size")?.parse()?, element(entry, "ETag")?.to_owned());
+                found.insert(element(entry, "Key")?.to_owned(), Object { bytes, etag });
+            }
+            if element(&page, "IsTruncated")? != "true" {
+                return Ok(found);
+            }
+        }
+    }
 }
 
-/// MinIO answers here when it takes requests, and versitygw is told to.
-const HEALTH: &str = "/minio/health/cluster";
+fn encoded(text: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
+    text.bytes()
+        .map(|byte| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
+        .collect()
+}
 
-fn command(tools: &Tools, root: &Path, address: SocketAddr) -> Command {
-    let [(_, key), (_, secret)] = CREDENTIALS;
-    let (minio, address) = (tools.file("minio"), address.to_string());
-    if !minio.exists() {
-        let mut command = tools.command("versitygw");
-        command.args(["--access", key, "--secret", secret, "--port", &address, "--health", HEALTH, "posix"]).arg(root);
-        return command;
-    }
-    let mut command = Command::new(minio);
-    command.envs([("MINIO_ROOT_USER", key), ("MINIO_ROOT_PASSWORD", secret)]);
-    command.envs(["MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"].map(|name| (name, "off")));
-    command.args(["server", "--quiet", "--address", &address]).arg(root);
-    command
+fn element<'a>(xml: &'a str, name: &str) -> Result<&'a str> {
+    let rest = xml.split_once(&format!("<{name}>")).with_context(|| format!("no {name} in {xml}"))?.1;
+    Ok(rest.split_once('<').map_or(rest, |(text, _)| text))
 }
 
 impl Drop for S3 {
     fn drop(&mut self) {
-        self.relay.abort();
         let _ = self.server.kill();
     }
-}
-
-async fn relay(
-    request: Request<Incoming>,
-    behind: SocketAddr,
-    state: Arc<Mutex<State>>,
-) -> anyhow::Result<Response<Full<Bytes>>> {
-    let mode = state.lock().unwrap().mode;
-    let (mut head, body) = request.into_parts();
-    let is_lifecycle = head.uri.query().is_some_and(|query| query.split(['&', '=']).any(|word| word == "lifecycle"));
-    let is_cut = mode == Mode::Truncated && head.method == Method::GET && head.uri.path().ends_with(".age");
-    let (sent, method) = (body.collect().await?.to_bytes(), head.method.clone());
-    let spoiled = if mode == Mode::Forbidden { "x" } else { "" };
-    head.uri = format!("http://{behind}{}{spoiled}", head.uri).parse()?;
-    if mode == Mode::Slow {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-    let client = Client::builder(TokioExecutor::new()).build_http();
-    let (head, body) = client.request(Request::from_parts(head, Full::new(sent.clone()))).await?.into_parts();
-    let body = body.collect().await?.to_bytes();
-    if is_cut && head.status.is_success() {
-        return Ok(Response::new(Full::new(body.slice(..body.len() / 2))));
-    }
-    let answer = Response::from_parts(head, Full::new(body));
-    if !is_lifecycle || [StatusCode::FORBIDDEN, StatusCode::BAD_REQUEST].contains(&answer.status()) {
-        return Ok(answer);
-    }
-    if mode != Mode::Lifecycle {
-        return Ok(Response::builder().status(501).body("<Error><Code>NotImplemented</Code></Error>".into())?);
-    }
-    let mut state = state.lock().unwrap();
-    if method == Method::PUT {
-        state.rules.push(String::from_utf8(sent.to_vec())?);
-    }
-    Ok(match state.rules.last() {
-        Some(rules) => Response::new(rules.clone().into()),
-        None => {
-            Response::builder().status(404).body("<Error><Code>NoSuchLifecycleConfiguration</Code></Error>".into())?
-        }
-    })
 }

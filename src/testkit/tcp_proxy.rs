@@ -22,7 +22,7 @@ pub enum Moment {
 }
 
 /// A stopped request. Dropping it cuts the connection.
-pub struct Held(oneshot::Sender<()>);
+pub struct Held(pub(crate) oneshot::Sender<()>);
 
 impl Held {
     pub fn resume(self) {

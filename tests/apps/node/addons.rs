@@ -49,8 +49,8 @@ fn little() -> Value {
     json!({"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"cpu": 1, "memory": "256Mi"}})
 }
 
-/// Creates a project, and deploys the example to it from a folder of its name.
-pub(crate) async fn deploy(world: &World, app: &str) -> Result<()> {
+/// Creates a project, and commits the example to a folder of its name.
+pub(crate) async fn check_out(world: &World, app: &str) -> Result<()> {
     let base = format!("{}/{CLIENTS}", world.node.registry_address());
     let build = json!({"env": [{"name": "BASE", "value": base}]});
     let copy = format!(
@@ -61,7 +61,12 @@ pub(crate) async fn deploy(world: &World, app: &str) -> Result<()> {
         bko-install app create {app}",
         little()
     );
-    world.sh("", &copy).await?;
+    world.sh("", &copy).await.map(drop)
+}
+
+/// The same, and deploys it.
+pub(crate) async fn deploy(world: &World, app: &str) -> Result<()> {
+    check_out(world, app).await?;
     // It builds, and starts three servers. That may take longer than one step is allowed.
     let ended = world.shell(app, "bko-install app deploy 2>&1")?.output().await?;
     ensure!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stdout));

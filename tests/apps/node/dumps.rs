@@ -34,11 +34,12 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     world.stage("a later project of the name", a_later_project_finds_nothing(world)).await
 }
 
-/// Installs with a place for backups, and with these further flags.
+/// Installs with a place for only dumps and archives, as after an upgrade, and with these further flags.
 pub(crate) async fn install(world: &World, s3: &S3, flags: &str) -> Result<()> {
     let backup = json!({
         "url": format!("s3://{BUCKET}/one"), "endpoint": format!("http://{}", s3.address), "secret": "s3",
         "recipients": [Identity::derive(&[7; 32]).recipient().to_string()],
+        "log": false, "volumes": false, "images": false,
     });
     write("backup.yaml", json!({"backup": backup}).to_string())?;
     let keys = CREDENTIALS.map(|(name, value)| format!("--from-literal={name}={value}")).join(" ");

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::metrics::ask;
 use crate::world::{CLIENTS, World, all, items, text, write};
-use crate::{addons, console, dumps, policies};
+use crate::{addons, console, location, policies};
 
 const APP: &str = "guestbook";
 /// How far the rules look back.
@@ -36,7 +36,8 @@ pub(crate) async fn every_query_has_a_series_and_alerts_follow_their_faults(node
 }
 
 async fn story(world: &World, s3: &S3) -> Result<()> {
-    world.stage("init with all families", dumps::install(world, s3, "--values monitors.yaml")).await?;
+    let flags = "--values monitors.yaml --set prometheus.enabled=true --set apps.drains.enabled=true";
+    world.stage("init with all families", location::install(world, s3, flags)).await?;
     world.stage("a package that runs on a schedule", package(world)).await?;
     world.stage("an app with a database", app(world)).await?;
     world.stage("a cluster without an archive", fires(world, "BackupIsOld", json!({}))).await?;
@@ -87,6 +88,7 @@ async fn package(world: &World) -> Result<()> {
 async fn app(world: &World) -> Result<()> {
     addons::deploy(world, APP).await?;
     patiently(world, &format!("bko-install app --app {APP} pg backup db")).await?;
+    patiently(world, &format!("bko-install app --app {APP} redis backup cache")).await?;
     let nightly = json!({"spec": {"processes": {"nightly": {"command": ["true"], "schedule": "@yearly"}}}});
     world.sh("", &format!("kubectl -n app-{APP} patch app {APP} --type merge -p '{nightly}'")).await?;
     // A request through the edge to the API, which gives both their first series.
@@ -108,7 +110,7 @@ async fn cures(world: &World) -> Result<()> {
         format!("bko-install app --app {APP} drains remove lost; kubectl -n dk-c0 delete postgresmigration orders");
     world.sh("", &script).await?;
     tokio::time::sleep(WINDOW).await;
-    are_quiet(world, "DrainFailing|MigrationWaits|BackupIsOld|BackupFailed|DatabaseBackup.*").await
+    are_quiet(world, "DrainFailing|MigrationWaits|BackupIsOld|BackupFailed|Data.*").await
 }
 
 async fn no_leader(world: &World) -> Result<()> {

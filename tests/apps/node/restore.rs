@@ -1,21 +1,20 @@
 //! A cluster is lost, and an empty one is restored from the bucket and the private key alone.
 //!
-//! The API server and the node stay the same ones. All that an installation had there is removed, and found to be gone.
+//! It has only dumps and archives, as after an upgrade. So its app is built again, and waits for what has no backup.
 
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::credentials::{self, CredentialKind, Login};
-use bko_apps_core::edge;
 use bko_testkit::browser::Browser;
-use bko_testkit::s3::{BUCKET, CREDENTIALS, S3};
+use bko_testkit::s3::S3;
 use bko_testkit::{ADDRESS, Node, eventually, load_balancer, sign_in};
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use serde_json::{Value, json};
 
-use crate::world::{World, items, mentions, name, ready, text, write};
-use crate::{addons, policies};
+use crate::world::{World, items, mentions, ready, text, write};
+use crate::{addons, location, policies};
 
 const APP: &str = "guestbook";
 const HOST: &str = "shpyrd.apps.example.com";
@@ -30,23 +29,21 @@ pub(crate) async fn an_empty_cluster_is_restored_from_the_bucket_and_the_key(nod
     let _enforcer = policies::enforce(world).await?;
     let told = Box::pin(story(world, &s3)).await;
     if told.is_err() {
-        let script =
-            "set +e; kubectl get postgres,jobs -A; kubectl -n app-guestbook get postgres,apps -o yaml | grep message
-            kubectl -n buildkit-operator logs job/nightly --tail=20; true";
-        eprintln!("{}{}", world.state().await, world.sh("", script).await?);
+        let nightly = world.sh("", "kubectl -n buildkit-operator logs job/nightly --tail=20 || true").await?;
+        eprintln!("{}{}{nightly}", world.state().await, location::state(world).await);
     }
     told
 }
 
 async fn story(world: &World, s3: &S3) -> Result<()> {
-    let endpoint = &format!("http://{}", s3.address);
-    world.stage("init with a place for backups", install(world, endpoint)).await?;
+    world.stage("init with a place for backups", install(world, s3)).await?;
     world.stage("a person, CI credentials, and an app with rows", fill(world)).await?;
     let (rows, id) = (rows(world).await?, world.app(APP).await?["status"]["projectId"].take());
     world.stage("the nightly Job", back_up(world)).await?;
-    world.stage("the cluster is lost", lose(world)).await?;
-    world.stage("restore", restore(world, endpoint)).await?;
-    world.stage("the app comes up by itself", comes_up(world, &rows, 3)).await?;
+    world.stage("the cluster is lost", lose(world, s3)).await?;
+    world.stage("restore", restore(world, s3)).await?;
+    world.stage("a person accepts empty storage", accept_empty_storage(world)).await?;
+    world.stage("the app comes up", comes_up(world, &rows, 3)).await?;
     ensure!(world.app(APP).await?["status"]["projectId"] == id, "the project has another id");
     let refusal = world.sh(APP, "! bko-install app rollback 1").await?;
     mentions(&refusal, &["the image of v1", "is gone"])?;
@@ -82,16 +79,10 @@ async fn patiently(world: &World, script: &str) -> Result<String> {
     Ok(printed)
 }
 
-async fn install(world: &World, endpoint: &str) -> Result<()> {
-    write("s3.env", CREDENTIALS.map(|(name, value)| format!("{name}={value}\n")).concat())?;
-    let script = "age-keygen -o key.txt 2>/dev/null; kubectl create namespace bko-backup >/dev/null
-        kubectl -n bko-backup create secret generic s3 --from-env-file=s3.env >/dev/null; age-keygen -y key.txt";
-    let recipient = world.sh("", script).await?;
-    let place = json!({
-        "url": format!("s3://{BUCKET}/one"), "endpoint": endpoint, "secret": "s3", "recipients": [recipient.trim()],
-    });
-    write("backup.yaml", json!({"backup": place}).to_string())?;
-    addons::install(world, "--values backup.yaml").await?;
+async fn install(world: &World, s3: &S3) -> Result<()> {
+    location::prepare(world, s3).await?;
+    let off = "--set backup.log=false --set backup.volumes=false --set backup.images=false";
+    addons::install(world, &format!("--values backup.yaml {off}")).await?;
     world.node.add_host(load_balancer::ADDRESS.parse()?, &[HOST])
 }
 
@@ -163,65 +154,37 @@ async fn back_up(world: &World) -> Result<()> {
     let log = world.sh("", &format!("kubectl -n {OPERATOR} logs job/nightly")).await?;
     let lacks = ["not hold the data of the database", "the history of builds", "the source store lacks"];
     ensure!(status["failed"].is_null() && !lacks.iter().any(|what| log.contains(what)), "{log}");
-    mentions(&log, &["it holds the data of the database db", "the images of apps", "Redis", "buckets"])
+    mentions(
+        &log,
+        &["it holds the data of the database db", "the images of apps", "the Redis cache", "the bucket files"],
+    )
 }
 
-/// The names of what an installation leaves in a cluster.
-async fn traces(world: &World) -> Result<Vec<String>> {
-    let mut found = Vec::new();
-    for path in [
-        "/api/v1/namespaces",
-        "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
-        "/api/v1/persistentvolumeclaims",
-    ] {
-        let is_claim = path.ends_with("claims");
-        let is_ours =
-            |name: &&str| is_claim || ["app-", "bko-", "buildkit-", "shpyrd"].iter().any(|word| name.contains(word));
-        found.extend(items(&world.get(path).await?["items"]).iter().map(name).filter(is_ours).map(str::to_owned));
-    }
-    Ok(found)
-}
-
-async fn lose(world: &World) -> Result<()> {
+async fn lose(world: &World, s3: &S3) -> Result<()> {
     let class = json!({
         "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "local-2"},
         "provisioner": "bko.test/local",
     });
     write("class.json", class.to_string())?;
-    let script = "kubectl delete namespace app-guestbook
-        bko-install cluster uninstall --cut-apps --cut-builds --delete-caches --delete-databases
-        for space in $(kubectl get namespaces -o name | grep -E '/(bko-|buildkit-)' || true); do
-            kubectl delete --ignore-not-found $space
-        done
-        for kind in $(kubectl get crds -o name | grep -E 'shpyrd|buildkit-' || true); do kubectl delete $kind; done
-        kubectl delete storageclass local; kubectl create -f class.json; rm values.yaml backup.yaml";
-    patiently(world, script).await?;
-    let is_empty = async || {
-        let left = traces(world).await?;
-        ensure!(left.is_empty(), "there are {left:?}");
-        Ok(())
-    };
-    eventually("the cluster is empty", is_empty).await
+    location::lose(world, s3).await?;
+    world.sh("", "kubectl delete storageclass local; kubectl create -f class.json").await.map(drop)
 }
 
-async fn restore(world: &World, endpoint: &str) -> Result<()> {
-    let script = format!(
-        "set -a; . ./s3.env; bko-install cluster restore --from s3://{BUCKET}/one --s3-endpoint {endpoint} \
-         --identity key.txt --map-storage-class local=local-2 --dns-server {} --yes",
-        world.internet.dns.address()
-    );
-    // The edge comes late. A restore that fails ends this wait.
-    let cloud = async {
-        let assign = || load_balancer::assign(world.node.client(), edge::NAMESPACE, edge::NAME, load_balancer::ADDRESS);
-        while assign().await.is_err() {}
-        Ok(())
-    };
-    let (printed, ()) = tokio::try_join!(patiently(world, &script), cloud)?;
+async fn restore(world: &World, s3: &S3) -> Result<()> {
+    let printed = location::restore_ends(4, world, s3, "--map-storage-class local=local-2").await?;
+    mentions(&printed, &[&format!("app {APP} is not back"), "accept-empty"])?;
     mentions(&printed, &["every revocation since then is undone", EMAIL, "`bko-install token rotate`"])?;
     mentions(&world.sh(APP, "bko-install app pg backups db").await?, &["Proved"])?;
     let claim = world.get("/api/v1/namespaces/app-guestbook/persistentvolumeclaims/postgres-db").await?;
     ensure!(claim["spec"]["storageClassName"] == "local-2", "{claim}");
     Ok(())
+}
+
+async fn accept_empty_storage(world: &World) -> Result<()> {
+    ensure!(world.pods(APP, "web").await?.is_empty(), "the app runs without its data");
+    let script = "bko-install app redis accept-empty cache --confirm cache
+        bko-install app bucket accept-empty files --confirm files";
+    world.sh(APP, script).await.map(drop)
 }
 
 /// As the release `live`, after all earlier ones.
@@ -270,7 +233,8 @@ async fn one_project(world: &World, s3: &S3, rows: &str) -> Result<()> {
     let script = format!(
         "(cd {APP}; bko-install app pg backup db); bko-install cluster backup --to now.tar.zst.age
         kubectl delete namespace app-{APP}; rm -r {dumps:?}
-        bko-install cluster restore --file now.tar.zst.age --identity key.txt --project {APP} --conflict skip --yes"
+        bko-install cluster restore --file now.tar.zst.age --identity key.txt --project {APP} --conflict skip \
+            --accept-empty --yes"
     );
     patiently(world, &script).await?;
     comes_up(world, rows, 3).await?;

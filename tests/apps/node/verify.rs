@@ -121,8 +121,8 @@ async fn nothing_is_left(world: &World, s3: &S3) -> Result<()> {
         "kubectl get namespaces,ingresses,services,secrets,configmaps,jobs,pods,rolebindings -A -o name |
             {{ grep verify- || true; }} | {{ grep -v {BYSTANDER} || true; }}
         kubectl -n {BUILDS} get buildprojects,statefulsets,pods,pvc -o name
-        kubectl -n bko-backup get jobs -l shpyrd.io/dump-of -o name
-        find {:?} -type f -path '*databases*'",
+        kubectl -n bko-backup get jobs,deployments -l shpyrd.io/dump-of -o name
+        find {:?} -type f '(' -path '*/databases/*' -o -path '*/logs/*' ')'",
         s3.objects
     );
     let left = world.sh("", &script).await?;

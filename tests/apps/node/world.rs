@@ -107,7 +107,9 @@ fn values(node: &Node, internet: &Internet, images: [&str; 6]) -> Value {
             // The node's registry does not have the default one.
             "builder": "",
             "registry": {"image": registry_image},
-            "addons": {"storageClass": "local", "images": {"valkey": {"8": valkey_image}}},
+            "addons": {
+                "storageClass": "local", "images": {"valkey": {"8": valkey_image}, "postgres": {"15": postgres_image}},
+            },
             "buckets": {
                 "enabled": true, "image": garage_image, "storageClass": "local",
                 "resources": {"requests": {"cpu": "5m"}},
@@ -205,6 +207,11 @@ impl World {
             world.sh("examples/hello-web", longer).await?;
         }
         Ok(world)
+    }
+
+    /// Gives the node an image of the tools that few stories need, such as `postgres18.tar`.
+    pub(crate) async fn import(&self, archive: &str) -> Result<()> {
+        self.node.import(self.node.archive(archive)?.path()).await.map(drop)
     }
 
     /// Installs as the guide does, and gives the edge's load balancer its address.

@@ -17,6 +17,8 @@ const NOBODY: u32 = 65_534;
 
 pub(crate) struct Container {
     pub(crate) script: String,
+    /// That of its init container, if it has one.
+    first: String,
     /// Stands for its disk and its other volumes.
     folder: String,
     env: BTreeMap<String, String>,
@@ -62,8 +64,12 @@ impl Container {
 
     /// That of a new database in the project `name`.
     pub(crate) async fn new(cluster: &Cluster, name: &str, port: u16) -> Result<Self> {
+        Self::with(cluster, name, port, &[]).await
+    }
+
+    async fn with(cluster: &Cluster, name: &str, port: u16, extensions: &[&str]) -> Result<Self> {
         let (project, folder) = (project(cluster, name).await?, format!("/run/addon-{name}"));
-        project.put("Postgres", "db", json!({"spec": {"size": "small"}})).await?;
+        project.put("Postgres", "db", json!({"spec": {"size": "small", "extensions": extensions}})).await?;
         is_ready(&project, "Postgres", "db").await?;
         let set = project.get("StatefulSet", "db-postgres").await?;
         let spec = &set["spec"]["template"]["spec"]["containers"][0];
@@ -87,8 +93,24 @@ impl Container {
         for name in ["tls.crt", "tls.key"] {
             std::fs::write(format!("{folder}/secret/{name}"), key(&project, "db-postgres-tls", name).await?)?;
         }
-        Ok(Self { script: text(&spec["command"][2]).into(), folder, env })
+        let first = text(&set["spec"]["template"]["spec"]["initContainers"][0]["command"][2]).into();
+        Ok(Self { script: text(&spec["command"][2]).into(), first, folder, env })
     }
+}
+
+pub(super) async fn extensions_are_made_and_a_missing_one_stops_no_server(cluster: Arc<Cluster>) -> Result<()> {
+    let container = Container::with(&cluster, "pg-extensions", 15410, &["absent", "pg_stat_statements"]).await?;
+    for _ in 0..2 {
+        container.run(&format!("REPORT=report; : >report\n{}", container.first)).await?;
+        let said = container.run("cat report").await?;
+        ensure!(said == "absent: extension \"absent\" is not available", "{said}");
+    }
+    let mut server = container.start().await?;
+    let counts = container.sql("app", "select count(*) > 0 from pg_stat_statements").await;
+    container.run(&format!("kill {}", server.id().context("it has ended")?)).await?;
+    server.wait().await?;
+    ensure!(counts? == "t");
+    Ok(())
 }
 
 pub(super) async fn the_command_of_a_database_survives_kills_and_refuses_other_data(

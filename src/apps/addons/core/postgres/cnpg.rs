@@ -7,6 +7,7 @@ use bko_apps_core::quantity::{millis, show};
 use serde_json::{Value, json};
 
 use super::credentials::{OWNER, PORT, dumpers};
+use super::extensions;
 use super::spec::{VERSION, parameters};
 use crate::pass::{Pass, Phase, State, WHILE_UNWATCHED, Write};
 use crate::size::Wanted;
@@ -16,8 +17,15 @@ use crate::{health, names, network};
 const HIBERNATION: &str = "cnpg.io/hibernation";
 /// Where the operator asks an instance for its state.
 const STATUS_PORT: u16 = 8000;
+/// The statements that a superuser runs in the app's new database.
+const AFTER_INIT: &str = "postInitApplicationSQL";
 
-pub(super) fn keep(pass: &mut Pass<'_>, wanted: &Wanted, version: &str, instances: usize) -> Result<State, State> {
+pub(super) fn keep(
+    pass: &mut Pass<'_>,
+    wanted: &Wanted,
+    (version, extensions): (&str, &[String]),
+    instances: usize,
+) -> Result<State, State> {
     pass.again(WHILE_UNWATCHED);
     let (name, live) = (pass.name, pass.own("Cluster", pass.name)?);
     if live.is_some_and(|live| !live["metadata"]["deletionTimestamp"].is_null()) {
@@ -35,7 +43,7 @@ pub(super) fn keep(pass: &mut Pass<'_>, wanted: &Wanted, version: &str, instance
     let mut storage = json!({"size": show("storage", wanted.storage.max(has).unwrap_or_default())});
     class.into_iter().for_each(|class| storage["storageClass"] = json!(class));
     let inherited = json!({"labels": {label::POSTGRES: name}});
-    let initdb = json!({
+    let mut initdb = json!({
         "database": OWNER,
         "owner": OWNER,
         "secret": {"name": names::postgres_secret(name)},
@@ -43,6 +51,15 @@ pub(super) fn keep(pass: &mut Pass<'_>, wanted: &Wanted, version: &str, instance
         "localeCollate": "C.UTF-8",
         "localeCType": "C.UTF-8",
     });
+    // The operator runs these once, before the first start.
+    let statements = match live {
+        Some(live) => live["spec"]["bootstrap"]["initdb"][AFTER_INIT].as_array().cloned().unwrap_or_default(),
+        None => extensions.iter().map(|name| json!(extensions::statement(name))).collect(),
+    };
+    let late = extensions.iter().find(|name| !statements.contains(&json!(extensions::statement(name))));
+    if !statements.is_empty() {
+        initdb[AFTER_INIT] = json!(statements);
+    }
     let spec = json!({
         "instances": instances,
         "imageName": wanted.image,
@@ -59,7 +76,8 @@ pub(super) fn keep(pass: &mut Pass<'_>, wanted: &Wanted, version: &str, instance
     metadata["annotations"] = json!({VERSION: version, HIBERNATION: "off"});
     let cluster = json!({"apiVersion": "postgresql.cnpg.io/v1", "kind": "Cluster", "metadata": metadata, "spec": spec});
     let is_current = pass.keep(cluster)?;
-    Ok(live.filter(|_| is_current).map_or_else(health::starting, |live| state(pass, live, version, instances)))
+    let state = live.filter(|_| is_current).map_or_else(health::starting, |live| state(pass, live, version, instances));
+    Ok(late.filter(|_| state.phase == Phase::Ready).map_or(state, |late| extensions::too_late(name, late)))
 }
 
 fn state(pass: &Pass<'_>, cluster: &Value, version: &str, instances: usize) -> State {

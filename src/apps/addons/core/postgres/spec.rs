@@ -3,6 +3,7 @@
 use bko_apps_core::api::{PostgresSpec, PostgresStatus};
 use bko_apps_core::config::Config;
 
+use super::extensions;
 use crate::pass::{Pass, State};
 use crate::size::{self, MI, Wanted, invalid};
 
@@ -108,12 +109,14 @@ pub(super) fn resolve(
         (!is_external && spec.url_from.is_some(), "urlFrom: is only for the provider external"),
         (is_external && has_server, "size, storage and instances have no effect on an external database"),
         (is_external && spec.recovery.is_some(), "recovery: nothing is restored into an external database"),
+        (is_external && !spec.extensions.is_empty(), "extensions: those of an external database are its provider's"),
         (spec.instances.is_some_and(|count| !(1..=9).contains(&count)), "instances: want 1 to 9"),
         (provider == Provider::Builtin && spec.instances > Some(1), "instances: more than 1 needs CloudNativePG"),
     ];
     if let Some((_, fault)) = faults.into_iter().find(|(is_wrong, _)| *is_wrong) {
         return Err(invalid(fault));
     }
+    extensions::check(&spec.extensions).map_err(invalid)?;
     let images = if provider == Provider::Cnpg { &config.addons.cnpg } else { &config.addons.postgres };
     let image = size::image(images, version)?;
     if is_external {

@@ -66,6 +66,9 @@ impl Answer {
 
 /// How to fix the failure of which psql has said this.
 pub(super) fn hint(errors: &str) -> &'static str {
+    if errors.contains("permission denied to create extension") || errors.contains("\" is not available") {
+        return "give the database that extension first, with `bko-install app pg update NAME --extension EXTENSION`";
+    }
     let is_in_function = errors.lines().any(|line| line.starts_with("CONTEXT:") && line.contains(" function "));
     if is_in_function && errors.contains("does not exist") {
         return "a function names something without its schema, which PostgreSQL 17 and later do not find for an index \
@@ -98,6 +101,13 @@ mod tests {
         }
         assert_eq!([answer.warnings, answer.notices], [["dropped"], ["applied"]]);
         assert!(answer.is_committed && !answer.is_analyzed);
+    }
+
+    #[test]
+    fn an_extension_that_needs_a_superuser_has_its_own_hint() {
+        for error in ["permission denied to create extension \"vector\"", "extension \"vector\" is not available"] {
+            assert!(hint(&format!("psql:<stdin>:9: ERROR:  {error}\n")).contains("--extension"), "{error}");
+        }
     }
 
     #[test]

@@ -40,6 +40,10 @@ pub(super) async fn create(app: &App<'_>) {
     let work = async {
         let mut spec = Map::from_iter([("version".to_owned(), app.version.as_str().into())]);
         spec.extend(size(&app.config, &app.version).map(|size| ("size".to_owned(), size.into())));
+        // Its log is stored from the start.
+        if app.config.backup.log {
+            app.scratch.note_dumps(app.trial).await?;
+        }
         app.backend.create_addon(Postgres, DATABASE, Wanted { spec, ..Wanted::default() }).await?;
         app.backend.until_ready(Postgres, DATABASE, app.trial.args.timeout).await?;
         Ok(format!("PostgreSQL {} runs on its disk", app.version))
@@ -88,8 +92,7 @@ pub(super) async fn back_up_and_restore(app: &App<'_>) {
         trial.step("backup", &[app.scratch.dump_jobs()], back_up).await;
     }
     let restore = async {
-        let copy =
-            Restore { name: COPY.into(), to: None, backup: None, version: None, storage: None, skip_errors: None };
+        let copy = Restore { name: COPY.into(), ..Restore::default() };
         backend.restore(DATABASE, copy).await?;
         backend.until_ready(Postgres, COPY, limit).await?;
         let server = Server::of(&app.context, Postgres, COPY).await?;

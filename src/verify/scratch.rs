@@ -27,7 +27,7 @@ const NAMESPACES: &str = "/api/v1/namespaces";
 const LABEL: &str = "bko-install/verify";
 /// A number that grows while the run lives. So no clock is compared with another.
 const BEAT: &str = "bko-install/verify-beat";
-/// Set before the first backup is asked for.
+/// Set before anything can be stored in the place for backups.
 const DUMPS: &str = "bko-install/verify-dumps";
 const PULSE: Duration = Duration::from_secs(3);
 const SILENCE: Duration = Duration::from_secs(20);
@@ -164,9 +164,10 @@ impl Scratch {
             api::delete(&trial.client, &format!("{job}?propagationPolicy=Foreground")).await?;
             until_gone(trial, &job).await?;
         }
-        let folder = format!("databases/{}/", self.project());
+        let folders = ["databases", "logs"].map(|kind| format!("{kind}/{}/", self.project()));
         let emptied = async {
-            let mut places = Vec::from_iter(trial.installation.place().await?.map(|it| it.below(&folder)).transpose()?);
+            let Some(root) = trial.installation.place().await? else { return Ok(()) };
+            let mut places = folders.iter().map(|folder| root.below(folder)).collect::<anyhow::Result<Vec<_>>>()?;
             while let Some(place) = places.pop() {
                 for below in place.places().await? {
                     places.push(place.below(&below)?);
@@ -182,7 +183,7 @@ impl Scratch {
             Ok(Err(error)) => format!("{error:#}"),
             Err(_) => "the place for backups does not answer this machine".into(),
         };
-        let hint = format!("delete {folder} in the place for backups, if it is there");
+        let hint = format!("delete {} in the place for backups, if they are there", folders.join(" and "));
         trial.warn(step, failed(format!("a dump may be left: {why}")).hint(hint));
         Ok(())
     }

@@ -1,16 +1,20 @@
-//! What the backups of databases need of the shell: their Jobs, and their metrics. IO: the API server.
+//! What the backups of databases need of the shell: their Jobs, the pods of their logs, and their metrics.
+//! IO: the API server.
 
 use bko_apps_addons_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_apps_addons_core::pass::{Plan, Write};
-use bko_apps_addons_core::postgres::{self, DATABASE, Jobs};
+use bko_apps_addons_core::postgres::{self, DATABASE, Jobs, LOG_OF, ROLE, Streamers};
 use bko_apps_core::api::Postgres;
-use bko_runtime::queue::Key;
+use bko_apps_core::bindings::AddonKind;
+use bko_runtime::queue::{Key, Queue};
 use bko_runtime::requests::Error;
 use bko_runtime::server::Server;
-use bko_runtime::watches::{Cache, Source};
+use bko_runtime::watches::{Cache, Metadata, Source};
 use futures::StreamExt as _;
+use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::rbac::v1::Role;
 use kube::core::ObjectMeta;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -21,26 +25,34 @@ use crate::context::Context;
 /// Decides with the Jobs that there are. What the namespace of backups refuses fails a backup, and not its database.
 pub(crate) async fn plan(
     context: &Context,
-    database: &ObjectMeta,
+    database: &Postgres,
     decide: impl Fn(&Jobs) -> Plan + Send,
 ) -> Result<Plan, Error> {
     let mut jobs = Jobs { key: context.settings.key.clone(), ..Jobs::default() };
     if context.settings.config.backup.url.is_empty() {
         return Ok(decide(&jobs));
     }
-    let error = match observe(context, database, &mut jobs).await {
-        Ok(()) => {
-            let plan = decide(&jobs);
-            let Err(error) = rehearse(context, &plan).await else { return Ok(plan) };
-            error
-        }
-        Err(error) => error,
-    };
-    if !matches!(error.code(), Some(400 | 403 | 404 | 422)) {
-        return Err(error);
+    jobs.refusal = refusal(observe(context, &database.metadata, &mut jobs).await)?;
+    if database.status.as_ref().is_some_and(|status| status.log.is_some()) {
+        jobs.streamers.refusal = refusal(observe_streamers(context, &database.metadata, &mut jobs.streamers).await)?;
     }
-    jobs.refusal = Some(error.to_string());
+    let plan = decide(&jobs);
+    // Dumps go on where the pod of the log is refused.
+    let refusals = (refusal(rehearse(context, &plan, false).await)?, refusal(rehearse(context, &plan, true).await)?);
+    if refusals == (None, None) {
+        return Ok(plan);
+    }
+    jobs.refusal = jobs.refusal.take().or(refusals.0);
+    jobs.streamers.refusal = jobs.streamers.refusal.take().or(refusals.1);
     Ok(decide(&jobs))
+}
+
+/// The words of an error that no repetition mends.
+fn refusal(outcome: Result<(), Error>) -> Result<Option<String>, Error> {
+    match outcome {
+        Err(error) if matches!(error.code(), Some(400 | 403 | 404 | 422)) => Ok(Some(error.to_string())),
+        other => other.map(|()| None),
+    }
 }
 
 async fn observe(context: &Context, database: &ObjectMeta, jobs: &mut Jobs) -> Result<(), Error> {
@@ -59,10 +71,46 @@ async fn observe(context: &Context, database: &ObjectMeta, jobs: &mut Jobs) -> R
     Ok(())
 }
 
-async fn rehearse(context: &Context, plan: &Plan) -> Result<(), Error> {
+async fn observe_streamers(context: &Context, database: &ObjectMeta, streamers: &mut Streamers) -> Result<(), Error> {
+    let (requests, namespace) = (&context.requests, Some(BACKUP_NAMESPACE));
+    let selector = format!("{LOG_OF},{DATABASE}={}", database.uid.as_deref().unwrap_or_default());
+    streamers.all = requests.of::<Deployment>(namespace).list(&selector).await?;
+    if streamers.all.is_empty() {
+        streamers.role = requests.of::<Role>(namespace).get_metadata(ROLE).await?.and_then(|role| role.uid);
+    } else if !streamers.all.iter().any(Streamers::is_ready) {
+        streamers.pods = requests.of::<Pod>(namespace).list(&selector).await?;
+        for name in Vec::from_iter(streamers.all.iter().filter_map(|one| one.metadata.name.clone())) {
+            if requests.of::<Secret>(namespace).get_metadata(&name).await?.is_none() {
+                streamers.without_secret.push(name);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Gives a database a pass whenever the pod of its log becomes ready or unready. For other kinds it ends at once.
+pub(crate) async fn follow_streamers(context: &Context, kind: AddonKind, queue: Queue) {
+    let place = &context.settings.config.backup;
+    if kind != AddonKind::Postgres || !place.log || place.url.is_empty() {
+        return;
+    }
+    let source = Source { labels: Some(LOG_OF.into()), metadata_only: true, ..Source::of::<Deployment>() };
+    let streamers = Cache::<Metadata>::new(source);
+    streamers.on_change(move |old, new| {
+        let Some(labels) = new.or(old).and_then(|one| one.metadata.labels.as_ref()) else { return };
+        if let Some((namespace, name)) = labels.get(DUMP_OF).zip(labels.get(LOG_OF)) {
+            queue.add(Key::new(namespace, name));
+        }
+    });
+    streamers.watch(&context.server.client, Some(BACKUP_NAMESPACE)).for_each(async |_| ()).await;
+}
+
+/// Tries what a plan makes in the namespace of backups, either for the log's pod or for Jobs.
+async fn rehearse(context: &Context, plan: &Plan, of_log: bool) -> Result<(), Error> {
     for write in &plan.writes {
         if let Write::Create(object) = write
             && object["metadata"]["namespace"] == BACKUP_NAMESPACE
+            && object["metadata"]["labels"][LOG_OF].is_string() == of_log
         {
             context.writer().dry_run().send(&bko_base::write::Write::Create(object.clone())).await?;
         }
@@ -78,17 +126,25 @@ pub struct Metrics {
     last_success: Gauges,
     failed: Gauges,
     due: Gauges,
+    last_base: Gauges,
+    log_failed: Gauges,
+    /// Those of volumes, buckets and key-value stores.
+    pub(crate) data: crate::holdings::Metrics,
 }
 
 impl Metrics {
     /// Metrics that `registry` shows.
     pub fn register(registry: &mut Registry) -> Self {
-        let metrics = Self::default();
-        let Self { last_success, failed, due } = metrics.clone();
+        let metrics = Self { data: crate::holdings::Metrics::register(registry), ..Self::default() };
+        let Self { last_success, failed, due, last_base, log_failed, .. } = metrics.clone();
         let name = "bko_apps_database_backup_last_success_timestamp_seconds";
         registry.register(name, "When the newest proved backup of a database was begun", last_success);
         registry.register("bko_apps_database_backup_failed", "Whether its last backup has failed", failed);
         registry.register("bko_apps_database_backup_due_timestamp_seconds", "When its next good one is due", due);
+        let name = "bko_apps_database_base_last_success_timestamp_seconds";
+        registry.register(name, "When the newest proved base of its log was begun", last_base);
+        let help = "Whether its log is not being stored, has an open gap, or its last base has failed";
+        registry.register("bko_apps_database_log_failed", help, log_failed);
         metrics
     }
 
@@ -99,6 +155,10 @@ impl Metrics {
         databases.watch(&server.client, None).for_each(async |_| ()).await;
     }
 
+    fn all(&self) -> [&Gauges; 5] {
+        [&self.last_success, &self.failed, &self.due, &self.last_base, &self.log_failed]
+    }
+
     fn show(&self, metadata: &ObjectMeta, database: Option<&Postgres>) {
         let Key { namespace, name } = Key::of(metadata);
         let labels = [("namespace", namespace), ("name", name)];
@@ -106,7 +166,10 @@ impl Metrics {
         let last_success = status.and_then(|status| status.last_good_backup.as_ref()).map(|time| time.0.as_second());
         let failed = status.map(|status| postgres::has_failed(status).into());
         let due = database.and_then(postgres::backup_due).map(|time| time.as_second());
-        for (family, value) in [(&self.last_success, last_success), (&self.failed, failed), (&self.due, due)] {
+        let log = status.and_then(|status| status.log.as_ref());
+        let last_base = log.and_then(|log| log.last_good_base.as_ref()).map(|time| time.0.as_second());
+        let log_failed = log.and(status).map(|status| postgres::has_log_failed(status).into());
+        for (family, value) in self.all().into_iter().zip([last_success, failed, due, last_base, log_failed]) {
             if let Some(value) = value {
                 family.get_or_create(&labels).set(value);
             } else {
@@ -121,8 +184,6 @@ struct Shown(Metrics);
 
 impl Drop for Shown {
     fn drop(&mut self) {
-        self.0.last_success.clear();
-        self.0.failed.clear();
-        self.0.due.clear();
+        self.0.all().into_iter().for_each(Gauges::clear);
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bko_apps_addons_core::dump::listing::{KEY, Listing, REQUEST, SECRET};
 use bko_apps_addons_core::dump::{SEED, SEED_SECRET};
 use bko_apps_addons_core::names::MANAGED_BY;
-use bko_apps_core::api::{App, Postgres, label};
+use bko_apps_core::api::{App, DatabaseBackup, Postgres, label};
 use bko_base::printable;
 use bko_base::write::Write;
 use bko_runtime::queue::{Key, Next, Queue};
@@ -14,6 +14,7 @@ use bko_runtime::requests::{Error, path};
 use bko_runtime::watches::{Cache, Metadata, Source};
 use futures::{FutureExt as _, StreamExt as _};
 use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::core::ObjectMeta;
 use serde_json::json;
 
@@ -27,7 +28,8 @@ const LIST_INTERVAL: Duration = Duration::from_secs(3600);
 /// The same while the location cannot be read.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Lists a project on request, and when one of its databases comes, goes or ends a backup. It never ends.
+/// Lists a project on request, and when one of its databases comes, goes, ends a backup or a base, or its
+/// log stops or goes on. It never ends.
 pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
     let (databases, queue) = (Cache::<Postgres>::new(Source::of::<Postgres>()), Queue::default());
     let own = queue.clone();
@@ -38,7 +40,7 @@ pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
     });
     let (own, has_location) = (queue.clone(), !context.settings.config.backup.url.is_empty());
     databases.on_change(move |old, new| {
-        if let Some(database) = new.or(old).filter(|_| has_location && old.map(last_ended) != new.map(last_ended)) {
+        if let Some(database) = new.or(old).filter(|_| has_location && old.map(news) != new.map(news)) {
             own.add(project_of(&database.metadata));
         }
     });
@@ -50,8 +52,15 @@ fn request(app: &ObjectMeta) -> Option<&String> {
     app.annotations.as_ref()?.get(REQUEST)
 }
 
-fn last_ended(database: &Postgres) -> Option<&String> {
-    database.status.as_ref()?.backups.iter().find(|backup| backup.ended_at.is_some()).map(|backup| &backup.name)
+/// What tells that the location has changed.
+fn news(database: &Postgres) -> (Option<&String>, Option<&String>, Option<&Time>) {
+    let (status, log) = (database.status.as_ref(), database.status.as_ref().and_then(|status| status.log.as_ref()));
+    let (dump, base) = (status.and_then(|it| last_ended(&it.backups)), log.and_then(|it| last_ended(&it.bases)));
+    (dump, base, log.and_then(|log| log.streaming_since.as_ref()))
+}
+
+fn last_ended(backups: &[DatabaseBackup]) -> Option<&String> {
+    backups.iter().find(|backup| backup.ended_at.is_some()).map(|backup| &backup.name)
 }
 
 /// The key of the App in this object's namespace.
@@ -83,11 +92,12 @@ async fn list(context: &Context, project: &Key) -> Result<Next, Error> {
     let old = stored.as_ref().and_then(Listing::of).unwrap_or_default();
     let listed_at = Some(context.server.clock.now());
     let new = match location::dumps(context, namespace, &seed.0).await {
-        Ok(databases) => Listing { request, problem: None, listed_at, databases },
+        Ok(found) => Listing { request, listed_at, ..found },
         Err(error) => Listing { request, problem: Some(printable::line(&format!("{error:#}"), 600)), ..old.clone() },
     };
-    if stored.is_none() || (&new.request, &new.problem, &new.databases) != (&old.request, &old.problem, &old.databases)
-    {
+    // What it says of a log holds only for its time.
+    let is_same = new == Listing { listed_at: if new.logs.is_empty() { new.listed_at } else { old.listed_at }, ..old };
+    if stored.is_none() || !is_same {
         write(context, project, stored, &new).await?;
     }
     Ok(Next::After(if new.problem.is_some() { RETRY_INTERVAL } else { LIST_INTERVAL }))

@@ -1,14 +1,17 @@
-//! Reads which dumps a project has in the backup location. IO: that location, and the Secret with its key.
+//! Reads what a project has in the backup location. IO: that location, and the Secret with its key.
+
+pub(crate) mod data;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::dump::listing::MOST;
+use bko_apps_addons_core::dump::listing::{Listing, Log, MOST, MOST_OF_LOGS};
 use bko_apps_addons_core::dump::{self, About, DUMP};
+use bko_apps_addons_core::location::FOLDER_BUCKET;
 use bko_apps_addons_core::names::{self, BACKUP_NAMESPACE};
 use bko_apps_core::api::DatabaseBackup;
-use bko_backup::{Addressing, Backup, Credentials, Identity, Place, Record, S3Settings, State};
+use bko_backup::{Addressing, Backup, Credentials, Identity, MARKER, Place, Record, S3Settings, State};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -24,15 +27,18 @@ const UNFINISHED: (&str, &str) = ("Unfinished", "its upload is under way, or was
 const UNRECORDED: (&str, &str) = ("Unrecorded", "it has no record, so it cannot be restored");
 const NEWER: (&str, &str) = ("Newer", "a later release wrote it");
 
-/// The dumps of each database that the project has or had, the newest first.
-pub(crate) async fn dumps(
-    context: &Context,
-    namespace: &str,
-    seed: &[u8],
-) -> Result<BTreeMap<String, Vec<DatabaseBackup>>> {
-    let project = open(context).await?.below(&dump::folder(namespace, seed, ""))?;
+/// The dumps and the log of each database that the project has or had, and the backups of its other data.
+pub(crate) async fn dumps(context: &Context, namespace: &str, seed: &[u8]) -> Result<Listing> {
+    let root = open(context).await?;
+    let project = root.below(&dump::folder(namespace, seed, ""))?;
     let secret = dump::secret(&context.settings.key, namespace, seed);
-    let listed = tokio::time::timeout(LIST_TIMEOUT, list(&project, &secret)).await;
+    let all = async {
+        let databases = list(&project, &secret).await?;
+        let logs = logs(&root.below(&dump::log::folder(namespace, seed, ""))?, &secret).await?;
+        let data = data::list(context, namespace, seed).await?;
+        Ok(Listing { databases, logs, data, ..Listing::default() })
+    };
+    let listed = tokio::time::timeout(LIST_TIMEOUT, all).await;
     listed.ok().with_context(|| format!("cannot list {project} within {} s", LIST_TIMEOUT.as_secs()))?
 }
 
@@ -46,14 +52,24 @@ async fn open(context: &Context) -> Result<Place> {
         let text = data.get(key).map(|bytes| String::from_utf8_lossy(&bytes.0).into_owned());
         text.with_context(|| format!("{name} has no key \"{key}\""))
     };
+    let (id, token) = (read("AWS_ACCESS_KEY_ID")?, read("AWS_SESSION_TOKEN").unwrap_or_default());
     let settings = S3Settings {
         endpoint: Some(config.endpoint.clone()),
         region: Some(config.region.clone()),
         ca_bundle: config.ca_bundle.clone().into_bytes(),
-        addressing: Addressing::Auto,
-        credentials: Credentials::new(read("AWS_ACCESS_KEY_ID")?, read("AWS_SECRET_ACCESS_KEY")?),
+        addressing: Addressing::named(&config.addressing),
+        credentials: Credentials::new_with_token(id, read("AWS_SECRET_ACCESS_KEY")?, token),
     };
-    Place::s3(&config.url, settings)
+    if config.claim.is_empty() {
+        return Place::s3(&config.url, settings);
+    }
+    let (folder, url) = (Place::s3(&format!("s3://{FOLDER_BUCKET}"), settings)?, &config.url);
+    let is_mounted = folder.has(MARKER).await.inspect_err(|error| tracing::warn!("cannot read {url}: {error:#}"));
+    ensure!(
+        is_mounted.unwrap_or(false),
+        "the folder {url} is not mounted, or the pod that reads it does not run; hint: `bko-install cluster check` says which"
+    );
+    Ok(folder)
 }
 
 async fn list(project: &Place, secret: &str) -> Result<BTreeMap<String, Vec<DatabaseBackup>>> {
@@ -69,6 +85,17 @@ async fn list(project: &Place, secret: &str) -> Result<BTreeMap<String, Vec<Data
         if !dumps.is_empty() {
             all.insert(database, dumps);
         }
+    }
+    Ok(all)
+}
+
+async fn logs(project: &Place, secret: &str) -> Result<BTreeMap<String, Log>> {
+    let (mut databases, mut all) = (project.places().await?, BTreeMap::new());
+    databases.retain(|name| names::check(name).is_ok());
+    databases.truncate(MOST_OF_LOGS.0);
+    for database in databases {
+        let stored = bko_apps_dumps::log::survey(&project.below(&database)?).await?;
+        all.insert(database, Log::of(&stored.opened_by(secret)));
     }
     Ok(all)
 }

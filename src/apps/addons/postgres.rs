@@ -23,7 +23,7 @@ impl Addon for Postgres {
         let certificate = certificate(&Key::of(&self.metadata))?;
         let (config, now) = (&context.settings.config, context.server.clock.now());
         let decide = |jobs: &Jobs| postgres::plan(self, project, &certificate, jobs, config, now);
-        Ok(backups::plan(context, &self.metadata, decide).await?)
+        Ok(backups::plan(context, self, decide).await?)
     }
 }
 

@@ -12,7 +12,7 @@ use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::{Cluster, Test, eventually, test};
 use serde_json::{Value, json};
 
-use crate::fixture::Platform;
+use crate::fixture::{Platform, path};
 use crate::project::{Project, container_status, text, token};
 
 const NAMESPACE: &str = "bko-backup";
@@ -38,7 +38,14 @@ async fn a_database_is_backed_up_restored_and_held_for_its_final_backup(cluster:
     config.addons.scratch.insert("17".into(), SCRATCH_IMAGE.into());
     Platform::write_config(&config)?;
     platform.restart(&Platform::account()).await?;
-    let outcome = Box::pin(story.with_a_place()).await;
+    let outcome = Box::pin(async {
+        story.with_a_place().await?;
+        config.backup.log = true;
+        Platform::write_config(&config)?;
+        platform.restart(&Platform::account()).await?;
+        story.a_log_gets_its_pod_and_its_base().await
+    })
+    .await;
     Platform::write_config(&platform.config)?;
     platform.restart(&Platform::account()).await?;
     outcome
@@ -254,5 +261,30 @@ impl Story {
         self.project.has_no("Postgres").await?;
         self.metric("last_success_timestamp_seconds", 0.0).await?;
         self.project.get("Secret", "bko-backups").await.map(drop)
+    }
+
+    async fn a_log_gets_its_pod_and_its_base(&self) -> Result<()> {
+        let spec = json!({"provider": "builtin", "deletionPolicy": "Delete"});
+        self.project.put("Postgres", "logged", json!({"spec": spec})).await?;
+        let (job, order) = self.job().await?;
+        ensure!(order.log.is_some_and(|log| log.folder.ends_with("/logged/")), "{job}");
+        let streamer = self.jobs.list("Deployment", OURS).await?.pop().context("it has no Deployment")?;
+        ensure!(streamer["metadata"]["ownerReferences"][0]["kind"] == "Role", "{streamer}");
+        self.jobs.get("Secret", text(&streamer["metadata"]["name"])).await?;
+        self.end(&job, 1, "the bucket is full").await?;
+        ensure!(self.says("logged", "Log", "BaseFailed").await?.contains("upload-base: the bucket is full"));
+        let series = "bko_apps_database_log_failed{namespace=\"app-dumped\",name=\"logged\"}";
+        let is_shown = async || (self.project.platform.metric(series).await? == 1.0).then_some(()).context("it is not");
+        eventually("its failure is a metric", is_shown).await?;
+
+        // Only the watch of the Deployment tells the controller of this.
+        let path = format!("{}/{}/scale", path("Deployment", NAMESPACE), text(&streamer["metadata"]["name"]));
+        let metadata = json!({"name": streamer["metadata"]["name"], "namespace": NAMESPACE});
+        let scale = json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": metadata, "spec": {}});
+        self.jobs.platform.send("PUT", &path, &scale).await?;
+        self.says("logged", "Log", "Interrupted").await?;
+        self.project.delete("Postgres", "logged").await?;
+        self.project.has_no("Postgres").await?;
+        self.jobs.has_no("Deployment").await
     }
 }

@@ -4,16 +4,22 @@ mod backups;
 mod builtin;
 mod cnpg;
 mod credentials;
+mod extensions;
 mod external;
+mod replication;
 mod spec;
+#[cfg(test)]
+mod tests;
 
 use bko_apps_core::api::{Postgres, PostgresStatus};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use jiff::Timestamp;
 
+pub(crate) use self::backups::schedule;
 pub use self::backups::{
-    DATABASE, Jobs, check as check_backups, due as backup_due, has_failed, trouble as backup_trouble,
+    DATABASE, Jobs, LOG, LOG_OF, ROLE, Streamers, check as check_backups, due as backup_due, has_failed,
+    has_log_failed, log_trouble, trouble as backup_trouble,
 };
 pub use self::builtin::Certificate;
 use self::credentials::Credentials;
@@ -71,9 +77,10 @@ fn serve(
     status.addon.endpoint = Some(credentials.endpoint());
     status.addon.credentials_secret = Some(names::postgres_secret(pass.name));
     let Some(wanted) = wanted else { return Ok(external::state()) };
+    let extensions = &database.spec.extensions;
     match provider {
-        Provider::Cnpg => cnpg::keep(pass, &wanted, &version, status.addon.servers.len()),
-        _ => builtin::keep(pass, &wanted, &version, &credentials, new),
+        Provider::Cnpg => cnpg::keep(pass, &wanted, (&version, extensions), status.addon.servers.len()),
+        _ => builtin::keep(pass, &wanted, (&version, extensions), &credentials, new),
     }
 }
 
@@ -86,6 +93,7 @@ fn leave(mut pass: Pass<'_>, database: &Postgres) -> Plan {
     server::remove(&mut pass, &names::postgres_service(name), deletes_data);
     cnpg::remove(&mut pass, deletes_data);
     pass.delete("Secret", &names::url_secret(name));
+    pass.delete("Secret", &replication::secret(name));
     let has_data = spec::kept(&pass).is_some();
     if deletes_data || !has_data {
         pass.delete("Secret", &builtin::tls_secret(name));

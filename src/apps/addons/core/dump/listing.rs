@@ -10,6 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use serde::{Deserialize, Serialize};
 
+use super::log::{Span, Stored};
 use super::{PROVED, UNPROVED};
 
 /// The project's Secret that holds the [`Listing`].
@@ -20,6 +21,8 @@ pub const KEY: &str = "list.json";
 pub const REQUEST: &str = "shpyrd.io/list-backups";
 /// How many dumps a listing has at most, so that it fits into a Secret. The databases share them evenly.
 pub const MOST: usize = 2500;
+/// How many logs it has at most, and how many spans of each.
+pub const MOST_OF_LOGS: (usize, usize) = (100, 20);
 
 /// The dumps of a project's databases, deleted ones included.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
@@ -33,6 +36,40 @@ pub struct Listing {
     pub listed_at: Option<Timestamp>,
     /// The dumps of each database, the newest first.
     pub databases: BTreeMap<String, Vec<DatabaseBackup>>,
+    /// The log of each database that has one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub logs: BTreeMap<String, Log>,
+    /// The backups of each volume, bucket and key-value store by `KIND/NAME`, such as `Volume/data`, the newest first.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub data: BTreeMap<String, Vec<DatabaseBackup>>,
+}
+
+/// What the location holds of the log of one database.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Log {
+    /// The times that it can return to, the oldest first.
+    pub spans: Vec<Span>,
+    /// Whether no base leads to its newest log.
+    pub wants_base: bool,
+    /// The major version of its newest base, proved or not.
+    pub version: Option<u32>,
+}
+
+impl Log {
+    /// With the newest of its spans.
+    pub fn of(stored: &Stored) -> Self {
+        let mut spans = stored.spans();
+        let spans = spans.split_off(spans.len().saturating_sub(MOST_OF_LOGS.1));
+        let version = stored.bases.iter().max_by_key(|base| base.at).map(|base| base.version);
+        Self { spans, wants_base: stored.wants_base(), version }
+    }
+
+    /// The major version that replays it up to a time, or to its end. A later database of its name may have another.
+    pub fn version_at(&self, time: Option<Timestamp>) -> Option<u32> {
+        let span = time.and_then(|time| self.spans.iter().rfind(|span| span.from <= time));
+        span.map(|span| span.version).or(self.version)
+    }
 }
 
 impl Listing {
@@ -44,7 +81,16 @@ impl Listing {
     /// The backups of a database, the newest first. `runs` is its `status.backups`, which adds those that run or have
     /// failed, and those that have ended after the location was read.
     pub fn backups(&self, database: &str, runs: Vec<DatabaseBackup>) -> Vec<DatabaseBackup> {
-        let stored = self.databases.get(database).into_iter().flatten();
+        self.merge(self.databases.get(database), runs)
+    }
+
+    /// The same for a volume, a bucket or a key-value store. `kind` is that of its object.
+    pub fn of_data(&self, kind: &str, name: &str, runs: Vec<DatabaseBackup>) -> Vec<DatabaseBackup> {
+        self.merge(self.data.get(&format!("{kind}/{name}")), runs)
+    }
+
+    fn merge(&self, stored: Option<&Vec<DatabaseBackup>>, runs: Vec<DatabaseBackup>) -> Vec<DatabaseBackup> {
+        let stored = stored.into_iter().flatten();
         let mut all: BTreeMap<_, _> = stored.map(|dump| (dump.name.clone(), dump.clone())).collect();
         let has_dump = |backup: &DatabaseBackup| [PROVED, UNPROVED].contains(&backup.phase.as_str());
         for run in runs {

@@ -2,10 +2,13 @@
 //!
 //! A backup is in the status before it has a Job, and its Job goes after the status has its outcome.
 
+mod bases;
 mod jobs;
+mod log;
 mod pod;
 mod recovery;
-mod schedule;
+pub(crate) mod schedule;
+mod streamer;
 
 use bko_apps_core::api::{Backups, DatabaseBackup, Postgres, PostgresStatus, annotation};
 use bko_base::condition;
@@ -14,22 +17,22 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use self::jobs::Outcome;
 pub use self::jobs::{DATABASE, Jobs};
-use self::schedule::{FAILED, RUNNING, Schedule};
+pub use self::log::{LOG, has_failed as has_log_failed, trouble as log_trouble};
+use self::schedule::{FAILED, OVERDUE, RUNNING, schedule};
+pub use self::streamer::{LOG_OF, ROLE, Streamers};
 use crate::dump::job::{LISTED, Order, Report};
 use crate::dump::{self, PROVED, UNPROVED};
 use crate::pass::{Pass, Phase, State, Write};
 
 /// The condition that says whether a database is backed up.
 const BACKUPS: &str = "Backups";
-/// How late a good backup may be, as for the alert `DatabaseBackupIsOld`.
-const OVERDUE: SignedDuration = SignedDuration::from_hours(12);
 /// The reason of the condition of a database that no schedule backs up, since it goes with its pull request.
 const OF_PREVIEW: &str = "Preview";
 const NO_PLACE: &str = "the installation has no place for backups; hint: an administrator sets the value backup.url";
 
 /// What is wrong with a schedule, a retention or the disk space.
 pub fn check(backups: &Backups) -> Result<(), String> {
-    Schedule::of(backups, "")?;
+    schedule::Schedule::of(backups, "")?;
     schedule::disk_gibibytes(backups)?;
     schedule::retention_hours(backups).map(drop)
 }
@@ -79,11 +82,12 @@ fn final_request(pass: &Pass<'_>, database: &Postgres, status: &PostgresStatus) 
     (is_wanted && has_data && !is_done && !pass.project.is_leaving && pass.bound().is_none()).then_some(request)
 }
 
-/// Whether a deleted database that no app uses may go. If so, its Jobs go first.
+/// Whether a deleted database that no app uses may go. If so, its Jobs and the pod of its log go first.
 pub(super) fn let_go(pass: &mut Pass<'_>, database: &Postgres, jobs: &Jobs) -> bool {
     let may_go = database.status.as_ref().and_then(|status| final_request(pass, database, status)).is_none();
     if may_go {
-        pass.plan.writes.extend(jobs.clear(pass.metadata, None));
+        pass.plan.writes.extend(jobs.clear(pass.metadata, &[]));
+        pass.plan.writes.extend(jobs.streamers.clear(None));
     }
     may_go
 }
@@ -113,19 +117,14 @@ pub(super) fn keep(
         begin(status, request, pass.now);
         pass.again(std::time::Duration::from_secs(1));
     }
+    after.extend(log::keep(pass, database, status, jobs, is_up && can_begin));
     let running = status.backups.first().filter(|backup| backup.phase == RUNNING);
-    let in_use = running.map(|backup| jobs.latest(pass.metadata, &jobs::name(pass.metadata, &backup.name)));
-    after.extend(jobs.clear(pass.metadata, in_use.as_deref()));
+    let dump = running.map(|backup| jobs::name(pass.metadata, &backup.name));
+    let base = status.log.as_ref().and_then(bases::running).map(|base| bases::job(pass.metadata, &base.name));
+    let in_use = Vec::from_iter(dump.into_iter().chain(base).map(|first| jobs.latest(pass.metadata, &first)));
+    after.extend(jobs.clear(pass.metadata, &in_use));
     after.extend(tell(pass, database, status));
     (if last.is_some() { waiting(pass, status, &server) } else { server }, after)
-}
-
-/// `None` for an external database, unless its spec asks for backups: its provider usually makes them.
-fn schedule(database: &Postgres, status: &PostgresStatus) -> Option<Result<Schedule, String>> {
-    let is_own = status.provider.as_deref() != Some("external");
-    let backups = database.spec.backups.clone().or_else(|| is_own.then(Default::default))?;
-    let (namespace, name) = (database.metadata.namespace.as_ref()?, database.metadata.name.as_ref()?);
-    Some(Schedule::of(&backups, &format!("{namespace}/{name}")))
 }
 
 /// Whether a backup is to begin now, and on which request.
@@ -222,7 +221,8 @@ fn unproved(report: &Report, name: &str) -> String {
 fn tell(pass: &Pass<'_>, database: &Postgres, status: &mut PostgresStatus) -> Option<Write> {
     let retention = schedule::retention_hours(&database.spec.backups.clone().unwrap_or_default());
     let disk = database.spec.backups.as_ref().map_or(Ok(None), schedule::disk_gibibytes);
-    let limit = "it can return to a backup, and not to a point in time between two";
+    let limit =
+        if status.log.is_some() { "" } else { "; it can return to a backup, and not to a point in time between two" };
     let (reason, message) = match (schedule(database, status), retention, last_failure(status)) {
         _ if pass.config.backup.url.is_empty() => ("NoPlace", format!("it is not backed up: {NO_PLACE}")),
         _ if pass.project.is_preview => (OF_PREVIEW, "the database of a preview is backed up only on request".into()),
@@ -238,7 +238,7 @@ fn tell(pass: &Pass<'_>, database: &Postgres, status: &mut PostgresStatus) -> Op
         (None, ..) => {
             ("NotScheduled", "an external database is backed up on request, or once spec.backups is set".into())
         }
-        (Some(Ok(schedule)), ..) => ("Scheduled", format!("it is dumped at {:?} in UTC; {limit}", schedule.cron)),
+        (Some(Ok(schedule)), ..) => ("Scheduled", format!("it is dumped at {:?} in UTC{limit}", schedule.cron)),
     };
     let message = bko_base::printable::line(&message, 1000);
     let conditions = &mut status.addon.conditions;

@@ -14,9 +14,10 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
-use super::pod::{Steps, Task, UNPROVED_BACKUP};
+use super::pod::{self, Reach, Steps, Task};
 use super::schedule;
-use crate::dump::job::{CA, KEY, Order, Report, URL};
+use super::streamer::Streamers;
+use crate::dump::job::{CA, KEY, LOG_URL, LogOrder, Order, Report, URL};
 use crate::dump::{self, SEED, SEED_SECRET};
 use crate::names::{self, BACKUP_NAMESPACE, DUMP_OF};
 use crate::pass::{Pass, Write, hash};
@@ -50,6 +51,8 @@ pub struct Jobs {
     pub refusal: Option<String>,
     /// The installation's key.
     pub key: Vec<u8>,
+    /// What stores this database's log.
+    pub streamers: Streamers,
 }
 
 /// How far a task is.
@@ -69,9 +72,9 @@ impl Jobs {
         self.all.iter().filter(|job| label(&job.metadata, DATABASE) == database.uid.as_deref())
     }
 
-    /// Deletes the Jobs of a database but one. Their pods and Secrets go with them.
-    pub(super) fn clear(&self, database: &ObjectMeta, but: Option<&str>) -> Vec<Write> {
-        let gone = self.of(database).filter(|job| job.metadata.name.as_deref() != but);
+    /// Deletes the Jobs of a database but these. Their pods and Secrets go with them.
+    pub(super) fn clear(&self, database: &ObjectMeta, but: &[String]) -> Vec<Write> {
+        let gone = self.of(database).filter(|job| job.metadata.name.as_ref().is_none_or(|name| !but.contains(name)));
         gone.map(|job| Write::Delete(json!(Job { metadata: job.metadata.clone(), ..Job::default() }))).collect()
     }
 
@@ -94,10 +97,10 @@ impl Jobs {
         let outcome = self.run(pass, &task, is_up);
         let pods = self.named(pass.metadata, &task.name).map(|first| job::pods(first, &self.pods));
         match outcome {
-            Outcome::Failed(why) if pods.is_some_and(|pods| is_at_proof(&pods)) => {
+            Outcome::Failed(why) if pods.is_some_and(|pods| is_at_proof(&pods, task.steps)) => {
                 task.order.lost_proof = Some(why.error);
                 // It has the first one's turn.
-                create(pass, &Task { name: second, steps: UNPROVED_BACKUP, ..task })
+                create(pass, &Task { name: second, steps: pod::without_proof(task.steps), ..task })
             }
             outcome => outcome,
         }
@@ -113,7 +116,7 @@ impl Jobs {
         if matches!(outcome, Outcome::Running(_)) {
             pass.again(POLL);
             if !self.with_secret.contains(&task.name) {
-                self.give_secret(pass, job, &task.access);
+                self.give_secret(pass, job, task);
             }
         }
         outcome
@@ -132,15 +135,18 @@ impl Jobs {
     }
 
     /// The Job owns it, so the copy of the credentials lives no longer.
-    fn give_secret(&self, pass: &mut Pass<'_>, job: &Job, access: &external::Access) {
+    fn give_secret(&self, pass: &mut Pass<'_>, job: &Job, task: &Task<'_>) {
+        let access = &task.access;
         let url = pass.project.secret(&names::postgres_secret(pass.name)).and_then(|secret| text(secret, "uri"));
         let Some((url, seed)) = access.url.as_deref().or(url).zip(seed(pass)) else { return };
         let ObjectMeta { name, uid, labels, .. } = &job.metadata;
         let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": uid});
+        let mut files = json!({URL: url, CA: access.ca, KEY: dump::secret(&self.key, pass.namespace, seed)});
+        task.log_url.iter().for_each(|url| files[LOG_URL] = json!(url));
         pass.write(Write::Create(json!({
             "apiVersion": "v1", "kind": "Secret",
             "metadata": {"name": name, "namespace": BACKUP_NAMESPACE, "labels": labels, "ownerReferences": [owner]},
-            "stringData": {URL: url, CA: access.ca, KEY: dump::secret(&self.key, pass.namespace, seed)},
+            "stringData": files,
         })));
     }
 }
@@ -156,15 +162,15 @@ fn without_proof(first: &str) -> String {
     format!("{first}-unproved")
 }
 
-/// Whether the dump was taken, and its proof has not come to an end of its own.
-fn is_at_proof(pods: &[&Pod]) -> bool {
+/// Whether the step before the proof has succeeded, and the proof has not come to an end of its own.
+fn is_at_proof(pods: &[&Pod], all: Steps) -> bool {
     let steps = || pods.iter().filter_map(|pod| pod.status.as_ref()?.init_container_statuses.as_ref()).flatten();
     let code = |step: &ContainerStatus| Some(step.state.as_ref()?.terminated.as_ref()?.exit_code);
     let has_succeeded = |name: &str| steps().any(|step| step.name == name && code(step) == Some(0));
-    has_succeeded("take") && !has_succeeded("prove")
+    all.windows(2).any(|pair| pair[1].1 == Reach::Scratch && has_succeeded(pair[0].0) && !has_succeeded(pair[1].0))
 }
 
-fn seed<'a>(pass: &Pass<'a>) -> Option<&'a [u8]> {
+pub(super) fn seed<'a>(pass: &Pass<'a>) -> Option<&'a [u8]> {
     Some(&pass.project.secret(SEED_SECRET)?.data.as_ref()?.get(SEED)?.0)
 }
 
@@ -205,7 +211,7 @@ pub(super) fn task<'a>(
     let major = if is_external { database.spec.version.as_ref().or_else(newest) } else { status.version.as_ref() };
     let image = major.and_then(|major| images.get(major));
     let image = image.ok_or("the installation has no image of this version of PostgreSQL")?;
-    let scratch_image = major.and_then(|major| pass.config.addons.scratch.get(major)).filter(|it| !it.is_empty());
+    let scratch_image = major.and_then(|major| scratch_image(pass, major));
     let storage = database.spec.storage.as_deref().and_then(Quantity::parse).map_or(0, Quantity::units);
     // As with a schedule, a mistake in this field must not stop all backups.
     let asked = database.spec.backups.as_ref().and_then(|backups| schedule::disk_gibibytes(backups).ok().flatten());
@@ -214,11 +220,18 @@ pub(super) fn task<'a>(
         disk_bytes: u64::try_from(room << 30).ok(),
         place: pass.config.backup.clone(),
         folder: dump::folder(pass.namespace, seed, source),
+        log: order.log.map(|log| LogOrder { folder: dump::log::folder(pass.namespace, seed, source), ..log }),
         reader: (status.provider.as_deref() == Some("builtin")).then(|| READER.into()),
         ..order
     };
     let access = external::access(pass, &database.spec)?;
-    Ok(Task { name, steps, order, image, scratch_image: scratch_image.unwrap_or(image), room, access })
+    Ok(Task { name, steps, order, image, scratch_image: scratch_image.unwrap_or(image), room, access, log_url: None })
+}
+
+/// The image of the scratch servers of a major version.
+pub(super) fn scratch_image<'a>(pass: &Pass<'a>, major: &str) -> Option<&'a String> {
+    let addons = &pass.config.addons;
+    [&addons.scratch, &addons.postgres].into_iter().filter_map(|images| images.get(major)).find(|it| !it.is_empty())
 }
 
 fn problem(why: &str) -> Problem {

@@ -1,9 +1,10 @@
-//! The Job of a backup or a restore. Each step is a container that gets only the keys that it needs.
+//! The pod of a backup, a restore or the log. Each step is a container that gets only the keys that it needs.
 
 use bko_apps_core::config::Config;
 use serde_json::{Value, json};
 
-use crate::dump::job::{CA, KEY, ORDER, Order, SCRATCH, SECRETS, URL, WORK};
+use crate::dump::job::{CA, KEY, LOG_URL, ORDER, Order, SCRATCH, SECRETS, URL, WORK};
+use crate::location;
 use crate::names::BACKUP_NAMESPACE;
 use crate::postgres::external::Access;
 
@@ -22,14 +23,34 @@ pub(super) enum Reach {
     Scratch,
     /// The place for backups.
     Place,
+    /// The server's log, and no key.
+    Log,
+    /// The place for backups, with the project's key to encrypt by.
+    Shipping,
 }
 
 pub(super) type Steps = &'static [(&'static str, Reach)];
 
 pub(super) const BACKUP: Steps = &[("take", Reach::Database), ("prove", Reach::Scratch), ("upload", Reach::Place)];
-/// For a database whose proof has taken the first pod down, and the dump with it.
-pub(super) const UNPROVED_BACKUP: Steps = &[("take", Reach::Database), ("upload", Reach::Place)];
 pub(super) const RESTORE: Steps = &[("fetch", Reach::Place), ("restore", Reach::Database)];
+pub(super) const BASE: Steps = &[
+    ("take-base", Reach::Database),
+    ("fetch-log", Reach::Place),
+    ("prove-base", Reach::Scratch),
+    ("upload-base", Reach::Place),
+];
+pub(super) const REPLAY: Steps = &[("fetch", Reach::Place), ("replay", Reach::Scratch), ("restore", Reach::Database)];
+/// These two run side by side.
+pub(super) const STREAM: Steps = &[("receive", Reach::Log), ("ship", Reach::Shipping)];
+
+/// For a database whose proof has taken the first pod down, and the dump or the base with it.
+pub(super) fn without_proof(steps: Steps) -> Steps {
+    if steps == BASE {
+        &[("take-base", Reach::Database), ("upload-base", Reach::Place)]
+    } else {
+        &[("take", Reach::Database), ("upload", Reach::Place)]
+    }
+}
 
 /// What a Job is made from.
 pub(super) struct Task<'a> {
@@ -44,37 +65,14 @@ pub(super) struct Task<'a> {
     pub(super) room: u128,
     /// It goes into the Job's Secret, and not into the Job.
     pub(super) access: Access,
+    /// Likewise, for steps that read the log or a base.
+    pub(super) log_url: Option<String>,
 }
 
 impl Task<'_> {
     pub(super) fn job(&self, labels: &Value, config: &Config) -> Value {
-        let install =
-            container("install", &config.image, json!({"args": ["app-agent", "install", format!("{WORK}/bin")]}));
-        let steps = self.steps.iter().map(|(step, reach)| self.step(step, *reach, config));
-        let mut first = Vec::from_iter([install].into_iter().chain(steps));
-        let last = first.pop();
-        let room = json!({"sizeLimit": format!("{}Gi", self.room)});
-        let files = [URL, KEY, CA].map(|key| json!({"key": key, "path": key}));
-        let pull_secrets = config.backup.pull_secrets.iter().map(|name| json!({"name": name}));
-        let pod = json!({
-            "restartPolicy": "Never",
-            "automountServiceAccountToken": false,
-            "enableServiceLinks": false,
-            "imagePullSecrets": Vec::from_iter(pull_secrets),
-            "terminationGracePeriodSeconds": 1,
-            "securityContext": {
-                "runAsNonRoot": true, "runAsUser": USER, "runAsGroup": USER, "fsGroup": USER,
-                "seccompProfile": {"type": "RuntimeDefault"},
-            },
-            "initContainers": first,
-            "containers": [last],
-            "volumes": [
-                {"name": "work", "emptyDir": room},
-                {"name": "scratch", "emptyDir": room},
-                {"name": "database", "secret": {"secretName": self.name, "items": files}},
-                {"name": "key", "secret": {"secretName": self.name, "items": [{"key": KEY, "path": KEY}]}},
-            ],
-        });
+        let mut pod = self.pod(1, config);
+        pod["restartPolicy"] = json!("Never");
         json!({
             "apiVersion": "batch/v1", "kind": "Job",
             "metadata": {"name": self.name, "namespace": BACKUP_NAMESPACE, "labels": labels},
@@ -86,28 +84,67 @@ impl Task<'_> {
         })
     }
 
+    /// So many steps at the end run `together`, and the others one by one before them.
+    pub(super) fn pod(&self, together: usize, config: &Config) -> Value {
+        let install =
+            container("install", &config.image, json!({"args": ["app-agent", "install", format!("{WORK}/bin")]}));
+        let steps = self.steps.iter().map(|(step, reach)| self.step(step, *reach, config));
+        let all = Vec::from_iter([install].into_iter().chain(steps));
+        let (first, last) = all.split_at(all.len() - together);
+        let room = json!({"sizeLimit": format!("{}Gi", self.room)});
+        let files = |name: &str, keys: &[&str]| {
+            let items = Vec::from_iter(keys.iter().map(|key| json!({"key": key, "path": key})));
+            json!({"name": name, "secret": {"secretName": self.name, "items": items}})
+        };
+        let mut volumes = vec![
+            json!({"name": "work", "emptyDir": room}),
+            json!({"name": "scratch", "emptyDir": room}),
+            files("database", if self.log_url.is_some() { &[URL, KEY, CA, LOG_URL] } else { &[URL, KEY, CA] }),
+            files("key", &[KEY]),
+            files("log", &[LOG_URL]),
+        ];
+        let mounts = || all.iter().filter_map(|step| step["volumeMounts"].as_array()).flatten();
+        volumes.retain(|volume| mounts().any(|mount| mount["name"] == volume["name"]));
+        let pull_secrets = config.backup.pull_secrets.iter().map(|name| json!({"name": name}));
+        let mut pod = json!({
+            "automountServiceAccountToken": false,
+            "enableServiceLinks": false,
+            "imagePullSecrets": Vec::from_iter(pull_secrets),
+            "terminationGracePeriodSeconds": 1,
+            "securityContext": {
+                "runAsNonRoot": true, "runAsUser": USER, "runAsGroup": USER, "fsGroup": USER,
+                "seccompProfile": {"type": "RuntimeDefault"},
+            },
+            "initContainers": first,
+            "containers": last,
+            "volumes": volumes,
+        });
+        let storing = self.steps.iter().filter(|(_, reach)| matches!(reach, Reach::Place | Reach::Shipping));
+        location::grant(&mut pod, &Vec::from_iter(storing.map(|(step, _)| *step)), &config.backup);
+        pod
+    }
+
     fn step(&self, step: &str, reach: Reach, config: &Config) -> Value {
         // The kubelet would replace `$(NAME)` and halve `$$`.
-        let plain = |name: &str, value: &str| json!({"name": name, "value": value.replace('$', "$$")});
-        let mut env = vec![plain(ORDER, &json!(self.order).to_string())];
-        let args = ["app-agent", "dump", step];
-        if reach == Reach::Place {
-            let key =
-                |key| json!({"name": key, "valueFrom": {"secretKeyRef": {"name": config.backup.secret, "key": key}}});
-            env.extend(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(key));
-            env.extend(config.backup.proxy.iter().map(|(name, value)| plain(name, value)));
-            // The proof leaves its verdict in the scratch folder.
-            let mounts = json!([{"name": "work", "mountPath": WORK}, {"name": "scratch", "mountPath": SCRATCH, "readOnly": true}]);
-            return container(step, &config.image, json!({"args": args, "env": env, "volumeMounts": mounts}));
+        let env = json!([{"name": ORDER, "value": json!(self.order).to_string().replace('$', "$$")}]);
+        let (image, files) = match reach {
+            Reach::Database => (Some(self.image), Some("database")),
+            Reach::Scratch => (Some(self.scratch_image), Some("key")),
+            Reach::Log => (Some(self.image), Some("log")),
+            Reach::Shipping => (None, Some("key")),
+            Reach::Place => (None, None),
+        };
+        let mut mounts = vec![
+            json!({"name": "work", "mountPath": WORK, "readOnly": reach == Reach::Scratch}),
+            // The proof leaves its verdict there.
+            json!({"name": "scratch", "mountPath": SCRATCH, "readOnly": image.is_none()}),
+        ];
+        mounts.extend(files.map(|name| json!({"name": name, "mountPath": SECRETS, "readOnly": true})));
+        let mut own = json!({"args": ["app-agent", "dump", step], "env": env, "volumeMounts": mounts});
+        if image.is_some() {
+            own["command"] = json!([format!("{WORK}/bin/bko-install")]);
         }
-        let mounts = json!([
-            {"name": "work", "mountPath": WORK, "readOnly": reach == Reach::Scratch},
-            {"name": "scratch", "mountPath": SCRATCH},
-            {"name": if reach == Reach::Scratch { "key" } else { "database" }, "mountPath": SECRETS, "readOnly": true},
-        ]);
-        let command = [format!("{WORK}/bin/bko-install")];
-        let image = if reach == Reach::Scratch { self.scratch_image } else { self.image };
-        container(step, image, json!({"command": command, "args": args, "env": env, "volumeMounts": mounts}))
+        container(step, image.unwrap_or(&config.image), own)
     }
 }
 

@@ -5,9 +5,11 @@ use bko_base::condition;
 use jiff::SignedDuration;
 
 use super::jobs::{self, Jobs, Outcome};
-use super::{NO_PLACE, pod};
+use super::pod::{self, Task};
+use super::NO_PLACE;
 use crate::dump;
-use crate::dump::job::Order;
+use crate::dump::job::{LogOrder, NO_BACKUP, Order};
+use crate::dump::listing::{self, Listing};
 use crate::names;
 use crate::pass::{Pass, Phase, State, Write};
 
@@ -16,6 +18,8 @@ const RESTORED: &str = "Restored";
 /// How long a failure is shown at least, from the start of its Job, before the next try.
 const PAUSE: SignedDuration = SignedDuration::from_mins(5);
 const WITHOUT: &str = "once spec.recovery is removed, the database is used as it is, which may be empty";
+/// The reasons of a failure. The second is for a location that answers, and has nothing of that name.
+const FAILURES: [&str; 2] = ["RestoreFailed", "NoBackup"];
 
 /// The recovery that a database still waits for.
 pub(super) fn pending<'a>(database: &'a Postgres, status: &PostgresStatus) -> Option<&'a Recovery> {
@@ -34,6 +38,43 @@ fn order(recovery: &Recovery, database: &str) -> Result<Order, String> {
     let not_after = recovery.target_time.as_ref().map(time).transpose()?;
     let (keeps_data, skips_errors) = (recovery.from == database, recovery.skip_errors == Some(true));
     Ok(Order { name: recovery.backup.clone(), not_after, keeps_data, skips_errors, ..Order::default() })
+}
+
+/// A time, and the newest state under a database's own name, may come from the log.
+fn task<'a>(
+    pass: &Pass<'a>,
+    database: (&Postgres, &PostgresStatus),
+    from: &str,
+    mut order: Order,
+) -> Result<Task<'a>, String> {
+    let name = jobs::name(pass.metadata, "restore");
+    let listing = pass.project.secret(listing::SECRET).and_then(Listing::of).unwrap_or_default();
+    let (log, time) = (listing.logs.get(from), order.not_after);
+    if order.name.is_some() || (time.is_none() && !order.keeps_data) || (log.is_none() && !pass.config.backup.log) {
+        return jobs::task(pass, database, (name, pod::RESTORE), from, order);
+    }
+    order.log = Some(LogOrder::default());
+    let mut task = jobs::task(pass, database, (name, pod::REPLAY), from, order)?;
+    if let Some(major) = log.and_then(|log| log.version_at(time)) {
+        let missing = || format!("the log of {from:?} is of PostgreSQL {major}, and the installation has no image of that");
+        task.scratch_image = jobs::scratch_image(pass, &major.to_string()).ok_or_else(missing)?;
+    }
+    Ok(task)
+}
+
+/// The state of a database whose restore has failed.
+fn failure(database: &str, why: &str) -> State {
+    let pg = "bko-install app pg";
+    let hint = if why.contains(NO_BACKUP) {
+        let ways = format!("`{pg} accept-empty {database}` uses the database as it is, and `{pg} delete {database}` gives up");
+        return State::failed(FAILURES[1], format!("{why}; it is tried again; {ways}"));
+    } else if why.contains("extension \"") {
+        format!("; hint: `{pg} update {database} --extension NAME` makes an extension")
+    } else {
+        String::new()
+    };
+    let give_up = format!("to give up, run `{pg} delete {database}`");
+    State::failed(FAILURES[0], format!("{why}{hint}; it is tried again, and {WITHOUT}; {give_up}"))
 }
 
 /// The state of a database that waits for its recovery, and what to write after its status.
@@ -59,25 +100,30 @@ pub(super) fn keep(
     } else if !jobs::keep_seed(pass) {
         return (restoring("its Job is being made"), Vec::new());
     }
-    let name = jobs::name(pass.metadata, "restore");
-    let task = jobs::task(pass, (database, status), (name, pod::RESTORE), &recovery.from, order);
+    let task = task(pass, (database, status), &recovery.from, order);
     match task.map_or_else(|why| jobs::failed(&why), |task| jobs.run(pass, &task, true)) {
         Outcome::Running(how) => (restoring(&how), Vec::new()),
         Outcome::Failed(problem) => {
-            let why = problem.line();
             let made = jobs.of(pass.metadata).find_map(|job| job.metadata.creation_timestamp.as_ref());
+            // A new server may have what was missing, such as an extension.
+            let mut servers = pass.project.pods.iter().filter_map(|pod| pod.metadata.creation_timestamp.as_ref());
+            if made.is_some_and(|made| servers.any(|server| server.0 > made.0)) {
+                return (restoring("it is tried again"), jobs.clear(pass.metadata, &[]));
+            }
             let is_due = made.is_some_and(|made| pass.now.duration_since(made.0) > PAUSE);
             // The Job has the only copy of the reason until the status shows it.
             let ready = condition::find(&status.addon.conditions, bko_apps_core::api::READY);
-            let is_shown = ready.is_some_and(|ready| ready.reason == "RestoreFailed");
-            let after = if is_due && is_shown { jobs.clear(pass.metadata, None) } else { Vec::new() };
-            let give_up = format!("to give up, run `bko-install app pg delete {}`", pass.name);
-            let message = format!("{why}; it is tried again, and {WITHOUT}; {give_up}");
-            (State::failed("RestoreFailed", message), after)
+            let is_shown = ready.is_some_and(|ready| FAILURES.contains(&ready.reason.as_str()));
+            let after = if is_due && is_shown { jobs.clear(pass.metadata, &[]) } else { Vec::new() };
+            (failure(pass.name, &problem.line()), after)
         }
         Outcome::Good(report) => {
             let (name, from) = (&report.name, &recovery.from);
-            let message = format!("it began from the backup {name} of {from:?}: {}", report.proof.contents());
+            let origin = match report.instant {
+                Some(instant) => format!("the log of {from:?} at {instant}"),
+                None => format!("the backup {name} of {from:?}"),
+            };
+            let message = format!("it began from {origin}: {}", report.proof.contents());
             let is_warning = report.warning.is_some();
             let message = match report.warning {
                 Some(nothing_restored) if name.is_empty() => nothing_restored,
@@ -89,7 +135,7 @@ pub(super) fn keep(
                 condition::new(RESTORED, true, RESTORED, &message, None, pass.now),
             );
             let event = Write::Event { is_warning, reason: RESTORED.into(), message };
-            (server, [vec![event], jobs.clear(pass.metadata, None)].concat())
+            (server, [vec![event], jobs.clear(pass.metadata, &[])].concat())
         }
     }
 }

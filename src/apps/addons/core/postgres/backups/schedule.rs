@@ -1,28 +1,30 @@
 //! When the next backup of a database is due, and how long backups are kept.
 
-use bko_apps_core::api::{Backups, DatabaseBackup};
+use bko_apps_core::api::{Backups, DatabaseBackup, Postgres, PostgresStatus};
 use bko_base::quantity::Quantity;
 use bko_workload::cron;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use sha2::{Digest as _, Sha256};
 
-pub(super) const RUNNING: &str = "Running";
-pub(super) const FAILED: &str = "Failed";
+pub(crate) const RUNNING: &str = "Running";
+pub(crate) const FAILED: &str = "Failed";
+/// How late a good backup may be, as for the alert `DatabaseBackupIsOld`.
+pub(crate) const OVERDUE: SignedDuration = SignedDuration::from_hours(12);
 
 const DEFAULT_SCHEDULE: &str = "0 2 * * *";
 const DEFAULT_RETENTION: &str = "14d";
 const LONGEST_RETENTION_HOURS: u32 = 3650 * 24;
 
-pub(super) struct Schedule {
-    pub(super) cron: String,
+pub(crate) struct Schedule {
+    pub(crate) cron: String,
     /// Spreads the databases that have the default over an hour.
     delay: SignedDuration,
 }
 
 impl Schedule {
     /// `database` is any text that tells it from others.
-    pub(super) fn of(backups: &Backups, database: &str) -> Result<Self, String> {
+    pub(crate) fn of(backups: &Backups, database: &str) -> Result<Self, String> {
         let Some(cron) = backups.schedule.clone() else {
             let delay = SignedDuration::from_mins(i64::from(Sha256::digest(database)[0]) * 60 / 256);
             return Ok(Self { cron: DEFAULT_SCHEDULE.into(), delay });
@@ -32,12 +34,20 @@ impl Schedule {
     }
 
     /// It may lie in the past: then a start was missed, and one backup makes up for all of them.
-    pub(super) fn due(&self, created: Timestamp, backups: &[DatabaseBackup]) -> Option<Timestamp> {
+    pub(crate) fn due(&self, created: Timestamp, backups: &[DatabaseBackup]) -> Option<Timestamp> {
         let last = backups.first().and_then(|last| last.started_at.as_ref()).map_or(created, |time| time.0);
         let start = cron::next(&self.cron, &TimeZone::UTC, last.checked_sub(self.delay).ok()?)?;
         let start = start.checked_add(self.delay).ok()?;
         Some(retry(backups, SignedDuration::from_mins(10)).map_or(start, |retry| retry.min(start)))
     }
+}
+
+/// `None` for an external database, unless its spec asks for backups: its provider usually makes them.
+pub(super) fn schedule(database: &Postgres, status: &PostgresStatus) -> Option<Result<Schedule, String>> {
+    let is_own = status.provider.as_deref() != Some("external");
+    let backups = database.spec.backups.clone().or_else(|| is_own.then(Default::default))?;
+    let (namespace, name) = (database.metadata.namespace.as_ref()?, database.metadata.name.as_ref()?);
+    Some(Schedule::of(&backups, &format!("{namespace}/{name}")))
 }
 
 /// When to try again, if the newest backup has failed. The pause doubles with each failure in a row, five times.
@@ -47,7 +57,7 @@ pub(super) fn retry(backups: &[DatabaseBackup], first: SignedDuration) -> Option
     backups.first()?.ended_at.as_ref()?.0.checked_add(pause).ok()
 }
 
-pub(super) fn retention_hours(backups: &Backups) -> Result<u32, String> {
+pub(crate) fn retention_hours(backups: &Backups) -> Result<u32, String> {
     let text = backups.retention.as_deref().unwrap_or(DEFAULT_RETENTION);
     let hours = [('h', 1), ('d', 24), ('w', 7 * 24)]
         .into_iter()

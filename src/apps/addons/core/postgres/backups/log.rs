@@ -1,0 +1,127 @@
+//! The backup of a database's write-ahead log, and the condition that tells of it.
+//!
+//! The pod is not ready for a while at each gap. Each time that it becomes ready the location is listed, and that
+//! listing says whether a base leads to the newest log.
+
+use bko_apps_core::api::{DatabaseBackup, DatabaseLog, Postgres, PostgresStatus};
+use bko_base::{condition, printable};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::jobs::Jobs;
+use super::schedule::{self, OVERDUE, RUNNING};
+use super::{bases, streamer};
+use crate::dump::PROVED;
+use crate::dump::listing::{self, Listing};
+use crate::pass::{Pass, WHILE_UNWATCHED, Write};
+use crate::postgres::replication;
+
+/// The condition that is true while a database can return to the last seconds.
+pub const LOG: &str = "Log";
+
+const STREAMING: &str = "Streaming";
+const STARTING: &str = "Starting";
+const INTERRUPTED: &str = "Interrupted";
+const GAP: &str = "Gap";
+const BASE_FAILED: &str = "BaseFailed";
+/// How long a pod may take to start or to come back.
+const PATIENCE: SignedDuration = SignedDuration::from_mins(5);
+/// How long a base that is needed may wait for its turn.
+const BASE_PATIENCE: SignedDuration = SignedDuration::from_hours(1);
+
+/// Whether its newest writes cannot be restored, or its last base is no good.
+pub fn has_failed(status: &PostgresStatus) -> bool {
+    condition::find(&status.addon.conditions, LOG)
+        .is_some_and(|log| [INTERRUPTED, GAP, BASE_FAILED].contains(&log.reason.as_str()))
+}
+
+/// What is wrong with the backup of a database's log, once that has had the time to pass by itself.
+pub fn trouble(database: &Postgres, now: Timestamp) -> Option<String> {
+    let status = database.status.as_ref()?;
+    let (log, told) = (status.log.as_ref()?, condition::find(&status.addon.conditions, LOG)?);
+    let lasted = now.duration_since(told.last_transition_time.0);
+    let is_wrong = match told.reason.as_str() {
+        STREAMING => {
+            let due = schedule::schedule(database, status)?.ok()?.due(log.last_good_base.as_ref()?.0, &[])?;
+            let late = now.duration_since(due);
+            return (late > OVERDUE).then(|| format!("a good base of its log is {} hours overdue", late.as_hours()));
+        }
+        BASE_FAILED => true,
+        INTERRUPTED => lasted > PATIENCE,
+        _ => lasted > BASE_PATIENCE && bases::running(log).is_none(),
+    };
+    is_wrong.then(|| told.message.clone())
+}
+
+/// Returns what to write after the status.
+pub(super) fn keep(
+    pass: &mut Pass<'_>,
+    database: &Postgres,
+    status: &mut PostgresStatus,
+    jobs: &Jobs,
+    is_up: bool,
+) -> Vec<Write> {
+    let (mut log, mut after) = (status.log.take().unwrap_or_default(), Vec::new());
+    let provider = status.provider.clone().filter(|_| replication::is_on(pass));
+    let (reason, message) = match provider.as_deref() {
+        None => {
+            pass.plan.writes.extend(jobs.streamers.clear(None));
+            status.addon.conditions.retain(|condition| condition.type_ != LOG);
+            return after;
+        }
+        Some("builtin") => {
+            let stream = streamer::keep(pass, (database, status), jobs, is_up);
+            let second = || Timestamp::from_second(pass.now.as_second()).ok().map(Time);
+            log.streaming_since = log.streaming_since.take().or_else(second).filter(|_| stream.is_ok());
+            let listing = pass.project.secret(listing::SECRET).and_then(Listing::of).unwrap_or_default();
+            let is_needed = bases::last_stored(&log).is_none() || has_gap(pass, &log, &listing);
+            after.extend(bases::keep(pass, (database, status), &mut log, jobs, (is_up, is_needed)));
+            let told = match stream {
+                Ok(()) => while_streaming(pass, &log, &listing),
+                Err(why) => while_stopped(pass, status, &log, &why),
+            };
+            status.log = Some(log);
+            told
+        }
+        Some(other) => ("NotSupported", format!("with the provider {other} it has only dumps")),
+    };
+    let (conditions, message) = (&mut status.addon.conditions, printable::line(&message, 1000));
+    if reason == GAP && condition::find(conditions, LOG).is_none_or(|old| old.reason != GAP) {
+        after.push(Write::Event { is_warning: true, reason: "LogGap".into(), message: message.clone() });
+    }
+    condition::set(conditions, condition::new(LOG, reason == STREAMING, reason, &message, None, pass.now));
+    after
+}
+
+/// A listing from before the newest base does not know of it.
+fn has_gap(pass: &Pass<'_>, log: &DatabaseLog, listing: &Listing) -> bool {
+    listing.listed_at >= bases::last_stored(log) && listing.logs.get(pass.name).is_some_and(|log| log.wants_base)
+}
+
+fn while_stopped(pass: &mut Pass<'_>, status: &PostgresStatus, log: &DatabaseLog, why: &str) -> (&'static str, String) {
+    // The reasons of its pod are not watched.
+    pass.again(WHILE_UNWATCHED);
+    let is_young = condition::find(&status.addon.conditions, LOG)
+        .is_none_or(|old| old.reason == STARTING && pass.now.duration_since(old.last_transition_time.0) < PATIENCE);
+    if is_young && log.bases.is_empty() {
+        return (STARTING, format!("its log is not being stored yet: {why}"));
+    }
+    (INTERRUPTED, format!("its log is not being stored: {why}"))
+}
+
+fn while_streaming(pass: &Pass<'_>, log: &DatabaseLog, listing: &Listing) -> (&'static str, String) {
+    let about = |base: &DatabaseBackup| format!("base {}: {}", base.name, base.message.as_deref().unwrap_or("it begins"));
+    let next = bases::running(log).map_or("one is about to be taken".into(), about);
+    match log.bases.iter().find(|base| base.phase != RUNNING) {
+        None => (STARTING, format!("its log is being stored, and waits for its first base; {next}")),
+        Some(base) if base.phase != PROVED => (BASE_FAILED, about(base)),
+        Some(_) if has_gap(pass, log, listing) => {
+            (GAP, format!("its log has a gap, and it can return to no later time until it has a new base; {next}"))
+        }
+        Some(_) if listing.listed_at < log.streaming_since.as_ref().map(|time| time.0) => {
+            let why = listing.problem.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+            (STARTING, format!("its log is being stored, and the controller has yet to look for a gap in it{why}"))
+        }
+        Some(base) => (STREAMING, format!("its log is being stored, so it can return to any second; {}", about(base))),
+    }
+}

@@ -6,6 +6,7 @@ mod addons;
 mod app;
 mod build;
 mod connection;
+mod data;
 pub mod definitions;
 mod domain;
 mod drain;
@@ -23,6 +24,7 @@ pub use addons::*;
 pub use app::*;
 pub use build::*;
 pub use connection::*;
+pub use data::*;
 pub use domain::*;
 pub use drain::*;
 pub use edge::*;
@@ -70,6 +72,10 @@ pub mod label {
     pub const REDIS: &str = "shpyrd.io/redis";
     /// On what an ObjectBucket is made of: its name.
     pub const BUCKET: &str = "shpyrd.io/bucket";
+    /// On the Jobs that back up or fill a volume, a Redis or a bucket, and on all that is theirs: its uid.
+    pub const DATA: &str = "shpyrd.io/data";
+    /// On the pod that answers [`super::annotation::FETCH`]: the token.
+    pub const FETCH: &str = "shpyrd.io/fetch";
     /// Is [`super::MANAGER`] on everything that the controller makes for an App.
     pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 }
@@ -113,8 +119,12 @@ pub mod annotation {
     pub const INHERITED_EXPOSURE: &str = "shpyrd.io/inherited-exposure";
     /// On an App: the bindings of the app before it, in JSON.
     pub const EARLIER_BINDINGS: &str = "shpyrd.io/earlier-bindings";
-    /// On a Postgres: each new value asks for a backup.
+    /// On an add-on or a Volume: each new value asks for a backup.
     pub const BACKUP_AT: &str = "shpyrd.io/backup-at";
+    /// On a Volume or a bucket: `TOKEN` or `TOKEN@BACKUP`. While it is there, a pod can read that backup's files.
+    pub const FETCH: &str = "shpyrd.io/fetch";
+    /// On a claim, as `true`: it was made to be filled from a backup, and nothing else has had it yet.
+    pub const UNFILLED: &str = "shpyrd.io/unfilled";
     /// On an add-on, as `true`: its data goes when it is deleted, whatever its `deletionPolicy` says.
     pub const DELETE_DATA: &str = "shpyrd.io/delete-data";
     /// On what the controller makes: a hash of what it wrote.

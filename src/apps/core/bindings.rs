@@ -54,7 +54,6 @@ struct Row {
     has_server: bool,
     /// The fields of its spec that are `true` when a deploy makes one.
     switched_on: &'static [&'static str],
-    not_backed_up: Option<&'static str>,
     prefix: &'static str,
     /// For each variable: what follows the prefix, what its value begins with, and the Secret's key for the rest.
     variables: &'static [(&'static str, &'static str, &'static str)],
@@ -68,7 +67,6 @@ const POSTGRES: Row = Row {
     label: label::POSTGRES,
     has_server: true,
     switched_on: &[],
-    not_backed_up: None,
     prefix: "DATABASE",
     variables: &[
         ("URL", "", "uri"),
@@ -89,7 +87,6 @@ const REDIS: Row = Row {
     has_server: true,
     // It may be meant for a queue.
     switched_on: &["persistent"],
-    not_backed_up: Some("the contents of Redis and Valkey, which come back empty"),
     prefix: "REDIS",
     variables: &[("URL", "", "url"), ("HOST", "", "host"), ("PORT", "", "port"), ("PASSWORD", "", "password")],
 };
@@ -102,7 +99,6 @@ const BUCKET: Row = Row {
     label: label::BUCKET,
     has_server: false,
     switched_on: &[],
-    not_backed_up: Some("the objects in buckets, which come back empty"),
     prefix: "BUCKET",
     variables: &[
         ("URL", "s3://", "BUCKET"),
@@ -144,11 +140,6 @@ impl AddonKind {
     /// The spec of one that a deploy makes, because it binds one that does not exist.
     pub fn default_spec(self) -> Map<String, Value> {
         self.row().switched_on.iter().map(|field| ((*field).to_owned(), true.into())).collect()
-    }
-
-    /// What an archive of the cluster says that it lacks, unless it holds the data of this kind.
-    pub fn not_backed_up(self) -> Option<&'static str> {
-        self.row().not_backed_up
     }
 
     /// The StatefulSet, the NetworkPolicy and, unless it is a database, the Service of a server.

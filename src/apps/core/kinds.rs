@@ -26,7 +26,11 @@ pub static WRITTEN: LazyLock<Vec<ApiResource>> = LazyLock::new(|| {
         ApiResource::erase::<EndpointSlice>(&()),
         ApiResource::erase::<Event>(&()),
     ];
-    let others = KINDS.into_iter().chain([("postgresql.cnpg.io/v1", "Cluster", "clusters")]).map(resource);
+    let foreign = [
+        ("postgresql.cnpg.io/v1", "Cluster", "clusters"),
+        ("snapshot.storage.k8s.io/v1", "VolumeSnapshot", "volumesnapshots"),
+    ];
+    let others = KINDS.into_iter().chain(foreign).map(resource);
     typed.into_iter().chain(AddonKind::ALL.map(AddonKind::resource)).chain(others).collect()
 });
 

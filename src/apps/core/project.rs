@@ -187,7 +187,7 @@ const WRITE: &[&str] = &["create", "update", "delete"];
 
 /// The controller's ClusterRole. It reads no Secret and no pod. It writes statuses, and the finalizers of add-ons,
 /// since a namespace that is being deleted loses its Role first. It also writes what the `shpyrd.yaml` of a source asks
-/// for, since an upgrade does not renew the Roles of projects.
+/// for, and the snapshots from which volumes are backed up, since an upgrade does not renew the Roles of projects.
 pub const CLUSTER: &[Rule] = role![
     (GROUP, "apps", &["get", "list", "watch", "update"]),
     (GROUP, "apps/status", &["update"]),
@@ -214,6 +214,8 @@ pub const CLUSTER: &[Rule] = role![
     ("networking.k8s.io", "ingresses", WATCH),
     ("gateway.networking.k8s.io", "httproutes", WATCH),
     ("discovery.k8s.io", "endpointslices", WATCH),
+    ("snapshot.storage.k8s.io", "volumesnapshotclasses", &["list"]),
+    ("snapshot.storage.k8s.io", "volumesnapshots", &["list", "create"]),
 ];
 
 /// What routes need in the edge's namespace. Certificates need more there.

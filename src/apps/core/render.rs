@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 pub use awaited::await_addons;
 pub(crate) use build::{build_job, build_resources, build_timeout};
 pub(crate) use edge::{Backend, EdgeRoute, MIDDLEWARES, ROUTE_ANNOTATIONS, edge_slice};
+pub use identity::as_volume_owner;
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};

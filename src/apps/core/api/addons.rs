@@ -5,7 +5,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{DeletionPolicy, Resources, is_default};
+use super::{DataBackups, DataRecovery, DataStatus, DeletionPolicy, Resources, is_default};
 
 /// A PostgreSQL database.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -45,6 +45,9 @@ pub struct PostgresSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern("^(FinalBackup|Retain|Delete)$"))]
     pub deletion_policy: Option<String>,
+    /// Extensions that a superuser makes in it, such as `vector`. A change restarts its server, and drops none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub extensions: Vec<String>,
 }
 
 /// When backups are taken.
@@ -68,7 +71,7 @@ pub struct Backups {
 pub struct Recovery {
     /// That database.
     pub from: String,
-    /// The point.
+    /// The point. Without a backup of the log, the newest dump that is not later stands for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_time: Option<String>,
     /// One of its backups. Default: the newest good one that is not later than that point.
@@ -108,9 +111,27 @@ pub struct PostgresStatus {
     /// The last value of the annotation `shpyrd.io/backup-at` for which a backup was begun.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_backup_request: Option<String>,
+    /// The backup of its write-ahead log, while that is switched on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log: Option<DatabaseLog>,
 }
 
-/// One backup of a database.
+/// The backup of a database's write-ahead log.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DatabaseLog {
+    /// Since when the log is being stored. Absent while it is not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub streaming_since: Option<Time>,
+    /// When the newest proved base was begun.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_good_base: Option<Time>,
+    /// The newest of the copies from which the log is replayed, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bases: Vec<DatabaseBackup>,
+}
+
+/// One backup.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DatabaseBackup {
@@ -138,7 +159,7 @@ pub struct DatabaseBackup {
 /// A key-value store.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[kube(group = "shpyrd.io", version = "v1alpha1", derive = "PartialEq", derive = "Default")]
-#[kube(kind = "Redis", plural = "redis", namespaced, status = "AddonStatus")]
+#[kube(kind = "Redis", plural = "redis", namespaced, status = "RedisStatus")]
 #[serde(rename_all = "camelCase")]
 #[kube(printcolumn = r#"{"name":"Phase","type":"string","jsonPath":".status.phase"}"#)]
 #[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
@@ -162,6 +183,23 @@ pub struct RedisSpec {
     /// What happens to that disk. Default: `Retain`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deletion_policy: DeletionPolicy,
+    /// Its backups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backups: Option<DataBackups>,
+    /// What it begins from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<DataRecovery>,
+}
+
+/// The state of a key-value store.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+pub struct RedisStatus {
+    /// What every add-on says.
+    #[serde(flatten)]
+    pub addon: AddonStatus,
+    /// Its backups.
+    #[serde(flatten)]
+    pub data: DataStatus,
 }
 
 /// An S3 bucket.
@@ -193,6 +231,12 @@ pub struct ObjectBucketSpec {
     /// Default: `Retain`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deletion_policy: DeletionPolicy,
+    /// Its backups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backups: Option<DataBackups>,
+    /// What it begins from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<DataRecovery>,
 }
 
 /// The state of a bucket.
@@ -220,6 +264,9 @@ pub struct BucketStatus {
     /// The origins that its rules for CORS allow.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub origins: Vec<String>,
+    /// Its backups.
+    #[serde(flatten)]
+    pub data: DataStatus,
 }
 
 /// The state of an add-on.

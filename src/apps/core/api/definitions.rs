@@ -69,7 +69,21 @@ fn volume() -> Definition {
         let message = format!("{field} cannot change: make a new volume");
         volume.rule("spec", &unchanged(field), &message);
     }
-    volume
+    recoverable(volume)
+}
+
+/// From itself, data is only filled while there is none. The restore of a project asks for that.
+fn recoverable(mut data: Definition) -> Definition {
+    data.at("spec.recovery.from")["maxLength"] = json!(63);
+    data.rule(
+        "",
+        "has(self.spec.recovery) ? self.spec.recovery.from == self.metadata.name \
+         || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery \
+         : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) \
+         && oldSelf.status.phase != 'Restoring'",
+        "recovery cannot be added or changed, nor removed while it is under way: restore under a new name",
+    );
+    data
 }
 
 /// Its name is part of those of Services and pods.
@@ -117,7 +131,7 @@ fn redis() -> Definition {
     let both = |test: &str| format!("({test}) == ({})", test.replace("self.", "oldSelf."));
     store.rule("spec", &both("has(self.engine) && self.engine == 'redis'"), "engine cannot change: make a new one");
     store.rule("spec", &both("has(self.persistent) && self.persistent"), "persistent cannot change: make a new one");
-    store
+    recoverable(store)
 }
 
 fn bucket() -> Definition {
@@ -127,7 +141,7 @@ fn bucket() -> Definition {
     bucket.at("spec.maxBytes")["minimum"] = json!(1);
     bucket.at("spec.retentionDays")["minimum"] = json!(1);
     bucket.at("spec.retentionDays")["maximum"] = json!(36_500);
-    bucket
+    recoverable(bucket)
 }
 
 fn drain() -> Definition {

@@ -5,7 +5,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::is_default;
+use super::{DataBackups, DataRecovery, DataStatus, is_default};
 
 /// A disk of a project.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -30,6 +30,12 @@ pub struct VolumeSpec {
     /// Default: `Retain`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deletion_policy: DeletionPolicy,
+    /// Its backups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backups: Option<DataBackups>,
+    /// What it begins from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<DataRecovery>,
 }
 
 /// A Volume that an App asks for.
@@ -44,6 +50,9 @@ pub struct VolumeRequest {
     /// Whether many instances may mount it, which takes a class with `ReadWriteMany`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub shared: bool,
+    /// With `false`, it is backed up only on request. The Volume's own `backups.enabled` comes first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backups: Option<bool>,
 }
 
 /// Who may mount a volume.
@@ -74,7 +83,7 @@ pub struct VolumeStatus {
     /// In one word.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub phase: Option<VolumePhase>,
-    /// `Ready`.
+    /// `Ready`, and those of its backups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// The generation that this status describes.
@@ -83,6 +92,9 @@ pub struct VolumeStatus {
     /// Process types that mount it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mounted_by: Vec<String>,
+    /// Its backups.
+    #[serde(flatten)]
+    pub data: DataStatus,
 }
 
 /// A volume in one word.
@@ -93,8 +105,8 @@ pub enum VolumePhase {
     Pending,
     /// It has one.
     Bound,
-    /// It is being filled from a snapshot.
+    /// It is being filled from a snapshot or a backup.
     Restoring,
-    /// It cannot be made, or its disk is lost.
+    /// It cannot be made or filled, or its disk is lost.
     Failed,
 }

@@ -22,7 +22,7 @@ const ORIGIN: &str = "shpyrd.io/preview-origin";
 /// On a namespace: the limits of the project's own quota, in JSON.
 const OWN_QUOTA: &str = "shpyrd.io/quota";
 /// What a fresh add-on has in common with the parent's of its name.
-const ALIKE: [&str; 5] = ["provider", "version", "engine", "persistent", "browsers"];
+const ALIKE: [&str; 6] = ["provider", "version", "extensions", "engine", "persistent", "browsers"];
 
 /// What a namespace was made for. With any other, it is not the same preview.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]

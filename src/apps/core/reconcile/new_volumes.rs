@@ -21,7 +21,7 @@ pub(super) fn provide(pass: &Pass<'_>) -> Step {
 }
 
 fn volume(pass: &Pass<'_>, name: &str, request: &VolumeRequest) -> Volume {
-    let VolumeRequest { size, storage_class, shared } = request.clone();
+    let VolumeRequest { size, storage_class, shared, .. } = request.clone();
     let access_mode = if shared { AccessMode::ReadWriteMany } else { AccessMode::ReadWriteOnce };
     let mut volume = Volume::new(name, VolumeSpec { size, storage_class, access_mode, ..VolumeSpec::default() });
     volume.metadata.namespace.clone_from(&pass.app.metadata.namespace);

@@ -51,6 +51,7 @@ fn run(pass: &mut Pass<'_>) -> Step {
     support::secrets(pass);
     if let Some(state) = restored::hold(pass)? {
         builds::follow(pass)?;
+        volumes::keep(pass);
         builds::count_new(pass);
         status::finish(pass, state);
         return Ok(());

@@ -1,9 +1,9 @@
-//! An App that comes from a backup. Nothing of it runs before its databases are filled and its image exists.
+//! An App that comes from a backup. Nothing of it runs before its data is back and its image exists.
 //!
 //! What is built again is the source of the live release. The App's own may be one that has failed, or was rolled back.
 
 use super::context::{POLL_INTERVAL, Pass, State, Step, Stop, ask};
-use super::{Question, Unavailable, Write, bindings, desired, images, status};
+use super::{Question, Unavailable, Write, bindings, desired, images, status, volumes};
 use crate::api::{AppPhase, Build, BuildPhase, BuildSpec, Image, Reason, Release, ReleaseSpec, Restored, label};
 use crate::bindings::{Addon, AddonKind};
 use crate::promotion::Promotion;
@@ -34,7 +34,13 @@ pub(super) fn hold(pass: &mut Pass<'_>) -> Step<Option<State>> {
 
 /// Finds out whether the image is still there.
 fn look(pass: &mut Pass<'_>, live: &Release) -> Step<Option<State>> {
-    match images::inspect(pass, &live.spec.image.reference, live.spec.pull_secret.as_ref())? {
+    let nodes = &pass.observed.architectures;
+    let fits = |Image { architectures, .. }: &Image| {
+        nodes.is_empty() || architectures.is_empty() || nodes.iter().any(|node| architectures.contains(node))
+    };
+    let found = images::inspect(pass, &live.spec.image.reference, live.spec.pull_secret.as_ref())?;
+    match found.and_then(|image| fits(&image).then_some(()).ok_or(Unavailable::Missing("it is for other nodes".into())))
+    {
         Ok(_) => Ok(None),
         Err(Unavailable::Away(why)) => {
             pass.again(images::RETRY);
@@ -59,7 +65,8 @@ fn find<'a>(pass: &Pass<'a>, number: Option<u32>) -> Option<&'a Build> {
 fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<State> {
     let version = live.spec.number;
     let gone = |why: &str| {
-        let message = format!("the image of v{version} is gone, and {why}: run `app deploy`");
+        let message =
+            format!("the image of v{version} is gone, and {why}: run `app redeploy --rebuild`, or `app deploy`");
         State::new(AppPhase::Failed, "ImageGone", message)
     };
     let building = |number| {
@@ -104,8 +111,18 @@ fn create(pass: &mut Pass<'_>, number: u32, old: &Build) {
     pass.write(Write::create(&Build { metadata, spec, status: None }));
 }
 
-/// An add-on that is bound and not ready, or another database that may still be filled.
+/// What has failed comes first, since a person must act on it.
 fn awaited(pass: &mut Pass<'_>) -> Step<Option<State>> {
+    let mut all = Vec::from_iter(awaited_addon(pass)?);
+    for release in [pass.status.live_release, pass.status.target_release].into_iter().filter_map(|it| pass.release(it))
+    {
+        all.extend(volumes::awaited(pass, &release.spec.processes, "after its restore the app"));
+    }
+    Ok(all.into_iter().min_by_key(|state| state.phase != AppPhase::Failed))
+}
+
+/// An add-on that is bound and not ready, or another database that may still be filled.
+fn awaited_addon(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let Some(all) = &pass.observed.answers.addons else { return ask(Question::Addons) };
     let live = pass.release(pass.status.live_release).into_iter().flat_map(|live| &live.spec.bindings);
     let bindings = Vec::from_iter(pass.app.spec.bindings.iter().chain(live));
@@ -118,8 +135,9 @@ fn awaited(pass: &mut Pass<'_>) -> Step<Option<State>> {
             _ => is_bound || *kind == AddonKind::Postgres,
         }
     };
-    let mut each = all.iter().flat_map(|(kind, addons)| addons.iter().map(|addon| (*kind, addon)));
-    let Some((kind, addon)) = each.find(waits) else { return Ok(None) };
+    let each = all.iter().flat_map(|(kind, addons)| addons.iter().map(|addon| (*kind, addon)));
+    let first = each.filter(waits).min_by_key(|(_, addon)| addon.status.phase.as_deref() != Some("Failed"));
+    let Some((kind, addon)) = first else { return Ok(None) };
     let (name, why) = (addon.metadata.name.as_deref().unwrap_or_default(), bindings::why_not_ready(addon));
     let message = format!("after its restore the app waits for {kind} {name}: {why}");
     pass.again(2 * POLL_INTERVAL);

@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, State, Step, Stop, label};
 use super::environment::Environment;
-use super::{Write, releases, status};
+use super::{Write, releases, status, volumes};
 use crate::api::{AppPhase, READY, Release, RolloutFailure, label};
 use crate::render;
 use crate::validate::{Problem, RELEASE};
@@ -87,6 +87,9 @@ fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
             return fail(pass, release, releases::lost_secret(release).into());
         }
         return Ok(preparing(number));
+    }
+    if let Some(state) = volumes::awaited(pass, &release.spec.processes, &format!("v{number}")) {
+        return Ok(state);
     }
     if release.spec.processes.contains_key(RELEASE)
         && let Some(message) = release_command(pass, release)?

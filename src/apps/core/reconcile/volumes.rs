@@ -2,15 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::condition;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
     PersistentVolumeClaim, PersistentVolumeClaimSpec, TypedLocalObjectReference, VolumeResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::context::{Pass, owns};
+use super::context::{Pass, State, owns};
 use super::{Write, status};
-use crate::api::{AccessMode, DeletionPolicy, Process, Volume, VolumePhase, VolumeStatus, label};
+use crate::api::{
+    AccessMode, AppPhase, DeletionPolicy, Process, READY, RESTORED, RESTORING, Volume, VolumePhase, VolumeStatus,
+    annotation, label,
+};
 use crate::quantity::millis;
 use crate::validate::Problem;
 use crate::{project, render};
@@ -62,6 +67,38 @@ pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> R
     Ok(())
 }
 
+fn conditions(volume: &Volume) -> &[Condition] {
+    volume.status.as_ref().map_or(&[], |status| &status.conditions)
+}
+
+/// Its conditions with a new `Ready`. The others are those of its backups.
+fn with_ready(volume: &Volume, ready: Vec<Condition>) -> Vec<Condition> {
+    ready.into_iter().chain(conditions(volume).iter().filter(|other| other.type_ != READY).cloned()).collect()
+}
+
+/// Phase, reason and message of a volume that does not hold its `spec.recovery` yet.
+fn unfilled(volume: &Volume) -> Option<(VolumePhase, &str, &str)> {
+    volume.spec.recovery.as_ref()?;
+    match condition::find(conditions(volume), RESTORED) {
+        Some(told) if told.status == "True" => None,
+        Some(told) if told.reason == RESTORING => Some((VolumePhase::Restoring, RESTORING, told.message.as_str())),
+        Some(told) => Some((VolumePhase::Failed, told.reason.as_str(), told.message.as_str())),
+        None => Some((VolumePhase::Restoring, RESTORING, "it is about to be filled from a backup")),
+    }
+}
+
+/// The state of an app while these processes, which are called `who`, mount a volume that lacks its data.
+pub(super) fn awaited(pass: &Pass<'_>, processes: &BTreeMap<String, Process>, who: &str) -> Option<State> {
+    let mounts = processes.values().flat_map(|process| &process.volumes);
+    let open = mounts.filter_map(|mount| Some((&mount.name, unfilled(find(pass, &mount.name)?)?)));
+    let (name, (phase, _, why)) = open.min_by_key(|(_, (phase, ..))| *phase != VolumePhase::Failed)?;
+    let message = format!("{who} waits for volume {name}: {why}");
+    Some(match phase {
+        VolumePhase::Failed => State::new(AppPhase::Failed, "DataMissing", message),
+        _ => State::new(AppPhase::Pending, "WaitingForData", message),
+    })
+}
+
 /// Whether the claim for this spec was refused a short while ago.
 fn is_refused(pass: &Pass<'_>, volume: &Volume) -> bool {
     let current = volume.status.iter().filter(|status| status.observed_generation == volume.metadata.generation);
@@ -74,7 +111,7 @@ fn is_refused(pass: &Pass<'_>, volume: &Volume) -> bool {
 pub fn claim_refused(volume: &Volume, message: &str, now: Timestamp) -> Write {
     let status = VolumeStatus {
         phase: Some(VolumePhase::Failed),
-        conditions: status::ready(&[], false, REFUSED, message, now),
+        conditions: with_ready(volume, status::ready(&[], false, REFUSED, message, now)),
         observed_generation: volume.metadata.generation,
         ..volume.status.clone().unwrap_or_default()
     };
@@ -101,13 +138,16 @@ pub(super) fn keep(pass: &mut Pass<'_>) {
             _ if volume.spec.from_snapshot.is_some() => (VolumePhase::Restoring, ""),
             _ => (VolumePhase::Pending, "most storage classes make the disk when a process first mounts it"),
         };
-        let old = volume.status.as_ref().map_or(&[][..], |status| &status.conditions);
+        let plain = format!("{phase:?}");
+        let (phase, reason, message) = unfilled(volume).unwrap_or((phase, plain.as_str(), message));
+        let ready = status::ready(conditions(volume), phase == VolumePhase::Bound, reason, message, pass.now);
         let running = pass.release(pass.status.target_release);
         let status = Some(VolumeStatus {
             phase: Some(phase),
-            conditions: status::ready(old, phase == VolumePhase::Bound, &format!("{phase:?}"), message, pass.now),
+            conditions: with_ready(volume, ready),
             observed_generation: volume.metadata.generation,
             mounted_by: running.map(|release| mounted_by(&release.spec.processes, name)).unwrap_or_default(),
+            data: volume.status.as_ref().map(|status| status.data.clone()).unwrap_or_default(),
         });
         if status != volume.status {
             pass.write(Write::status(&Volume { status, ..Volume::clone(volume) }));
@@ -119,6 +159,7 @@ fn claim(pass: &Pass<'_>, volume: &Volume, name: &str) -> PersistentVolumeClaim 
     let spec = &volume.spec;
     let mut metadata = render::labelled(render::owned_by(volume, pass.name, project::claim(name)), label::VOLUME, name);
     metadata.owner_references.take_if(|_| spec.deletion_policy == DeletionPolicy::Retain);
+    metadata.annotations = unfilled(volume).map(|_| [(annotation::UNFILLED.into(), "true".into())].into());
     let snapshot = |name| TypedLocalObjectReference {
         api_group: Some("snapshot.storage.k8s.io".into()),
         kind: "VolumeSnapshot".into(),
@@ -144,6 +185,10 @@ fn changed(
     let mut new = live.clone();
     if owns(&volume.metadata, &live.metadata) != wanted.metadata.owner_references.is_some() {
         new.metadata.owner_references.clone_from(&wanted.metadata.owner_references);
+    }
+    // It is never put on a claim that is there, whose data a backup would then replace.
+    if let Some(notes) = new.metadata.annotations.as_mut().filter(|_| unfilled(volume).is_none()) {
+        notes.remove(annotation::UNFILLED);
     }
     let is_bound = live.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Bound"));
     let size = new.spec.as_mut().and_then(|spec| spec.resources.as_mut()?.requests.as_mut()?.get_mut("storage"));

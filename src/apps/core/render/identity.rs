@@ -40,6 +40,24 @@ fn home(pod: &mut PodSpec, user: &RunAs) {
     }
 }
 
+/// Lets a pod of ours open what the instances of a release have written to a volume, and no more than they can.
+/// One that `fills` it also gets it as they would, so that their first mount changes no mode.
+pub fn as_volume_owner(pod: &mut PodSpec, release: &ReleaseSpec, fills: bool) {
+    let named = release.image.user.split(':').next().and_then(|uid| uid.parse().ok());
+    let Some(user) = release.run_as.clone().or(named.map(|uid| RunAs { uid, ..RunAs::default() })) else { return };
+    let (context, group) = (pod.security_context.get_or_insert_default(), volume_group(release));
+    (context.run_as_user, context.run_as_group) = (Some(user.uid.into()), Some(user.gid.unwrap_or(user.uid).into()));
+    (context.run_as_non_root, context.supplemental_groups) = (Some(user.uid != 0), group.map(|group| vec![group]));
+    context.fs_group = group.filter(|_| fills);
+    pod.host_users = user.user_namespace.then_some(false);
+    for container in pod.containers.iter_mut().filter(|_| user.allowed) {
+        let capabilities = container.security_context.get_or_insert_default().capabilities.get_or_insert_default();
+        // Without the last, the mode of another group's file would lose the bit `setgid`.
+        let needed: &[&str] = if fills { &["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID"] } else { &["DAC_OVERRIDE"] };
+        capabilities.add = Some(needed.iter().map(|name| (*name).to_owned()).collect());
+    }
+}
+
 /// The group that gets a volume. Root needs none.
 pub(super) fn volume_group(release: &ReleaseSpec) -> Option<i64> {
     match &release.run_as {

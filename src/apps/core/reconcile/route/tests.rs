@@ -12,6 +12,7 @@ mod routes;
 mod sites;
 mod sleep;
 mod source_file;
+mod volumes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -174,7 +175,11 @@ impl World {
         self.remove(&object);
         self.version += 1;
         object["metadata"]["resourceVersion"] = json!(self.version.to_string());
-        if !self.observed.absorb(&object) {
+        if object["kind"] == "Volume" {
+            self.observed.volumes = vec![Arc::new(serde_json::from_value(object).unwrap())];
+        } else if object["kind"] == "PersistentVolumeClaim" {
+            self.observed.claims = vec![Arc::new(serde_json::from_value(object).unwrap())];
+        } else if !self.observed.absorb(&object) {
             self.list(&object).push(Arc::new(object));
         }
     }

@@ -1,0 +1,68 @@
+//! A volume that is to be filled from a backup.
+
+use serde_json::{Value, json};
+
+use super::{World, merge};
+use crate::api::{Restored, VolumePhase, annotation};
+
+impl World {
+    fn edit_volume(&mut self, patch: Value) {
+        let new = json!({
+            "apiVersion": "shpyrd.io/v1alpha1", "kind": "Volume", "spec": {"size": "1Gi"},
+            "metadata": {"name": "data", "namespace": "app-shop", "uid": "data"},
+        });
+        let mut volume = self.observed.volumes.first().map_or(new, |old| json!(**old));
+        merge(&mut volume, &patch);
+        self.put(volume);
+    }
+
+    fn restore_is(&mut self, status: &str, reason: &str) {
+        let at = "1970-01-01T00:00:00Z";
+        let told =
+            json!({"type": "Restored", "status": status, "reason": reason, "message": "why", "lastTransitionTime": at});
+        self.edit_volume(json!({"status": {"conditions": [told]}}));
+        self.run();
+    }
+
+    fn is_unfilled(&self) -> bool {
+        self.observed.claims[0].metadata.annotations.iter().any(|all| all.contains_key(annotation::UNFILLED))
+    }
+}
+
+fn mounting() -> World {
+    World::new("edge", json!({"processes": {"web": {"volumes": [{"name": "data", "path": "/data"}]}}}))
+}
+
+#[test]
+fn no_instance_starts_on_a_volume_before_it_is_filled() {
+    let mut world = mounting();
+    world.edit_volume(json!({"spec": {"recovery": {"from": "old"}}}));
+    world.run();
+    assert_eq!(world.conditions()[0], "Ready False WaitingForData");
+    world.restore_is("False", "NoBackup");
+    assert_eq!(world.conditions()[0], "Ready False DataMissing");
+    assert_eq!(world.status().conditions[0].message, "v1 waits for volume data: why");
+    let status = world.observed.volumes[0].status.clone().unwrap();
+    assert_eq!((status.phase, status.conditions[0].reason.as_str()), (Some(VolumePhase::Failed), "NoBackup"));
+    assert!(world.is_unfilled() && world.object("Deployment", "shop-web").is_null());
+    world.restore_is("True", "Restored");
+    assert_eq!((world.status().live_release, world.is_unfilled()), (Some(1), false));
+}
+
+#[test]
+fn a_restored_app_waits_until_its_empty_volume_is_accepted() {
+    let mut world = mounting();
+    world.edit_volume(json!({}));
+    world.run();
+    world.edit_volume(json!({"spec": {"recovery": {"from": "data"}}}));
+    world.settle();
+    assert!(!world.is_unfilled(), "a disk that has been in use is never given to a restore");
+    (world.observed.objects, world.observed.claims) = (Vec::new(), Vec::new());
+    world.observed.app.status.as_mut().unwrap().restored = Some(Restored::default());
+    world.restore_is("False", "NoBackup");
+    assert_eq!(world.status().conditions[0].message, "after its restore the app waits for volume data: why");
+    assert!(world.is_unfilled() && world.object("Deployment", "shop-web").is_null());
+    world.edit_volume(json!({"spec": {"recovery": null}}));
+    world.run();
+    assert_eq!((world.replicas(), world.status().latest_release, world.is_unfilled()), (1, Some(1), false));
+}

@@ -1,8 +1,10 @@
 //! The flags that say how a bucket is reached. IO: the file of authorities, and the variables with the key.
 
+use std::path::Path;
+
 use anyhow::Context as _;
 
-use crate::place::{Addressing, Credentials, Place, S3Settings};
+use crate::place::{Addressing, Credentials, MARKER, Place, S3Settings};
 
 /// How to reach a place that begins with `s3://`.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -25,7 +27,12 @@ pub struct S3Flags {
 impl S3Flags {
     /// The place at `s3://BUCKET/PREFIX`, or else the folder of that name.
     pub fn place(&self, location: &str) -> anyhow::Result<Place> {
-        if location.contains("://") { Place::s3(location, self.settings()?) } else { Ok(Place::folder(location)) }
+        if location.contains("://") {
+            return Place::s3(location, self.settings()?);
+        }
+        // The Jobs of an installation must be able to read what is written into its folder.
+        let is_shared = Path::new(location).join(MARKER).exists();
+        Ok(if is_shared { Place::mounted(location, location) } else { Place::folder(location) })
     }
 
     /// The place and the name of one object or file.

@@ -31,7 +31,7 @@ pub use digest::{Digest, Hasher};
 pub use download::Download;
 pub use flags::S3Flags;
 pub use keys::{Identity, Recipient, decrypt, encrypt};
-pub use place::{Addressing, Credentials, Object, Place, S3Settings};
+pub use place::{Addressing, Credentials, MARKER, Object, Place, S3Settings, is_unmounted};
 pub use record::{Backup, Record, State, name_at, newest_good};
 pub use retention::{Keep, expired};
 pub use upload::Upload;

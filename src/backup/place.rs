@@ -2,21 +2,28 @@
 
 mod endpoint;
 mod folder;
+mod mount;
 mod multipart;
 mod refusal;
 mod s3;
+#[cfg(test)]
+mod tests;
+mod versions;
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bko_base::printable;
 use jiff::Timestamp;
 
 pub use endpoint::{Addressing, S3Settings};
+pub use mount::{MARKER, is_unmounted};
 pub use rusty_s3::Credentials;
 
+use self::mount::Mount;
 use crate::download::Download;
 
 /// A folder or a prefix. Clones share their connections.
@@ -25,7 +32,7 @@ pub struct Place(Kind);
 
 #[derive(Clone)]
 enum Kind {
-    Folder(PathBuf),
+    Folder(PathBuf, Option<Arc<Mount>>),
     /// The prefix is empty, or ends with a slash.
     Bucket(Arc<s3::Bucket>, String),
 }
@@ -44,7 +51,7 @@ pub struct Object {
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Kind::Folder(path) => write!(f, "{}", path.display()),
+            Kind::Folder(path, mount) => write!(f, "{}", shown(path, mount.as_deref()).display()),
             Kind::Bucket(bucket, prefix) => write!(f, "s3://{}/{prefix}", bucket.name()),
         }
     }
@@ -59,7 +66,14 @@ impl fmt::Debug for Place {
 impl Place {
     /// A folder, which the first write makes.
     pub fn folder(path: impl Into<PathBuf>) -> Self {
-        Self(Kind::Folder(path.into()))
+        Self(Kind::Folder(path.into(), None))
+    }
+
+    /// A folder that several users share, and that counts only while it holds the file [`MARKER`]. People know it as
+    /// `name`. What is written there gets the folder's own group and permissions.
+    pub fn mounted(path: impl Into<PathBuf>, name: &str) -> Self {
+        let path = path.into();
+        Self(Kind::Folder(path.clone(), Some(Arc::new(Mount::new(path, name)))))
     }
 
     /// The prefix `s3://BUCKET/PREFIX`. Nothing is sent yet.
@@ -71,12 +85,21 @@ impl Place {
         Self(Kind::Bucket(Arc::new(s3::Bucket::new(bucket, settings)?), String::new())).below(prefix)
     }
 
+    /// Repeats a request to a bucket for so long while the server is away or unwell, and not only for eight seconds.
+    #[must_use]
+    pub fn with_patience(self, patience: Duration) -> Self {
+        match self.0 {
+            Kind::Bucket(bucket, prefix) => Self(Kind::Bucket(Arc::new(bucket.with_patience(patience)), prefix)),
+            folder => Self(folder),
+        }
+    }
+
     /// A place inside this one, such as `databases/shop/db`.
     pub fn below(&self, path: &str) -> anyhow::Result<Self> {
         let mut place = self.clone();
         for name in path.split('/').filter(|name| !name.is_empty()) {
             match &mut place.0 {
-                Kind::Folder(folder) => folder.push(checked(name)?),
+                Kind::Folder(folder, _) => folder.push(checked(name)?),
                 Kind::Bucket(_, prefix) => prefix.extend([checked(name)?, "/"]),
             }
         }
@@ -86,7 +109,7 @@ impl Place {
     /// The path or the URL of an object, for people.
     pub fn locate(&self, name: &str) -> String {
         match &self.0 {
-            Kind::Folder(path) => path.join(name).display().to_string(),
+            Kind::Folder(path, mount) => shown(path, mount.as_deref()).join(name).display().to_string(),
             Kind::Bucket(..) => format!("{self}{name}"),
         }
     }
@@ -101,9 +124,17 @@ impl Place {
         Ok(self.listing().await?.places)
     }
 
+    /// What this is. A folder that is not mounted would look empty, and take backups onto the wrong disk.
+    async fn reach(&self) -> anyhow::Result<&Kind> {
+        if let Kind::Folder(_, Some(mount)) = &self.0 {
+            mount.check().await?;
+        }
+        Ok(&self.0)
+    }
+
     async fn listing(&self) -> anyhow::Result<Listing> {
-        let listing = match &self.0 {
-            Kind::Folder(path) => folder::list(path).await,
+        let listing = match self.reach().await? {
+            Kind::Folder(path, _) => folder::list(path).await,
             Kind::Bucket(bucket, prefix) => bucket.list(prefix, "").await,
         };
         let mut listing = listing.with_context(|| format!("cannot list {self}"))?;
@@ -111,14 +142,17 @@ impl Place {
         listing.objects.sort_by(|a, b| a.name.cmp(&b.name));
         listing.places.retain(|name| checked(name).is_ok());
         listing.places.sort();
+        // Some servers repeat entries on a later page.
+        listing.objects.dedup_by(|a, b| a.name == b.name);
+        listing.places.dedup();
         Ok(listing)
     }
 
     /// Whether there is such an object.
     pub async fn has(&self, name: &str) -> anyhow::Result<bool> {
         let name = checked(name)?;
-        let found = match &self.0 {
-            Kind::Folder(path) => tokio::fs::try_exists(path.join(name)).await.map_err(Into::into),
+        let found = match self.reach().await? {
+            Kind::Folder(path, _) => tokio::fs::try_exists(path.join(name)).await.map_err(Into::into),
             Kind::Bucket(bucket, prefix) => {
                 bucket.list(prefix, name).await.map(|found| found.objects.iter().any(|object| object.name == name))
             }
@@ -129,8 +163,8 @@ impl Place {
     /// Reads an object as it is.
     pub async fn read(&self, name: &str) -> anyhow::Result<Download> {
         let name = checked(name)?;
-        let chunks = match &self.0 {
-            Kind::Folder(path) => folder::read(&path.join(name)).await,
+        let chunks = match self.reach().await? {
+            Kind::Folder(path, _) => folder::read(&path.join(name)).await,
             Kind::Bucket(bucket, prefix) => bucket.clone().read(format!("{prefix}{name}")).await,
         };
         Ok(Download::new(chunks.with_context(|| format!("cannot read {}", self.locate(name)))?))
@@ -140,6 +174,9 @@ impl Place {
     pub async fn put(&self, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
         let put = async {
             let mut sink = self.create(name).await?;
+            if let Sink::Parts(parts) = &mut sink {
+                parts.at_once(bytes.len());
+            }
             sink.write(bytes).await?;
             sink.commit().await
         };
@@ -149,18 +186,33 @@ impl Place {
     /// Deletes an object. One that is not there is no error.
     pub async fn delete(&self, name: &str) -> anyhow::Result<()> {
         let name = checked(name)?;
-        let deleted = match &self.0 {
-            Kind::Folder(path) => folder::delete(&path.join(name)).await,
+        let deleted = match self.reach().await? {
+            Kind::Folder(path, _) => folder::delete(&path.join(name)).await,
             Kind::Bucket(bucket, prefix) => bucket.delete(&format!("{prefix}{name}")).await,
         };
         deleted.with_context(|| format!("cannot delete {}", self.locate(name)))
+    }
+
+    /// Makes this folder for another program, and returns its path. A prefix of a bucket has none.
+    pub async fn make(&self) -> anyhow::Result<Option<&Path>> {
+        let Kind::Folder(path, mount) = self.reach().await? else { return Ok(None) };
+        folder::make(path, mount.as_deref()).await.with_context(|| format!("cannot make {self}"))?;
+        Ok(Some(path))
+    }
+
+    /// A warning, if a deletion has shown that the bucket keeps versions, and no rule is known that lets them expire.
+    pub async fn hoards(&self) -> Option<String> {
+        match &self.0 {
+            Kind::Folder(..) => None,
+            Kind::Bucket(bucket, prefix) => versions::warning(bucket, prefix).await,
+        }
     }
 
     pub(crate) async fn create(&self, name: &str) -> anyhow::Result<Sink> {
         // Not every S3 server honours the condition on the write itself.
         ensure!(!self.has(name).await?, TAKEN);
         Ok(match &self.0 {
-            Kind::Folder(path) => Sink::File(folder::Draft::create(path, name).await?),
+            Kind::Folder(path, mount) => Sink::File(folder::Draft::create(path, name, mount.as_deref()).await?),
             Kind::Bucket(bucket, prefix) => {
                 Sink::Parts(multipart::Parts::new(bucket.clone(), format!("{prefix}{name}")))
             }
@@ -170,10 +222,14 @@ impl Place {
     /// Removes what writes of this name left behind that were never committed.
     pub(crate) async fn discard_drafts(&self, name: &str) -> anyhow::Result<()> {
         match &self.0 {
-            Kind::Folder(path) => folder::discard_drafts(path, name).await,
+            Kind::Folder(path, _) => folder::discard_drafts(path, name).await,
             Kind::Bucket(bucket, prefix) => multipart::abort_all(bucket, &format!("{prefix}{name}")).await,
         }
     }
+}
+
+fn shown(path: &Path, mount: Option<&Mount>) -> PathBuf {
+    mount.map_or_else(|| path.to_owned(), |mount| mount.shown(path))
 }
 
 const TAKEN: &str = "it exists, and a backup is never overwritten; hint: choose another name";
@@ -191,6 +247,13 @@ pub(crate) enum Sink {
 }
 
 impl Sink {
+    pub(crate) fn reserve(&mut self, bytes: u64) -> anyhow::Result<()> {
+        match self {
+            Self::File(_) => Ok(()),
+            Self::Parts(parts) => parts.reserve(bytes),
+        }
+    }
+
     pub(crate) async fn write(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
         match self {
             Self::File(draft) => draft.write(bytes).await,

@@ -63,6 +63,11 @@ impl Upload {
         Ok(Self { place, name, created: now, sink, cipher: None, encrypted, stored, has_gap: false })
     }
 
+    /// Says about how many bytes will come at most, before the first. Without it, an object of a bucket ends at 156 GiB.
+    pub fn reserve(&mut self, bytes: u64) -> anyhow::Result<()> {
+        self.sink.reserve(bytes).with_context(|| format!("cannot write {}", self.place.locate(&self.name)))
+    }
+
     /// Adds bytes.
     pub async fn write(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
         ensure!(!std::mem::replace(&mut self.has_gap, true), GAP);

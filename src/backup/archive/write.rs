@@ -44,6 +44,11 @@ impl ArchiveWriter {
         Ok(writer)
     }
 
+    /// As [`Upload::reserve`].
+    pub fn reserve(&mut self, bytes: u64) -> anyhow::Result<()> {
+        self.upload.reserve(bytes)
+    }
+
     /// Adds bytes that hold `count` things.
     pub async fn add(&mut self, path: &str, count: u64, bytes: &[u8]) -> anyhow::Result<Digest> {
         self.add_sized(path, count, bytes.len() as u64, bytes).await

@@ -36,6 +36,13 @@ pub enum Addressing {
     Virtual,
 }
 
+impl Addressing {
+    /// What the value `backup.addressing` says. A configuration that lacks it means `auto`.
+    pub fn named(name: &str) -> Self {
+        <Self as clap::ValueEnum>::from_str(name, false).unwrap_or_default()
+    }
+}
+
 pub(super) fn locate(name: &str, settings: &S3Settings) -> anyhow::Result<Bucket> {
     let is_word = |text: &str| text.bytes().all(|c| c.is_ascii_alphanumeric() || b"-._".contains(&c));
     let given =
@@ -102,11 +109,15 @@ mod tests {
     use super::*;
 
     fn url(name: &str, endpoint: &str, region: &str) -> Result<String, String> {
+        addressed("", name, endpoint, region)
+    }
+
+    fn addressed(style: &str, name: &str, endpoint: &str, region: &str) -> Result<String, String> {
         let settings = S3Settings {
             endpoint: Some(endpoint.to_owned()),
             region: Some(region.to_owned()),
             ca_bundle: Vec::new(),
-            addressing: Addressing::Auto,
+            addressing: Addressing::named(style),
             credentials: Credentials::new("key", "secret"),
         };
         locate(name, &settings).map(|bucket| bucket.base_url().to_string()).map_err(|error| error.to_string())
@@ -117,6 +128,12 @@ mod tests {
         assert_eq!(url("safe", "", "").unwrap(), "https://safe.s3.us-east-1.amazonaws.com/");
         assert_eq!(url("sa.fe", "", "eu-west-1").unwrap(), "https://s3.eu-west-1.amazonaws.com/sa.fe/");
         assert_eq!(url("safe", "http://minio:9000", "").unwrap(), "http://minio:9000/safe/");
+    }
+
+    #[test]
+    fn the_addressing_can_be_chosen() {
+        assert_eq!(addressed("virtual", "safe", "https://oss.example", "").unwrap(), "https://safe.oss.example/");
+        assert_eq!(addressed("path", "safe", "", "").unwrap(), "https://s3.us-east-1.amazonaws.com/safe/");
     }
 
     #[test]

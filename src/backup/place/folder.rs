@@ -10,6 +10,7 @@ use tokio::fs::{self, File};
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::io::ReaderStream;
 
+use super::mount::Mount;
 use super::{Listing, Object, TAKEN};
 use crate::download::{CHUNK, Chunks};
 
@@ -37,6 +38,13 @@ pub(super) async fn delete(file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+pub(super) async fn make(folder: &Path, mount: Option<&Mount>) -> anyhow::Result<()> {
+    match mount {
+        Some(mount) => mount.make(folder),
+        None => Ok(fs::create_dir_all(folder).await?),
+    }
+}
+
 fn present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -55,7 +63,7 @@ pub(super) async fn discard_drafts(folder: &Path, name: &str) -> anyhow::Result<
     Ok(())
 }
 
-/// A file under a temporary name, which only its owner may read.
+/// A file under a temporary name, which only its owner may read unless the folder is shared.
 pub(crate) struct Draft {
     file: File,
     temporary: Option<TempPath>,
@@ -64,9 +72,12 @@ pub(crate) struct Draft {
 }
 
 impl Draft {
-    pub(super) async fn create(folder: &Path, name: &str) -> anyhow::Result<Self> {
-        fs::create_dir_all(folder).await?;
+    pub(super) async fn create(folder: &Path, name: &str, mount: Option<&Mount>) -> anyhow::Result<Self> {
+        make(folder, mount).await?;
         let (file, path) = tempfile::Builder::new().prefix(&draft_prefix(name)).tempfile_in(folder)?.into_parts();
+        if let Some(mount) = mount {
+            mount.share(&path);
+        }
         Ok(Self { file: file.into(), temporary: Some(path), folder: folder.to_owned(), name: name.to_owned() })
     }
 

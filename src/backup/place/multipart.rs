@@ -1,10 +1,11 @@
 //! An object of unknown size on its way into a bucket. One part is sent while the next one fills.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
-use http::{StatusCode, header};
+use http::header;
 use roxmltree::Document;
 use rusty_s3::Method;
 use tokio_util::task::AbortOnDropHandle;
@@ -12,13 +13,19 @@ use tokio_util::task::AbortOnDropHandle;
 use super::refusal::{Refusal, elements, text};
 use super::s3::{Bucket, Request};
 
-/// Some servers demand that all parts have one size.
+/// The size of parts, unless the object is known to need larger ones.
 const PART: usize = 16 << 20;
+/// Two parts are in memory at a time.
+const LARGEST_PART: u64 = 512 << 20;
+/// An object that is in memory as a whole goes in one request up to this size.
+const LARGEST_AT_ONCE: usize = 128 << 20;
 const MOST_PARTS: usize = 10_000;
 
 pub(crate) struct Parts {
     bucket: Arc<Bucket>,
     key: String,
+    /// Some servers demand that all parts have one size.
+    part: usize,
     filling: Vec<u8>,
     /// There is none while the object fits one part.
     upload: Option<String>,
@@ -28,16 +35,30 @@ pub(crate) struct Parts {
 
 impl Parts {
     pub(super) fn new(bucket: Arc<Bucket>, key: String) -> Self {
-        Self { bucket, key, filling: Vec::new(), upload: None, sending: None, etags: Vec::new() }
+        Self { bucket, key, part: PART, filling: Vec::new(), upload: None, sending: None, etags: Vec::new() }
+    }
+
+    pub(super) fn reserve(&mut self, bytes: u64) -> anyhow::Result<()> {
+        ensure!(self.upload.is_none(), "its size was said after its first part");
+        let part = part_for(bytes).context("it is larger than 4.7 TiB; hint: back it up to a folder")?;
+        self.part = self.part.max(part);
+        Ok(())
+    }
+
+    /// Before the only write, which has so many bytes.
+    pub(super) fn at_once(&mut self, bytes: usize) {
+        if bytes <= LARGEST_AT_ONCE {
+            self.part = bytes;
+        }
     }
 
     pub(super) async fn write(&mut self, mut bytes: &[u8]) -> anyhow::Result<()> {
         while !bytes.is_empty() {
-            if self.filling.len() == PART {
+            if self.filling.len() == self.part {
                 self.send().await?;
             }
-            let (now, later) = bytes.split_at(bytes.len().min(PART - self.filling.len()));
-            self.filling.reserve_exact(PART - self.filling.len());
+            let (now, later) = bytes.split_at(bytes.len().min(self.part - self.filling.len()));
+            self.filling.reserve_exact(self.part - self.filling.len());
             self.filling.extend_from_slice(now);
             bytes = later;
         }
@@ -46,7 +67,8 @@ impl Parts {
 
     async fn send(&mut self) -> anyhow::Result<()> {
         self.settle().await?;
-        ensure!(self.etags.len() < MOST_PARTS, "it is larger than 156 GiB; hint: write it to a folder");
+        let most = (self.part as u64 * MOST_PARTS as u64) >> 30;
+        ensure!(self.etags.len() < MOST_PARTS, "it is larger than {most} GiB; hint: back it up to a folder");
         let upload = match &self.upload {
             Some(upload) => upload.clone(),
             None => {
@@ -102,18 +124,28 @@ impl Parts {
     }
 }
 
-/// Sends the request that makes the object appear, on the condition that there is none.
+/// Whole MiB, with room for what encryption and tar add.
+fn part_for(bytes: u64) -> Option<usize> {
+    let part = bytes.saturating_add(bytes / 50).div_ceil(MOST_PARTS as u64).next_multiple_of(1 << 20);
+    usize::try_from(part).ok().filter(|_| part <= LARGEST_PART)
+}
+
+/// Sends the request that makes the object appear, on the condition that there is none if the server knows conditions.
 async fn create(bucket: &Bucket, mut request: Request<'_>) -> anyhow::Result<()> {
-    request.headers.push(("if-none-match", "*"));
-    let Err(error) = bucket.ask(&request).await else { return Ok(()) };
-    match error.downcast_ref::<Refusal>() {
-        Some(refusal) if refusal.status == StatusCode::NOT_IMPLEMENTED => {
-            request.headers.clear();
-            bucket.ask(&request).await.map(drop)
+    loop {
+        let is_conditional = !bucket.learned.lacks_conditions.load(Relaxed);
+        request.headers = Vec::from_iter(is_conditional.then_some(("if-none-match", "*")));
+        let Err(error) = bucket.ask(&request).await else { return Ok(()) };
+        match error.downcast_ref::<Refusal>() {
+            Some(refusal) if is_conditional && refusal.is_not_implemented() => {
+                bucket.learned.lacks_conditions.store(true, Relaxed);
+            }
+            // The answer to an earlier attempt was lost. Reading back shows whose object it is.
+            Some(refusal) if refusal.repeated && (refusal.status == 412 || refusal.code == "NoSuchUpload") => {
+                return Ok(());
+            }
+            _ => return Err(error),
         }
-        // The answer to an earlier attempt was lost. Reading back shows whose object it is.
-        Some(refusal) if refusal.repeated && (refusal.status == 412 || refusal.code == "NoSuchUpload") => Ok(()),
-        _ => Err(error),
     }
 }
 
@@ -131,4 +163,16 @@ pub(super) async fn abort_all(bucket: &Bucket, key: &str) -> anyhow::Result<()> 
         abort(bucket, key, upload).await?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_grow_with_the_object_as_far_as_memory_allows() {
+        let mebibytes = |gibibytes: u64| part_for(gibibytes << 30).map(|part| part >> 20);
+        assert_eq!([150, 157, 1024, 4812, 5120].map(mebibytes), [Some(16), Some(17), Some(107), Some(503), None]);
+        assert_eq!(part_for(u64::MAX), None);
+    }
 }

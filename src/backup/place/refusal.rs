@@ -49,6 +49,11 @@ impl Refusal {
             || matches!(self.code.as_str(), "RequestTimeout" | "ConditionalRequestConflict" | "BadDigest")
     }
 
+    /// Stores say so with the status 501, or with 400 and this code.
+    pub(super) fn is_not_implemented(&self) -> bool {
+        self.status == StatusCode::NOT_IMPLEMENTED || self.code == "NotImplemented"
+    }
+
     fn hint(&self) -> String {
         let hint = match (self.status.as_u16(), self.code.as_str()) {
             (400 | 403, _) if self.skew.abs() > SignedDuration::from_mins(10) => {
@@ -64,6 +69,7 @@ impl Refusal {
             (_, "SignatureDoesNotMatch") => "check AWS_SECRET_ACCESS_KEY, and that no proxy changes the request",
             (_, "ExpiredToken" | "InvalidToken" | "InvalidTokenId") => "renew AWS_SESSION_TOKEN",
             (_, "InvalidObjectState") => "bring the object back from its cold storage class first",
+            (_, "SecondLevelDomainForbidden" | "PathStyleDomainForbidden") => "use the addressing `virtual`",
             (301 | 307, _) | (_, "AuthorizationQueryParametersError" | "AuthorizationHeaderMalformed") => {
                 "give the region that the bucket is in"
             }

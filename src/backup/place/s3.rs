@@ -1,7 +1,10 @@
 //! Requests to a bucket, signed and repeated. IO: HTTP, the clock.
 #![expect(clippy::disallowed_methods, reason = "a signature holds the time")]
 
+use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
@@ -14,7 +17,7 @@ use http::{HeaderMap, StatusCode, header};
 use jiff::{SignedDuration, Timestamp};
 use reqwest::Response;
 use roxmltree::Document;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::endpoint::{self, Guard, S3Settings};
 use super::refusal::{Refusal, elements, text};
@@ -33,8 +36,40 @@ const NOT_S3: &str = "the answer is not one of S3; hint: check that the endpoint
 
 pub(super) struct Bucket {
     site: rusty_s3::Bucket,
-    client: s3::Client,
+    client: Arc<s3::Client>,
+    /// For how long a request is repeated, if that is longer than its `ATTEMPTS` take.
+    patience: Duration,
+    pub(super) learned: Arc<Learned>,
 }
+
+/// What answers have shown of the server.
+#[derive(Default)]
+pub(super) struct Learned {
+    pub(super) lacks_conditions: AtomicBool,
+    keeps_versions: AtomicBool,
+    /// The last request was given up, so those that clean up after it do not wait as long again.
+    is_away: AtomicBool,
+}
+
+/// A request that got no answer.
+#[derive(Debug)]
+struct Lost {
+    origin: String,
+    reason: String,
+    is_tls: bool,
+}
+
+impl fmt::Display for Lost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let hint = match self.is_tls {
+            true => "give the authority of its certificate as the CA bundle, or http:// if it has no TLS",
+            false => "check the endpoint, and that the network lets this machine reach it",
+        };
+        write!(f, "the connection to {} failed: {}; hint: {hint}", self.origin, self.reason)
+    }
+}
+
+impl std::error::Error for Lost {}
 
 pub(super) struct Request<'a> {
     pub(super) method: Method,
@@ -58,7 +93,16 @@ impl Bucket {
         let is_local = endpoint::address(site.base_url()).is_some_and(|address| address.is_loopback());
         let builder = http_client::builder(tls, if is_local { Proxy::Never } else { Proxy::FromEnvironment });
         let client = builder.dns_resolver(Arc::new(Guard)).connect_timeout(Duration::from_secs(10)).build()?;
-        Ok(Self { client: s3::Client::new(client, &settings.credentials, site.region()), site })
+        let client = Arc::new(s3::Client::new(client, &settings.credentials, site.region()));
+        Ok(Self { site, client, patience: Duration::ZERO, learned: Arc::default() })
+    }
+
+    pub(super) fn with_patience(&self, patience: Duration) -> Self {
+        Self { site: self.site.clone(), client: self.client.clone(), patience, learned: self.learned.clone() }
+    }
+
+    pub(super) fn keeps_versions(&self) -> bool {
+        self.learned.keeps_versions.load(Relaxed)
     }
 
     pub(super) fn name(&self) -> &str {
@@ -90,19 +134,38 @@ impl Bucket {
             }
             Err(_) => (format!("it was silent for {} s", patience.as_secs()), false),
         };
-        let hint = match is_tls {
-            true => "give the authority of its certificate as the CA bundle, or http:// if it has no TLS",
-            false => "check the endpoint, and that the network lets this machine reach it",
-        };
-        bail!(
-            "the connection to {} failed: {reason}; hint: {hint}",
-            self.site.base_url().origin().ascii_serialization()
-        )
+        Err(Lost { origin: self.site.base_url().origin().ascii_serialization(), reason, is_tls }.into())
+    }
+
+    async fn repeat<T, F: Future<Output = anyhow::Result<T>>>(&self, attempt: impl Fn() -> F) -> anyhow::Result<T> {
+        let (mut made, began, is_away) = (0, Instant::now(), &self.learned.is_away);
+        let patience = if is_away.load(Relaxed) { Duration::ZERO } else { self.patience };
+        loop {
+            made += 1;
+            let mut error = match attempt().await {
+                Ok(value) => {
+                    is_away.store(false, Relaxed);
+                    return Ok(value);
+                }
+                Err(error) => error,
+            };
+            let is_final = error.downcast_mut::<Refusal>().is_some_and(|refusal| {
+                refusal.repeated = made > 1;
+                !refusal.is_temporary()
+            });
+            // No wait mends a certificate.
+            let is_tls = error.downcast_ref::<Lost>().is_some_and(|lost| lost.is_tls);
+            if is_final || (made >= ATTEMPTS && (is_tls || began.elapsed() >= patience)) {
+                is_away.store(!is_final, Relaxed);
+                return Err(error);
+            }
+            sleep(BACKOFF.pause(made - 1)).await;
+        }
     }
 
     /// Sends a request whose answer is small.
     pub(super) async fn ask(&self, request: &Request<'_>) -> anyhow::Result<(HeaderMap, String)> {
-        repeat(|| async {
+        self.repeat(|| async {
             let mut response = self.send(request).await?;
             // Joining the parts of a large object takes minutes.
             let body = self.within(SILENCE * 10, http_client::read_bounded(&mut response, LONGEST)).await?;
@@ -133,14 +196,19 @@ impl Bucket {
     pub(super) async fn delete(&self, key: &str) -> anyhow::Result<()> {
         match self.ask(&Request::new(Method::Delete, key, &[])).await {
             Err(error) if error.downcast_ref::<Refusal>().is_some_and(|refusal| refusal.code == "NoSuchKey") => Ok(()),
-            other => other.map(drop),
+            Err(error) => Err(error),
+            Ok((headers, _)) => {
+                let is_marked = headers.get("x-amz-delete-marker").is_some_and(|value| value == "true");
+                self.learned.keeps_versions.fetch_or(is_marked, Relaxed);
+                Ok(())
+            }
         }
     }
 
     /// A connection that breaks is taken up where it broke.
     pub(super) async fn read(self: Arc<Self>, key: String) -> anyhow::Result<Chunks> {
         let request = Request::new(Method::Get, &key, &[]);
-        let response = repeat(|| self.send(&request)).await?;
+        let response = self.repeat(|| self.send(&request)).await?;
         let reading = Reading { bucket: self, key, response, at: 0 };
         let next = |mut reading: Reading| async { Ok(reading.next().await?.map(|chunk| (chunk, reading))) };
         Ok(futures::stream::try_unfold(reading, next).boxed())
@@ -166,7 +234,7 @@ impl Reading {
             }
             let range = format!("bytes={}-", self.at);
             let request = Request { headers: vec![("range", &range)], ..Request::new(Method::Get, &self.key, &[]) };
-            let rest = repeat(|| self.bucket.send(&request)).await?;
+            let rest = self.bucket.repeat(|| self.bucket.send(&request)).await?;
             let is_same = rest.headers().get(header::ETAG) == self.response.headers().get(header::ETAG);
             ensure!(
                 is_same && rest.status() == StatusCode::PARTIAL_CONTENT,
@@ -175,25 +243,6 @@ impl Reading {
             );
             self.response = rest;
         }
-    }
-}
-
-async fn repeat<T, F: Future<Output = anyhow::Result<T>>>(attempt: impl Fn() -> F) -> anyhow::Result<T> {
-    let mut made = 0;
-    loop {
-        made += 1;
-        let mut error = match attempt().await {
-            Ok(value) => return Ok(value),
-            Err(error) => error,
-        };
-        let is_final = error.downcast_mut::<Refusal>().is_some_and(|refusal| {
-            refusal.repeated = made > 1;
-            !refusal.is_temporary()
-        });
-        if is_final || made == ATTEMPTS {
-            return Err(error);
-        }
-        sleep(BACKOFF.pause(made - 1)).await;
     }
 }
 

@@ -95,6 +95,44 @@ pub(crate) async fn a_bucket_keeps_what_was_read_back_and_refusals_name_their_cu
     Ok(())
 }
 
+pub(crate) async fn a_bucket_with_versions_is_named_until_they_expire(machine: Arc<Machine>) -> Result<()> {
+    let (s3, [(_, id), (_, secret)]) = (S3::start(&machine.tools, "127.0.0.1").await?, CREDENTIALS);
+    s3.set(Mode::Lifecycle);
+    let configure = async |what: &str, text: &str| {
+        let script = format!(
+            "md5=$(printf %s '{text}' | openssl md5 -binary | base64)
+            curl --fail-with-body --silent --request PUT --aws-sigv4 aws:amz:us-east-1:s3 --user {id}:{secret} \
+                --header \"content-md5: $md5\" --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
+                --header 'content-type: text/xml' --data '{text}' 'http://{}/{BUCKET}?{what}='",
+            s3.address
+        );
+        sh(Path::new("/"), &script).await
+    };
+    let (endpoint, credentials) = (Some(format!("http://{}", s3.address)), Credentials::new(id, secret));
+    let settings =
+        S3Settings { endpoint, region: None, ca_bundle: Vec::new(), addressing: Addressing::Auto, credentials };
+    let place = Place::s3(&format!("s3://{BUCKET}/prod"), settings)?;
+    let back_up = async |name: &str| {
+        let mut upload = Upload::begin_encrypted(&place, name, Timestamp::now()).await?;
+        upload.write(b"some").await?;
+        upload.finish(Value::Null).await?;
+        place.prune(&Keep::NEWEST, Timestamp::now()).await?;
+        ensure!(place.backups().await?.iter().map(|backup| backup.name.as_str()).eq([name]));
+        anyhow::Ok(place.hoards().await)
+    };
+    ensure!(back_up("a.age").await?.is_none());
+    configure("versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>").await?;
+    let warning = back_up("b.age").await?.context("nothing is said of the versions")?;
+    ensure!(warning.contains("no lifecycle rule lets them expire"), "{warning}");
+    let rule = "<Rule><ID>old</ID><Status>Enabled</Status><Filter><Prefix></Prefix></Filter>\
+                <NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays></NoncurrentVersionExpiration></Rule>";
+    configure("lifecycle", &format!("<LifecycleConfiguration>{rule}</LifecycleConfiguration>")).await?;
+    ensure!(back_up("c.age").await?.is_none());
+    // A name whose latest version is a deletion is free again.
+    ensure!(back_up("b.age").await?.is_none());
+    Ok(())
+}
+
 async fn cluster(farm: &Farm, folder: &Path, words: &str) -> Result<String> {
     let mut command = farm.elsewhere("cluster");
     command.current_dir(folder).args(words.split(' ')).arg("--state-dir").arg(&farm.state);

@@ -123,6 +123,7 @@ fn tests() -> Vec<Test<Machine>> {
         // The others, by module.
         test!(backups::old_credentials_build_after_a_restore_into_an_empty_folder),
         test!(backups::a_bucket_keeps_what_was_read_back_and_refusals_name_their_cure),
+        test!(backups::a_bucket_with_versions_is_named_until_they_expire).variant(),
         test!(backups::stock_age_and_tar_open_an_archive),
         test!(buildd::the_caches_and_clients_of_its_runtime_docker_are_taken_over),
         test!(buildd::its_unit_takes_over_a_dataset_once_its_instance_is_stopped).serial().only_in(Part::Soak),

@@ -22,14 +22,20 @@ pub fn health<'a>(cluster: &'a Cluster, rendered: &'a Rendered) -> Health<'a> {
         let (client, namespace) = (cluster.client(), &rendered.operator_namespace);
         let seen = async { anyhow::Ok((status(&client, namespace).await?, JOURNAL.read(&client, namespace).await?)) };
         let seen: anyhow::Result<(Status, Option<Value>)> = seen.await;
-        Ok(vec![match seen {
+        let of_place = seen.as_ref().ok().and_then(|(status, _)| status.outcome.warning.as_deref()).map(|warning| {
+            let (what, hint) =
+                warning.split_once("; hint: ").unwrap_or((warning, "see docs/operate/backup-location.md"));
+            BACKUP.warn(what, hint)
+        });
+        let verdict = match seen {
             Ok((_, Some(_))) => BACKUP.fail(
                 "a restore has not ended, so controllers may be paused and no backup is made",
                 "run `bko-install cluster restore` again, or give it up with --abandon",
             ),
             Ok((status, None)) => judge(&status, Timestamp::now()),
             Err(error) => BACKUP.warn(format!("backups were not checked: {error:#}"), "run the check again"),
-        }])
+        };
+        Ok([verdict].into_iter().chain(of_place).collect())
     })
 }
 
@@ -41,13 +47,17 @@ pub fn absence<'a>(_: &'a Cluster, rendered: &'a Rendered) -> Health<'a> {
 
 fn judge(status: &Status, now: Timestamp) -> Finding {
     let again = "`bko-install cluster backup` makes one now, and says what is wrong";
+    let hours = |since: Timestamp| now.duration_since(since).as_hours();
     match (&status.outcome.last, status.outcome.last_success) {
         (Some(Attempt { started, error: Some(error), .. }), _) => {
             BACKUP.fail(format!("the backup of {started:.0} has failed: {error}"), again)
         }
         (_, None) => BACKUP.warn(format!("there is no backup of this installation in {} yet", status.url), again),
+        (_, Some(last)) if status.overdue(now).is_some() => {
+            BACKUP.fail(format!("a backup is overdue: the last good one is {} hours old", hours(last)), again)
+        }
         (_, Some(last)) if now.duration_since(last) > OLD => {
-            BACKUP.warn(format!("the last good backup is {} hours old", now.duration_since(last).as_hours()), again)
+            BACKUP.warn(format!("the last good backup is {} hours old", hours(last)), again)
         }
         (_, Some(last)) if !status.outcome.missed.is_empty() => BACKUP.warn(
             format!("the backup of {last:.0} lacks {}", status.outcome.missed.join("; ")),
@@ -77,6 +87,18 @@ mod tests {
             let outcome = Outcome { last, last_success: success.map(hour), ..Outcome::default() };
             let finding = judge(&Status { outcome, ..Status::default() }, hour(100));
             assert!(finding.verdict == verdict && finding.message.contains(said), "{finding:?}");
+        }
+    }
+
+    #[test]
+    fn an_old_backup_fails_only_when_its_schedule_has_asked_for_the_next() {
+        let hour = |hour: i64| Timestamp::from_second(hour * 3600).unwrap();
+        for (schedule, now, verdict) in
+            [("0 3 * * *", 39, Warn), ("0 3 * * *", 40, Fail), ("0 3 1 * *", 400, Warn), ("", 4000, Warn)]
+        {
+            let outcome = Outcome { last_success: Some(hour(3)), ..Outcome::default() };
+            let finding = judge(&Status { schedule: schedule.into(), outcome, ..Status::default() }, hour(now));
+            assert_eq!(finding.verdict, verdict, "{schedule:?} at {now}");
         }
     }
 

@@ -1,12 +1,17 @@
 //! What the cluster remembers of its backups, for `cluster check`, metrics and the dashboard. It holds no secret.
 
 use anyhow::Result;
-use jiff::Timestamp;
+use bko_workload::cron;
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
 use kube::Client;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::note::{OUTCOME, PLACE};
+
+/// How late a good backup may be, as for those of databases.
+const GRACE: SignedDuration = SignedDuration::from_hours(12);
 
 /// How the backups of an installation stand.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -26,6 +31,14 @@ pub struct Status {
     pub outcome: Outcome,
 }
 
+impl Status {
+    /// By how much the backup that the schedule wants after the last good one is late, if that is too much.
+    pub fn overdue(&self, now: Timestamp) -> Option<SignedDuration> {
+        let due = cron::next(&self.schedule, &TimeZone::UTC, self.outcome.last_success?)?;
+        Some(now.duration_since(due)).filter(|late| *late > GRACE)
+    }
+}
+
 /// What came of the backups to the installation's place.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -42,6 +55,8 @@ pub struct Outcome {
     pub not_held: Vec<String>,
     /// The part of that which it should hold.
     pub missed: Vec<String>,
+    /// What is amiss with the place itself, such as a bucket that keeps deleted versions for ever.
+    pub warning: Option<String>,
 }
 
 /// One run of `cluster backup`.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bko_apps_addons_core::bucket::{self, Key, LOOK_EVERY, browsers};
 use bko_apps_addons_core::pass::{Pass, Phase, Plan, State};
 use bko_apps_addons_core::project::Project;
+use bko_apps_addons_core::unfilled;
 use bko_apps_core::api::{AddonStatus, BucketStatus, DeletionPolicy, ObjectBucket};
 use bko_apps_core::bindings::AddonKind;
 
@@ -55,6 +56,7 @@ fn store(pass: &Pass<'_>) -> Result<Store, State> {
 async fn serve(pass: &mut Pass<'_>, wanted: &ObjectBucket, status: &mut BucketStatus) -> Result<State, State> {
     browsers::check(&wanted.spec).map_err(|fault| State::failed("InvalidSpec", fault))?;
     let (store, secret) = (store(pass)?, pass.own_secret(&bucket::secret_name(wanted))?);
+    let awaited = unfilled::state(wanted.spec.recovery.as_ref(), &status.addon.conditions);
     let found = match store.find().await? {
         Some(found) if status.bucket.is_none() && found.usage.objects > 0 && !has_key(pass, &store).await? => {
             return Err(bucket::of_another_project());
@@ -63,7 +65,7 @@ async fn serve(pass: &mut Pass<'_>, wanted: &ObjectBucket, status: &mut BucketSt
         None => {
             let made = store.create().await?;
             status.measured_at = None;
-            if secret.is_some() {
+            if secret.is_some() && awaited.is_none() {
                 pass.event(true, "MadeAgain", "Garage did not have this bucket any more, so it was made again, empty");
             }
             made
@@ -78,7 +80,7 @@ async fn serve(pass: &mut Pass<'_>, wanted: &ObjectBucket, status: &mut BucketSt
     browsers::unserved(&wanted.spec, pass.config).map_or(Ok(()), Err)?;
     bucket::publish(pass, wanted, status, &key, store.endpoint())?;
     bucket::measure(status, found.usage, wanted.metadata.generation, pass.now);
-    Ok(State::new(Phase::Ready, "Ready", "its key opens it"))
+    Ok(awaited.unwrap_or(State::new(Phase::Ready, "Ready", "its key opens it")))
 }
 
 /// Whether the project has kept a key of the bucket. A later project of its name has none.

@@ -8,11 +8,13 @@
 //! | `context`, `pass`, `observe`, `write` | what passes share; one pass of any kind, its reads and its writes |
 //! | `postgres`, `redis`, `bucket` | what each kind adds to a pass |
 //! | `backups` | the Jobs that dump databases, and [`Metrics`] |
+//! | `holdings` | the loop that backs up and fills volumes, key-value stores and buckets |
 //! | `listing`, `location` | each project's list of what the backup location holds |
 
 mod backups;
 mod bucket;
 mod context;
+mod holdings;
 mod listing;
 mod location;
 mod observe;

@@ -42,7 +42,7 @@ pub(crate) async fn observe(context: &Context, kind: AddonKind, addon: &ObjectMe
 }
 
 #[expect(clippy::disallowed_methods, reason = "shell: a password is random")]
-fn password() -> Result<String, Stop> {
+pub(crate) fn password() -> Result<String, Stop> {
     let mut bytes = [0; 24];
     getrandom::fill(&mut bytes).map_err(|error| Stop::Failed(format!("cannot make a password: {error}")))?;
     Ok(hex::encode(bytes))

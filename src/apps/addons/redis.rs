@@ -13,7 +13,7 @@ impl Addon for Redis {
     const KIND: AddonKind = AddonKind::Redis;
 
     fn common(&mut self) -> &mut AddonStatus {
-        self.status.get_or_insert_default()
+        &mut self.status.get_or_insert_default().addon
     }
 
     async fn plan(&self, context: &Context, project: &Project) -> Result<Plan, Stop> {

@@ -20,8 +20,8 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use crate::backups::Metrics;
 use crate::context::Context;
-use crate::listing;
 use crate::pass::{self, Addon};
+use crate::{holdings, listing};
 
 /// Passes of one kind at once.
 const PASSES: usize = 4;
@@ -32,13 +32,14 @@ pub async fn run(server: &Server, settings: Arc<Settings>, metrics: Metrics) {
     let context = Arc::new(Context { server: server.clone(), requests, settings });
     let [databases, stores, buckets] =
         [Source::of::<Postgres>(), Source::of::<Redis>(), Source::of::<ObjectBucket>()].map(changes);
-    let around = Surroundings::new();
+    let (around, data) = (Surroundings::new(), metrics.data.clone());
     let (shared, servers) = (Vec::from_iter(around.parts.iter().chain([&around.apps])), [&databases, &stores]);
     futures::join!(
         serve::<Postgres>(&context, &databases, &around),
         serve::<Redis>(&context, &stores, &around),
         serve::<ObjectBucket>(&context, &buckets, &around),
         listing::keep(&context, &around.apps),
+        holdings::keep(&context, &around.apps, data),
         follow(server, &shared),
         follow_secrets(server, &around.secrets, &servers),
         metrics.follow(server),
@@ -135,5 +136,6 @@ async fn serve<K: Addon>(context: &Arc<Context>, addons: &Cache<Metadata>, aroun
     });
     let work = |key| pass::run::<K>(context.clone(), key).boxed();
     let watched = [addons];
-    futures::join!(follow(&context.server, &watched), queue.run(PASSES, &work));
+    let streamers = crate::backups::follow_streamers(context, K::KIND, queue.clone());
+    futures::join!(follow(&context.server, &watched), streamers, queue.run(PASSES, &work));
 }

@@ -13,12 +13,18 @@ const CONTROLLER: [&str; 12] = [
 ];
 /// The shell of add-ons. It calls the library's decisions.
 const ADDONS: [&str; 9] = ["backups", "context", "listing", "observe", "pass", "postgres", "redis", "term", "write"];
-/// What stands for its clients of Garage and of the backup location, which no story reaches.
+/// What stands for its clients of Garage and of the backup location, and for the backups of volumes, which no story reaches.
 const UNREACHED: &str = "impl pass::Addon for bko_apps_core::api::ObjectBucket {
         const KIND: bko_apps_core::bindings::AddonKind = bko_apps_core::bindings::AddonKind::ObjectBucket;
         fn common(&mut self) -> &mut bko_apps_core::api::AddonStatus { unreachable!() }
         async fn plan(&self, _: &context::Context, _: &bko_apps_addons_core::project::Project)
             -> Result<bko_apps_addons_core::pass::Plan, context::Stop> { unreachable!() }
+    }
+    mod holdings {
+        #[derive(Clone, Default)]
+        pub struct Metrics;
+        impl Metrics { pub fn register<T>(_: &mut T) -> Self { Self } }
+        pub async fn keep<T>(_: &super::context::Context, _: &T, _: Metrics) {}
     }
     mod location {
         pub async fn dumps<T>(_: &super::context::Context, _: &str, _: &[u8]) -> anyhow::Result<T> { unreachable!() }

@@ -9,18 +9,25 @@
 //! | [`postgres`], [`redis`] | what a spec means, and the plan of each kind |
 //! | [`bucket`] | a bucket's name in Garage, its key, its usage, and the bodies of its S3 requests |
 //! | [`dump`] | where the dumps of a database lie, and what their Jobs are told |
+//! | [`restic`] | the same for the backups of volumes, buckets and key-value stores |
+//! | [`holding`], [`unfilled`] | the plan for those backups, and the state of an add-on that waits for one |
+//! | [`location`] | what lets a container reach the backup location |
 //! | `server`, `size`, `network`, `health` | a server's pod and disk, its size, who reaches it, why it does not run |
 
 pub mod bucket;
 pub mod dump;
 mod health;
+pub mod holding;
+pub mod location;
 pub mod names;
 mod network;
 pub mod pass;
 pub mod postgres;
 pub mod project;
 pub mod redis;
+pub mod restic;
 mod server;
 mod size;
 #[cfg(test)]
 mod tests;
+pub mod unfilled;

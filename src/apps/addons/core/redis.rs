@@ -1,19 +1,20 @@
 //! The plan for a key-value store: one stock server of Valkey or Redis.
 
-use bko_apps_core::api::{AddonStatus, DeletionPolicy, Redis, RedisSpec};
+use bko_apps_core::api::{AddonStatus, DeletionPolicy, Redis, RedisSpec, annotation};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
+use bko_apps_core::quantity::{millis, show};
 use jiff::Timestamp;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::names;
-use crate::network;
+use crate::names::{self, BACKUP_NAMESPACE, DUMP_OF};
 use crate::pass::{Pass, Plan, State};
 use crate::project::Project;
 use crate::server::{self, DISK, Server, password, variable};
 use crate::size::{self, MI, Wanted, invalid};
+use crate::{network, unfilled};
 
-/// The size of the disk of a persistent one.
+/// The smallest disk that a persistent one gets unasked.
 pub const DEFAULT_STORAGE: &str = "1Gi";
 const PORT: u16 = 6379;
 /// The configuration comes through a pipe, so the password is in no command line and in no file.
@@ -37,17 +38,38 @@ pub fn check(spec: &RedisSpec, config: &Config) -> Result<(), State> {
     resolve(spec, config).map(drop)
 }
 
-fn resolve(spec: &RedisSpec, config: &Config) -> Result<Wanted, State> {
+pub(crate) fn image(spec: &RedisSpec, config: &Config) -> Result<String, State> {
     let images = match engine(spec) {
         "valkey" => &config.addons.valkey,
         "redis" => &config.addons.redis,
         other => return Err(invalid(format!("engine: want valkey or redis, found {other:?}"))),
     };
+    size::image(images, version(spec))
+}
+
+fn resolve(spec: &RedisSpec, config: &Config) -> Result<Wanted, State> {
+    if !spec.persistent && (spec.backups.is_some() || spec.recovery.is_some()) {
+        return Err(invalid("a cache has no backups; make it persistent, or leave backups and recovery out"));
+    }
     if spec.storage.is_some() && !spec.persistent {
         return Err(invalid("storage: a cache has no disk; make it persistent, or leave storage out"));
     }
     let storage = spec.persistent.then(|| size::storage(spec.storage.as_deref().unwrap_or(DEFAULT_STORAGE), 64 * MI));
-    Wanted::new(size::image(images, version(spec))?, spec.size.as_ref(), 64 * MI, storage.transpose()?, config)
+    let mut wanted = Wanted::new(image(spec, config)?, spec.size.as_ref(), 64 * MI, storage.transpose()?, config)?;
+    if spec.storage.is_none() {
+        wanted.storage = wanted.storage.map(|least| least.max(enough_disk(&wanted)));
+    }
+    Ok(wanted)
+}
+
+/// What its data may take of the memory, in bytes.
+fn most_data(wanted: &Wanted) -> i128 {
+    wanted.limits.memory / 1000 * 3 / 4
+}
+
+/// The append-only file grows to twice its base, and the next base is written beside it.
+fn enough_disk(wanted: &Wanted) -> i128 {
+    (3000 * most_data(wanted) + MI - 1) / MI * MI
 }
 
 /// The next writes.
@@ -64,12 +86,13 @@ pub fn plan(store: &Redis, project: &Project, config: &Config, now: Timestamp) -
         return pass.release();
     }
     let mut status = store.status.clone().unwrap_or_default();
-    let state = serve(&mut pass, &store.spec, &mut status).unwrap_or_else(|problem| problem);
-    pass.finish(&bound.unwrap_or(state), store.status.as_ref(), status, |status| status)
+    let state = serve(&mut pass, &store.spec, &mut status.addon).unwrap_or_else(|problem| problem);
+    pass.finish(&bound.unwrap_or(state), store.status.as_ref(), status, |status| &mut status.addon)
 }
 
 fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Result<State, State> {
-    let (wanted, engine) = (resolve(spec, pass.config)?, engine(spec));
+    let (mut wanted, engine) = (resolve(spec, pass.config)?, engine(spec));
+    let remark = choose_disk(pass, spec, &mut wanted);
     let (service, secret) = (AddonKind::Redis.server(pass.name), names::redis_secret(pass.name));
     let servers = vec![wanted.resources()];
     network::check_service(pass, &service)?;
@@ -84,24 +107,65 @@ fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Res
     } else {
         ("appendonly no\nmaxmemory-policy allkeys-lru", "a cache: it evicts old keys, and a restart empties it")
     };
-    let most = wanted.limits.memory / 1000 * 3 / 4;
+    let settings = format!("dir {DISK}\nsave \"\"\nmaxmemory {}\n{keeping}", most_data(&wanted));
+    let live = pass.own("StatefulSet", &service)?;
+    let awaited = unfilled::state(spec.recovery.as_ref(), &status.conditions);
+    let backups = json!({
+        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": BACKUP_NAMESPACE}},
+        "podSelector": {"matchLabels": {DUMP_OF: pass.namespace}},
+    });
     let server = Server {
         wanted: &wanted,
         service,
         port: PORT,
         script: START,
+        first: None,
         env: vec![
             variable("ENGINE", engine),
-            variable("SETTINGS", format!("dir {DISK}\nsave \"\"\nmaxmemory {most}\n{keeping}")),
+            variable("SETTINGS", &settings),
             password("REDISCLI_AUTH", &secret),
             password("VALKEYCLI_AUTH", &secret),
         ],
-        probe: format!("[ \"$({engine}-cli ping)\" = PONG ]"),
+        probe: probe(spec, live, &wanted.image, &settings),
         password: word,
         volumes: Vec::new(),
-        notes: json!({}),
-        guests: Vec::new(),
-        summary: format!("one server of {engine} {}; {promise}", version(spec)),
+        notes: if awaited.is_some() { json!({annotation::UNFILLED: "true"}) } else { json!({}) },
+        guests: Vec::from_iter((spec.persistent && pass.config.backup.volumes).then_some(backups)),
+        summary: format!("one server of {engine} {}; {promise}{remark}", version(spec)),
     };
-    server.keep(pass)
+    // A server would begin a file of its own, and that would pass for data.
+    let Some(awaited) = awaited else { return server.keep(pass) };
+    match wanted.storage.filter(|_| live.is_none()) {
+        Some(storage) => server.keep_claim(pass, storage, false).map(|_| awaited),
+        None => server.keep(pass).map(|_| awaited),
+    }
+}
+
+/// A disk that is there grows only on request, since not every one can. Returns what the status is to add.
+fn choose_disk(pass: &Pass<'_>, spec: &RedisSpec, wanted: &mut Wanted) -> String {
+    let claim = pass.project.object("PersistentVolumeClaim", &AddonKind::Redis.claim(pass.name));
+    let has = claim.and_then(|claim| millis(claim["spec"]["resources"]["requests"]["storage"].as_str()?));
+    let Some(asked) = wanted.storage else { return String::new() };
+    let (storage, enough) = (has.filter(|_| spec.storage.is_none()).unwrap_or(asked), enough_disk(wanted));
+    wanted.storage = Some(storage);
+    if storage.max(has.unwrap_or(0)) >= enough {
+        return String::new();
+    }
+    let (name, enough) = (pass.name, show("storage", enough));
+    format!("; its disk may fill before its memory: run `bko-install app redis update {name} --storage {enough}`")
+}
+
+/// A server that cannot write to its disk answers `MISCONF`, and can still be read.
+fn probe(spec: &RedisSpec, live: Option<&Value>, image: &str, settings: &str) -> String {
+    let (ping, has) = (format!("$({}-cli ping)", engine(spec)), live.unwrap_or(&Value::Null));
+    let (strict, has) = (format!("[ \"{ping}\" = PONG ]"), &has["spec"]["template"]["spec"]["containers"][0]);
+    // No server is restarted for the sake of its probe.
+    let stays = has["readinessProbe"]["exec"]["command"][2] == strict
+        && has["image"] == image
+        && has["env"][1]["value"] == settings;
+    if stays || !spec.persistent {
+        strict
+    } else {
+        format!("case \"{ping}\" in PONG | *MISCONF*) ;; *) exit 1 ;; esac")
+    }
 }

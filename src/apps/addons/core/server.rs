@@ -2,6 +2,7 @@
 //!
 //! The image gives only the programs. Command, user and data folder are ours, so no entrypoint of its maker runs.
 
+use bko_apps_core::api::annotation::UNFILLED;
 use bko_apps_core::quantity::{millis, show};
 use serde_json::{Value, json};
 
@@ -21,7 +22,9 @@ pub(crate) struct Server<'a> {
     pub(crate) service: String,
     pub(crate) port: u16,
     /// For `sh -c`.
-    pub(crate) script: &'static str,
+    pub(crate) script: &'a str,
+    /// The name and the script of an init container, which is otherwise like the server's.
+    pub(crate) first: Option<(&'static str, &'a str)>,
     pub(crate) env: Vec<Value>,
     /// Succeeds once it answers.
     pub(crate) probe: String,
@@ -81,7 +84,7 @@ impl Server<'_> {
     }
 
     /// Returns what the status is to add about the disk.
-    fn keep_claim(&self, pass: &mut Pass<'_>, storage: i128, has_run: bool) -> Result<String, State> {
+    pub(crate) fn keep_claim(&self, pass: &mut Pass<'_>, storage: i128, has_run: bool) -> Result<String, State> {
         let (name, size) = (pass.kind.claim(pass.name), show("storage", storage));
         let live = pass.own("PersistentVolumeClaim", &name)?;
         let is_going = live.is_some_and(|live| !live["metadata"]["deletionTimestamp"].is_null());
@@ -108,6 +111,13 @@ impl Server<'_> {
             pass.write(Write::Create(claim));
             return Ok(String::new());
         };
+        // Before a server writes to it, so that no later restore takes it for a new one.
+        if !live["metadata"]["annotations"][UNFILLED].is_null() && self.notes[UNFILLED].is_null() {
+            let mut filled = live.clone();
+            filled["metadata"]["annotations"].as_object_mut().and_then(|notes| notes.remove(UNFILLED));
+            pass.write(Write::Update(filled));
+            return Ok(String::new());
+        }
         Ok(grow(pass, live, storage))
     }
 
@@ -138,7 +148,7 @@ impl Server<'_> {
             },
             "volumeMounts": mounts,
         });
-        json!({
+        let mut pod = json!({
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,
             "terminationGracePeriodSeconds": 120,
@@ -152,7 +162,20 @@ impl Server<'_> {
             },
             "containers": [container],
             "volumes": Vec::from_iter(volumes.iter().map(|(_, volume)| volume)),
-        })
+        });
+        let live = pass.project.object("StatefulSet", &pass.kind.server(pass.name));
+        if let Some((name, script)) = self.first {
+            let mut first = pod["containers"][0].clone();
+            (first["name"], first["command"][2]) = (json!(name), json!(script));
+            for field in ["ports", "startupProbe", "readinessProbe"] {
+                first.as_object_mut().and_then(|fields| fields.remove(field));
+            }
+            pod["initContainers"] = json!([first]);
+        } else if live.is_some_and(|live| live["spec"]["template"]["spec"]["initContainers"].is_array()) {
+            // An update keeps what it does not name.
+            pod["initContainers"] = Value::Null;
+        }
+        pod
     }
 }
 

@@ -208,6 +208,51 @@ fn a_store_uses_three_quarters_of_its_memory_and_only_a_cache_evicts() {
 }
 
 #[test]
+fn the_disk_of_a_new_store_follows_its_size_and_a_small_one_is_named() {
+    let disk = |world: &mut World| world.object(CLAIM)["spec"]["resources"]["requests"]["storage"].clone();
+    let mut world = World::new("Redis", json!({"size": "small", "persistent": true}));
+    world.start();
+    assert_eq!((disk(&mut world), world.settle().contains("may fill")), (json!("1Gi"), false));
+    world.config.sizes.get_mut("small").unwrap().memory = "2Gi".into();
+    world.object(CLAIM)["status"] = json!({"phase": "Bound", "capacity": {"storage": "1Gi"}});
+    world.says("Ready", "app redis update db --storage 4608Mi");
+    assert_eq!(disk(&mut world), "1Gi");
+    world.project.objects.clear();
+    world.start();
+    assert_eq!((disk(&mut world), world.settle().contains("may fill")), (json!("4608Mi"), false));
+}
+
+#[test]
+fn a_store_with_a_full_disk_stays_ready_and_none_is_restarted_for_that() {
+    const PROBE: &str = "/spec/template/spec/containers/0/readinessProbe/exec/command/2";
+    let (mut world, strict) = (World::new("Redis", json!({"persistent": true})), "[ \"$(valkey-cli ping)\" = PONG ]");
+    let probe = |world: &mut World| {
+        world.settle();
+        world.object("StatefulSet").pointer(PROBE).unwrap().as_str().unwrap().to_owned()
+    };
+    assert!(probe(&mut world).contains("*MISCONF*"));
+    *world.object("StatefulSet").pointer_mut(PROBE).unwrap() = json!(strict);
+    assert_eq!(probe(&mut world), strict);
+    world.config.addons.valkey.insert("8".into(), "valkey:next".into());
+    assert!(probe(&mut world).contains("*MISCONF*"));
+}
+
+#[test]
+fn a_store_has_no_server_until_its_disk_is_filled() {
+    let mut world = World::new("Redis", json!({"persistent": true, "recovery": {"from": "old"}}));
+    world.says("Restoring", "about to be filled");
+    assert_eq!(world.object(CLAIM)["metadata"]["annotations"], json!({"shpyrd.io/unfilled": "true"}));
+    let told = |status, reason| json!([{"type": "Restored", "status": status, "reason": reason, "message": "why", "lastTransitionTime": BEGIN}]);
+    world.addon["status"]["conditions"] = told("False", "NoBackup");
+    world.says("Failed NoBackup", "why");
+    assert!(world.project.object("StatefulSet", "db-redis").is_none());
+    world.addon["status"]["conditions"] = told("True", "Restored");
+    world.start();
+    world.says("Ready", "evicts nothing");
+    assert_eq!(world.object(CLAIM)["metadata"]["annotations"], json!({}));
+}
+
+#[test]
 fn a_disk_grows_once_it_is_bound_and_never_shrinks() {
     let mut world = World::new("Postgres", json!({}));
     world.settle();

@@ -1,0 +1,348 @@
+//! Plans, carried out on a project in memory. The test plays the pods.
+
+use bko_apps_core::api::{ObjectBucket, Redis, Volume};
+use bko_apps_core::reconcile::Settings;
+use jiff::{SignedDuration, Timestamp};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{Holding, Observed, Side, Site, is_idle, plan, trouble};
+use crate::names::BACKUP_NAMESPACE as TRUSTED;
+use crate::pass::Write;
+use crate::restic::Contents;
+use crate::restic::job::{NO_BACKUP, Order, Report};
+
+const PROJECT: &str = "app-shop";
+const BEGIN: &str = "2026-01-01T12:00:00Z";
+
+fn read<T: DeserializeOwned>(value: &Value) -> T {
+    T::deserialize(value).unwrap()
+}
+
+fn report(name: &str) -> String {
+    json!(Report { name: name.into(), contents: Contents { count: 2, bytes: 9 }, ..Report::default() }).to_string()
+}
+
+fn order(job: &Value) -> Order {
+    let variable = &job["spec"]["template"]["spec"]["containers"][0]["env"][0]["value"];
+    serde_json::from_str(variable.as_str().unwrap()).unwrap()
+}
+
+struct World {
+    object: Value,
+    /// All that the plans have made, and the pods.
+    made: Vec<Value>,
+    observed: Observed,
+    site: Site,
+    settings: Settings,
+    now: Timestamp,
+}
+
+impl World {
+    fn new(kind: &str, mut spec: Value) -> Self {
+        let mut settings = Settings { key: b"key".into(), ..Settings::default() };
+        settings.config.backup = read(&json!({"url": "s3://backups/one", "secret": "s3", "volumes": true}));
+        settings.config.garage = read(&json!({"endpoint": "http://garage:3900", "admin": "", "tokenFile": ""}));
+        settings.config.network_policy = true;
+        spec["size"] = json!("1Gi");
+        let metadata = json!({"name": "data", "namespace": PROJECT, "uid": "u", "creationTimestamp": BEGIN});
+        let status = json!({"phase": "Bound", "bucket": "b", "endpoint": "data:6379", "credentialsSecret": "access"});
+        let claim = json!({
+            "metadata": {"name": "vol-data", "uid": "c", "annotations": {"volume.kubernetes.io/storage-provisioner": "csi"}},
+            "status": {"phase": "Bound", "capacity": {"storage": "1Gi"}},
+        });
+        let (id, key) = (format!("GK{}", "a".repeat(24)), "b".repeat(64));
+        let access = json!({"password": "word", "AWS_ACCESS_KEY_ID": id, "AWS_SECRET_ACCESS_KEY": key});
+        let secret = |name, data| json!({"kind": "Secret", "metadata": {"name": name, "namespace": PROJECT}, "stringData": data});
+        Self {
+            object: json!({"kind": kind, "metadata": metadata, "spec": spec, "status": status}),
+            made: vec![secret("access", access), secret("bko-backups", json!({"seed": "abc"}))],
+            observed: Observed { claim: (kind != "ObjectBucket").then(|| read(&claim)), ..Observed::default() },
+            site: Site::default(),
+            settings,
+            now: BEGIN.parse().unwrap(),
+        }
+    }
+
+    /// One whose claim was made for its recovery.
+    fn unfilled(from: &str) -> Self {
+        let mut world = Self::new("Volume", json!({"recovery": {"from": from}}));
+        world.observed.claim.as_mut().unwrap().metadata.annotations = read(&json!({"shpyrd.io/unfilled": "true"}));
+        world
+    }
+
+    fn holding(&self) -> Holding {
+        match self.object["kind"].as_str().unwrap() {
+            "Volume" => (&read::<Volume>(&self.object)).into(),
+            "Redis" => (&read::<Redis>(&self.object)).into(),
+            _ => (&read::<ObjectBucket>(&self.object)).into(),
+        }
+    }
+
+    fn all(&self, kind: &str, namespace: &str) -> Vec<Value> {
+        self.made.iter().filter(|it| it["kind"] == kind && it["metadata"]["namespace"] == namespace).cloned().collect()
+    }
+
+    #[track_caller]
+    fn job(&self, namespace: &str) -> Value {
+        let [job] = &self.all("Job", namespace)[..] else { panic!("not one Job in {namespace}: {}", self.object) };
+        job.clone()
+    }
+
+    fn side(&self, namespace: &str) -> Side {
+        let names = |kind| self.all(kind, namespace).iter().map(|it| read(&it["metadata"]["name"])).collect();
+        let (jobs, pods) = (read(&json!(self.all("Job", namespace))), read(&json!(self.all("Pod", namespace))));
+        Side { jobs, pods, secrets: names("Secret"), policies: names("NetworkPolicy") }
+    }
+
+    fn writes(&self) -> Vec<Write> {
+        let (trusted, project) = (self.side(TRUSTED), self.side(PROJECT));
+        let mut observed = Observed { trusted, project, ..self.observed.clone() };
+        observed.secrets = read(&json!(self.all("Secret", PROJECT)));
+        for secret in &mut observed.secrets {
+            let texts = secret.string_data.take().into_iter().flatten();
+            secret.data = Some(texts.map(|(key, text)| (key, k8s_openapi::ByteString(text.into()))).collect());
+        }
+        let first = plan(&self.holding(), &observed, &self.settings, self.now);
+        observed.site = Some(Site { snapshots: self.all("VolumeSnapshot", PROJECT), ..self.site.clone() });
+        first.or_else(|| plan(&self.holding(), &observed, &self.settings, self.now)).unwrap().writes
+    }
+
+    fn settle(&mut self) {
+        for _ in 0..10 {
+            let writes = self.writes();
+            if writes.is_empty() {
+                return;
+            }
+            for write in writes {
+                match write {
+                    Write::Status(status) => self.object["status"] = status,
+                    Write::Create(mut new) => {
+                        let metadata = &mut new["metadata"];
+                        metadata["uid"] = json!(format!("{} {}", metadata["namespace"], metadata["name"]));
+                        metadata["creationTimestamp"] = json!(self.now);
+                        self.made.push(new);
+                    }
+                    Write::Delete(old) => self.made.retain(|it| {
+                        let (own, gone) = (&it["metadata"], &old["metadata"]);
+                        (&own["name"], &own["namespace"]) != (&gone["name"], &gone["namespace"])
+                    }),
+                    _ => {}
+                }
+            }
+        }
+        panic!("it goes on writing: {}", self.object);
+    }
+
+    fn wait(&mut self, minutes: i64) {
+        self.now += SignedDuration::from_mins(minutes);
+        self.settle();
+    }
+
+    fn annotate(&mut self, name: &str, value: &str) {
+        self.object["metadata"]["annotations"] = json!({format!("shpyrd.io/{name}"): value});
+        self.settle();
+    }
+
+    fn pod(&mut self, namespace: &str, state: Value) {
+        let job = self.job(namespace);
+        let mut metadata = job["metadata"].clone();
+        metadata["ownerReferences"] =
+            json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "", "uid": metadata["uid"]}]);
+        let name = &job["spec"]["template"]["spec"]["containers"][0]["name"];
+        let step = json!({"name": name, "image": "", "imageID": "", "ready": true, "restartCount": 0, "state": state});
+        let status = json!({"phase": "Running", "podIP": "fd00::7", "containerStatuses": [step]});
+        self.made.retain(|it| it["kind"] != "Pod" || it["metadata"]["namespace"] != namespace);
+        self.made.push(json!({"kind": "Pod", "metadata": metadata, "status": status}));
+        self.settle();
+    }
+
+    fn run(&mut self, namespace: &str) {
+        self.pod(namespace, json!({"running": {"startedAt": self.now}}));
+    }
+
+    fn end(&mut self, namespace: &str, code: i32, message: &str) {
+        self.pod(namespace, json!({"terminated": {"exitCode": code, "message": message}}));
+    }
+
+    #[track_caller]
+    fn says(&mut self, type_: &str, reason: &str, part: &str) {
+        self.settle();
+        let conditions = self.holding().conditions;
+        let says = conditions.iter().any(|it| it.type_ == type_ && it.reason == reason && it.message.contains(part));
+        assert!(says, "{conditions:?}");
+    }
+
+    fn is_at_rest(&self) -> bool {
+        self.made.len() == 2
+    }
+}
+
+#[test]
+fn a_volume_is_saved_by_a_pod_that_never_has_the_keys_and_only_the_other_job_is_believed() {
+    let mut world = World::new("Volume", json!({}));
+    world.says("Backups", "Scheduled", "0 2 * * *");
+    assert!(world.is_at_rest());
+    world.wait(15 * 60);
+    assert!(world.job(TRUSTED).to_string().contains("AWS_SECRET_ACCESS_KEY") && world.all("Job", PROJECT).is_empty());
+    let volumes = json!([{"name": "v", "persistentVolumeClaim": {"claimName": "vol-data"}}]);
+    world.site.pods = vec![read(&json!({"spec": {"containers": [], "nodeName": "north", "volumes": volumes}}))];
+    world.run(TRUSTED);
+    let (job, key) = (world.job(PROJECT), world.all("Secret", TRUSTED)[0]["stringData"]["key"].to_string());
+    assert_eq!(order(&job), Order { address: "[fd00::7]:8000".into(), ..Order::default() });
+    let own = json!([job, world.all("Secret", PROJECT)[2]]).to_string();
+    assert!(!own.contains("AWS_") && !own.contains(&key) && !own.contains("fsGroup") && own.contains("north"), "{own}");
+    world.end(PROJECT, 0, &report("forged"));
+    assert_eq!(world.holding().data.backups[0].phase, "Running");
+    world.end(TRUSTED, 0, &report("20260102-030000"));
+    let data = world.holding().data;
+    assert_eq!((data.backups[0].phase.as_str(), &data.last_good_backup), ("Proved", &data.backups[0].started_at));
+    assert!(world.is_at_rest() && trouble(&world.holding(), world.now).is_none());
+    let late = trouble(&world.holding(), world.now + SignedDuration::from_hours(48));
+    assert!(late.unwrap().ends_with("hours overdue"));
+}
+
+#[test]
+fn a_failure_of_either_job_ends_both_and_is_tried_again() {
+    let mut world = World::new("Volume", json!({}));
+    world.annotate("backup-at", "1");
+    for (namespace, minutes) in [(PROJECT, 10), (TRUSTED, 20)] {
+        world.run(TRUSTED);
+        world.end(namespace, 1, "it broke");
+        world.says("Backups", "BackupFailed", "it broke");
+        world.wait(minutes - 1);
+        assert!(world.is_at_rest() && world.holding().data.last_good_backup.is_none());
+        world.wait(1);
+    }
+    world.run(TRUSTED);
+    let about = json!({"uid": world.job(PROJECT)["metadata"]["uid"]});
+    world.site.warnings = vec![read(&json!({"metadata": {}, "involvedObject": about, "message": "exceeded quota"}))];
+    world.wait(11);
+    world.says("Backups", "BackupFailed", "no room for its pod, or forbids it: exceeded quota");
+}
+
+#[test]
+fn nothing_is_backed_up_unasked_where_that_is_not_wanted() {
+    let mut world = World::new("Volume", json!({}));
+    let spec = json!({"volumes": {"data": {"size": "1Gi", "backups": false}}});
+    world.observed.app = Some(read(&json!({"metadata": {}, "spec": spec})));
+    world.wait(3000);
+    world.says("Backups", "OptedOut", "on request");
+    assert!(world.is_at_rest() && trouble(&world.holding(), world.now).is_none());
+    world.object["spec"]["backups"] = json!({"enabled": true});
+    world.settle();
+    world.job(TRUSTED);
+    let [mut off, mut preview] = [(); 2].map(|()| World::new("Volume", json!({})));
+    (off.settings.config.backup.volumes, preview.observed.is_preview) = (false, true);
+    assert!(is_idle(&off.holding(), &off.settings.config));
+    for (mut world, why) in [(off, "backup.volumes"), (preview, "preview"), (World::new("Redis", json!({})), "cache")] {
+        world.now += SignedDuration::from_hours(50);
+        assert_eq!(world.writes(), []);
+        world.annotate("backup-at", "1");
+        let last = world.holding().data.backups.remove(0);
+        assert!(world.is_at_rest() && last.phase == "Failed" && last.message.unwrap().contains(why), "{why}");
+    }
+}
+
+#[test]
+fn a_bucket_and_a_store_need_no_pod_in_the_project() {
+    for (kind, address, access) in [("ObjectBucket", "http://garage:3900/b", "GKaaaa"), ("Redis", "data:6379", "word")]
+    {
+        let mut world = World::new(kind, json!({"persistent": true}));
+        world.annotate("backup-at", "1");
+        world.run(TRUSTED);
+        assert_eq!((order(&world.job(TRUSTED)).address.as_str(), world.all("Job", PROJECT).len()), (address, 0));
+        assert!(world.all("Secret", TRUSTED)[0]["stringData"]["access"].as_str().unwrap().starts_with(access));
+    }
+}
+
+#[test]
+fn a_snapshot_is_read_where_there_is_one_and_the_claim_if_that_fails() {
+    let mut world = World::new("Volume", json!({}));
+    let class = |name, driver, policy| json!({"metadata": {"name": name}, "driver": driver, "deletionPolicy": policy});
+    world.site.snapshot_classes =
+        vec![class("a", "csi", "Retain"), class("b", "nfs", "Delete"), class("c", "csi", "Delete")];
+    world.annotate("backup-at", "1");
+    world.run(TRUSTED);
+    let disk = |world: &World| world.job(PROJECT)["spec"]["template"]["spec"]["volumes"][3].take();
+    world.wait(30);
+    let snapshot = world.made.iter_mut().find(|it| it["kind"] == "VolumeSnapshot").unwrap();
+    snapshot["status"] = json!({"error": {"message": "no"}});
+    let snapshot = snapshot.clone();
+    assert_eq!(snapshot["spec"]["volumeSnapshotClassName"], "c");
+    assert_eq!(
+        disk(&world)["ephemeral"]["volumeClaimTemplate"]["spec"]["dataSource"]["name"],
+        snapshot["metadata"]["name"]
+    );
+    world.settle();
+    assert_eq!(disk(&world)["persistentVolumeClaim"]["claimName"], "vol-data");
+    assert!(world.all("VolumeSnapshot", PROJECT).is_empty());
+}
+
+#[test]
+fn the_pod_of_a_project_takes_half_of_what_its_quota_has_left() {
+    let limits = |used: &str| {
+        let (hard, used) = (json!({"limits.memory": "2Gi", "limits.cpu": "1"}), json!({"limits.memory": used}));
+        let quotas = vec![read(&json!({"spec": {"hard": hard}, "status": {"used": used}}))];
+        Site { quotas, ..Site::default() }.resources()["limits"].take()
+    };
+    assert_eq!(limits("1Gi"), json!({"memory": "512Mi", "cpu": "500m"}));
+    assert_eq!(limits("1700Mi")["memory"], "256Mi");
+    assert_eq!(Site::default().resources()["limits"], json!({"memory": "2Gi"}));
+}
+
+#[test]
+fn only_a_location_that_was_read_says_that_there_is_no_backup() {
+    let mut world = World::unfilled("data");
+    world.annotate("backup-at", "1");
+    assert_eq!(world.holding().data.backups[0].message.as_deref(), Some("it is not filled from its backup yet"));
+    world.end(TRUSTED, 1, "cannot reach the location");
+    world.says("Restored", "RestoreFailed", "app volumes accept-empty data");
+    assert!(world.is_at_rest());
+    world.wait(1);
+    world.end(TRUSTED, 1, &format!("{NO_BACKUP} of it"));
+    world.wait(1);
+    world.run(TRUSTED);
+    world.run(PROJECT);
+    world.says("Restored", "NoBackup", "to begin empty");
+    world.wait(1);
+    world.says("Restored", "Restoring", "a backup of \"data\"");
+    let fill = order(&world.job(PROJECT));
+    assert!(fill.keeps_data && fill.restore == "c");
+    world.end(TRUSTED, 0, &report("20251231-020000"));
+    world.says("Restored", "Restored", "20251231-020000 of \"data\": 2 files with 9 bytes");
+    assert!(world.is_at_rest());
+}
+
+#[test]
+fn data_that_is_there_is_never_restored_over() {
+    for (from, reason) in [("data", "Restored"), ("other", "OtherData"), ("../other", "InvalidSpec")] {
+        let mut world = World::new("Volume", json!({"recovery": {"from": from}}));
+        world.says("Restored", reason, "");
+        assert!(world.is_at_rest());
+    }
+    for (objects, reason) in [(3, "Restored"), (0, "NoBackup")] {
+        let mut world = World::new("ObjectBucket", json!({"recovery": {"from": "data"}}));
+        (world.object["status"]["objects"], world.settings.config.backup.url) = (json!(objects), String::new());
+        world.says("Restored", reason, "");
+    }
+}
+
+#[test]
+fn a_fetch_has_a_pod_without_the_claim_while_it_is_asked_for() {
+    let mut world = World::new("Volume", json!({}));
+    world.annotate("fetch", "a/b");
+    world.says("Fetch", "Failed", "a/b: want a token");
+    world.annotate("fetch", "one@20251231-020000");
+    assert_eq!(order(&world.job(TRUSTED)).name.as_deref(), Some("20251231-020000"));
+    world.run(TRUSTED);
+    world.says("Fetch", "Starting", "one: ");
+    world.run(PROJECT);
+    world.says("Fetch", "Open", "one: ");
+    assert!(!world.job(PROJECT).to_string().contains("vol-data"));
+    world.annotate("fetch", "two");
+    world.end(TRUSTED, 1, NO_BACKUP);
+    world.says("Fetch", "Failed", "two: there is no backup");
+    world.annotate("other", "");
+    assert!(world.is_at_rest() && world.holding().conditions.len() == 1);
+}

@@ -20,7 +20,7 @@ use bko_apps_core::project::User;
 use bko_engine::cli::Global;
 use bko_engine::cli::connect::connect_as;
 use kube::Client;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::block_in_place;
 use tokio::time::sleep;
 
@@ -28,7 +28,8 @@ use crate::distribution::{Distribution, Mode};
 use crate::error::Error;
 use crate::token::caller;
 use named::Named;
-pub(crate) use volume::link;
+pub use volume::ImagePart;
+pub(crate) use volume::{blob, enter, link, parts};
 
 /// The first collection comes this early, or a server that restarts daily would never collect.
 const FIRST: Duration = Duration::from_secs(3600);
@@ -60,6 +61,8 @@ pub(crate) fn routes(key: Arc<[u8]>) -> (Router, mpsc::Receiver<Request>) {
 pub(crate) struct Collector<'a> {
     pub(crate) data: &'a Path,
     pub(crate) distribution: Option<&'a Distribution>,
+    /// While it is held, no image comes back from a backup.
+    pub(crate) sweeping: &'a Mutex<()>,
     pub(crate) global: &'a Global,
 }
 
@@ -133,6 +136,7 @@ impl Collector<'_> {
 
     /// Leaves Distribution read-only.
     async fn sweep(&self, client: &Client, distribution: &Distribution, removed: &mut Removed) -> Result<(), Error> {
+        let _sweeping = self.sweeping.lock().await;
         distribution.restart(Mode::ReadOnly).await?;
         // Only now nothing more is pushed, so only these lists name all that is in use.
         let named = Named::list(client).await?;

@@ -5,7 +5,7 @@
 //!
 //! | | |
 //! |---|---|
-//! | [`RegistryArgs`] | `app-agent registry`: supervises Distribution, issues its tokens, stores sources, hands out orders, copies images, collects |
+//! | [`RegistryArgs`] | `app-agent registry`: supervises Distribution, issues its tokens, stores sources, hands out orders, copies images, passes them to and from backups, collects |
 //! | [`NodeArgs`] | `app-agent node`: tells containerd and CRI-O where the registry is |
 //! | [`streamed`] | an archive as the body of an upload |
 //! | [`install`] | the family's manifests and checks |
@@ -21,8 +21,10 @@ mod orders;
 mod server;
 mod sources;
 mod token;
+mod transfer;
 mod upload;
 
+pub use collect::ImagePart;
 pub use node::NodeArgs;
 pub use server::RegistryArgs;
 pub use upload::streamed;

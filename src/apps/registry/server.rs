@@ -22,11 +22,12 @@ use bko_runtime::shutdown::{self, Shutdown};
 use bko_runtime::tls::{Certificate, Files};
 use clap::Args;
 use futures::future::OptionFuture;
+use tokio::sync::Mutex;
 
 use crate::collect::{self, Collector};
 use crate::distribution::{Distribution, Settings};
 use crate::token::Issuer;
-use crate::{copies, metrics, orders, sources};
+use crate::{copies, metrics, orders, sources, transfer};
 
 /// Serves the images and sources of apps
 #[derive(Debug, Args)]
@@ -107,9 +108,10 @@ impl RegistryArgs {
         let (collections, requests) = collect::routes(key.clone());
         let mut routes = sources::routes(&self.data, key.clone())?.merge(collections);
         routes = routes.merge(orders::routes(key.clone(), global.clone(), shutdown.closing.clone()));
-        let mut distribution = None;
+        let (mut distribution, sweeping) = (None, Arc::new(Mutex::new(())));
         if let Some(settings) = self.settings(&key, tls)? {
             routes = routes.merge(copies::routes(&self.data, key.clone()));
+            routes = routes.merge(transfer::routes(&self.data, key.clone(), sweeping.clone()));
             let issuer = Issuer::new(key)?;
             distribution = Some(Distribution::new(settings, &issuer.certificate, readiness.clone())?);
             routes = routes.merge(issuer.routes());
@@ -121,7 +123,7 @@ impl RegistryArgs {
         tokio::spawn(certificate.follow(closing.clone()));
         let metrics = Arc::new(metrics::of(&self.data));
         tokio::spawn(admin::serve(probes, metrics, readiness.clone(), axum::Router::new(), closing.clone()));
-        let collector = Collector { data: &self.data, distribution, global };
+        let collector = Collector { data: &self.data, distribution, sweeping: &sweeping, global };
         let work = async {
             let supervisor = OptionFuture::from(distribution.map(Distribution::supervise));
             tokio::join!(supervisor, collector.run(self.collect_every, requests))

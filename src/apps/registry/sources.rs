@@ -18,6 +18,7 @@ use axum::routing::{get, put};
 use bko_apps_core::project::User;
 use futures::StreamExt as _;
 use sha2::{Digest as _, Sha256};
+use tempfile::TempPath;
 use tokio::fs::File;
 use tokio::io::{AsyncWriteExt as _, BufWriter};
 use tokio::time::timeout;
@@ -28,6 +29,8 @@ use crate::token::caller;
 
 /// The folder of archives in the volume.
 pub(crate) const FOLDER: &str = "sources";
+/// That of uploads under way.
+pub(crate) const UPLOADS: &str = "uploads";
 /// Most bytes of an archive.
 const LARGEST: u64 = 512 << 20;
 /// How long an upload may be silent.
@@ -35,7 +38,7 @@ const SILENCE: Duration = Duration::from_secs(120);
 /// Bytes of one read or write.
 pub(crate) const CHUNK: usize = 256 << 10;
 
-type Refusal = (StatusCode, String);
+pub(crate) type Refusal = (StatusCode, String);
 type Named = extract::Path<(String, String)>;
 
 struct Store {
@@ -47,7 +50,7 @@ struct Store {
 
 /// Opens the store, and removes the uploads that a killed predecessor left.
 pub(crate) fn routes(data: &Path, key: Arc<[u8]>) -> Result<Router, Error> {
-    let store = Store { key, archives: data.join(FOLDER), uploads: data.join("uploads") };
+    let store = Store { key, archives: data.join(FOLDER), uploads: data.join(UPLOADS) };
     for folder in [&store.archives, &store.uploads] {
         std::fs::create_dir_all(folder).map_err(Error::file("create", folder))?;
     }
@@ -84,23 +87,7 @@ impl Store {
 
     /// Returns the hash.
     async fn receive(&self, body: &mut BodyDataStream, folder: &Path, sha256: Option<&str>) -> Result<String, Refusal> {
-        // Dropping `temporary` removes the file, also when the connection drops this future.
-        let (file, temporary) = tempfile::NamedTempFile::new_in(&self.uploads).map_err(disk)?.into_parts();
-        let (mut file, mut hash, mut size) = (BufWriter::with_capacity(CHUNK, File::from_std(file)), Sha256::new(), 0);
-        let cut = || (StatusCode::BAD_REQUEST, "the upload was cut; send it again\n".to_owned());
-        while let Some(chunk) = timeout(SILENCE, body.next()).await.map_err(|_| cut())? {
-            let chunk = chunk.map_err(|_| cut())?;
-            size += chunk.len() as u64;
-            fits(size)?;
-            hash.update(&chunk);
-            file.write_all(&chunk).await.map_err(disk)?;
-        }
-        let found = hex::encode(hash.finalize());
-        if let Some(sha256) = sha256.filter(|sha256| *sha256 != found) {
-            return Err((StatusCode::BAD_REQUEST, format!("the archive's SHA-256 is {found}, not {sha256}\n")));
-        }
-        file.flush().await.map_err(disk)?;
-        file.get_ref().sync_all().await.map_err(disk)?;
+        let (temporary, found) = spool(&self.uploads, body, sha256, fits).await?;
         tokio::fs::create_dir_all(folder).await.map_err(disk)?;
         temporary.persist(folder.join(&found)).map_err(|error| disk(error.error))?;
         for folder in [folder, &self.archives] {
@@ -108,6 +95,33 @@ impl Store {
         }
         Ok(found)
     }
+}
+
+/// Writes an upload into a temporary file, and returns that with its hash.
+pub(crate) async fn spool(
+    uploads: &Path,
+    body: &mut BodyDataStream,
+    sha256: Option<&str>,
+    fits: fn(u64) -> Result<(), Refusal>,
+) -> Result<(TempPath, String), Refusal> {
+    // Dropping `temporary` removes the file, also when the connection drops this future.
+    let (file, temporary) = tempfile::NamedTempFile::new_in(uploads).map_err(disk)?.into_parts();
+    let (mut file, mut hash, mut size) = (BufWriter::with_capacity(CHUNK, File::from_std(file)), Sha256::new(), 0);
+    let cut = || (StatusCode::BAD_REQUEST, "the upload was cut; send it again\n".to_owned());
+    while let Some(chunk) = timeout(SILENCE, body.next()).await.map_err(|_| cut())? {
+        let chunk = chunk.map_err(|_| cut())?;
+        size += chunk.len() as u64;
+        fits(size)?;
+        hash.update(&chunk);
+        file.write_all(&chunk).await.map_err(disk)?;
+    }
+    let found = hex::encode(hash.finalize());
+    if let Some(sha256) = sha256.filter(|sha256| *sha256 != found) {
+        return Err((StatusCode::BAD_REQUEST, format!("the archive's SHA-256 is {found}, not {sha256}\n")));
+    }
+    file.flush().await.map_err(disk)?;
+    file.get_ref().sync_all().await.map_err(disk)?;
+    Ok((temporary, found))
 }
 
 async fn upload(State(store): State<Arc<Store>>, named: Named, headers: HeaderMap, body: Body) -> Response {
@@ -126,11 +140,14 @@ async fn take(store: &Store, id: &str, sha256: Option<&str>, headers: &HeaderMap
         fits(announced)?;
         store.receive(&mut body, &folder, sha256).await
     };
-    let refusal = match stored.await {
-        Ok(found) => return (StatusCode::CREATED, found).into_response(),
-        Err(refusal) => refusal,
-    };
-    // A client that is still sending would see a broken pipe instead of the reason.
+    match stored.await {
+        Ok(found) => (StatusCode::CREATED, found).into_response(),
+        Err(refusal) => refuse(refusal, body).await,
+    }
+}
+
+/// Reads on for a while, since a client that is still sending would see a broken pipe instead of the reason.
+pub(crate) async fn refuse(refusal: Refusal, mut body: BodyDataStream) -> Response {
     let patience = if refusal.0.is_server_error() { SILENCE } else { Duration::from_secs(2) };
     let _ = timeout(patience, async { while let Some(Ok(_)) = body.next().await {} }).await;
     refusal.into_response()
@@ -143,6 +160,11 @@ async fn download(State(store): State<Arc<Store>>, named: Named, headers: Header
     let file = optional(File::open(path).await).map_err(disk)?.ok_or_else(absent)?.into_std().await;
     // Who finds an archive does not upload it, so it must outlast the next collection as a new one would.
     let _ = file.set_modified(SystemTime::now());
+    serve(file)
+}
+
+/// Answers with a file as it is read.
+pub(crate) fn serve(file: std::fs::File) -> Result<Response, Refusal> {
     let length = file.metadata().map_err(disk)?.len().to_string();
     let headers = [(header::CONTENT_LENGTH, length.as_str()), (header::CONTENT_TYPE, "application/octet-stream")];
     Ok((headers, Body::from_stream(ReaderStream::with_capacity(File::from_std(file), CHUNK))).into_response())
@@ -157,7 +179,7 @@ fn fits(size: u64) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn disk(error: io::Error) -> Refusal {
+pub(crate) fn disk(error: io::Error) -> Refusal {
     tracing::error!(%error, "the source store cannot use its volume");
     if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) {
         let text = "the registry's volume is full; run `bko-install app registry collect`, \

@@ -106,7 +106,7 @@ fn grant<'a>(user: &User, scopes: impl Iterator<Item = &'a str>) -> Vec<Access<'
 }
 
 /// Whether no part of the name can lead out of the repository.
-fn is_repository(name: &str) -> bool {
+pub(crate) fn is_repository(name: &str) -> bool {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     name.split('/').all(|part| part.starts_with(plain) && part.chars().all(|c| plain(c) || "._-".contains(c)))
 }

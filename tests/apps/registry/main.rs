@@ -13,3 +13,4 @@ mod released;
 mod sources;
 mod supervision;
 mod support;
+mod transfer;

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use bko_apps_core::project::repository_path;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::keep::{Images, Repository, Sources, Stored, Unkept};
@@ -27,6 +28,11 @@ fn repositories(data: &Path) -> PathBuf {
 
 fn blob_store(data: &Path) -> PathBuf {
     data.join(distribution::FOLDER).join("docker/registry/v2/blobs/sha256")
+}
+
+/// The file of a blob. The digest must be a hash.
+pub(crate) fn blob(data: &Path, digest: &str) -> PathBuf {
+    blob_store(data).join(&digest[..2]).join(digest).join("data")
 }
 
 fn names(folder: &Path) -> Result<Vec<String>, Error> {
@@ -107,7 +113,7 @@ pub(super) fn images(data: &Path) -> Result<Images, Error> {
         }
     }
     for digest in images.repositories.iter().flat_map(|repository| &repository.revisions) {
-        if let Some(manifest) = read(&blob_store(data).join(&digest[..2]).join(digest).join("data"))? {
+        if let Some(manifest) = read(&blob(data, digest))? {
             images.references.insert(digest.clone(), references(&manifest));
         }
     }
@@ -134,31 +140,56 @@ fn references(manifest: &[u8]) -> Vec<String> {
     digests.map(|digest| digest.trim_start_matches("sha256:").to_owned()).collect()
 }
 
-/// Enters an image of one project into the repository of another. Returns whether the first has it.
+/// A manifest, a configuration or a layer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ImagePart {
+    /// In hex.
+    pub sha256: String,
+    /// In bytes.
+    pub size: u64,
+    /// Whether it is a manifest or an index.
+    pub is_manifest: bool,
+}
+
+/// The parts of an image of a repository, with the image itself last. `None` unless it is whole.
 ///
-/// Only what the first may pull is linked, whatever its manifests name. The image itself comes last, so that it is whole
-/// once it can be found. A collection meanwhile keeps all of it, since a Release of the first project names it.
-pub(crate) fn link(data: &Path, from: &str, to: &str, digest: &str) -> Result<bool, Error> {
-    let [from, to] = [from, to].map(|id| repositories(data).join(repository_path(id)));
+/// Only what may be pulled from that repository counts, whatever its manifests name.
+pub(crate) fn parts(data: &Path, repository: &str, digest: &str) -> Result<Option<Vec<ImagePart>>, Error> {
+    let from = repositories(data).join(repository);
     let has = |part: &str, digest: &str| is_hash(digest) && from.join(part).join(digest).join("link").is_file();
     if !has(REVISIONS, digest) {
-        return Ok(false);
+        return Ok(None);
     }
-    let (mut pending, mut seen, mut manifests) = (vec![digest.to_owned()], BTreeSet::new(), Vec::new());
+    let (mut pending, mut seen) = (vec![digest.to_owned()], BTreeSet::new());
+    let (mut layers, mut manifests) = (Vec::new(), Vec::new());
     while let Some(next) = pending.pop() {
-        let Some(manifest) = read(&blob_store(data).join(&next[..2]).join(&next).join("data"))? else {
-            return Ok(false);
-        };
+        let Some(manifest) = read(&blob(data, &next))? else { return Ok(None) };
         for named in references(&manifest).into_iter().filter(|named| seen.insert(named.clone())) {
             if has(LAYERS, &named) {
-                write_link(&to.join(LAYERS), &named)?;
+                let Some(Stored { size, .. }) = stored(&blob(data, &named))? else { return Ok(None) };
+                layers.push(ImagePart { sha256: named.clone(), size, is_manifest: false });
             }
             pending.extend(has(REVISIONS, &named).then_some(named));
         }
-        manifests.push(next);
+        manifests.push(ImagePart { sha256: next, size: manifest.len() as u64, is_manifest: true });
     }
-    manifests.iter().rev().try_for_each(|manifest| write_link(&to.join(REVISIONS), manifest))?;
-    Ok(true)
+    Ok(Some(layers.into_iter().chain(manifests.into_iter().rev()).collect()))
+}
+
+/// Lets a repository serve these parts. The image itself comes last, so that it is whole once it can be found.
+pub(crate) fn enter(data: &Path, repository: &str, parts: &[ImagePart]) -> Result<(), Error> {
+    let folder =
+        |part: &ImagePart| repositories(data).join(repository).join(if part.is_manifest { REVISIONS } else { LAYERS });
+    parts.iter().try_for_each(|part| write_link(&folder(part), &part.sha256))
+}
+
+/// Enters an image of one project into the repository of another. Returns whether the first has it.
+///
+/// A collection meanwhile keeps all of it, since a Release of the first project names it.
+pub(crate) fn link(data: &Path, from: &str, to: &str, digest: &str) -> Result<bool, Error> {
+    let Some(parts) = parts(data, &repository_path(from), digest)? else { return Ok(false) };
+    enter(data, &repository_path(to), &parts).map(|()| true)
 }
 
 /// By a rename, since a link that is cut short would stop Distribution's collection.

@@ -13,7 +13,7 @@ values:
     format: backup-url
     optional: true
     default: ""
-    description: Where backups go, as s3://BUCKET/PREFIX; empty means that none are made
+    description: Where backups go, as s3://BUCKET/PREFIX or the path of a folder that the server has mounted; empty means that none are made
   backup.endpoint:
     type: string
     format: url
@@ -24,12 +24,23 @@ values:
     format: s3-name
     default: us-east-1
     description: Region of the bucket
+  backup.addressing:
+    type: enum
+    choices: [auto, path, virtual]
+    default: auto
+    description: Whether the bucket's name stands in the path of a URL or in its host; auto means the host at AWS only
+  backup.patienceSeconds:
+    type: int
+    min: 0
+    max: 3600
+    default: 300
+    description: For how long a Job repeats a request while the S3 server is away, before its backup fails
   backup.secret:
     type: string
     format: name
     optional: true
     default: ""
-    description: Secret of bko-backup with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; yours to make
+    description: Secret of bko-backup with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, as `cluster backup-key` makes it
   backup.caBundle:
     type: string
     format: authorities
@@ -53,18 +64,42 @@ values:
     max: 1000
     default: 14
     description: How many of its own archives the installation keeps
+  backup.log:
+    type: bool
+    default: true
+    description: Whether builtin databases can return to any second, by their write-ahead log; a change restarts them
+  backup.volumes:
+    type: bool
+    default: true
+    description: Whether the volumes, buckets and persistent Redis of apps are backed up
+  backup.images:
+    type: bool
+    default: true
+    description: Whether the images of live releases are backed up with the archive
+  backup.resticImage:
+    type: image
+    default: $images.restic
+    description: Image with restic on its PATH, for the Jobs that back up and restore volumes, buckets and Redis
+  backup.rcloneImage:
+    type: image
+    default: $images.rclone
+    description: Image with rclone and sh on its PATH, which serves the backup location to those Jobs, and a folder to the controller
+earlierDefaults:
+  backup.images: false
+  backup.log: false
+  backup.volumes: false
 generated:
   - namespace: bko-backup
     secret: "{{ backup.secret }}"
     key: AWS_ACCESS_KEY_ID
     bytes: 0
     within: KEY_ID
-    when: backup.secret
+    when: backup.secret and backup.url[:1] != '/'
     make: "false"
   - namespace: bko-backup
     secret: "{{ backup.secret }}"
     key: AWS_SECRET_ACCESS_KEY
     bytes: 0
     within: SECRET_KEY
-    when: backup.secret
+    when: backup.secret and backup.url[:1] != '/'
     make: "false"

@@ -63,8 +63,21 @@ fn an_installation_returns_to_the_default_that_it_began_with() {
 fn a_farm_records_no_default_of_apps_until_it_has_them() {
     let mut installation = Installation::earlier(&["server"]);
     installation.run("default", &[]);
-    assert!(installation.defaults.is_empty());
+    assert!(installation.defaults.keys().all(|name| name.starts_with("backup.")), "{:?}", installation.defaults);
     assert_eq!(installation.run("apps", &[]), "edge");
+}
+
+#[test]
+fn newer_kinds_of_backup_stay_off_where_an_earlier_release_has_made_backups() {
+    for (components, is_on) in [(&[][..], true), (&["server", "apps"], true), (&["server", "backup-place"], false)] {
+        let mut installation = Installation::earlier(components);
+        // The second run has the component in each case.
+        for _ in 0..2 {
+            installation.run("apps", &[]);
+            let switches = ["backup.log", "backup.volumes", "backup.images"].map(|name| &installation.defaults[name]);
+            assert_eq!(switches, [&Value::Bool(is_on); 3], "{components:?}");
+        }
+    }
 }
 
 #[test]

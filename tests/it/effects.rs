@@ -51,6 +51,12 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
         _ if name.starts_with("delivery.") && name != "delivery.enabled" => {
             vec![("delivery.enabled", json!(true)), ("delivery.lineage.url", json!("https://lineage.example.com"))]
         }
+        "backup.log"
+        | "backup.volumes"
+        | "backup.patienceSeconds"
+        | "backup.addressing"
+        | "backup.resticImage"
+        | "backup.rcloneImage" => return [context("backup.url"), apps(name)].concat(),
         _ if name.starts_with("backup.") => vec![
             ("backup.url", json!("s3://backups/one")),
             ("backup.secret", json!("s3")),

@@ -115,6 +115,32 @@ fn a_family_with_a_lease_a_condition_and_a_table_takes_under_150_lines() {
 }
 
 #[test]
+fn a_folder_for_backups_needs_no_key_and_each_of_its_claims_has_a_volume() {
+    let recipient = bko_backup::Identity::derive(&[7; 32]).recipient();
+    let set = vec!["backup.url=/mnt/nas/bko".to_owned(), format!("backup.recipients=[{recipient}]")];
+    let bundle = PLATFORM.bundle().unwrap();
+    let (profile, values) = profile::resolve(bundle, &Request { set, ..Request::named("server", "i:1") }).unwrap();
+    let rendered = manifest::render(bundle, &profile, &values).unwrap();
+    assert!(rendered.expected.is_empty());
+    let body = |kind: &str, namespace: Option<&str>, name: &str| {
+        let mut all = rendered.objects.iter().filter(|it| it.id.kind == kind && it.id.name == name);
+        &*all.find(|it| it.id.namespace.as_deref() == namespace).unwrap().body
+    };
+    let settings = body("ConfigMap", Some("bko-apps"), "bko-apps")["data"]["settings.json"].as_str().unwrap();
+    let place = serde_json::from_str::<bko_apps_core::config::Config>(settings).unwrap().backup;
+    assert!(place.log && place.volumes && place.images && place.patience_seconds == 300, "{place:?}");
+    for (kind, namespace, name) in
+        [("CronJob", "buildkit-operator", "bko-backup"), ("Deployment", "bko-backup", "bko-backup-reader")]
+    {
+        assert!(body(kind, Some(namespace), name).to_string().contains(&format!(r#""claimName":"{}""#, place.claim)));
+        let claim = body("PersistentVolumeClaim", Some(namespace), &place.claim);
+        let volume = &body("PersistentVolume", None, claim["spec"]["volumeName"].as_str().unwrap())["spec"];
+        assert!(volume["hostPath"]["path"] == "/mnt/nas/bko" && volume["claimRef"]["namespace"] == namespace);
+        assert_eq!(volume["persistentVolumeReclaimPolicy"], "Retain");
+    }
+}
+
+#[test]
 fn the_nightly_backup_reads_secrets_in_the_installations_namespaces_and_in_no_other() {
     let recipient = bko_backup::Identity::derive(&[7; 32]).recipient();
     let set = [

@@ -1,4 +1,4 @@
-//! Backups as the installer sees them: two components, and the formats of their values. Pure.
+//! Backups as the installer sees them: three components, and the formats of their values. Pure.
 
 use bko_backup::Recipient;
 use bko_core::bundle::embedded::Folder;
@@ -6,9 +6,10 @@ use bko_core::family::Family;
 use bko_core::value::Format;
 use include_dir::include_dir;
 
-static FOLDERS: [Folder; 2] = [
+static FOLDERS: [Folder; 3] = [
     ("manifests/backup", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/backup")),
     ("manifests/backup-place", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/backup-place")),
+    ("manifests/backup-reader", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/backup-reader")),
 ];
 
 /// It has no custom resources, and so no group.
@@ -16,7 +17,7 @@ pub const FAMILY: Family = Family {
     formats: &[
         Format::text(
             "backup-url",
-            "a place such as s3://bucket/prefix, with a bucket of 3 characters or more",
+            "a place such as s3://bucket/prefix, with a bucket of 3 characters or more, or a folder such as /mnt/backups",
             |text| Ok(is_place(text)),
         ),
         Format::text("backup-schedule", "a cron line of five fields such as 0 3 * * *", |text| Ok(is_schedule(text))),
@@ -32,12 +33,30 @@ fn recipient(text: &str) -> Result<bool, String> {
 
 fn is_place(text: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._/".contains(c);
-    text.strip_prefix("s3://")
-        .is_some_and(|rest| rest.find('/').unwrap_or(rest.len()) >= 3 && rest.chars().all(is_plain))
+    if let Some(rest) = text.strip_prefix("s3://") {
+        return rest.find('/').unwrap_or(rest.len()) >= 3 && rest.chars().all(is_plain);
+    }
+    let names = text.strip_prefix('/').unwrap_or_default().trim_end_matches('/');
+    names.chars().all(is_plain) && names.split('/').all(|name| !matches!(name, "" | "." | ".."))
 }
 
 /// The API server judges the fields themselves.
 fn is_schedule(text: &str) -> bool {
     let is_field = |field: &str| field.chars().all(|c| c.is_ascii_alphanumeric() || "*/,-?".contains(c));
     text.split_whitespace().count() == 5 && text.split_whitespace().all(is_field)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_place_is_a_bucket_or_a_whole_path() {
+        for text in ["s3://abc", "s3://abc/prod", "/mnt", "/mnt/nas/bko/"] {
+            assert!(is_place(text), "{text}");
+        }
+        for text in ["s3://ab/c", "/", "mnt/nas", "/mnt/../etc", "//nas/share", "/mnt/a b", "file:///mnt"] {
+            assert!(!is_place(text), "{text}");
+        }
+    }
 }

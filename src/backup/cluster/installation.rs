@@ -25,6 +25,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::api;
 
+/// Where the nightly Job has the folder that `backup.url` names.
+const MOUNT: &str = "/run/bko/location";
+
 /// What is installed, or will be.
 pub struct Installation {
     /// The caller's own client.
@@ -92,6 +95,9 @@ impl Installation {
         if !self.rendered.families.contains("backup") {
             return Ok(None);
         }
+        if url.starts_with('/') {
+            return Ok(Some(Place::mounted(if self.is_nightly { MOUNT } else { url }, url)));
+        }
         let secret = api::get(&self.client, &format!("/api/v1/namespaces/bko-backup/secrets/{name}")).await?;
         let secret = secret.with_context(|| format!("Secret bko-backup/{name} with the bucket's key is missing"))?;
         let read = |key: &str| {
@@ -99,14 +105,17 @@ impl Installation {
             let text = bytes.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
             text.with_context(|| format!("Secret bko-backup/{name} has no key \"{key}\""))
         };
+        let (id, token) = (read("AWS_ACCESS_KEY_ID")?, read("AWS_SESSION_TOKEN").unwrap_or_default());
         let settings = S3Settings {
             endpoint: Some(self.text("backup.endpoint").to_owned()),
             region: Some(self.text("backup.region").to_owned()),
             ca_bundle: self.text("backup.caBundle").into(),
-            addressing: Addressing::Auto,
-            credentials: Credentials::new(read("AWS_ACCESS_KEY_ID")?, read("AWS_SECRET_ACCESS_KEY")?),
+            addressing: Addressing::named(self.text("backup.addressing")),
+            credentials: Credentials::new_with_token(id, read("AWS_SECRET_ACCESS_KEY")?, token),
         };
-        Place::s3(url, settings).map(Some)
+        // A person would rather hear of an outage, and try again.
+        let patience = self.values.get("backup.patienceSeconds").and_then(Value::as_u64).filter(|_| self.is_nightly);
+        Ok(Some(Place::s3(url, settings)?.with_patience(Duration::from_secs(patience.unwrap_or(0)))))
     }
 
     /// A client for what the nightly Job may only do as this service account. A person acts with their own rights.

@@ -2,7 +2,7 @@
 #![expect(clippy::print_stdout, reason = "cargo reads what a build script prints")]
 
 fn main() {
-    for folder in ["backup", "backup-place"] {
+    for folder in ["backup", "backup-place", "backup-reader"] {
         println!("cargo::rerun-if-changed=../../../manifests/{folder}");
     }
 }

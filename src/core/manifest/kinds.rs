@@ -22,6 +22,7 @@ const KINDS: &[(&str, &str, bool)] = &[
     ("networking.k8s.io", "NetworkPolicy", true),
     ("policy", "PodDisruptionBudget", true),
     ("", "Service", true),
+    ("", "PersistentVolume", false),
     ("", "PersistentVolumeClaim", true),
     ("apps", "DaemonSet", true),
     ("apps", "StatefulSet", true),

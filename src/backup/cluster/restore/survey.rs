@@ -6,7 +6,9 @@ use anyhow::Context as _;
 use bko_base::error::{Failure, refused, usage};
 use bko_base::object::{Live, ObjectId};
 use bko_core::plan::Settings;
+use bko_core::profile::kept_defaults;
 use bko_engine::cli::Global;
+use bko_engine::cli::bundle::{self, BundleArgs};
 use jiff::Timestamp;
 use kube::Client;
 use serde_json::{Value, json};
@@ -63,6 +65,14 @@ impl Goal {
         }
         let flags = &args.init.bundle;
         let mut settings = found.as_ref().map_or(record, |found| &found.record).run.settings.clone();
+        if found.is_none() {
+            // The archive of an earlier release knows no switch for the newer kinds of backup, and starts none.
+            let as_saved = BundleArgs { profile: flags.profile.clone(), ..BundleArgs::default() };
+            let saved = Installation::render(client, global, &as_saved, &settings).ok();
+            let had_place = saved.is_none_or(|saved| saved.rendered.families.contains("backup"));
+            let has = |component: &str| had_place && component == "backup-place";
+            settings.defaults = kept_defaults(bundle::bundle(global)?, &settings.defaults, has);
+        }
         let mut installation = Installation::render(client, global, flags, &settings)?;
         if found.is_none() {
             settings = with_classes(settings, &installation, &journal.asked.classes);

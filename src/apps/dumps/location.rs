@@ -1,0 +1,83 @@
+//! The backup location, as a container sees it that was [granted](bko_apps_addons_core::location::grant) it.
+
+use std::fs::File;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use bko_apps_addons_core::location::MOUNT;
+use bko_apps_core::config;
+use bko_backup::{Addressing, Place, S3Flags, S3Settings};
+
+/// The root of the location. Nothing is asked of it yet.
+pub fn open(place: &config::Place) -> anyhow::Result<Place> {
+    if let Some(root) = root(place) {
+        return Ok(Place::mounted(root, &place.url));
+    }
+    Ok(Place::s3(&place.url, settings(place)?)?.with_patience(Duration::from_secs(place.patience_seconds.into())))
+}
+
+/// Where this process has the location, if that is a folder.
+fn root(place: &config::Place) -> Option<&str> {
+    place.url.starts_with('/').then_some(if place.claim.is_empty() { place.url.as_str() } else { MOUNT })
+}
+
+fn settings(place: &config::Place) -> anyhow::Result<S3Settings> {
+    let flags = S3Flags {
+        s3_endpoint: Some(place.endpoint.clone()),
+        s3_region: Some(place.region.clone()),
+        s3_ca_bundle: Some(place.ca_bundle.clone()),
+        s3_addressing: Addressing::named(&place.addressing),
+    };
+    flags.settings()
+}
+
+/// A part of the location for stock rclone.
+pub struct Remote {
+    /// Its argument.
+    pub path: String,
+    /// Its variables, with the bucket's key among them.
+    pub env: Vec<(String, String)>,
+}
+
+/// The part `folder` of the location, which must answer. A private authority is written into `scratch`.
+pub async fn rclone(place: &config::Place, folder: &str, scratch: &Path) -> anyhow::Result<Remote> {
+    let (part, mut env) = (open(place)?.below(folder)?, vec![("RCLONE_CONFIG".to_owned(), "/dev/null".to_owned())]);
+    if let Some(path) = part.make().await? {
+        return Ok(Remote { path: path.display().to_string(), env });
+    }
+    // Our own client refuses what is no S3 server's address, and says what cures a refusal.
+    part.has("config").await?;
+    env.extend(options(&settings(place)?).into_iter().chain(place.proxy.clone()));
+    if !place.ca_bundle.is_empty() {
+        let file = scratch.join("location.crt");
+        std::fs::write(&file, &place.ca_bundle).context("cannot write to the Job's disk")?;
+        // Go still reads the image's folder of public authorities.
+        env.push(("SSL_CERT_FILE".into(), file.display().to_string()));
+    }
+    Ok(Remote { path: part.to_string().replacen("s3://", "location:", 1), env })
+}
+
+fn options(settings: &S3Settings) -> Vec<(String, String)> {
+    let (endpoint, key) = (settings.endpoint.as_deref().unwrap_or_default(), &settings.credentials);
+    let options = [
+        ("TYPE", "s3"),
+        ("PROVIDER", if endpoint.is_empty() { "AWS" } else { "Other" }),
+        ("ENDPOINT", endpoint),
+        ("REGION", settings.region.as_deref().unwrap_or_default()),
+        ("FORCE_PATH_STYLE", if settings.addressing == Addressing::Virtual { "false" } else { "true" }),
+        // The key need not be allowed to make buckets.
+        ("NO_CHECK_BUCKET", "true"),
+        ("ACCESS_KEY_ID", key.key()),
+        ("SECRET_ACCESS_KEY", key.secret()),
+        ("SESSION_TOKEN", key.token().unwrap_or_default()),
+    ];
+    options.map(|(name, value)| (format!("RCLONE_CONFIG_LOCATION_{name}"), value.trim().to_owned())).into()
+}
+
+/// Waits until all that rclone has written into a folder is on its disk. A record must not be there before.
+pub fn flush(place: &config::Place) -> anyhow::Result<()> {
+    let Some(root) = root(place) else { return Ok(()) };
+    let flushed = File::open(root).and_then(|folder| Ok(rustix::fs::syncfs(folder)?));
+    flushed.with_context(|| format!("cannot write to {}", place.url))
+}

@@ -1,7 +1,8 @@
-//! What the statuses of apps, add-ons, certificates and the cluster's archive say. Pure.
+//! What the statuses of apps, volumes, add-ons, certificates and the cluster's archive say. Pure.
 
 use std::sync::Arc;
 
+use bko_apps_addons_core::holding::{self, Holding};
 use bko_apps_addons_core::postgres;
 use bko_apps_core::api::{AddonStatus, AppPhase, AppStatus, Postgres, READY, label};
 use bko_apps_core::bindings::AddonKind;
@@ -114,6 +115,45 @@ pub(crate) fn dumps(database: &Postgres, now: Timestamp) -> Seen {
     Some((format!("dumps/{app}/{name}"), sight))
 }
 
+pub(crate) fn log(database: &Postgres, now: Timestamp) -> Seen {
+    let (app, name) = names(&database.metadata)?;
+    let said = database.status.as_ref().and_then(|status| condition::find(&status.addon.conditions, "Log"));
+    let sight = match postgres::log_trouble(database, now) {
+        Some(detail) => Sight::Failing(Fault {
+            kind: "backup",
+            app: Some(app.into()),
+            title: format!("The log of the database {name} of the app {app} is not backed up"),
+            detail,
+            command: format!("bko-install app pg info {name} --app {app}"),
+            may_pass: true,
+            ..Fault::default()
+        }),
+        // One fault may follow another, as a gap follows an outage.
+        None if said.is_some_and(|said| said.status != "True" && said.reason != "NotSupported") => Sight::Unsure,
+        None => Sight::Well,
+    };
+    Some((format!("log/{app}/{name}"), sight))
+}
+
+/// The backups of a volume, a bucket or a key-value store. `verb` is its word below `app`.
+pub(crate) fn data((noun, verb): (&str, &str), data: &Holding, now: Timestamp) -> Seen {
+    let (app, name) = names(&data.metadata)?;
+    let sight = match holding::trouble(data, now) {
+        Some(_) if data.data.backups.first().is_some_and(|backup| backup.ended_at.is_none()) => Sight::Unsure,
+        Some(detail) => Sight::Failing(Fault {
+            kind: "backup",
+            app: Some(app.into()),
+            title: format!("The {noun} {name} of the app {app} lacks a good backup"),
+            detail,
+            command: format!("bko-install app {verb} backups {name} --app {app}"),
+            may_pass: true,
+            ..Fault::default()
+        }),
+        None => Sight::Well,
+    };
+    Some((format!("data/{verb}/{app}/{name}"), sight))
+}
+
 pub(crate) fn certificate(map: &ConfigMap) -> Seen {
     let (name, record) = (map.metadata.name.as_ref()?, CertificateRecord::from_data(map.data.as_ref()?));
     let app = map.metadata.labels.as_ref().and_then(|labels| labels.get(label::APP));
@@ -218,6 +258,26 @@ mod tests {
         assert_eq!(judged("BackupFailed", json!([]), 3), lacks);
         assert_eq!(judged("BackupFailed", json!([{"name": "b", "phase": "Running"}]), 3), "Unsure");
         assert_eq!(judged("NoPlace", json!([]), 999), "Well");
+    }
+
+    #[test]
+    fn a_volume_without_a_good_backup_and_a_log_that_stays_interrupted_are_faults() {
+        let object = |spec: Value, type_: &str, reason: &str| {
+            let conditions = [condition::new(type_, reason == "Streaming", reason, "", None, hour(2))];
+            let status = json!({"conditions": conditions, "lastGoodBackup": hour(2), "log": {"lastGoodBase": hour(2)}});
+            json!({"metadata": {"namespace": "app-shop", "name": "one"}, "spec": spec, "status": status})
+        };
+        let volume = |reason: &str, now: i64| {
+            let spec = json!({"size": "1Gi", "backups": {"schedule": "0 2 * * *"}});
+            let volume: bko_apps_core::api::Volume = read(object(spec, "Backups", reason));
+            said(data(("volume", "volumes"), &Holding::from(&volume), hour(now)))
+        };
+        let lacks =
+            "The volume one of the app shop lacks a good backup|bko-install app volumes backups one --app shop|";
+        assert_eq!([volume("Scheduled", 38), volume("Scheduled", 39)], ["Well", lacks]);
+        let database = |reason: &str, now: i64| said(log(&read(object(json!({}), "Log", reason)), hour(now)));
+        assert_eq!([database("Streaming", 3), database("Interrupted", 2)], ["Well", "Unsure"]);
+        assert!(database("Interrupted", 3).ends_with("is not backed up|bko-install app pg info one --app shop|"));
     }
 
     #[test]

@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_apps_core::api::{self, Postgres};
-use bko_apps_core::bindings::{Addon, AddonKind};
+use bko_apps_addons_core::holding::Holding;
+use bko_apps_core::api::{self, ObjectBucket, Postgres, Redis, Volume};
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_base::clock::Clock;
@@ -251,7 +252,9 @@ struct World {
     since: Timestamp,
     apps: Cache<App>,
     databases: Cache<Postgres>,
-    addons: [(AddonKind, Cache<Addon>); 2],
+    stores: Cache<Redis>,
+    buckets: Cache<ObjectBucket>,
+    volumes: Cache<Volume>,
     certificates: Cache<ConfigMap>,
     outcome: Cache<ConfigMap>,
     nodes: Cache<Node>,
@@ -261,12 +264,13 @@ struct World {
 impl World {
     fn new(since: Timestamp) -> Self {
         let lean = |source| Source { trim: |it| (it.managed_fields, it.annotations) = (None, None), ..source };
-        let others = [AddonKind::Redis, AddonKind::ObjectBucket];
         Self {
             since,
             apps: Cache::new(lean(Source::of::<api::App>())),
             databases: Cache::new(lean(Source::of::<Postgres>())),
-            addons: others.map(|kind| (kind, Cache::new(lean(Source::new(kind.resource()))))),
+            stores: Cache::new(lean(Source::of::<Redis>())),
+            buckets: Cache::new(lean(Source::of::<ObjectBucket>())),
+            volumes: Cache::new(lean(Source::of::<Volume>())),
             certificates: Cache::new(Source {
                 labels: Some(CertificateRecord::LABEL.into()),
                 ..Source::of::<ConfigMap>()
@@ -280,7 +284,11 @@ impl World {
     fn watches(&self, client: &Client, settings: &Settings) -> Vec<Watch> {
         let mut all =
             vec![self.apps.watch(client, None), self.databases.watch(client, None), self.nodes.watch(client, None)];
-        all.extend(self.addons.iter().map(|(_, cache)| cache.watch(client, None)));
+        all.extend([
+            self.stores.watch(client, None),
+            self.buckets.watch(client, None),
+            self.volumes.watch(client, None),
+        ]);
         all.extend(settings.has_edge.then(|| self.certificates.watch(client, Some(edge::NAMESPACE))));
         all.extend(settings.archive_namespace.as_deref().map(|namespace| self.outcome.watch(client, Some(namespace))));
         all
@@ -293,10 +301,24 @@ impl World {
             seen.extend([
                 faults::addon(AddonKind::Postgres, &database.metadata, status),
                 faults::dumps(&database, now),
+                faults::log(&database, now),
             ]);
         }
-        for (kind, cache) in &self.addons {
-            seen.extend(cache.all().iter().map(|addon| faults::addon(*kind, &addon.metadata, Some(&addon.status))));
+        for store in self.stores.all() {
+            seen.extend([
+                faults::addon(AddonKind::Redis, &store.metadata, store.status.as_ref().map(|status| &status.addon)),
+                faults::data(("key-value store", "redis"), &Holding::from(&*store), now),
+            ]);
+        }
+        for bucket in self.buckets.all() {
+            let status = bucket.status.as_ref().map(|status| &status.addon);
+            seen.extend([
+                faults::addon(AddonKind::ObjectBucket, &bucket.metadata, status),
+                faults::data(("bucket", "bucket"), &Holding::from(&*bucket), now),
+            ]);
+        }
+        for volume in self.volumes.all() {
+            seen.push(faults::data(("volume", "volumes"), &Holding::from(&*volume), now));
         }
         seen.extend(self.certificates.all().iter().map(|record| faults::certificate(record)));
         seen.extend(self.nodes.all().iter().map(|node| disks::pressure(node)));

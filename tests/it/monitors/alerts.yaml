@@ -390,6 +390,64 @@ tests:
               summary: 'A good backup of a database is 12h 20m 0s overdue. Run: bko-install app pg backups db --app shop'
               runbook_url: docs/operate/troubleshooting.md#databasebackupisold
       - {alertname: DatabaseBackupIsOld, eval_time: 31m}
+  - name: DatabaseLogFailing spares a short outage
+    interval: 1m
+    input_series:
+      - {series: 'bko_apps_database_log_failed{namespace="app-shop", name="db"}', values: 1x9 0x9 1x19 0x10}
+    alert_rule_test:
+      - {alertname: DatabaseLogFailing, eval_time: 34m}
+      - alertname: DatabaseLogFailing
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: app-shop, name: db}
+            exp_annotations:
+              summary: 'The log of a database is not backed up. Run: bko-install app pg info db --app shop'
+              runbook_url: docs/operate/troubleshooting.md#databaselogfailing
+      - {alertname: DatabaseLogFailing, eval_time: 45m}
+  - name: DataBackupFailed tells a volume from a bucket of its name
+    interval: 1m
+    input_series:
+      - {series: 'bko_apps_data_backup_failed{namespace="app-shop", kind="Volume", name="files"}', values: 1x70}
+      - {series: 'bko_apps_data_backup_failed{namespace="app-shop", kind="ObjectBucket", name="files"}', values: 0x70}
+    alert_rule_test:
+      - {alertname: DataBackupFailed, eval_time: 59m}
+      - alertname: DataBackupFailed
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: app-shop, kind: Volume, name: files}
+            exp_annotations:
+              summary: 'The backups of Volume files fail. Run: bko-install app backups --app shop'
+              runbook_url: docs/operate/troubleshooting.md#databackupfailed
+  - name: DataBackupIsOld ends with a good backup
+    interval: 1m
+    input_series:
+      - {series: 'bko_apps_data_backup_due_timestamp_seconds{namespace="app-shop", kind="Redis", name="queue"}', values: -43200x29 86400x10}
+    alert_rule_test:
+      - alertname: DataBackupIsOld
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: app-shop, kind: Redis, name: queue}
+            exp_annotations:
+              summary: 'A good backup of Redis queue is 12h 20m 0s overdue. Run: bko-install app backups --app shop'
+              runbook_url: docs/operate/troubleshooting.md#databackupisold
+      - {alertname: DataBackupIsOld, eval_time: 31m}
+  - name: DiskNearlyFull is silent on the claims of others
+    interval: 1m
+    input_series:
+      - {series: 'kubelet_volume_stats_available_bytes{namespace="app-shop", persistentvolumeclaim="postgres-db"}', values: 16x4 10x24 50x15}
+      - {series: 'kubelet_volume_stats_capacity_bytes{namespace="app-shop", persistentvolumeclaim="postgres-db"}', values: 100x45}
+      - {series: 'kubelet_volume_stats_available_bytes{namespace="foreign", persistentvolumeclaim="data"}', values: 1x45}
+      - {series: 'kubelet_volume_stats_capacity_bytes{namespace="foreign", persistentvolumeclaim="data"}', values: 100x45}
+    alert_rule_test:
+      - {alertname: DiskNearlyFull, eval_time: 19m}
+      - alertname: DiskNearlyFull
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: app-shop, persistentvolumeclaim: postgres-db}
+            exp_annotations:
+              summary: 'A disk is 90% full. Run: kubectl describe persistentvolumeclaim postgres-db -n app-shop'
+              runbook_url: docs/operate/troubleshooting.md#disknearlyfull
+      - {alertname: DiskNearlyFull, eval_time: 42m}
   - name: BackupFailed outlasts a change of pods
     interval: 1m
     input_series:

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use bko_apps_core::api::Backups;
+use bko_apps_core::api::{Backups, PostgresSpec, PostgresStatus};
 use bko_apps_core::bindings::AddonKind::Postgres;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use super::import::{self, ImportArgs};
 use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, shown, switch, wanted};
 use crate::cli::file;
 use crate::cli::session::Cli;
-use crate::ops::addons::backups::Restore;
+use crate::ops::addons::backups::{Restore, with_extensions};
 use crate::ops::addons::spec::Wanted;
 use crate::ops::{Outcome, failed, usage};
 
@@ -30,10 +30,13 @@ pub(in crate::cli) enum PostgresVerb {
         #[arg(long, value_parser = ["auto", "builtin", "cnpg"], conflicts_with = "url_stdin")]
         provider: Option<String>,
     },
-    /// Change its size or its backups, or let its disk grow
+    /// Change its size, its extensions or its backups, or let its disk grow
     Update {
         #[command(flatten)]
         settings: Settings,
+        /// No longer ask for this extension. It is not dropped
+        #[arg(long, value_name = "NAME")]
+        remove_extension: Vec<String>,
         /// Of a database that runs elsewhere: a URL that only backups use, such as one without its
         /// pooler. An empty file removes it
         #[arg(long, value_name = "FILE")]
@@ -77,6 +80,9 @@ pub(in crate::cli) struct Settings {
     /// Its servers. More than one needs CloudNativePG
     #[arg(long, value_name = "N")]
     instances: Option<i32>,
+    /// An extension that needs a superuser, such as vector; may be repeated. A new one restarts the server
+    #[arg(long, value_name = "NAME")]
+    extension: Vec<String>,
     /// When it is backed up, in UTC [default: "0 2 * * *"]
     #[arg(long, value_name = "CRON")]
     schedule: Option<String>,
@@ -103,7 +109,8 @@ pub(in crate::cli) struct RestoreArgs {
     /// The name of the new one
     #[arg(long = "as", value_name = "NEW")]
     new: String,
-    /// Take the newest proved backup that is not later, such as 2026-03-01T14:30:00Z
+    /// Return to this time, such as 2026-03-01T14:30:00Z. Without a backup of the log, take the newest proved dump
+    /// that is not later
     #[arg(long, value_name = "TIME", conflicts_with = "backup")]
     to: Option<String>,
     /// Take this one [default: the newest proved one]
@@ -118,6 +125,9 @@ pub(in crate::cli) struct RestoreArgs {
     /// Its disk [default: as the old one's]
     #[arg(long, value_name = "SIZE")]
     storage: Option<String>,
+    /// An extension that it gets beside those of the old one; may be repeated
+    #[arg(long, value_name = "NAME")]
+    extension: Vec<String>,
     /// Then move the app to it, in one release. The old database stays
     #[arg(long, conflicts_with = "no_wait")]
     switch: bool,
@@ -145,21 +155,27 @@ impl PostgresVerb {
     pub(in crate::cli) async fn run(self, cli: &Cli) -> Outcome<u8> {
         match self {
             Self::Create { settings, version, provider } => {
-                let wanted = settings.wanted(json!({"version": version, "provider": provider}))?;
+                let extensions = Some(with_extensions(Vec::new(), &settings.extension)).filter(|all| !all.is_empty());
+                let wanted =
+                    settings.wanted(json!({"version": version, "provider": provider, "extensions": extensions}))?;
                 settings.wait.create(cli, Postgres, &settings.server.name, wanted).await
             }
-            Self::Update { settings, backup_url_file, backup_ca_file } => {
+            Self::Update { settings, remove_extension, backup_url_file, backup_ca_file } => {
                 let (backup_url, backup_ca) = (text_of(backup_url_file)?, text_of(backup_ca_file)?);
-                let wanted = Wanted { backup_url, backup_ca, ..settings.wanted(json!({}))? };
+                let mut wanted = Wanted { backup_url, backup_ca, ..settings.wanted(json!({}))? };
+                if !settings.extension.is_empty() || !remove_extension.is_empty() {
+                    wanted.spec.insert("extensions".into(), extensions(cli, &settings, &remove_extension).await?);
+                }
                 settings.wait.update(cli, Postgres, &settings.server.name, wanted).await
             }
             Self::Psql(args) => return args.run(cli, Postgres).await,
             Self::Backups { name } => backups(cli, &name).await,
             Self::Backup { name, wait } => back_up(cli, &name, &wait).await,
-            Self::Restore(RestoreArgs { name, new, to, backup, skip_errors, version, storage, switch, wait }) => {
-                let skip_errors = skip_errors.then_some(true);
-                let (app, restore) =
-                    (&cli.open().await?, Restore { name: new, to, backup, version, storage, skip_errors });
+            Self::Restore(args) => {
+                let RestoreArgs { name, new, to, backup, skip_errors, version, storage, extension, switch, wait } =
+                    args;
+                let (app, skip_errors) = (&cli.open().await?, skip_errors.then_some(true));
+                let restore = Restore { name: new, to, backup, version, storage, skip_errors, extensions: extension };
                 if switch {
                     switch::restore(cli, app, &name, restore, wait.timeout).await
                 } else {
@@ -168,10 +184,34 @@ impl PostgresVerb {
             }
             Self::Import(args) => import::run(cli, args).await,
             Self::Export(args) => export::run(cli, args).await,
+            Self::Shared(SharedVerb::Info { name }) => info(cli, &name).await,
             Self::Shared(verb) => verb.run(cli, Postgres).await,
         }
         .map(|()| 0)
     }
+}
+
+/// The whole list after a change, or `null` for an empty one.
+async fn extensions(cli: &Cli, settings: &Settings, removed: &[String]) -> Outcome<Value> {
+    let name = &settings.server.name;
+    let mut all = cli.open().await?.addon(Postgres, name).await?.spec_as::<PostgresSpec>().extensions;
+    if let Some(unknown) = removed.iter().find(|one| !all.contains(one)) {
+        let hint = format!("see `bko-install app pg info {name}`");
+        return Err(usage(format!("Postgres {name} does not ask for the extension {unknown:?}")).hint(hint));
+    }
+    all.retain(|one| !removed.contains(one));
+    Ok(json!(Some(with_extensions(all, &settings.extension)).filter(|all| !all.is_empty())))
+}
+
+/// The end of a log that is being stored moves on, so the location is read again.
+async fn info(cli: &Cli, name: &str) -> Outcome {
+    let app = cli.open().await?;
+    let mut database = app.addon(Postgres, name).await?;
+    let is_streaming = database.status_as::<PostgresStatus>().log.is_some_and(|log| log.streaming_since.is_some());
+    if is_streaming && app.backups(name).await.is_ok() {
+        database = app.addon(Postgres, name).await?;
+    }
+    cli.show(&json!(database), &shown::one(&database))
 }
 
 fn text_of(path: Option<PathBuf>) -> Outcome<Option<String>> {

@@ -16,13 +16,13 @@ use super::{Resource, annotate, existing, find};
 use crate::ops::context::{Context, Outcome, because, usage, uuid};
 
 /// A new database, made of a backup.
-#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Restore {
     /// Its name.
     #[serde(rename = "as")]
     pub name: String,
-    /// A time in RFC 3339. The newest proved backup that is not later is taken.
+    /// A time in RFC 3339. The log is replayed up to it. Without one, the newest proved dump that is not later is taken.
     pub to: Option<String>,
     /// Or the name of a backup. Default: the newest proved one.
     pub backup: Option<String>,
@@ -33,6 +33,9 @@ pub struct Restore {
     /// Whether what cannot be restored is left out and named. The default backup is then the newest, proved or not.
     #[serde(rename = "skipErrors", skip_serializing_if = "Option::is_none")]
     pub skip_errors: Option<bool>,
+    /// Extensions that it gets beside those of the old database.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub extensions: Vec<String>,
 }
 
 impl Resource {
@@ -52,7 +55,7 @@ pub async fn ask_for(ctx: &Context, name: &str) -> Outcome<String> {
 
 /// Makes a new database of a backup of `from`, which may have been deleted.
 pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Resource> {
-    let Restore { name, to, backup, version, storage, skip_errors } = restore;
+    let Restore { name, to, backup, version, storage, skip_errors, extensions } = restore;
     names::check(from).map_err(|why| usage(format!("the database to restore: {why}")))?;
     if to.is_some() && backup.is_some() {
         return Err(usage("want a time or a backup, not both"));
@@ -87,7 +90,9 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
         version = postgres::newest_version(&ctx.config().await.unwrap_or_default()).cloned();
     }
     let recovery = Recovery { from: from.into(), target_time: time.map(|time| time.to_string()), backup, skip_errors };
+    let extensions = with_extensions(old.extensions, &extensions);
     let fields = [
+        ("extensions", json!(Some(extensions).filter(|all| !all.is_empty()))),
         ("provider", json!(provider.filter(|provider| *provider != Provider::External).map(Provider::name))),
         ("recovery", json!(recovery)),
         ("version", json!(version)),
@@ -97,6 +102,16 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
     ];
     let spec = Map::from_iter(fields.map(|(key, value)| (key.to_owned(), value)));
     spec::create(ctx, Postgres, &name, Wanted { spec, ..Wanted::default() }).await
+}
+
+/// Each once, in their order, since one may need another.
+pub(crate) fn with_extensions(mut all: Vec<String>, more: &[String]) -> Vec<String> {
+    for name in more {
+        if !all.contains(name) {
+            all.push(name.clone());
+        }
+    }
+    all
 }
 
 /// Only the Job sees the place for backups, so this refuses no more than is certain without it.

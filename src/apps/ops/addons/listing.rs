@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use bko_apps_addons_core::dump::listing::{Listing, REQUEST, SECRET};
 use bko_apps_addons_core::dump::{PROVED, SEED_SECRET};
-use bko_apps_core::api::{App, DatabaseBackup};
+use bko_apps_addons_core::postgres::LOG;
+use bko_apps_core::api::{AddonStatus, App, DatabaseBackup};
 use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_base::condition;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
@@ -18,6 +20,8 @@ use crate::ops::{failed, instant};
 
 /// The key in a database's status that says why its list of backups may be out of date.
 pub const WARNING: &str = "backupsWarning";
+/// The key there for the spans of time that it can return to, the oldest first.
+pub const RESTORABLE: &str = "restorable";
 /// How long the controller may take. It gives up on a location that refuses connections after 8 seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 const ANSWER_INTERVAL: Duration = Duration::from_millis(250);
@@ -55,6 +59,14 @@ pub(super) async fn complete(ctx: &Context, mut database: Resource) -> Resource 
         };
         database.status.insert("backups".into(), json!(all));
     }
+    if let Some(log) = listing.logs.get(&database.name) {
+        let mut spans = Vec::from_iter(log.spans.iter().map(|span| json!(span)));
+        let is_streaming = condition::is_true(&database.status_as::<AddonStatus>().conditions, LOG);
+        if let Some(last) = spans.last_mut().filter(|_| is_streaming && !log.wants_base) {
+            last["ongoing"] = json!(true);
+        }
+        database.status.insert(RESTORABLE.into(), spans.into());
+    }
     if let Some(why) = warning {
         database.status.insert(WARNING.into(), format!("the list of backups may be out of date: {why}").into());
     }
@@ -62,7 +74,7 @@ pub(super) async fn complete(ctx: &Context, mut database: Resource) -> Resource 
 }
 
 /// The last listing, and why it may be out of date. Whoever may not read Secrets sees the status alone.
-async fn current(ctx: &Context) -> (Listing, Option<String>) {
+pub(crate) async fn current(ctx: &Context) -> (Listing, Option<String>) {
     let Ok(listing) = stored(ctx).await else { return (Listing::default(), None) };
     let unanswered = request(ctx).await.filter(|request| listing.request.as_ref() != Some(request));
     let problem = listing.problem.as_ref().map(|why| format!("the backup location cannot be read: {why}"));
@@ -78,7 +90,7 @@ async fn request(ctx: &Context) -> Option<String> {
 }
 
 /// Asks for a new listing, and waits for it. Without an App, or the right to change it, the last one must do.
-async fn refresh(ctx: &Context) -> Option<()> {
+pub(crate) async fn refresh(ctx: &Context) -> Option<()> {
     // Without a seed the project has never had a dump.
     ctx.get::<Secret>(SEED_SECRET).await.ok()??;
     let mut requests = vec![uuid().ok()?];

@@ -11,6 +11,7 @@
 mod about;
 pub mod job;
 pub mod listing;
+pub mod log;
 
 use bko_apps_core::project::keyed;
 use jiff::Timestamp;

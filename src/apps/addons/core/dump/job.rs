@@ -18,6 +18,8 @@ pub const SCRATCH: &str = "/scratch";
 pub const SECRETS: &str = "/run/bko/dump";
 /// Its file with the database's URL.
 pub const URL: &str = "url";
+/// Its file with the URL of the role [`STREAMER`](super::log::STREAMER), for the steps that read the log or a base.
+pub const LOG_URL: &str = "log-url";
 /// Its file with the project's [`secret`](super::secret).
 pub const KEY: &str = "key";
 /// Its file with the authority of the database's certificate, which is empty if there is none. The Secret with the URL
@@ -25,6 +27,8 @@ pub const KEY: &str = "key";
 pub const CA: &str = "ca.crt";
 /// The key in that Secret for a URL that only backups use.
 pub const BACKUP_URL: &str = "backup-url";
+/// What the step `fetch` says if, and only if, the place holds neither a dump nor a base of that database.
+pub const NO_BACKUP: &str = "this project has no proved backup of a database of that name";
 /// How many backups the status of a database lists.
 pub const LISTED: usize = 30;
 
@@ -52,6 +56,29 @@ pub struct Order {
     pub disk_bytes: Option<u64>,
     /// For a backup without the step `prove`: how that step has ended the Job before this one.
     pub lost_proof: Option<String>,
+    /// For the steps of the log and its bases. A restore with it and without a name may replay the log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log: Option<LogOrder>,
+}
+
+/// What is particular to the log.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct LogOrder {
+    /// The database's [`folder`](super::log::folder) of the log.
+    pub folder: String,
+    /// How often a log that has grown is stored. All other times of the stream are multiples of it.
+    pub interval_seconds: u32,
+    /// The most of the log that waits on the pod's disk. With its own files, the folder takes up to three segments more.
+    pub spool_bytes: u64,
+    /// The port that accepts connections while the log is being stored, for a probe.
+    pub ready_port: Option<u16>,
+}
+
+impl Default for LogOrder {
+    fn default() -> Self {
+        Self { folder: String::new(), interval_seconds: 15, spool_bytes: 256 << 20, ready_port: None }
+    }
 }
 
 /// The termination message of the last step, as JSON. That of a step that fails is a sentence.
@@ -70,4 +97,7 @@ pub struct Report {
     pub warning: Option<String>,
     /// Why the proof of a backup has failed, and the remedy. The dump is stored all the same.
     pub unproved: Option<String>,
+    /// For a restore that has replayed the log: the time that the database has returned to. `name` is then the base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub instant: Option<Timestamp>,
 }

@@ -62,17 +62,23 @@ impl Place {
     pub async fn prune(&self, keep: &Keep, now: Timestamp) -> anyhow::Result<Vec<String>> {
         let (backups, mut deleted) = (self.backups().await?, Vec::new());
         for backup in expired(&backups, keep, now) {
-            if backup.state == State::Unfinished
-                && let Err(error) = self.discard_drafts(&backup.name).await
-            {
-                tracing::warn!("cannot remove the parts of {}: {error:#}", self.locate(&backup.name));
-            }
-            // In this order, a run that is killed here leaves what the next one knows as ours.
-            for suffix in ["", BEGUN, RECORD] {
-                self.delete(&format!("{}{suffix}", backup.name)).await?;
-            }
+            self.remove(backup).await?;
             deleted.push(backup.name.clone());
         }
         Ok(deleted)
+    }
+
+    /// Deletes a backup with all that lies beside it.
+    pub async fn remove(&self, backup: &Backup) -> anyhow::Result<()> {
+        if backup.state == State::Unfinished
+            && let Err(error) = self.discard_drafts(&backup.name).await
+        {
+            tracing::warn!("cannot remove the parts of {}: {error:#}", self.locate(&backup.name));
+        }
+        // In this order, a run that is killed here leaves what the next one knows as ours.
+        for suffix in ["", BEGUN, RECORD] {
+            self.delete(&format!("{}{suffix}", backup.name)).await?;
+        }
+        Ok(())
     }
 }

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use self::written::Written;
+use crate::blobs::{self, IS_LISTED, Store, Tally};
 use crate::contract::Contributor;
 use crate::failpoint::Countdown;
 use crate::flags::InstallationArgs;
@@ -65,6 +66,8 @@ struct Target {
     name: String,
     recipients: Vec<Recipient>,
     keep: Option<Keep>,
+    /// Whether it is one file, with nothing beside it.
+    is_alone: bool,
 }
 
 /// One run.
@@ -108,6 +111,7 @@ impl Backup<'_> {
             outcome.last_success = Some(self.started);
             outcome.not_held.clone_from(&written.not_held);
             outcome.missed.clone_from(&written.missed);
+            outcome.warning.clone_from(&written.warning);
             outcome.archives.clone_from(&written.archives);
         }
         let noted = OUTCOME.write(&client, namespace, &outcome, Some(&owner)).await;
@@ -139,9 +143,10 @@ impl Backup<'_> {
         let last = installation.values.get("backup.keep").and_then(Value::as_u64).unwrap_or(u64::MAX);
         let keep = self.args.keep.unwrap_or(Keep { last: usize::try_from(last)?, ..Keep::NEWEST });
         let (own, name) = (shelf::of(&place, &found.id)?, name_at(self.started, SUFFIX));
-        let target = Target { place: own, name, recipients, keep: Some(keep) };
+        let target = Target { place: own, name, recipients, keep: Some(keep), is_alone: false };
         let mut written = self.write(target, self.plan(&installation, found).await?).await?;
         written.archives = shelf::list(&place).await?.iter().take(500).map(Shelved::listed).collect();
+        written.warning = place.hoards().await;
         Ok(written)
     }
 
@@ -158,9 +163,9 @@ impl Backup<'_> {
         let mut record = found.record.clone();
         record.inventory.clear();
         let profile = bko_engine::cli::bundle::profile_text(&installation.rendered.profile)?.map(String::into_bytes);
-        let namespaces = installation.namespaces();
+        let (namespaces, place) = (installation.namespaces(), installation.text("backup.url").to_owned());
         Ok(Planned {
-            manifest: Manifest { record: Some(record), namespaces, ..Manifest::default() },
+            manifest: Manifest { record: Some(record), namespaces, place, ..Manifest::default() },
             profile,
             keys,
             families,
@@ -198,7 +203,7 @@ impl Backup<'_> {
                 return Err(usage(format!("--keep needs a place, and {to:?} is one archive")));
             }
             let (place, name) = s3.object(to)?;
-            return Ok(Target { place, name, recipients, keep: None });
+            return Ok(Target { place, name, recipients, keep: None, is_alone: true });
         }
         if !to.contains("://") && !to.ends_with('/') && !Path::new(to).is_dir() {
             let error = format!("{to:?} is neither an archive nor a folder");
@@ -209,35 +214,78 @@ impl Backup<'_> {
             name: name_at(self.started, SUFFIX),
             recipients,
             keep: *keep,
+            is_alone: false,
         })
     }
 
+    /// Stores the blobs, and then writes the entries, whose manifest names the blobs that could not be read.
+    async fn fill(
+        &self,
+        archive: &mut ArchiveWriter,
+        target: &Target,
+        mut planned: Planned<'_>,
+    ) -> anyhow::Result<(Manifest, Tally)> {
+        let all: Vec<_> = planned.families.iter_mut().flat_map(|(_, saved)| std::mem::take(&mut saved.blobs)).collect();
+        let inside = all.iter().filter(|_| target.is_alone).flat_map(|it| &it.digests).map(|blob| blob.size);
+        archive.reserve(planned.families.iter().map(|(_, saved)| saved.bytes).chain(inside).sum())?;
+        let store = if all.is_empty() || target.is_alone {
+            Store::Inside(&mut *archive)
+        } else {
+            planned.manifest.blobs = Some(blobs::tag(&target.recipients));
+            Store::beside((&target.place, &target.name), &target.recipients, &all, self.started).await?
+        };
+        let tally = store.save(&all, &self.countdown).await?;
+        planned.manifest.not_held.extend(tally.missed.iter().cloned());
+        planned.manifest.missed.extend(tally.missed.iter().cloned());
+        Ok((planned.write(archive, &self.countdown).await?, tally))
+    }
+
     async fn write(&self, target: Target, planned: Planned<'_>) -> Result<Written, Failure> {
-        let Target { place, name, recipients, keep } = target;
-        let mut archive = ArchiveWriter::begin(&place, &name, &recipients, self.started).await?;
+        let Target { place, name, recipients, keep, .. } = &target;
+        let mut archive = ArchiveWriter::begin(place, name, recipients, self.started).await?;
         self.countdown.tick();
-        let manifest = match planned.write(&mut archive, &self.countdown).await {
-            Ok(manifest) => manifest,
+        let (manifest, mut tally) = match self.fill(&mut archive, &target, planned).await {
+            Ok(filled) => filled,
             Err(error) => {
                 archive.abort().await;
                 return Err(error.into());
             }
         };
         self.countdown.tick();
-        let about = json!({"of": if manifest.record.is_some() { OF_CLUSTER } else { OF_STATE_DIR }});
+        let mut about = json!({"of": if manifest.record.is_some() { OF_CLUSTER } else { OF_STATE_DIR }});
+        if manifest.blobs.is_some() {
+            about[IS_LISTED] = true.into();
+        }
         let entries = archive.entries().to_vec();
         let record = archive.finish(about.clone(), about).await?;
         self.countdown.tick();
         let mut deleted = Vec::new();
         if let Some(keep) = keep {
             // A key that may not delete is a wise choice, and the new archive is good all the same.
-            match place.prune(&keep, Timestamp::now()).await {
+            match place.prune(keep, Timestamp::now()).await {
                 Ok(names) => deleted = names,
                 Err(error) => report::message(self.global, &format!("warning: older archives stay: {error:#}")),
             }
+            match blobs::prune(place, Timestamp::now()).await {
+                Ok(count) => tally.deleted = count,
+                Err(error) => report::message(self.global, &format!("warning: older parts of images stay: {error:#}")),
+            }
             self.countdown.tick();
         }
-        let (location, Manifest { not_held, missed, dated, .. }) = (place.locate(&name), manifest);
-        Ok(Written { location, digest: record.digest, entries, not_held, missed, dated, deleted, archives: Vec::new() })
+        let Manifest { not_held, missed, dated, beside, .. } = manifest;
+        let (location, digest, archives) = (place.locate(name), record.digest, Vec::new());
+        Ok(Written {
+            location,
+            digest,
+            entries,
+            not_held,
+            missed,
+            dated,
+            beside,
+            blobs: tally,
+            deleted,
+            warning: None,
+            archives,
+        })
     }
 }

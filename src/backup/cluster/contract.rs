@@ -6,7 +6,8 @@
 use std::path::Path;
 use std::pin::Pin;
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
+use bko_backup::Digest;
 use bko_base::object::ObjectId;
 use futures::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,9 @@ use crate::installation::Installation;
 
 /// Bytes on their way. If their source breaks off, a read must fail: an end of file means that they are complete.
 pub type Reader = Pin<Box<dyn AsyncRead + Send>>;
+
+/// Opens one of some [`Blobs`], as often as it is asked to.
+pub type Opener = Box<dyn Fn(&Digest) -> LocalBoxFuture<'static, Result<Reader>>>;
 
 /// What a family will save.
 pub type Saving<'a> = LocalBoxFuture<'a, Result<Contribution<'a>>>;
@@ -42,6 +46,8 @@ pub struct Contributor {
     pub restore: for<'a> fn(&'a Restore<'a>) -> Steps<'a>,
     /// What its part of the archive makes valid again although it may have been revoked since, and how to repeat that.
     pub warnings: for<'a> fn(&'a Restore<'a>) -> LocalBoxFuture<'a, Vec<String>>,
+    /// What it waits for after all steps, if it runs something for people.
+    pub closing: for<'a> fn(&'a Restore<'a>) -> Option<Closing<'a>>,
     /// How it serves `--state-dir`.
     pub state_dir: Option<StateDir>,
 }
@@ -57,6 +63,7 @@ impl Contributor {
             adapt: |_| {},
             restore: |_| Box::pin(async { Ok(Vec::new()) }),
             warnings: |_| Box::pin(async { Vec::new() }),
+            closing: |_| None,
             state_dir: None,
         }
     }
@@ -71,19 +78,27 @@ pub struct StateDir {
     pub restore: for<'a> fn(&'a Path, &'a dyn Contents, Conflict) -> Steps<'a>,
 }
 
-/// A family's plan of a backup. The backup fails unless all of it is written.
+/// A family's plan of a backup. The backup fails unless all its objects and streams are written.
+///
+/// A restore of some projects leaves out the phrases that say `of the project NAME` of another.
 #[derive(Default)]
 pub struct Contribution<'a> {
     /// Objects, Secrets and namespaces, in the order in which they are made again. Owners may come at any place.
     pub objects: Vec<Saved>,
     /// Streams.
     pub data: Vec<Data<'a>>,
+    /// The bytes of those that are known to be large, by which an upload chooses the size of its parts.
+    pub bytes: u64,
+    /// What is stored once for all archives. That which cannot be read is named as missed.
+    pub blobs: Vec<Blobs>,
     /// What the archive does not hold, each as a phrase such as `the images of apps, which are built again`.
     pub not_held: Vec<String>,
     /// In the same form, what it should hold and could not get. `cluster check` warns of it.
     pub missed: Vec<String>,
     /// What it holds of an earlier time than its own, each as a phrase with that time.
     pub dated: Vec<String>,
+    /// What a restore takes from the installation's place, and no archive holds.
+    pub beside: Vec<String>,
 }
 
 /// An object of a cluster. It has no `Debug`, because it may be a Secret.
@@ -106,6 +121,16 @@ pub struct Data<'a> {
     pub open: LocalBoxFuture<'a, Result<Reader>>,
 }
 
+/// Something whose parts never change and are known by their digests, such as an image.
+pub struct Blobs {
+    /// A phrase such as `the image of v3 of the project shop`.
+    pub what: String,
+    /// Its parts.
+    pub digests: Vec<Digest>,
+    /// Where they come from.
+    pub open: Opener,
+}
+
 /// A stream that an archive holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Held {
@@ -126,6 +151,14 @@ pub trait Contents {
     fn data(&self) -> &[Held];
     /// Reads a stream.
     fn read<'a>(&'a self, name: &'a str) -> LocalBoxFuture<'a, Result<Reader>>;
+    /// Whether a part of some [`Blobs`] is there. It is not if the archive was copied without what lay beside it.
+    fn has_blob(&self, _: &Digest) -> bool {
+        false
+    }
+    /// Reads such a part.
+    fn blob<'a>(&'a self, blob: &'a Digest) -> LocalBoxFuture<'a, Result<Reader>> {
+        Box::pin(async move { Err(anyhow!("the archive has no blob of {blob}")) })
+    }
 }
 
 /// What to do with something that is there already and differs from the archive.
@@ -150,6 +183,10 @@ pub struct Restore<'a> {
     pub conflict: Conflict,
     /// Whether this restore began on a cluster without an installation, so that all data there is its own doing.
     pub is_fresh: bool,
+    /// Whether it waits for what the controllers bring back.
+    pub waits: bool,
+    /// Whether data that has no backup may begin empty.
+    pub accepts_empty: bool,
 }
 
 /// When a step runs.
@@ -171,4 +208,23 @@ pub struct Step<'a> {
     pub stage: Stage,
     /// Does it. A dry run drops this unpolled.
     pub run: LocalBoxFuture<'a, Result<()>>,
+}
+
+/// The last step of a family. What it finds down fails the command, but the restore has ended all the same.
+pub struct Closing<'a> {
+    /// Its line in the plan.
+    pub line: String,
+    /// Waits, and says how things stand.
+    pub run: LocalBoxFuture<'a, Result<Vec<Verdict>>>,
+}
+
+/// One of the last lines of a restore.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Verdict {
+    /// What it is about, such as `app shop`.
+    pub name: String,
+    /// Whether that is back.
+    pub up: bool,
+    /// How it stands, or what it waits for.
+    pub message: String,
 }

@@ -4,12 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, ensure};
-use bko_backup::{Archive, ArchiveWriter};
+use bko_backup::{Archive, ArchiveWriter, Digest, Identity, Place};
 use bko_core::plan::Record;
 use futures::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::blobs::Found;
 use crate::contract::{Contents, Contribution, Held, Reader, Saved};
 use crate::failpoint::Countdown;
 
@@ -31,6 +32,15 @@ pub(crate) struct Manifest {
     /// The part of that which it should hold.
     #[serde(default)]
     pub(crate) missed: Vec<String>,
+    /// The installation's place.
+    #[serde(default)]
+    pub(crate) place: String,
+    /// What a restore takes from there.
+    #[serde(default)]
+    pub(crate) beside: Vec<String>,
+    /// What stands for its recipients in the names of the blobs beside it, if it has any.
+    #[serde(default)]
+    pub(crate) blobs: Option<String>,
     /// It is only printed, since its ages are those of the time of writing.
     #[serde(skip)]
     pub(crate) dated: Vec<String>,
@@ -49,12 +59,13 @@ impl Planned<'_> {
     /// Writes all of it, or says what was left.
     pub(crate) async fn write(self, archive: &mut ArchiveWriter, countdown: &Countdown) -> Result<Manifest> {
         let Self { mut manifest, profile, keys, families } = self;
-        for (family, Contribution { data, not_held, missed, dated, .. }) in &families {
+        for (family, Contribution { data, not_held, missed, dated, beside, .. }) in &families {
             let held = data.iter().map(|data| Held { name: data.name.clone(), project: data.project.clone() });
             manifest.families.insert((*family).to_owned(), held.collect());
             manifest.not_held.extend(not_held.iter().chain(missed).cloned());
             manifest.missed.extend(missed.iter().cloned());
             manifest.dated.extend(dated.iter().cloned());
+            manifest.beside.extend(beside.iter().cloned());
         }
         archive.add_json(MANIFEST, 1, &manifest).await?;
         archive.add_json(KEYS, keys.len() as u64, &keys).await?;
@@ -88,6 +99,7 @@ fn data_path(family: &str, name: &str) -> String {
 /// An archive that was found whole.
 pub(crate) struct Opened {
     archive: Archive,
+    blobs: Found,
     /// The time at which it was begun, which no other has.
     pub(crate) id: String,
     pub(crate) manifest: Manifest,
@@ -95,9 +107,11 @@ pub(crate) struct Opened {
 }
 
 impl Opened {
-    pub(crate) fn new(archive: Archive) -> Result<Self> {
-        let (manifest, keys) = (archive.json(MANIFEST)?, archive.json(KEYS)?);
-        Ok(Self { id: archive.index().created.to_string(), archive, manifest, keys })
+    /// It lies in `shelf`, and these identities have opened it.
+    pub(crate) async fn new(archive: Archive, shelf: &Place, identities: Vec<Identity>) -> Result<Self> {
+        let (manifest, keys): (Manifest, _) = (archive.json(MANIFEST)?, archive.json(KEYS)?);
+        let blobs = Found::new(shelf, manifest.blobs.as_deref(), identities).await?;
+        Ok(Self { id: archive.index().created.to_string(), archive, blobs, manifest, keys })
     }
 
     /// What a family has saved of the chosen projects, or of all if none is. `whole` adds what is of no project.
@@ -151,5 +165,13 @@ impl Contents for Part<'_> {
 
     fn read<'a>(&'a self, name: &'a str) -> LocalBoxFuture<'a, Result<Reader>> {
         Box::pin(async move { Ok(Box::pin(self.opened.archive.reader(&data_path(&self.family, name))?) as Reader) })
+    }
+
+    fn has_blob(&self, blob: &Digest) -> bool {
+        self.opened.blobs.has(&self.opened.archive, blob)
+    }
+
+    fn blob<'a>(&'a self, blob: &'a Digest) -> LocalBoxFuture<'a, Result<Reader>> {
+        Box::pin(self.opened.blobs.read(&self.opened.archive, blob))
     }
 }

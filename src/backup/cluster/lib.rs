@@ -6,6 +6,7 @@
 pub mod api;
 mod backup;
 mod backups;
+mod blobs;
 mod cli;
 mod contract;
 mod failpoint;
@@ -13,6 +14,7 @@ mod family;
 mod flags;
 mod health;
 mod installation;
+mod key;
 mod keys;
 mod layout;
 mod note;
@@ -24,13 +26,14 @@ pub use backup::BackupArgs;
 pub use backups::BackupsArgs;
 pub use cli::Verb;
 pub use contract::{
-    Conflict, Contents, Contribution, Contributor, Data, Held, Reader, Restore, Saved, Saving, Stage, StateDir, Step,
-    Steps,
+    Blobs, Closing, Conflict, Contents, Contribution, Contributor, Data, Held, Opener, Reader, Restore, Saved, Saving,
+    Stage, StateDir, Step, Steps, Verdict,
 };
 pub use family::FAMILY;
 pub use flags::InstallationArgs;
 pub use health::{absence, health};
 pub use installation::Installation;
+pub use key::KeyArgs;
 pub use keys::homes;
 pub use outcome::{Attempt, Listed, Outcome, Status, status};
 pub use restore::RestoreArgs;

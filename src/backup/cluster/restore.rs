@@ -1,8 +1,8 @@
 //! `cluster restore`: verify the archive, print the plan, and carry it out.
 //!
 //! On an empty cluster: keys and record → the installer's first levels and the stores → objects → the families'
-//! data → the rest of the installation → the families' last steps. A running installation keeps its keys and values,
-//! and gets objects and data only. The controllers' Leases are held while those come back.
+//! data → the rest of the installation → the families' last steps → their verdicts. A running installation keeps its
+//! keys and values, and gets objects and data only. The controllers' Leases are held while those come back.
 
 mod args;
 mod cluster;
@@ -63,7 +63,8 @@ async fn open<'a>(
     let identities = Identity::read(args.identity.as_deref().context("--identity is missing")?)?;
     let source = args.source.source(global, args.namespace.as_deref(), &args.init.bundle).await?;
     let (place, name) = source.choose(name, Some(of), global).await?;
-    let opened = Opened::new(Archive::open(&place, &name, &identities).await?.with_most_values(args.max_json_values))?;
+    let archive = Archive::open(&place, &name, &identities).await?.with_most_values(args.max_json_values);
+    let opened = Opened::new(archive, &place, identities).await?;
     let location = place.locate(&name);
     if opened.manifest.record.is_some() != (of == OF_CLUSTER) {
         let (what, hint) = match of {
@@ -72,7 +73,7 @@ async fn open<'a>(
         };
         return Err(usage(format!("{location} is an archive of {what}")).hint(hint));
     }
-    let plan = Plan::new(name, location, &opened);
+    let plan = Plan::new(name, location, &opened, &args.project);
     Ok((opened, plan))
 }
 

@@ -8,6 +8,7 @@ use bko_engine::cli::exit::Failure;
 use bko_engine::cli::{Global, Output, report};
 use serde::Serialize;
 
+use crate::blobs::Tally;
 use crate::outcome::Listed;
 
 /// An archive that was read back.
@@ -23,8 +24,14 @@ pub(super) struct Written {
     pub(super) missed: Vec<String>,
     /// What it holds of an earlier time than its own.
     pub(super) dated: Vec<String>,
+    /// What a restore takes from the installation's place.
+    pub(super) beside: Vec<String>,
+    pub(super) blobs: Tally,
     /// The archives that retention has taken.
     pub(super) deleted: Vec<String>,
+    /// What is unwise about the installation's place.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) warning: Option<String>,
     /// Those that the installation's place holds now.
     #[serde(skip)]
     pub(super) archives: Vec<Listed>,
@@ -32,6 +39,9 @@ pub(super) struct Written {
 
 impl Written {
     pub(super) fn print(&self, output: Output, global: &Global) -> Result<(), Failure> {
+        if let Some(warning) = &self.warning {
+            report::message(global, &format!("warning: {warning}"));
+        }
         match output {
             Output::Json => report::print_json(self),
             Output::Text if global.quiet => Ok(()),
@@ -48,8 +58,17 @@ impl fmt::Display for Written {
         let keys = lists.iter().find(|entry| entry.path == "keys.json").map_or(0, |entry| entry.count);
         let bytes: u64 = streams.iter().map(|entry| entry.digest.size).sum();
         writeln!(f, "it holds {keys} keys, {objects} objects, and {bytes} bytes in {} streams", streams.len())?;
-        self.dated.iter().try_for_each(|what| writeln!(f, "it holds {what}"))?;
+        self.dated.iter().chain(&self.blobs.held).try_for_each(|what| writeln!(f, "it holds {what}"))?;
+        let Tally { count, bytes, new, new_bytes, deleted, .. } = self.blobs;
+        if count > 0 {
+            writeln!(f, "its images have {count} parts with {bytes} bytes; {new} with {new_bytes} bytes were new")?;
+        }
+        self.beside.iter().try_for_each(|what| writeln!(f, "the backup location holds {what}"))?;
         self.not_held.iter().try_for_each(|what| writeln!(f, "it does not hold {what}"))?;
-        self.deleted.iter().try_for_each(|name| writeln!(f, "deleted the older archive {name}"))
+        self.deleted.iter().try_for_each(|name| writeln!(f, "deleted the older archive {name}"))?;
+        if deleted > 0 {
+            writeln!(f, "deleted {deleted} parts of images that no archive needs")?;
+        }
+        Ok(())
     }
 }

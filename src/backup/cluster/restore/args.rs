@@ -31,6 +31,12 @@ pub struct RestoreArgs {
     /// The same as --conflict replace
     #[arg(long, conflicts_with = "conflict")]
     overwrite: bool,
+    /// Let a database, volume, bucket or Redis that has no backup begin empty, so that its app starts
+    #[arg(long, conflicts_with_all = ["no_wait", "state_dir"])]
+    pub(super) accept_empty: bool,
+    /// Do not wait until data is filled and apps answer
+    #[arg(long, conflicts_with = "state_dir")]
+    pub(super) no_wait: bool,
     /// The most values of JSON to read of the archive; a million take up to 100 MB of memory
     #[arg(long, value_name = "N", default_value_t = bko_backup::MOST_VALUES)]
     pub(super) max_json_values: u64,

@@ -15,9 +15,9 @@ use super::originals::Originals;
 use super::plan::Plan;
 use super::survey::{self, Goal, Sorted, names};
 use super::{installer, leases};
-use crate::contract::{Conflict, Contributor, Restore, Stage, Step};
+use crate::contract::{Closing, Conflict, Contributor, Restore, Stage, Step};
 use crate::failpoint::Countdown;
-use crate::layout::{Opened, Part};
+use crate::layout::{Manifest, Opened, Part};
 use crate::note::JOURNAL;
 use crate::{api, keys};
 
@@ -43,15 +43,17 @@ pub(super) async fn restore(
     let (parts, notes) = parts(opened, &goal, contributors, &mut originals)?;
     goal.journal.leases = parts.iter().flat_map(|(it, _)| (it.leases)(&goal.installation)).collect();
     let (installation, journal, conflict) = (&goal.installation, &goal.journal, args.conflict());
+    let (is_fresh, waits, accepts_empty) = (journal.is_fresh, !args.no_wait, args.accept_empty);
     let views: Vec<_> = parts
         .iter()
-        .map(|(_, contents)| Restore { installation, contents, conflict, is_fresh: journal.is_fresh })
+        .map(|(_, contents)| Restore { installation, contents, conflict, is_fresh, waits, accepts_empty })
         .collect();
-    let mut steps = Vec::new();
+    let (mut steps, mut closings) = (Vec::new(), Vec::new());
     let mut warnings = Vec::from_iter(journal.is_fresh.then(|| rotations(opened)));
     for ((contributor, _), view) in parts.iter().zip(&views) {
         steps.extend((contributor.restore)(view).await?);
         warnings.extend((contributor.warnings)(view).await);
+        closings.extend((contributor.closing)(view));
     }
     let (stored, running) = steps.into_iter().partition(|step| step.stage == Stage::Stored);
     let saved: Vec<&Value> = parts.iter().flat_map(|(_, part)| &part.objects).map(|saved| &saved.object).collect();
@@ -65,9 +67,16 @@ pub(super) async fn restore(
     plan.warnings = warnings;
     if journal.is_fresh && installation.rendered.families.contains("backup") {
         plan.notes.push(format!(
-            "this cluster will write and delete dumps of databases in {}; if another one still does, as in a \
+            "this cluster will write and delete the backups of apps in {}; if another one still does, as in a \
              rehearsal, give this one its own place with --set backup.url=…",
             installation.text("backup.url")
+        ));
+    }
+    let Manifest { place, beside, .. } = &opened.manifest;
+    if !beside.is_empty() && place != installation.text("backup.url") {
+        plan.notes.push(format!(
+            "those backups that the archive does not hold were made in {place}, and this installation has another \
+             location: copy all but archives/ there first"
         ));
     }
     if journal.reached < Reached::Keys {
@@ -76,7 +85,7 @@ pub(super) async fn restore(
     if journal.reached < Reached::Data {
         run.plan_data(&mut plan, &saved, &stores, stored).await?;
     }
-    run.plan_end(&mut plan, running);
+    run.plan_end(&mut plan, running, closings);
     plan.carry_out(args, global, &countdown).await
 }
 
@@ -201,7 +210,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    fn plan_end(&'a self, plan: &mut Plan<'a>, steps: Vec<Step<'a>>) {
+    fn plan_end(&'a self, plan: &mut Plan<'a>, steps: Vec<Step<'a>>, closings: Vec<Closing<'a>>) {
         let Goal { installation, journal, .. } = self.goal;
         plan.add("let the controllers act", async move {
             self.note(Reached::Data).await?;
@@ -212,6 +221,7 @@ impl<'a> Run<'a> {
             plan.add("install all other components", async move { self.install(Vec::new()) });
         }
         plan.add_independent(steps);
+        plan.add_closings(closings);
         let path = JOURNAL.path(&installation.rendered.operator_namespace);
         plan.add("allow backups again", async move { Ok(api::delete(&installation.client, &path).await?) });
     }

@@ -9,9 +9,9 @@ use futures::future::LocalBoxFuture;
 use serde_json::{Value, json};
 
 use super::args::RestoreArgs;
-use crate::contract::Step;
+use crate::contract::{Closing, Step, Verdict};
 use crate::failpoint::Countdown;
-use crate::layout::Opened;
+use crate::layout::{Manifest, Opened};
 
 /// Steps in their order, and what a person should know before the first.
 pub(super) struct Plan<'a> {
@@ -30,11 +30,16 @@ enum Work<'a> {
     InOrder(LocalBoxFuture<'a, Result<(), Failure>>),
     /// It needs none of its independent neighbours.
     Independent(LocalBoxFuture<'a, anyhow::Result<()>>),
+    /// The same, and it says how things stand.
+    Closing(LocalBoxFuture<'a, anyhow::Result<Vec<Verdict>>>),
 }
 
 impl<'a> Plan<'a> {
-    pub(super) fn new(name: String, location: String, opened: &Opened) -> Self {
-        let notes = opened.manifest.not_held.iter().map(|what| format!("the archive does not hold {what}")).collect();
+    pub(super) fn new(name: String, location: String, opened: &Opened, projects: &[String]) -> Self {
+        let Manifest { beside, not_held, .. } = &opened.manifest;
+        let beside = beside.iter().map(|what| format!("the backup location held {what}"));
+        let notes = beside.chain(not_held.iter().map(|what| format!("the archive does not hold {what}")));
+        let notes = notes.filter(|note| concerns(note, projects)).collect();
         Self { name, location, created: opened.id.clone(), notes, warnings: Vec::new(), steps: Vec::new() }
     }
 
@@ -45,6 +50,10 @@ impl<'a> Plan<'a> {
     /// One that fails keeps none of the others from bringing its data back.
     pub(super) fn add_independent(&mut self, steps: Vec<Step<'a>>) {
         self.steps.extend(steps.into_iter().map(|step| (step.line, Work::Independent(step.run))));
+    }
+
+    pub(super) fn add_closings(&mut self, closings: Vec<Closing<'a>>) {
+        self.steps.extend(closings.into_iter().map(|closing| (closing.line, Work::Closing(closing.run))));
     }
 
     /// Prints it, asks, and runs its steps.
@@ -82,18 +91,41 @@ impl<'a> Plan<'a> {
             let event = json!({"event": "restoreStep", "number": number, "step": line});
             tell(&format!("[{number}/{}] {line}", lines.len()), event);
         };
-        run(steps, announce, countdown).await.map_err(unfinished)?;
-        tell(
-            &format!("{warned}restored {location}"),
-            json!({"event": "restored", "archive": archive, "warnings": warnings}),
-        );
-        Ok(())
+        let mut verdicts = Vec::new();
+        let ended = run(steps, announce, &mut verdicts, countdown).await;
+        if ended.is_ok() && !warned.is_empty() && matches!(args.output(), Output::Text) {
+            tell(&warned, Value::Null);
+        }
+        for Verdict { name, up, message } in &verdicts {
+            let text = format!("{name}{}: {message}", if *up { "" } else { " is not back" });
+            tell(&text, json!({"event": "restoreVerdict", "name": name, "up": up, "message": message}));
+        }
+        ended.map_err(unfinished)?;
+        tell(&format!("restored {location}"), json!({"event": "restored", "archive": archive, "warnings": warnings}));
+        if args.no_wait { Ok(()) } else { require_all(&verdicts) }
     }
+}
+
+/// Whether a note is about one of these projects, or about none.
+fn concerns(note: &str, projects: &[String]) -> bool {
+    let named = note.split_once(" of the project ").and_then(|(_, rest)| rest.split([' ', ',', ':']).next());
+    projects.is_empty() || named.is_none_or(|name| projects.iter().any(|project| project == name))
+}
+
+fn require_all(verdicts: &[Verdict]) -> Result<(), Failure> {
+    let down: Vec<_> = verdicts.iter().filter(|verdict| !verdict.up).map(|verdict| &*verdict.name).collect();
+    if down.is_empty() {
+        return Ok(());
+    }
+    let hint = "do not restore again: the controllers go on by themselves once you have done what the lines above say, \
+                and `bko-install app list` shows how far they are";
+    Err(error::not_ready(format!("the restore has ended, but these are not back: {}", down.join(", "))).hint(hint))
 }
 
 async fn run(
     steps: Vec<(String, Work<'_>)>,
     announce: impl Fn(usize, &str),
+    verdicts: &mut Vec<Verdict>,
     countdown: &Countdown,
 ) -> Result<(), Failure> {
     let mut failed = Vec::new();
@@ -108,6 +140,10 @@ async fn run(
                 ..failure
             })?,
             Work::Independent(work) => failed.extend(work.await.err().map(|error| format!("cannot {line}: {error:#}"))),
+            Work::Closing(work) => match work.await {
+                Ok(found) => verdicts.extend(found),
+                Err(error) => failed.push(format!("cannot tell what is back: {error:#}")),
+            },
         }
         countdown.tick();
     }
@@ -148,8 +184,32 @@ mod tests {
             step("wait", Ok(())),
         ];
         let begun = RefCell::new(Vec::new());
-        let failure = run(steps, |number, _| begun.borrow_mut().push(number), &Countdown::new(None)).await.unwrap_err();
+        let announce = |number: usize, _: &str| begun.borrow_mut().push(number);
+        let failure = run(steps, announce, &mut Vec::new(), &Countdown::new(None)).await.unwrap_err();
         assert_eq!(begun.into_inner(), [1, 2, 3]);
         assert_eq!(failure.error.unwrap().to_string(), "cannot load one: no volume\ncannot load three: no key");
+    }
+
+    #[tokio::test]
+    async fn an_app_that_is_down_fails_the_command_and_not_the_restore() {
+        let verdict = |name: &str, up| Verdict { name: name.into(), up, message: String::new() };
+        let found = vec![verdict("app shop", true), verdict("app blog", false)];
+        let steps = vec![
+            ("wait".to_owned(), Work::Closing(Box::pin(async { Ok(found) }))),
+            ("allow backups again".to_owned(), Work::InOrder(Box::pin(async { Ok(()) }))),
+        ];
+        let mut verdicts = Vec::new();
+        assert!(run(steps, |_, _| {}, &mut verdicts, &Countdown::new(None)).await.is_ok());
+        assert!(require_all(&verdicts[..1]).is_ok());
+        let failure = require_all(&verdicts).unwrap_err();
+        assert!(matches!(failure.code, error::Code::NotReady));
+        assert_eq!(failure.error.unwrap().to_string(), "the restore has ended, but these are not back: app blog");
+    }
+
+    #[test]
+    fn a_restore_of_one_project_is_told_nothing_of_the_others() {
+        let (note, shop) = ("the volume a of the project shop-2, which is empty", ["shop".to_owned()]);
+        assert!(concerns(note, &[]) && concerns(note, &["shop-2".into()]) && concerns("the previews", &shop));
+        assert!(!concerns(note, &shop) && concerns("the log of the database a of the project shop", &shop));
     }
 }

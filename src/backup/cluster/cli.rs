@@ -1,4 +1,4 @@
-//! The three verbs below `cluster`.
+//! The verbs below `cluster`.
 
 use std::process::ExitCode;
 
@@ -7,7 +7,7 @@ use bko_engine::cli::{Examples as _, Global, block_on, report};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::contract::Contributor;
-use crate::{backup, backups, restore};
+use crate::{backup, backups, key, restore};
 
 #[expect(missing_docs, reason = "a comment here would become the help of `cluster`")]
 #[derive(Debug, clap::Subcommand)]
@@ -20,6 +20,8 @@ pub enum Verb {
     Backup(Box<backup::BackupArgs>),
     /// List the archives; with --identity, open one and check all of it
     Backups(Box<backups::BackupsArgs>),
+    /// Store the key of the bucket for backups, from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN
+    BackupKey(Box<key::KeyArgs>),
     /// Bring an installation or some projects back from an archive; safe to run again, after a crash too
     Restore(Box<restore::RestoreArgs>),
 }
@@ -30,6 +32,7 @@ impl Verb {
         let (output, result) = match self {
             Self::Backup(args) => (args.output.output, until_signal(backup::run(&args, contributors, global))),
             Self::Backups(args) => (args.output.output, until_signal(backups::run(&args, global))),
+            Self::BackupKey(args) => (args.output.output, until_signal(key::run(&args, global))),
             Self::Restore(args) => (args.output(), until_signal(restore::run(&args, contributors, global))),
         };
         report::failed::<()>(output, &result);

@@ -1,0 +1,56 @@
+//! `cluster backup-key`: puts the bucket's key into its Secret, before `cluster init` names the bucket or later.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bko_backup::Credentials;
+use bko_base::error::{Failure, usage};
+use bko_engine::cli::{Global, Output, OutputArgs, connect, report};
+use serde_json::json;
+
+use crate::api;
+use crate::flags::InstallationArgs;
+use crate::installation::Installation;
+
+const NAMESPACE: &str = "/api/v1/namespaces/bko-backup";
+/// The Secret's name while `backup.secret` has none.
+const SECRET: &str = "s3";
+
+/// Store the bucket's key.
+#[derive(Debug, clap::Args)]
+pub struct KeyArgs {
+    #[command(flatten)]
+    installation: InstallationArgs,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+}
+
+pub(crate) async fn run(args: &KeyArgs, global: &Global) -> Result<(), Failure> {
+    let key = Credentials::from_env().filter(|key| !key.key().trim().is_empty() && !key.secret().trim().is_empty());
+    let key = key.ok_or_else(|| {
+        usage("there is no key for the bucket").hint("export AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+    })?;
+    let client = connect::connect(global).await?;
+    let installed = Installation::installed(&client, global, &args.installation).await?;
+    let named = installed.as_ref().map(|(it, _)| it.text("backup.secret")).filter(|name| !name.is_empty());
+    let name = named.unwrap_or(SECRET);
+    if api::get(&client, NAMESPACE).await?.is_none() {
+        let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "bko-backup"}});
+        api::apply(&client, NAMESPACE, api::MANAGER, &namespace).await?;
+    }
+    // An empty token takes the place of one that belonged to the key before.
+    let [id, secret, token] =
+        [key.key(), key.secret(), key.token().unwrap_or_default()].map(|text| STANDARD.encode(text.trim()));
+    let object = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": "bko-backup"},
+        "data": {"AWS_ACCESS_KEY_ID": id, "AWS_SECRET_ACCESS_KEY": secret, "AWS_SESSION_TOKEN": token},
+    });
+    api::apply(&client, &format!("{NAMESPACE}/secrets/{name}"), api::MANAGER, &object).await?;
+    if args.output.output == Output::Json {
+        return report::print_json(&json!({"namespace": "bko-backup", "secret": name}));
+    }
+    let next = match named {
+        Some(_) => "`bko-install cluster backup` shows whether it works".to_owned(),
+        None => format!("name it with `bko-install cluster init --set backup.secret={name}`"),
+    };
+    report::print(&format!("stored the key in the Secret bko-backup/{name}; {next}"))
+}

@@ -7,8 +7,10 @@ mod cluster;
 mod config;
 mod connect;
 mod credentials;
+mod data;
 mod deploy;
 mod domains;
+mod download;
 mod drains;
 mod file;
 mod follow;
@@ -25,6 +27,7 @@ mod promote;
 mod quota;
 mod releases;
 mod remote;
+mod safety;
 mod schedules;
 mod session;
 mod shell;
@@ -53,7 +56,8 @@ pub const APPS: Extension = Extension {
     roles: Some(Roles::of::<bko_apps_controller::ServerArgs>(&[bko_apps_controller::ROLE])),
     health: |cluster, rendered| {
         Box::pin(async {
-            Ok([install::health(cluster, rendered).await?, cluster::notifications(cluster).await?].concat())
+            let (parts, data) = (install::health(cluster, rendered).await?, safety::health(cluster, rendered).await);
+            Ok([parts, data, cluster::notifications(cluster).await?].concat())
         })
     },
     next_steps: |_, rendered, _| Box::pin(async { install::next_steps(rendered) }),
@@ -80,6 +84,8 @@ enum Agent {
     Await(bko_apps_builder::AwaitArgs),
     /// Carry out one step of a database's backup or restore
     Dump(bko_apps_dumps::Args),
+    /// Carry out one step of the backup or restore of a volume, a bucket or a key-value store
+    Restic(bko_apps_dumps::ResticArgs),
     /// Serve the registry, its tokens and the sources
     Registry(bko_apps_registry::RegistryArgs),
     /// Serve the metrics of apps, and the targets of Prometheus
@@ -255,7 +261,17 @@ enum Verb {
         "app config set --from-file .env -a shop  # Set all of a file",
     ])]
     Config(config::ConfigArgs),
-    /// List, create, resize and delete volumes
+    /// Say whether all data is safe: each database, volume, bucket and key-value store, with the age of its last proof
+    #[command(examples = [
+        "app backups -a shop  # Exit with 1 unless each has a recent proved backup",
+        "app backups --all  # The same for all apps",
+    ])]
+    Backups {
+        /// Of all apps that you may view
+        #[arg(long)]
+        all: bool,
+    },
+    /// Make, resize, back up and restore volumes
     #[command(subcommand)]
     Volumes(volumes::VolumeVerb),
     /// Make, use, back up and restore PostgreSQL databases
@@ -264,10 +280,10 @@ enum Verb {
         "app pg create db --storage 10Gi -a shop  # Make a database; `app attach db` gives it to the app",
     ])]
     Pg(addons::postgres::PostgresVerb),
-    /// Make and use Valkey or Redis servers
+    /// Make, use, back up and restore Valkey or Redis servers
     #[command(subcommand)]
     Redis(addons::redis::RedisVerb),
-    /// Make S3 buckets
+    /// Make, back up and restore S3 buckets
     #[command(subcommand)]
     Bucket(addons::bucket::BucketVerb),
     /// Serve a database or a key-value store at a port of this machine, for your own tools
@@ -349,6 +365,7 @@ impl Run for Command {
                 Agent::Build(args) => args.run(global),
                 Agent::Await(args) => args.run(global),
                 Agent::Dump(args) => exit::finish(args.run().map_err(Into::into)),
+                Agent::Restic(args) => exit::finish(args.run().map_err(Into::into)),
                 Agent::Registry(args) => args.run(global),
                 Agent::Metrics(args) => args.run(global),
                 Agent::Node(args) => args.run(global),
@@ -373,7 +390,7 @@ impl Run for AppArgs {
 }
 
 impl Verb {
-    /// The exit code. Only `run`, `shell` and the clients of add-ons have one of their own.
+    /// The exit code. Only `run`, `shell`, `backups` and the clients of add-ons have one of their own.
     async fn run(self, cli: &Cli) -> Outcome<u8> {
         match self {
             Self::Init(args) => init::run(cli, args),
@@ -403,6 +420,7 @@ impl Verb {
             Self::Run(args) => return one_off::run(cli, args).await,
             Self::Shell(args) => return shell::run(cli, args).await,
             Self::Config(verb) => config::run(cli, verb).await,
+            Self::Backups { all } => return safety::run(cli, all).await,
             Self::Volumes(verb) => volumes::run(cli, verb).await,
             Self::Pg(verb) => return verb.run(cli).await,
             Self::Redis(verb) => return verb.run(cli).await,

@@ -14,6 +14,7 @@ mod connection;
 mod console;
 mod credentials;
 mod dashboard;
+mod data;
 mod delivery;
 #[path = "../apps/cluster/export.rs"]
 mod export;
@@ -60,6 +61,7 @@ fn main() -> ExitCode {
         outages::tests(),
         sign_in::tests(),
         apps::tests(),
+        data::tests(),
         delivery::tests(),
         inspection::tests(),
         limits::tests(),

@@ -13,11 +13,12 @@ use std::sync::{Arc, LazyLock};
 use bko_api::Endpoint;
 use bko_api_client::{Client, Operation, Transport};
 use bko_apps_core::{project, validate};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::console::Console;
 use super::routes;
-use super::wire::{Reported, Wait};
+use super::wire::Wait;
 use crate::ops::{Context, Event, Outcome, failed, usage};
 
 /// A way to the apps of an installation.
@@ -90,7 +91,15 @@ impl Backend {
 
     /// Makes a call whose answer has events, and passes those on.
     pub async fn reported<T: DeserializeOwned>(&self, call: Operation) -> Outcome<T> {
-        let Reported { value, events } = call.send().await?;
+        /// The console of an earlier release sends no events with some answers.
+        #[derive(Deserialize)]
+        struct Answer<V> {
+            #[serde(flatten)]
+            value: V,
+            #[serde(default)]
+            events: Vec<Event>,
+        }
+        let Answer { value, events } = call.send().await?;
         events.into_iter().for_each(|event| self.emit(event));
         Ok(value)
     }

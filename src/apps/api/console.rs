@@ -1,14 +1,14 @@
 //! What the endpoints of apps share in one process: a console, or a command line with a kubeconfig.
-//! IO: a console's watches of all Apps, their namespaces and their databases.
+//! IO: a console's watches of all Apps, their namespaces and all that holds their data.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, Weak};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use bko_api::{Call, Caller, Host, Projects, Reason, Right, Running, problem};
 use bko_api_client::Transport;
-use bko_apps_core::api::{App, Postgres, label};
+use bko_apps_core::api::{App, ObjectBucket, Postgres, Redis, Volume, label};
 use bko_apps_core::{preview, project};
 use bko_runtime::lock;
 use bko_runtime::watches::{Cache, Signal, Source};
@@ -20,11 +20,14 @@ use tokio::sync::watch;
 
 use crate::ops::kept::{self, KeptProject};
 use crate::ops::logs::Listing;
+use crate::ops::safety::{Installation, Objects};
 use crate::ops::snapshot::{Snapshot, Snapshots};
-use crate::ops::{Context, Event, Outcome, because, inspect, rights};
+use crate::ops::{Context, Event, Outcome, because, inspect, instant, rights};
 
 /// How long a call waits for a watch's first list.
 const FILL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long all callers share what was read of the installation's backups.
+const INSTALLATION_KEPT: Duration = Duration::from_secs(15);
 
 pub(super) struct Console {
     pub(super) client: Client,
@@ -34,11 +37,13 @@ pub(super) struct Console {
     /// By project, while somebody follows its logs.
     listings: Mutex<BTreeMap<String, Weak<Listing>>>,
     snapshots: Snapshots,
+    /// With the time at which it was read. It is locked while the next is read.
+    installation: tokio::sync::Mutex<Option<(Instant, Arc<Installation>)>>,
 }
 
 enum Process {
     /// It has more rights than its callers, and answers lists from its watches.
-    Server { apps: Watched<App>, namespaces: Watched<Namespace>, databases: Watched<Postgres> },
+    Server { apps: Watched<App>, namespaces: Watched<Namespace>, data: Box<WatchedData> },
     /// It has its user's rights, which the API server judges. Its app has the user's own sink of events.
     CommandLine(Option<Context>),
 }
@@ -47,6 +52,14 @@ enum Process {
 struct Watched<K> {
     cache: Cache<K>,
     is_filled: watch::Receiver<bool>,
+}
+
+/// All that holds data.
+struct WatchedData {
+    databases: Watched<Postgres>,
+    volumes: Watched<Volume>,
+    stores: Watched<Redis>,
+    buckets: Watched<ObjectBucket>,
 }
 
 /// What the console asks about projects.
@@ -62,10 +75,15 @@ pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let of_projects = Source { labels: Some(label::APP.into()), ..Source::of::<Namespace>() };
     let (namespaces, watch_namespaces) = Watched::start(&client, Cache::new(of_projects));
     let (databases, watch_databases) = Watched::start(&client, Cache::new(Source::of::<Postgres>()));
-    let work = future::join3(watch_apps, watch_namespaces, watch_databases).map(drop);
+    let (volumes, watch_volumes) = Watched::start(&client, Cache::new(Source::of::<Volume>()));
+    let (stores, watch_stores) = Watched::start(&client, Cache::new(Source::of::<Redis>()));
+    let (buckets, watch_buckets) = Watched::start(&client, Cache::new(Source::of::<ObjectBucket>()));
+    let data = Box::new(WatchedData { databases, volumes, stores, buckets });
+    let watches = [watch_apps, watch_namespaces, watch_databases, watch_volumes, watch_stores, watch_buckets];
+    let work = future::join_all(watches).map(drop);
     let lineage = Lineage { client: client.clone(), namespaces: namespaces.cache.clone() };
     let max_projects = serde_json::from_value(host.settings["maxProjects"].clone())?;
-    let console = Console { max_projects, ..Console::new(client, Process::Server { apps, namespaces, databases }) };
+    let console = Console { max_projects, ..Console::new(client, Process::Server { apps, namespaces, data }) };
     let part = Running { work: work.boxed(), projects: Some(Arc::new(lineage)), ..Running::new(console) };
     Ok(if host.settings["edge"] == true { bko_apps_console::with_edge(part, host.server, host.registry) } else { part })
 }
@@ -113,7 +131,8 @@ fn parent(namespaces: &Cache<Namespace>, name: &str) -> Option<String> {
 
 impl Console {
     fn new(client: Client, process: Process) -> Self {
-        Self { client, max_projects: None, process, listings: Mutex::default(), snapshots: Snapshots::default() }
+        let (listings, snapshots, installation) = Default::default();
+        Self { client, max_projects: None, process, listings, snapshots, installation }
     }
 
     /// The way to the endpoints for somebody who has a kubeconfig.
@@ -141,12 +160,26 @@ impl Console {
         }
     }
 
-    /// All databases. No verb asks for them.
-    pub(super) async fn databases(&self) -> Outcome<&Cache<Postgres>> {
-        match &self.process {
-            Process::Server { databases, .. } => databases.filled("databases").await,
-            Process::CommandLine(_) => Err(because(Reason::NotFound, "only a console lists all databases")),
+    /// All that holds data.
+    pub(super) async fn data(&self) -> Outcome<Objects> {
+        let Process::Server { data, .. } = &self.process else { return Objects::read(&self.client, None).await };
+        let apps = self.apps().await?;
+        let databases = data.databases.filled("databases").await?.all();
+        let volumes = data.volumes.filled("volumes").await?.all();
+        let stores = data.stores.filled("key-value stores").await?.all();
+        let buckets = data.buckets.filled("buckets").await?.all();
+        Ok(Objects { apps, databases, volumes, stores, buckets })
+    }
+
+    /// What the installation backs up.
+    pub(super) async fn installation(&self) -> Arc<Installation> {
+        let mut kept = self.installation.lock().await;
+        if let Some((_, installation)) = kept.as_ref().filter(|(since, _)| since.elapsed() < INSTALLATION_KEPT) {
+            return installation.clone();
         }
+        let installation = Arc::new(Installation::read(&self.client).await);
+        *kept = Some((instant(), installation.clone()));
+        installation
     }
 
     /// The kept projects that a caller may see.

@@ -19,6 +19,7 @@ mod addons;
 mod changes;
 mod connection;
 mod credentials;
+mod data;
 mod drains;
 mod git;
 mod kept;
@@ -55,6 +56,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         streams::endpoints,
         resources::endpoints,
         addons::endpoints,
+        data::endpoints,
         drains::endpoints,
         metrics::endpoints,
         views::endpoints,
@@ -127,8 +129,7 @@ mod tests {
                 Need::Nothing => assert_eq!(id, "receiveWebhook"),
                 _ if path.starts_with("/api/kept-projects") => assert_eq!(need, Need::SignIn, "{id}"),
                 _ => assert!(
-                    need == Need::SignIn
-                        && ["listProjects", "listSizes", "listOpenableApps", "listDatabases"].contains(&id),
+                    need == Need::SignIn && ["listProjects", "listSizes", "listOpenableApps", "listData"].contains(&id),
                     "{id}"
                 ),
             }

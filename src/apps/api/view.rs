@@ -1,14 +1,12 @@
 //! What the pages of apps show, worked out of a snapshot. Pure.
 
 mod builds;
-mod databases;
 mod overview;
 mod releases;
 mod request;
 mod situation;
 
 pub(super) use self::builds::Timeline;
-pub(super) use self::databases::Database;
 pub(super) use self::overview::Overview;
 pub(super) use self::releases::{ReleaseChanges, RollbackQuery, rollback_target};
 pub(super) use self::request::RequestState;

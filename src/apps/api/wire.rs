@@ -254,6 +254,9 @@ pub struct NewVolume {
     /// Whether many instances may mount it.
     #[serde(default)]
     pub shared: bool,
+    /// Whether and when it is backed up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backups: Option<crate::ops::BackupSettings>,
 }
 
 /// The new size of a volume.

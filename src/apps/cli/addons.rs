@@ -6,7 +6,7 @@ mod export;
 mod import;
 pub(super) mod postgres;
 pub(super) mod redis;
-mod shown;
+pub(super) mod shown;
 pub(super) mod switch;
 
 use std::time::Duration;
@@ -16,6 +16,7 @@ use bko_runtime::duration::at_most_an_hour;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
+use super::data::AcceptArgs;
 use super::follow::ChangeArgs;
 use super::session::Cli;
 use super::{remote, terminal};
@@ -47,16 +48,18 @@ pub(super) enum SharedVerb {
         #[command(flatten)]
         wait: WaitArgs,
     },
+    /// Let one whose restore has failed begin without its data, so that its app starts
+    AcceptEmpty(AcceptArgs),
 }
 
 #[derive(Args)]
 pub(super) struct WaitArgs {
     /// Return once the request is written
     #[arg(long)]
-    no_wait: bool,
+    pub(super) no_wait: bool,
     /// How long to wait. The time in which a backup or a restore runs does not count
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = at_most_an_hour)]
-    timeout: Duration,
+    pub(super) timeout: Duration,
 }
 
 #[derive(Args)]
@@ -90,14 +93,15 @@ pub(super) struct BindingArgs {
 
 impl SharedVerb {
     async fn run(self, cli: &Cli, kind: AddonKind) -> Outcome {
-        let app = &cli.open().await?;
         match self {
+            Self::AcceptEmpty(args) => args.run(cli, kind.into()).await,
             Self::List => {
-                let all = Vec::from_iter(app.addons().await?.into_iter().filter(|one| one.kind == kind));
+                let all = Vec::from_iter(cli.open().await?.addons().await?.into_iter().filter(|one| one.kind == kind));
                 cli.show(&json!(all), &shown::list(&all))
             }
-            Self::Info { name } => show(cli, &app.addon(kind, &name).await?),
+            Self::Info { name } => show(cli, &cli.open().await?.addon(kind, &name).await?),
             Self::Delete { name, delete_data, confirm, wait } => {
+                let app = cli.open().await?;
                 let addon = app.addon(kind, &name).await?;
                 if delete_data && !addon.attached {
                     terminal::confirm(

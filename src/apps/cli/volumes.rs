@@ -7,8 +7,11 @@ use clap::Subcommand;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use super::session::{Cli, cell};
-use crate::ops::{Outcome, ready};
+use super::data::{AcceptArgs, BackupFlags, DataVerb, FetchArgs};
+use super::session::{Cli, age, cell};
+use crate::ops::data::Data;
+use crate::ops::data_kind::DataKind;
+use crate::ops::{BackupSettings, Outcome, ready, usage};
 
 #[derive(Subcommand)]
 pub(super) enum VolumeVerb {
@@ -27,6 +30,8 @@ pub(super) enum VolumeVerb {
         /// Let many instances mount it (ReadWriteMany)
         #[arg(long)]
         shared: bool,
+        #[command(flatten)]
+        backups: BackupFlags,
         /// Do not wait for the controller
         #[arg(long)]
         no_wait: bool,
@@ -41,6 +46,19 @@ pub(super) enum VolumeVerb {
         #[arg(long)]
         no_wait: bool,
     },
+    /// Change whether and when a volume is backed up
+    Update {
+        /// Its name
+        name: String,
+        #[command(flatten)]
+        backups: BackupFlags,
+    },
+    #[command(flatten)]
+    Data(DataVerb),
+    /// Write one file of a backup to a file of your machine
+    Fetch(FetchArgs),
+    /// Let a volume whose restore has failed begin without its files, so that its app starts
+    AcceptEmpty(AcceptArgs),
     /// Delete a volume that nothing mounts. Its claim, with the data, is kept
     Delete {
         /// Its name
@@ -49,20 +67,33 @@ pub(super) enum VolumeVerb {
 }
 
 pub(super) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome {
-    let app = &cli.open().await?;
     let show = |volume: Volume| cli.show(&describe(&volume), &rows(&[volume]));
     match verb {
         VolumeVerb::List => {
-            let all = app.volumes().await?;
+            let all = cli.open().await?.volumes().await?;
             cli.show(&all.iter().map(describe).collect(), &rows(&all))
         }
-        VolumeVerb::Create { name, size, storage_class, shared, no_wait } => {
+        VolumeVerb::Create { name, size, storage_class, shared, backups, no_wait } => {
             let access_mode = if shared { AccessMode::ReadWriteMany } else { AccessMode::ReadWriteOnce };
-            let spec = VolumeSpec { size, storage_class, access_mode, ..VolumeSpec::default() };
-            show(app.create_volume(&name, spec, !no_wait).await?)
+            let backups = backups.settings().as_ref().map(BackupSettings::checked).transpose()?;
+            let spec = VolumeSpec { size, storage_class, access_mode, backups, ..VolumeSpec::default() };
+            show(cli.open().await?.create_volume(&name, spec, !no_wait).await?)
         }
-        VolumeVerb::Resize { name, size, no_wait } => show(app.resize_volume(&name, &size, !no_wait).await?),
+        VolumeVerb::Resize { name, size, no_wait } => {
+            show(cli.open().await?.resize_volume(&name, &size, !no_wait).await?)
+        }
+        VolumeVerb::Update { name, backups } => {
+            let none = || usage("no setting is named").hint("see `bko-install app volumes update --help`");
+            let settings = backups.settings().ok_or_else(none)?;
+            let call = cli.open().await?.call("changeDataBackups", &[DataKind::Volume.name(), &name])?;
+            let data: Data = call.json(&settings).send().await?;
+            cli.show(&json!(data), &format!("Changed the backups of volume {name}."))
+        }
+        VolumeVerb::Data(verb) => verb.run(cli, DataKind::Volume).await,
+        VolumeVerb::Fetch(args) => args.run(cli, DataKind::Volume).await,
+        VolumeVerb::AcceptEmpty(args) => args.run(cli, DataKind::Volume).await,
         VolumeVerb::Delete { name } => {
+            let app = cli.open().await?;
             let (claim, kept) = (project::claim(&name), app.delete_volume(&name).await?);
             let mut text = format!("Deleted volume {name}.");
             if kept {
@@ -80,6 +111,7 @@ fn describe(volume: &Volume) -> Value {
     json!({
         "name": volume.name_any(), "size": spec.size, "storageClass": spec.storage_class, "accessMode": spec.access_mode,
         "phase": status.phase.unwrap_or_default(), "mountedBy": status.mounted_by, "reason": reason, "message": message,
+        "lastGoodBackup": status.data.last_good_backup,
     })
 }
 
@@ -88,7 +120,8 @@ fn rows(volumes: &[Volume]) -> String {
         let (spec, status) = (&volume.spec, volume.status.clone().unwrap_or_default());
         let (phase, mode) = (format!("{:?}", status.phase.unwrap_or_default()), format!("{:?}", spec.access_mode));
         let users = cell((!status.mounted_by.is_empty()).then(|| status.mounted_by.join(", ")));
-        [volume.name_any(), spec.size.clone(), phase, mode, cell(spec.storage_class.as_ref()), users]
+        let proved = age(status.data.last_good_backup.as_ref());
+        [volume.name_any(), spec.size.clone(), phase, mode, cell(spec.storage_class.as_ref()), users, proved]
     };
-    table::plain(["NAME", "SIZE", "PHASE", "ACCESS", "CLASS", "MOUNTED BY"], volumes.iter().map(row))
+    table::plain(["NAME", "SIZE", "PHASE", "ACCESS", "CLASS", "MOUNTED BY", "LAST BACKUP"], volumes.iter().map(row))
 }

@@ -117,7 +117,7 @@ pub(crate) fn dumps(database: &Postgres, now: Timestamp) -> Seen {
 
 pub(crate) fn log(database: &Postgres, now: Timestamp) -> Seen {
     let (app, name) = names(&database.metadata)?;
-    let said = database.status.as_ref().and_then(|status| condition::find(&status.addon.conditions, "Log"));
+    let said = database.status.as_ref().and_then(|status| condition::find(&status.addon.conditions, postgres::LOG));
     let sight = match postgres::log_trouble(database, now) {
         Some(detail) => Sight::Failing(Fault {
             kind: "backup",

@@ -14,7 +14,7 @@ use super::context::{Context, Outcome, usage};
 use super::event::Event;
 use super::follow::Goal;
 use super::update::set_annotation;
-use super::{addons, version};
+use super::{addons, version, volumes};
 
 /// What to release: an image, or a source.
 #[derive(Debug, Default)]
@@ -81,6 +81,9 @@ impl Deploy {
 
     /// Makes the add-ons that its settings bind, unless it would be refused, and tells which ones it detaches.
     pub(super) async fn provide(&self, ctx: &Context, config: Option<&Config>) -> Outcome {
+        if let Some(settings) = &self.settings {
+            volumes::warn_of_requests(ctx, &settings.spec).await;
+        }
         let Some(Settings { place, spec }) = self.settings.as_ref().filter(|it| !it.spec.bindings.is_empty()) else {
             return Ok(());
         };

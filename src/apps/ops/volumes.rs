@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use bko_api::Reason;
-use bko_apps_core::api::{DeletionPolicy, Volume, VolumePhase, VolumeSpec, label};
+use bko_apps_addons_core::holding::{self, Holding};
+use bko_apps_core::api::{AppSpec, DeletionPolicy, Volume, VolumePhase, VolumeSpec, label};
 use bko_apps_core::{quantity, validate};
 use bko_base::dns;
 use kube::ResourceExt as _;
@@ -11,8 +12,9 @@ use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::json;
 
 use super::context::{Context, Outcome, ask, because, ready, refused, unless, until, usage};
+use super::data_kind::DataKind;
 use super::update::retry_on_conflict;
-use super::version;
+use super::{safety, version};
 
 /// All of them.
 pub async fn list(ctx: &Context) -> Outcome<Vec<Volume>> {
@@ -22,12 +24,35 @@ pub async fn list(ctx: &Context) -> Outcome<Vec<Volume>> {
 
 /// Makes a volume. With `wait`, it is returned once the controller has seen it.
 pub async fn create(ctx: &Context, name: &str, spec: VolumeSpec, wait: bool) -> Outcome<Volume> {
-    ctx.app().await?;
+    let app = ctx.app().await?;
     validate::name(name).map_err(usage)?;
     let mut volume = Volume::new(name, spec);
     volume.labels_mut().insert(label::APP.into(), ctx.name.clone());
     let volume = ask(format!("create volume {name}"), ctx.api().create(&PostParams::default(), &volume)).await?;
+    if !holding::is_opted_out(&Holding::from(&volume), Some(&app.spec)) {
+        safety::warn_of_new(ctx, &app, DataKind::Volume, name).await;
+    }
     if wait { answered(ctx, volume).await } else { Ok(volume) }
+}
+
+/// Says so if the volumes that a deploy newly asks for will have no backup.
+pub(super) async fn warn_of_requests(ctx: &Context, spec: &AppSpec) {
+    let wanted = Vec::from_iter(spec.volumes.iter().filter(|(_, request)| request.backups != Some(false)));
+    if !wanted.is_empty()
+        && let Ok(app) = ctx.app().await
+    {
+        for (name, _) in wanted {
+            if !app.spec.volumes.contains_key(name) {
+                safety::warn_of_new(ctx, &app, DataKind::Volume, name).await;
+            }
+        }
+    }
+}
+
+/// Refuses what is not the size of a disk.
+pub(crate) fn check_size(field: &str, text: &str) -> Outcome {
+    let is_size = text.len() <= 32 && quantity::millis(text).is_some_and(|size| size > 0);
+    if is_size { Ok(()) } else { Err(usage(format!("{field}: want a size, such as 1Gi"))) }
 }
 
 /// Lets a volume grow. With `wait`, it is returned once the controller has seen that.

@@ -1,9 +1,9 @@
-# `listProjects` and `listDatabases` are answered from the console's watches, so no visit asks the API server.
+# `listProjects` and `listData` are answered from the console's watches, so no visit lists anything at the API server.
 - path: /
   template: home.html
   nav: {group: Apps, label: Home, icon: overview, order: 1}
   reads:
     apps: listProjects
     openable: listOpenableApps
-    databases: {operation: listDatabases, optional: true}
+    safety: {operation: listData, optional: true}
   live: {every: 5s}

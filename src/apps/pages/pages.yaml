@@ -176,7 +176,9 @@
 
 - path: /apps/{project}/resources/new
   template: resource-new.html
-  reads: {sizes: listSizes}
+  reads:
+    sizes: listSizes
+    safety: {operation: listData, optional: true}
   action:
     call:
       operation: createResource
@@ -225,7 +227,7 @@
   template: resource-restore.html
   reads: {resource: getResource}
   action:
-    call: {operation: restoreDatabase, body: {as: form.new|trim, backup: query.backup or none}}
+    call: {operation: restoreDatabase, body: {as: form.new|trim, backup: query.backup or none, to: (form.to or '')|trim or none}}
     then: *resource
 
 - path: /apps/{project}/resources/{kind}/{name}/delete

@@ -61,6 +61,8 @@
 
 - path: /apps/{project}/volumes/new
   template: volume-new.html
+  reads:
+    safety: {operation: listData, optional: true}
   action:
     call:
       operation: createVolume

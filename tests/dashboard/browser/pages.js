@@ -8,6 +8,7 @@ import { everyPageWasChecked } from "./kit/coverage.js";
 import { ask, eventually, given, lacks, mentions, tell } from "./kit/story.js";
 import { Visitor } from "./kit/visitor.js";
 import account from "./pages/account.js";
+import data from "./pages/data.js";
 import forms from "./pages/forms.js";
 import home from "./pages/home.js";
 import long from "./pages/long.js";
@@ -159,6 +160,7 @@ await tell({
   ...long(tour),
   ...home(tour),
   ...pipeline(tour),
+  ...data(tour),
 
   async "people, teams, tokens and the audit trail"() {
     await send("/people/new", "Add the person", { email: email("linus"), name: "<i>Linus</i>" });

@@ -18,6 +18,8 @@ use crate::api::wire::{
 use crate::ops::addons::Resource;
 use crate::ops::addons::backups::Restore;
 use crate::ops::addons::spec::Wanted;
+use crate::ops::data::Data;
+use crate::ops::data_kind::DataKind;
 use crate::ops::domains::{self, Certificate};
 use crate::ops::drains::{self, Drain, Drains, NewDrain};
 use crate::ops::inspect::{Info, Types};
@@ -25,7 +27,7 @@ use crate::ops::instances::Instances;
 use crate::ops::kept::{KeptProject, Remains};
 use crate::ops::lifecycle::Created;
 use crate::ops::root::Effect;
-use crate::ops::{Outcome, usage, volumes};
+use crate::ops::{BackupSettings, Outcome, usage, volumes};
 
 impl Connection {
     /// The projects that the caller may view.
@@ -209,16 +211,21 @@ impl Backend {
         self.call("listVolumes", &[])?.send().await
     }
 
-    /// Makes one. A snapshot and a policy of deletion, which no verb gives and no endpoint takes, need a kubeconfig.
+    /// Makes one. A snapshot, a recovery and a policy of deletion, which this endpoint does not take, need a kubeconfig.
     pub async fn create_volume(&self, name: &str, spec: VolumeSpec, wait: bool) -> Outcome<Volume> {
         if let Self::Cluster(ctx) = self
-            && (spec.from_snapshot.is_some() || spec.deletion_policy != Default::default())
+            && (spec.from_snapshot.is_some() || spec.recovery.is_some() || spec.deletion_policy != Default::default())
         {
             return volumes::create(ctx, name, spec, wait).await;
         }
         let shared = spec.access_mode == api::AccessMode::ReadWriteMany;
-        let body = NewVolume { name: name.into(), size: spec.size, storage_class: spec.storage_class, shared };
-        self.change("createVolume", &[], wait)?.json(&body).send().await
+        let backups = spec.backups.map(|it| BackupSettings {
+            enabled: it.enabled,
+            schedule: it.schedule,
+            retention: it.retention,
+        });
+        let body = NewVolume { name: name.into(), size: spec.size, storage_class: spec.storage_class, shared, backups };
+        self.reported(self.change("createVolume", &[], wait)?.json(&body)).await
     }
 
     /// Lets one grow.
@@ -244,7 +251,7 @@ impl Backend {
     /// Makes one, and does not wait for it.
     pub async fn create_addon(&self, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome<Resource> {
         let body = NewResource { kind, name: name.into(), spec: wanted.spec, url: wanted.url };
-        self.call("createResource", &[])?.json(&body).send().await
+        self.reported(self.call("createResource", &[])?.json(&body)).await
     }
 
     /// Changes its settings.
@@ -266,6 +273,11 @@ impl Backend {
     /// Asks for a backup, and returns the request.
     pub async fn back_up(&self, name: &str) -> Outcome<String> {
         Ok(self.call("backUpDatabase", &["Postgres", name])?.send::<BackupRequest>().await?.request)
+    }
+
+    /// How a volume, a bucket or a key-value store is backed up.
+    pub(crate) async fn data(&self, kind: DataKind, name: &str) -> Outcome<Data> {
+        self.call("getData", &[kind.name(), name])?.send().await
     }
 
     /// Makes a new database of a backup.

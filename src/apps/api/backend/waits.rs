@@ -1,4 +1,4 @@
-//! Waits for add-ons and hosts by asking again and again, so that no call is open for minutes. Shell.
+//! Waits for add-ons, backups and hosts by asking again and again, so that no call is open for minutes. Shell.
 
 use std::time::Duration;
 
@@ -10,6 +10,8 @@ use bko_base::error::not_ready;
 
 use super::Backend;
 use crate::ops::addons::{self, Resource};
+use crate::ops::data::{self, Data};
+use crate::ops::data_kind::DataKind;
 use crate::ops::domains::{self, is_refused, is_secure, trouble};
 use crate::ops::{Event, Outcome, POLL_INTERVAL, failed, instant};
 
@@ -105,7 +107,44 @@ impl Backend {
         self.watch(Postgres, name, limit, look).await
     }
 
-    /// Looks again and again, and reports what is new.
+    /// The same for a volume, a bucket or a key-value store.
+    pub(crate) async fn until_data_is_backed_up(
+        &self,
+        (kind, name): (DataKind, &str),
+        request: &str,
+        limit: Duration,
+    ) -> Outcome<DatabaseBackup> {
+        let look = |data: Option<Data>| {
+            let Data { backups, phase, message, .. } = data.ok_or_else(|| data::absent(kind, name))?;
+            let running = backups.iter().find(|one| one.phase == "Running");
+            let running =
+                running.map(|one| format!("backup {}: {}", one.name, one.message.as_deref().unwrap_or("it runs")));
+            match backups.into_iter().find(|one| one.request.as_deref() == Some(request) && one.phase != "Running") {
+                Some(backup) => Ok(Look::Done(backup)),
+                None if phase == "Failed" => Err(failed(format!("{kind} {name} has failed: {message}"))),
+                None => Ok(running.map_or(Look::Waiting("the backup has yet to begin".into()), Look::Working)),
+            }
+        };
+        self.watch_by((kind, name, "backups"), limit, || self.data(kind, name), look).await
+    }
+
+    /// Waits until one holds the backup that it is made of. It fails as soon as that does.
+    pub(crate) async fn until_restored(&self, kind: DataKind, name: &str, limit: Duration) -> Outcome<Data> {
+        let look = |data: Option<Data>| {
+            let data = data.ok_or_else(|| data::absent(kind, name))?;
+            match data.phase.as_str() {
+                "Ready" | "Bound" if data.restored.is_some() => Ok(Look::Done(data)),
+                "Restoring" => Ok(Look::Working(data.message)),
+                "Failed" | "Deleting" => {
+                    let hint = format!("it is tried again; `bko-install app {} delete {name}` ends that", kind.verb());
+                    Err(failed(format!("{kind} {name}: {}", data.message)).hint(hint))
+                }
+                _ => Ok(Look::Waiting("the restore has yet to begin".into())),
+            }
+        };
+        self.watch_by((kind, name, "backups"), limit, || self.data(kind, name), look).await
+    }
+
     async fn watch<T>(
         &self,
         kind: AddonKind,
@@ -113,10 +152,21 @@ impl Backend {
         limit: Duration,
         look: impl Fn(Option<Resource>) -> Outcome<Look<T>>,
     ) -> Outcome<T> {
+        self.watch_by((kind.into(), name, "info"), limit, || self.addon(kind, name), look).await
+    }
+
+    /// Looks again and again, and reports what is new. `more` is the verb that says more.
+    async fn watch_by<S, T, F: Future<Output = Outcome<S>>>(
+        &self,
+        (kind, name, more): (DataKind, &str, &str),
+        limit: Duration,
+        read: impl Fn() -> F,
+        look: impl Fn(Option<S>) -> Outcome<Look<T>>,
+    ) -> Outcome<T> {
         let (mut since, mut told) = (instant(), String::new());
         loop {
-            let seen = match self.addon(kind, name).await {
-                Ok(addon) => look(Some(addon))?,
+            let seen = match read().await {
+                Ok(found) => look(Some(found))?,
                 Err(failure) if reason(&failure) == Some(Reason::NotFound) => look(None)?,
                 // Minutes may pass, so a server that is away for a moment ends nothing.
                 Err(failure) if is_temporary(&failure) => {
@@ -134,7 +184,7 @@ impl Backend {
             };
             if since.elapsed() > limit {
                 let failure = not_ready(format!("{kind} {name} still waits after {} s: {now}", limit.as_secs()));
-                let hint = format!("the controller goes on; see `bko-install app {} info {name}`", kind.verb());
+                let hint = format!("the controller goes on; see `bko-install app {} {more} {name}`", kind.verb());
                 return Err(failure.hint(hint));
             }
             if now != told {

@@ -6,7 +6,7 @@ use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::bindings::AddonKind;
 
 use super::changes::submit;
-use super::{change, read};
+use super::{Events, change, read};
 use crate::api::console::open;
 use crate::api::wire::{BackupRequest, Detachment, NewBinding, NewResource, Reported, ResourceDeletion};
 use crate::ops::addons::backups::{self, Restore};
@@ -55,7 +55,7 @@ pub(super) fn named(call: &Call) -> Outcome<(AddonKind, &str)> {
 fn database(call: &Call) -> Outcome<&str> {
     match named(call)? {
         (AddonKind::Postgres, name) => Ok(name),
-        _ => Err(because(Reason::NotFound, "only a Postgres has backups")),
+        _ => Err(because(Reason::NotFound, "the backups of other kinds than Postgres are below `data`")),
     }
 }
 
@@ -68,9 +68,10 @@ async fn get(call: Call) -> Outcome<Resource> {
     addons::get(&open(&call, drop).await?, kind, name).await
 }
 
-async fn create(call: Call, body: NewResource) -> Outcome<Resource> {
-    let NewResource { kind, name, spec, url } = body;
-    spec::create(&open(&call, drop).await?, kind, &name, Wanted { spec, url, ..Wanted::default() }).await
+async fn create(call: Call, body: NewResource) -> Outcome<Reported<Resource>> {
+    let (NewResource { kind, name, spec, url }, events) = (body, Events::default());
+    let ctx = open(&call, events.sink()).await?;
+    Ok(events.with(spec::create(&ctx, kind, &name, Wanted { spec, url, ..Wanted::default() }).await?))
 }
 
 async fn update(call: Call, body: Wanted) -> Outcome<Resource> {

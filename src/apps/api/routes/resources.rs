@@ -3,7 +3,6 @@
 use axum::http::Method;
 use bko_api::{Call, Endpoint, Need, Right, Route};
 use bko_apps_core::api::{self, DomainStatus, Volume, VolumeSpec};
-use bko_apps_core::quantity;
 use bko_base::dns;
 
 use super::{Events, change, read, waits};
@@ -13,7 +12,7 @@ use crate::api::wire::{
     Versioned, VolumeSize, Wait,
 };
 use crate::ops::domains::{self, Certificate};
-use crate::ops::{self, Outcome, usage, version, volumes};
+use crate::ops::{self, BackupSettings, Outcome, usage, version, volumes};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     const DOMAINS: &str = "/api/projects/{project}/domains";
@@ -97,30 +96,28 @@ async fn volumes(call: Call) -> Outcome<Vec<Versioned<Volume>>> {
     Ok(volumes::list(&open(&call, drop).await?).await?.into_iter().map(shown).collect())
 }
 
-async fn create_volume(call: Call, body: NewVolume) -> Outcome<Versioned<Volume>> {
-    let (NewVolume { name, size, storage_class, shared }, wait) = (body, waits(&call)?);
-    check_size(&size)?;
+async fn create_volume(call: Call, body: NewVolume) -> Outcome<Reported<Versioned<Volume>>> {
+    let (NewVolume { name, size, storage_class, shared, backups }, wait) = (body, waits(&call)?);
+    volumes::check_size("size", &size)?;
+    let backups = backups.as_ref().map(BackupSettings::checked).transpose()?;
     if storage_class.as_ref().is_some_and(|class| !class.is_empty() && !dns::is_name(class)) {
         return Err(usage("storageClass: want the name of a storage class"));
     }
     let access_mode = if shared { api::AccessMode::ReadWriteMany } else { api::AccessMode::ReadWriteOnce };
-    let spec = VolumeSpec { size, storage_class, access_mode, ..VolumeSpec::default() };
-    volumes::create(&open(&call, drop).await?, &name, spec, wait).await.map(shown)
+    let spec = VolumeSpec { size, storage_class, access_mode, backups, ..VolumeSpec::default() };
+    let events = Events::default();
+    let ctx = open(&call, events.sink()).await?;
+    Ok(events.with(shown(volumes::create(&ctx, &name, spec, wait).await?)))
 }
 
 async fn resize_volume(call: Call, body: VolumeSize) -> Outcome<Versioned<Volume>> {
     let wait = waits(&call)?;
-    check_size(&body.size)?;
+    volumes::check_size("size", &body.size)?;
     volumes::resize(&open(&call, drop).await?, call.parameter("volume"), &body.size, wait).await.map(shown)
 }
 
 async fn delete_volume(call: Call) -> Outcome<DeletedVolume> {
     Ok(DeletedVolume { claim_kept: volumes::delete(&open(&call, drop).await?, call.parameter("volume")).await? })
-}
-
-fn check_size(text: &str) -> Outcome {
-    let is_size = text.len() <= 32 && quantity::millis(text).is_some_and(|size| size > 0);
-    if is_size { Ok(()) } else { Err(usage("size: want a size, such as 1Gi")) }
 }
 
 fn shown(mut volume: Volume) -> Versioned<Volume> {

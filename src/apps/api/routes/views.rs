@@ -1,20 +1,15 @@
 //! What pages ask again and again. All viewers of a project share one snapshot of it.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
-use bko_apps_core::{preview, project};
-use kube::ResourceExt as _;
+use bko_api::{Call, Endpoint, Reason};
 
 use super::{number, read};
-use crate::api::console::{Console, context, snapshot, snapshot_with};
-use crate::api::view::{Database, Overview, ReleaseChanges, RequestState, RollbackQuery, Timeline, rollback_target};
+use crate::api::console::{context, snapshot, snapshot_with};
+use crate::api::view::{Overview, ReleaseChanges, RequestState, RollbackQuery, Timeline, rollback_target};
 use crate::ops::inspect::{no_build, no_release};
 use crate::ops::{Context, Outcome, Request, because, variables};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let databases = "Lists the databases of the apps that the caller may view, with how they are backed up.";
     vec![
-        Route::new(Method::GET, "/api/databases", "listDatabases", Need::SignIn, databases).gives(answers!(backed_up)),
         read("/api/projects/{project}/overview", "getAppOverview", "Says how an app is, with its releases and builds.")
             .gives(answers!(overview)),
         read("/api/projects/{project}/requests/{handle}/state", "getRequestState", "Says how far a change is.")
@@ -32,25 +27,6 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 /// The snapshot has let the console into the project.
 fn project(call: &Call) -> Outcome<Context> {
     context(call, call.parameter("project"), drop)
-}
-
-async fn backed_up(call: Call) -> Outcome<Vec<Database>> {
-    let console = call.state::<Console>()?;
-    let (mut apps, databases) = (console.apps().await?, console.databases().await?);
-    // The databases of previews are never backed up.
-    apps.retain(|app| preview::parent(&app.metadata).is_none());
-    apps.sort_by_cached_key(|app| app.name_any());
-    let mut all = Vec::new();
-    for app in apps {
-        let name = app.name_any();
-        let namespace = project::namespace(&name);
-        if app.metadata.namespace.as_ref() == Some(&namespace) && call.caller.may(Right::View, Some(&name)) {
-            let mut own = databases.list(&namespace);
-            own.sort_by_cached_key(|database| database.name_any());
-            all.extend(own.iter().map(|database| Database::of(&name, database)));
-        }
-    }
-    Ok(all)
 }
 
 async fn overview(call: Call) -> Outcome<Overview> {

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
 
 use super::{SharedVerb, WaitArgs, wanted};
+use crate::cli::data::{BackupFlags, DataVerb, FetchArgs};
 use crate::cli::session::Cli;
 use crate::ops::Outcome;
 use crate::ops::addons::spec::Wanted;
@@ -14,8 +15,12 @@ use crate::ops::addons::spec::Wanted;
 pub(in crate::cli) enum BucketVerb {
     /// Make a bucket, and wait until it is ready
     Create(Settings),
-    /// Change its quota, how long it keeps objects, or whether browsers use it
+    /// Change its quota, how long it keeps objects, whether browsers use it, or its backups
     Update(Settings),
+    #[command(flatten)]
+    Data(DataVerb),
+    /// Write one object of a backup to a file
+    Fetch(FetchArgs),
     #[command(flatten)]
     Shared(SharedVerb),
 }
@@ -40,6 +45,8 @@ pub(in crate::cli) struct Settings {
     #[arg(long, conflicts_with_all = ["browsers", "origin"])]
     no_browsers: bool,
     #[command(flatten)]
+    backups: BackupFlags,
+    #[command(flatten)]
     wait: WaitArgs,
 }
 
@@ -51,7 +58,9 @@ fn bytes(text: &str) -> Result<i64, &'static str> {
 
 impl Settings {
     fn wanted(&self) -> Wanted {
-        let mut wanted = wanted(json!({"maxBytes": self.quota, "retentionDays": self.retention_days}));
+        let backups = self.backups.field();
+        let mut wanted =
+            wanted(json!({"maxBytes": self.quota, "retentionDays": self.retention_days, "backups": backups}));
         let has_origins = !self.origin.is_empty();
         if self.browsers || has_origins || self.no_browsers {
             wanted.spec.insert("browsers".into(), json!((!self.no_browsers).then_some(true)));
@@ -66,6 +75,8 @@ impl BucketVerb {
         match self {
             Self::Create(it) => it.wait.create(cli, ObjectBucket, &it.name, it.wanted()).await,
             Self::Update(it) => it.wait.update(cli, ObjectBucket, &it.name, it.wanted()).await,
+            Self::Data(verb) => verb.run(cli, ObjectBucket.into()).await,
+            Self::Fetch(args) => args.run(cli, ObjectBucket.into()).await,
             Self::Shared(verb) => verb.run(cli, ObjectBucket).await,
         }
     }

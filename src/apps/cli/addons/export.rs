@@ -1,19 +1,15 @@
 //! `app pg export`. Shell.
 
-use std::io::{IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
 
-use bko_api_client::{Received, Session};
 use bko_apps_core::bindings::AddonKind::Postgres;
-use bko_engine::cli::files::Replacement;
-use bko_engine::cli::report;
 use clap::Args;
 use serde_json::json;
 
-use crate::api::wire::{DumpFormat, ExportStart, NoDetails};
-use crate::cli::remote::{self, Printer};
+use crate::api::wire::{DumpFormat, ExportStart};
+use crate::cli::download;
 use crate::cli::session::Cli;
-use crate::ops::{Outcome, failed, usage};
+use crate::ops::{Outcome, usage};
 
 #[derive(Args)]
 pub(in crate::cli) struct ExportArgs {
@@ -37,35 +33,12 @@ fn format_of(file: &Path, given: Option<DumpFormat>) -> Outcome<DumpFormat> {
 }
 
 pub(super) async fn run(cli: &Cli, ExportArgs { name, file, format }: ExportArgs) -> Outcome {
-    let is_piped = file == Path::new("-");
-    if is_piped && (cli.json || std::io::stdout().is_terminal()) {
-        return Err(usage("a dump goes neither to a terminal nor beside JSON").hint("name a file, such as db.dump"));
-    }
+    download::refuse_terminal(cli, &file, "a dump", "db.dump")?;
     let format = format_of(&file, format)?;
-    let unwritable = |error| failed(format!("cannot write {}: {error}", file.display()));
-    let mut target = (!is_piped).then(|| Replacement::new(&file, 0o600)).transpose().map_err(unwritable)?;
     let call = cli.open().await?.call("exportDatabase", &[Postgres.name(), &name])?;
-    let work = async |session: &mut Session| match &mut target {
-        Some(target) => receive(cli, session, target.writer()).await,
-        None => receive(cli, session, &mut report::stdout()).await,
-    };
-    let bytes = remote::attend(call.connect(&ExportStart { format }).await?, work).await?;
-    let Some(target) = target else { return Ok(()) };
-    target.commit().map_err(unwritable)?;
+    let Some(bytes) = download::save(cli, call, &ExportStart { format }, &file).await? else { return Ok(()) };
     let text = format!("Exported {name} to {}, {}.", file.display(), bko_base::quantity::size(bytes));
     cli.show(&json!({"name": name, "file": file.to_string_lossy(), "format": format, "bytes": bytes}), &text)
-}
-
-async fn receive(cli: &Cli, session: &mut Session, to: &mut dyn Write) -> Outcome<u64> {
-    let (mut count, mut errors) = (0, Printer::errors());
-    loop {
-        match remote::next::<NoDetails>(cli, session).await? {
-            Received::Output(bytes) => count += to.write_all(&bytes).map(|()| bytes.len() as u64)?,
-            Received::Errors(bytes) => errors.print(&bytes)?,
-            Received::End(_) => return Ok(to.flush().map(|()| count)?),
-            Received::Ready(_) | Received::Event(_) => {}
-        }
-    }
 }
 
 #[cfg(test)]

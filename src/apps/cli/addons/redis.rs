@@ -5,6 +5,7 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, wanted};
+use crate::cli::data::{BackupFlags, DataVerb};
 use crate::cli::session::Cli;
 use crate::ops::Outcome;
 
@@ -25,10 +26,12 @@ pub(in crate::cli) enum RedisVerb {
         #[arg(long)]
         persistent: bool,
     },
-    /// Change its size, or let its disk grow
+    /// Change its size or its backups, or let its disk grow
     Update(Settings),
     /// Run valkey-cli or redis-cli in its pod, and exit with that code
     Cli(ClientArgs),
+    #[command(flatten)]
+    Data(DataVerb),
     #[command(flatten)]
     Shared(SharedVerb),
 }
@@ -37,9 +40,11 @@ pub(in crate::cli) enum RedisVerb {
 pub(in crate::cli) struct Settings {
     #[command(flatten)]
     server: ServerArgs,
-    /// The disk of a persistent one [default: 1Gi]
+    /// The disk of a persistent one [default: three times what its data may take, at least 1Gi]
     #[arg(long, value_name = "SIZE")]
     storage: Option<String>,
+    #[command(flatten)]
+    backups: BackupFlags,
     #[command(flatten)]
     wait: WaitArgs,
 }
@@ -47,17 +52,19 @@ pub(in crate::cli) struct Settings {
 impl RedisVerb {
     pub(in crate::cli) async fn run(self, cli: &Cli) -> Outcome<u8> {
         match self {
-            Self::Create { settings: Settings { server, storage, wait }, engine, version, persistent } => {
+            Self::Create { settings: Settings { server, storage, backups, wait }, engine, version, persistent } => {
                 let spec = json!({
                     "engine": engine, "version": version, "size": server.size, "storage": storage,
-                    "persistent": persistent.then_some(true),
+                    "persistent": persistent.then_some(true), "backups": backups.field(),
                 });
                 wait.create(cli, Redis, &server.name, wanted(spec)).await
             }
-            Self::Update(Settings { server, storage, wait }) => {
-                wait.update(cli, Redis, &server.name, wanted(json!({"size": server.size, "storage": storage}))).await
+            Self::Update(Settings { server, storage, backups, wait }) => {
+                let spec = json!({"size": server.size, "storage": storage, "backups": backups.field()});
+                wait.update(cli, Redis, &server.name, wanted(spec)).await
             }
             Self::Cli(args) => return args.run(cli, Redis).await,
+            Self::Data(verb) => verb.run(cli, Redis.into()).await,
             Self::Shared(verb) => verb.run(cli, Redis).await,
         }
         .map(|()| 0)

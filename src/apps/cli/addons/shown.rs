@@ -33,6 +33,16 @@ pub(super) fn origin(addon: &Resource) -> Option<String> {
     condition(addon, "Restored")
 }
 
+/// The spans of time that a database can return to. Between two lies a gap.
+fn restorable(addon: &Resource) -> Option<String> {
+    let spans = addon.status.get("restorable")?.as_array().filter(|spans| !spans.is_empty())?;
+    let said = |span: &Value| {
+        let ongoing = if span["ongoing"] == true { " and on" } else { "" };
+        format!("from {} to {}{ongoing}", text(&span["from"]), text(&span["to"]))
+    };
+    Some(Vec::from_iter(spans.iter().map(said)).join(", and after a gap "))
+}
+
 fn condition(addon: &Resource, type_: &str) -> Option<String> {
     condition::find(&addon.status_as::<AddonStatus>().conditions, type_).map(|found| found.message.clone())
 }
@@ -67,13 +77,15 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
         ("Restored", origin(addon)),
         ("Backups", schedule(addon)),
-        ("Last good", (addon.kind == AddonKind::Postgres).then_some(proved)),
+        ("Last good", (addon.kind == AddonKind::Postgres || schedule(addon).is_some()).then_some(proved)),
+        ("Log", condition(addon, "Log")),
+        ("Restorable", restorable(addon)),
         ("Warning", warning(addon)),
         ("Variables", Some(variables)),
     ])
 }
 
-pub(super) fn backups(all: &[DatabaseBackup]) -> String {
+pub(in crate::cli) fn backups(all: &[DatabaseBackup]) -> String {
     let row = |one: &DatabaseBackup| {
         let (size, age) = (cell(one.bytes.map(bytes)), age(one.started_at.as_ref()));
         [one.name.clone(), one.phase.clone(), size, age, one.message.clone().unwrap_or_default()]

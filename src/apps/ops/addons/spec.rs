@@ -4,8 +4,8 @@ use bko_api::Reason;
 use bko_apps_addons_core::bucket::browsers;
 use bko_apps_addons_core::dump::job::{BACKUP_URL, CA};
 use bko_apps_addons_core::postgres::Provider;
-use bko_apps_addons_core::{names, postgres, redis};
-use bko_apps_core::api::{Binding, ObjectBucketSpec, PostgresSpec, annotation, label};
+use bko_apps_addons_core::{holding, names, postgres, redis};
+use bko_apps_core::api::{Binding, ObjectBucketSpec, PostgresSpec, RedisSpec, annotation, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_base::value::strict;
@@ -20,7 +20,7 @@ use serde_json::{Map, Value, json};
 use super::{Resource, api, bindings, existing, find, patch, request};
 use crate::ops::context::{Context, Outcome, ask, because, usage, uuid};
 use crate::ops::event::Event;
-use crate::ops::lifecycle;
+use crate::ops::{lifecycle, safety};
 
 /// What an add-on is to be. It has no `Debug`, since it may hold a password.
 #[derive(Default, Deserialize, Serialize, JsonSchema)]
@@ -59,7 +59,7 @@ impl Wanted {
 pub async fn create(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome<Resource> {
     names::check(name).map_err(|why| usage(format!("name: {why}")))?;
     let spec = merged(ctx, kind, name, json!({}), &wanted).await?;
-    ctx.app().await?;
+    let app = ctx.app().await?;
     lifecycle::renew_roles(ctx).await;
     if find(ctx, kind, name).await?.is_some() {
         let failure = because(Reason::Refused, format!("{kind} {name} exists already"));
@@ -70,7 +70,16 @@ pub async fn create(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) 
     object.labels_mut().insert(label::APP.into(), ctx.name.clone());
     let (api, params) = (api(ctx, kind), PostParams::default());
     let made = request(ctx, format!("create {kind} {name}"), api.create(&params, &object)).await?;
+    if wants_backups(kind, &made.data["spec"]) {
+        safety::warn_of_new(ctx, &app, kind.into(), name).await;
+    }
     Ok(Resource::new(kind, &made, &bindings(ctx).await?))
+}
+
+/// A cache needs none, and the provider of an external database makes them.
+fn wants_backups(kind: AddonKind, spec: &Value) -> bool {
+    let is_cache = kind == AddonKind::Redis && spec["persistent"] != true;
+    !is_cache && spec["urlFrom"].is_null() && spec["backups"]["enabled"] != false
 }
 
 /// Makes those that do not exist, with their defaults. A store gets a disk, since it may be meant for a queue.
@@ -153,11 +162,17 @@ fn check(kind: AddonKind, spec: &Value, config: Option<&Config>) -> Result<(), S
             spec.backups.iter().try_for_each(postgres::check_backups)?;
             Ok(config.and_then(|it| postgres::check(&spec, it).err()))
         }),
-        AddonKind::Redis => strict::read(&said).map(|spec| config.and_then(|it| redis::check(&spec, it).err())),
+        AddonKind::Redis => strict::read(&said).and_then(|spec: RedisSpec| {
+            spec.backups.iter().try_for_each(holding::check)?;
+            Ok(config.and_then(|it| redis::check(&spec, it).err()))
+        }),
         AddonKind::ObjectBucket => strict::read(&said).and_then(|spec: ObjectBucketSpec| match spec.max_bytes {
             // So small a number is one that lacks its unit.
             Some(..1024) => Err("maxBytes: want at least 1024; 10 GiB are 10737418240".into()),
-            _ => browsers::check(&spec).map(|()| config.and_then(|it| browsers::unserved(&spec, it))),
+            _ => {
+                spec.backups.iter().try_for_each(holding::check)?;
+                browsers::check(&spec).map(|()| config.and_then(|it| browsers::unserved(&spec, it)))
+            }
         }),
     };
     fault?.map_or(Ok(()), |state| Err(state.message))
@@ -200,11 +215,13 @@ mod tests {
 
     #[test]
     fn what_would_stop_backups_or_their_retention_is_refused() {
-        let checked = |field: &str, text: &str| check(AddonKind::Postgres, &json!({"backups": {field: text}}), None);
-        for (field, text) in [("schedule", "daily"), ("schedule", "61 25 * * *"), ("retention", "7")] {
-            assert!(checked(field, text).unwrap_err().starts_with(&format!("backups.{field} {text:?}: ")));
+        for kind in AddonKind::ALL {
+            let checked = |field: &str, text: &str| check(kind, &json!({"backups": {field: text}}), None);
+            for (field, text) in [("schedule", "daily"), ("schedule", "61 25 * * *"), ("retention", "7")] {
+                assert!(checked(field, text).unwrap_err().starts_with(&format!("backups.{field} {text:?}: ")));
+            }
+            assert_eq!([checked("schedule", "30 */6 * * *"), checked("retention", "7d")], [Ok(()), Ok(())]);
         }
-        assert_eq!([checked("schedule", "30 */6 * * *"), checked("retention", "7d")], [Ok(()), Ok(())]);
     }
 
     #[test]

@@ -22,7 +22,7 @@ export default (tour) => {
       const home = await hana.visit("/");
       mentions(home, NAME, "v1");
       lacks("a developer's home page", home, "tour", "daemon");
-      assert.deepEqual(JSON.parse(await hana.get("/api/databases")), []);
+      assert.deepEqual(JSON.parse(await hana.get("/api/data")).data.map((one) => one.kind), ["Archive"]);
       for (const path of ["/farm", "/capacity"]) assert.equal((await hana.fetch(path)).status, 403, path);
     },
 

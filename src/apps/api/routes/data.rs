@@ -1,0 +1,113 @@
+//! Whether data is safe, and the backups of volumes, buckets and key-value stores. Only a fetch waits.
+
+use axum::http::Method;
+use bko_api::socket::Socket;
+use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
+use bko_apps_core::api::DatabaseBackup;
+use bko_base::clock::Clock;
+
+use super::{change, read};
+use crate::api::console::{Console, open};
+use crate::api::wire::{BackupRequest, NoDetails};
+use crate::ops::data::fetch::{self, Fetch};
+use crate::ops::data::restore::{self, Restore};
+use crate::ops::data::{self, BackupSettings, Data};
+use crate::ops::data_kind::DataKind;
+use crate::ops::safety::{Objects, Safety};
+use crate::ops::{Outcome, because};
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    const ALL: &str = "/api/projects/{project}/data";
+    const ONE: &str = "/api/projects/{project}/data/{kind}/{name}";
+    const BACKUPS: &str = "/api/projects/{project}/data/{kind}/{name}/backups";
+    const RESTORE: &str = "/api/projects/{project}/data/{kind}/{name}/restore";
+    const RECOVERY: &str = "/api/projects/{project}/data/{kind}/{name}/recovery";
+    const FILE: &str = "/api/projects/{project}/data/{kind}/{name}/file";
+    let everything = "Lists the data of the projects that the caller may view, with how it is backed up.";
+    let accepts = "Lets a volume or an add-on whose restore has failed begin without its data.";
+    vec![
+        Route::new(Method::GET, "/api/data", "listData", Need::SignIn, everything).gives(answers!(of_all)),
+        read(ALL, "listProjectData", "Lists a project's data, with how it is backed up.").gives(answers!(of_project)),
+        read(ONE, "getData", "Says how a Volume, a Redis or an ObjectBucket is backed up.").gives(answers!(get)),
+        change(Method::PATCH, ONE, "changeDataBackups", "Change backups of data", "Sets whether and when it is.")
+            .takes(answers!(configure, body)),
+        read(BACKUPS, "listDataBackups", "Lists its backups, also after it was deleted.").gives(answers!(backups)),
+        change(Method::POST, BACKUPS, "backUpData", "Back up data", "Asks for a backup of it now.")
+            .gives(answers!(back_up)),
+        change(Method::POST, RESTORE, "restoreData", "Restore data", "Makes a new one of a backup.")
+            .takes(answers!(restore, body)),
+        change(Method::GET, FILE, "fetchFile", "Fetch a file of a backup", "Sends one file or object of a backup.")
+            .connects(answers!(file, socket)),
+        change(Method::DELETE, RECOVERY, "acceptEmpty", "Accept empty storage", accepts).gives(answers!(accept_empty)),
+    ]
+}
+
+/// The volume or the add-on of the path.
+fn any(call: &Call) -> Outcome<(DataKind, &str)> {
+    let unknown = || because(Reason::NotFound, "kind: want Volume, Postgres, Redis or ObjectBucket");
+    Ok((DataKind::named(call.parameter("kind")).ok_or_else(unknown)?, call.parameter("name")))
+}
+
+/// The same, unless it is a database.
+fn named(call: &Call) -> Outcome<(DataKind, &str)> {
+    match any(call)? {
+        (DataKind::Postgres, _) => Err(because(Reason::NotFound, "the backups of a Postgres are below `resources`")),
+        other => Ok(other),
+    }
+}
+
+async fn answer(call: &Call, objects: Objects) -> Outcome<Safety> {
+    let installation = call.state::<Console>()?.installation().await;
+    Ok(installation.answer(&objects, call.caller.may(Right::ManagePlatform, None), Clock::default().now()))
+}
+
+async fn of_all(call: Call) -> Outcome<Safety> {
+    let objects = call.state::<Console>()?.data().await?;
+    answer(&call, objects.among(|project| call.caller.may(Right::View, Some(project)))).await
+}
+
+async fn of_project(call: Call) -> Outcome<Safety> {
+    let ctx = open(&call, drop).await?;
+    let objects = Objects::read(&ctx.client, Some(&ctx.namespace)).await?;
+    // A mistyped name must not pass for an app whose data is all safe. A destroyed app may have data.
+    if objects.pieces(None, Clock::default().now()).is_empty() {
+        ctx.app().await?;
+    }
+    answer(&call, objects).await
+}
+
+async fn get(call: Call) -> Outcome<Data> {
+    let (kind, name) = named(&call)?;
+    data::get(&open(&call, drop).await?, kind, name).await
+}
+
+async fn configure(call: Call, body: BackupSettings) -> Outcome<Data> {
+    let (kind, name) = named(&call)?;
+    data::configure(&open(&call, drop).await?, kind, name, &body).await
+}
+
+async fn backups(call: Call) -> Outcome<Vec<DatabaseBackup>> {
+    let (kind, name) = named(&call)?;
+    data::backups(&open(&call, drop).await?, kind, name).await
+}
+
+async fn back_up(call: Call) -> Outcome<BackupRequest> {
+    let (kind, name) = named(&call)?;
+    Ok(BackupRequest { request: data::ask_for(&open(&call, drop).await?, kind, name).await? })
+}
+
+async fn restore(call: Call, body: Restore) -> Outcome<Data> {
+    let (kind, name) = named(&call)?;
+    restore::restore(&open(&call, drop).await?, kind, name, body).await
+}
+
+async fn file(call: Call, start: Fetch, mut socket: Socket) -> Outcome<NoDetails> {
+    let (named, client) = (named(&call)?, socket.output.clone());
+    let ctx = open(&call, move |event| client.report(&event)).await?;
+    fetch::send(&ctx, named, start, &mut socket).await.map(|()| NoDetails {})
+}
+
+async fn accept_empty(call: Call) -> Outcome<NoDetails> {
+    let (kind, name) = any(&call)?;
+    data::accept_empty(&open(&call, drop).await?, kind, name).await.map(|()| NoDetails {})
+}

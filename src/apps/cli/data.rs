@@ -1,0 +1,193 @@
+//! The verbs for the backups of volumes, buckets and key-value stores, and `accept-empty`. Shell.
+
+use std::path::PathBuf;
+
+use bko_apps_core::api::DatabaseBackup;
+use bko_base::quantity::size;
+use clap::{Args, Subcommand};
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+
+use super::addons::{WaitArgs, shown};
+use super::session::Cli;
+use super::{download, terminal};
+use crate::api::wire::BackupRequest;
+use crate::ops::data::Data;
+use crate::ops::data::fetch::Fetch;
+use crate::ops::data::restore::Restore;
+use crate::ops::data_kind::DataKind;
+use crate::ops::{BackupSettings, Outcome, failed, refused};
+
+#[derive(Subcommand)]
+pub(super) enum DataVerb {
+    /// List its backups
+    Backups {
+        /// Its name. It may have been deleted since
+        name: String,
+    },
+    /// Back it up now, and wait until the backup is proved
+    Backup {
+        /// Its name
+        name: String,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Make a new one of a backup
+    Restore(RestoreArgs),
+}
+
+#[derive(Args)]
+pub(super) struct RestoreArgs {
+    /// The one that was backed up. It may have been deleted since
+    name: String,
+    /// The name of the new one
+    #[arg(long = "as", value_name = "NEW")]
+    new: String,
+    /// Take the newest proved backup that is not later, such as 2026-03-01T14:30:00Z
+    #[arg(long, value_name = "TIME", conflicts_with = "backup")]
+    to: Option<String>,
+    /// Take this one [default: the newest proved one]
+    #[arg(long, value_name = "NAME")]
+    backup: Option<String>,
+    /// The new one's disk, unless it is a bucket [default: as the old one's]
+    #[arg(long, value_name = "SIZE")]
+    storage: Option<String>,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+#[derive(Args)]
+pub(super) struct FetchArgs {
+    /// Its name
+    name: String,
+    /// A path from the top of the volume, or the key of an object. A folder comes as a tar file
+    path: String,
+    /// Where it goes; - for standard output. A file is replaced only by a whole one
+    file: PathBuf,
+    /// Take it from this backup [default: the newest proved one]
+    #[arg(long, value_name = "NAME")]
+    backup: Option<String>,
+}
+
+#[derive(Args)]
+pub(super) struct AcceptArgs {
+    /// Its name
+    name: String,
+    /// Its name again, instead of being asked
+    #[arg(long, value_name = "NAME")]
+    confirm: Option<String>,
+}
+
+#[derive(Args)]
+pub(super) struct BackupFlags {
+    /// Back it up only on request
+    #[arg(long)]
+    no_backups: bool,
+    /// Take that back
+    #[arg(long, conflicts_with = "no_backups")]
+    backups: bool,
+    /// When it is backed up, in UTC [default: "0 2 * * *"]
+    #[arg(long, value_name = "CRON")]
+    schedule: Option<String>,
+    /// How long backups are kept, in h, d or w [default: 14d]
+    #[arg(long, value_name = "AGE")]
+    retention: Option<String>,
+}
+
+impl BackupFlags {
+    /// `None` without any of them.
+    pub(super) fn settings(&self) -> Option<BackupSettings> {
+        let enabled = (self.backups || self.no_backups).then_some(self.backups);
+        let settings = BackupSettings { enabled, schedule: self.schedule.clone(), retention: self.retention.clone() };
+        (settings != BackupSettings::default()).then_some(settings)
+    }
+
+    /// The field `backups` of an add-on's settings.
+    pub(super) fn field(&self) -> Value {
+        self.settings().map_or(Value::Null, |settings| settings.patch())
+    }
+}
+
+impl DataVerb {
+    pub(super) async fn run(self, cli: &Cli, kind: DataKind) -> Outcome {
+        match self {
+            Self::Backups { name } => backups(cli, kind, &name).await,
+            Self::Backup { name, wait } => back_up(cli, kind, &name, &wait).await,
+            Self::Restore(args) => args.run(cli, kind).await,
+        }
+    }
+}
+
+async fn backups(cli: &Cli, kind: DataKind, name: &str) -> Outcome {
+    let app = cli.open().await?;
+    let all: Vec<DatabaseBackup> = app.call("listDataBackups", &[kind.name(), name])?.send().await?;
+    // One that was deleted has backups and no status.
+    if let Ok(Data { piece, schedule, warning, .. }) = app.data(kind, name).await {
+        let note = Some(piece.detail).filter(|detail| !detail.is_empty()).or(schedule);
+        note.iter().for_each(|note| cli.say(&format!("Note: {note}")));
+        warning.iter().for_each(|warning| cli.say(&format!("Warning: {warning}")));
+    }
+    cli.show(&json!(all), &shown::backups(&all))
+}
+
+async fn back_up(cli: &Cli, kind: DataKind, name: &str, wait: &WaitArgs) -> Outcome {
+    let app = cli.open().await?;
+    let BackupRequest { request } = app.call("backUpData", &[kind.name(), name])?.send().await?;
+    if wait.no_wait {
+        let text = format!("Requested. See `bko-install app {} backups {name}`.", kind.verb());
+        return cli.show(&json!({"request": request}), &text);
+    }
+    let backup = app.until_data_is_backed_up((kind, name), &request, wait.timeout).await?;
+    if backup.phase != "Proved" {
+        let how = if backup.phase == "Unproved" { "is unproved" } else { "has failed" };
+        return Err(failed(format!("the backup of {name} {how}: {}", backup.message.unwrap_or_default())));
+    }
+    cli.show(&json!(backup), &shown::backups(std::slice::from_ref(&backup)))
+}
+
+impl RestoreArgs {
+    async fn run(self, cli: &Cli, kind: DataKind) -> Outcome {
+        let (Self { name, new, to, backup, storage, wait }, app) = (self, cli.open().await?);
+        let restore = Restore { name: new.clone(), to, backup, storage };
+        let made: Data = app.call("restoreData", &[kind.name(), &name])?.json(&restore).send().await?;
+        if wait.no_wait {
+            return cli.show(&json!(made), "Requested. `bko-install app backups` shows when it is restored.");
+        }
+        let data = app.until_restored(kind, &new, wait.timeout).await?;
+        let switch = match kind {
+            DataKind::Volume => format!("mount {new} in place of {name} in shpyrd.yaml, and deploy"),
+            _ => format!("run `bko-install app attach {new} --replace {name}`"),
+        };
+        let origin = data.restored.as_deref().unwrap_or_default();
+        cli.show(&json!(data), &format!("Made {kind} {new}: {origin}.\nTo move the app to it, {switch}."))
+    }
+}
+
+impl FetchArgs {
+    pub(super) async fn run(self, cli: &Cli, kind: DataKind) -> Outcome {
+        let Self { name, path, file, backup } = self;
+        download::refuse_terminal(cli, &file, "a file", "copy")?;
+        let call = cli.open().await?.call("fetchFile", &[kind.name(), &name])?;
+        let fetch = Fetch { path, backup };
+        let Some(bytes) = download::save(cli, call, &fetch, &file).await? else { return Ok(()) };
+        let text = format!("Fetched {} of {name} to {}, {}.", fetch.path, file.display(), size(bytes));
+        cli.show(&json!({"name": name, "path": fetch.path, "file": file.to_string_lossy(), "bytes": bytes}), &text)
+    }
+}
+
+impl AcceptArgs {
+    pub(super) async fn run(self, cli: &Cli, kind: DataKind) -> Outcome {
+        let (Self { name, confirm }, app) = (self, cli.open().await?);
+        let question = format!("The app will start without the data of {kind} {name}. Go on?");
+        let is_confirmed = match confirm {
+            Some(confirm) => confirm == name,
+            None => terminal::can_ask() && terminal::agrees(&question)?,
+        };
+        if !is_confirmed {
+            return Err(refused("empty storage needs a confirmation").hint(format!("pass --confirm {name}")));
+        }
+        app.call("acceptEmpty", &[kind.name(), &name])?.send::<IgnoredAny>().await?;
+        let text = format!("{kind} {name} begins without its data, and the app waits for it no longer.");
+        cli.show(&json!({"kind": kind.name(), "name": name}), &text)
+    }
+}

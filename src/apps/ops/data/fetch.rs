@@ -1,0 +1,135 @@
+//! Sends one file of a backup. The controller opens the backup to a pod of the project, in which it is read. Shell.
+
+use std::time::Duration;
+
+use bko_api::Reason;
+use bko_api::socket::Socket;
+use bko_apps_addons_core::holding::Holding;
+use bko_apps_core::api::{FETCH, annotation, label};
+use bko_base::condition;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::restore::check_backup;
+use super::{DataKind, existing, patch, read};
+use crate::ops::context::{Context, Outcome, POLL_INTERVAL, because, failed, instant, usage, uuid};
+use crate::ops::event::Event;
+use crate::ops::exec::{self, End, while_open};
+use crate::ops::one_off::Input;
+use crate::ops::update::retry_on_conflict;
+
+const CONTAINER: &str = "fetch";
+const COMMAND: [&str; 4] = ["/work/bin/bko-install", "app-agent", "restic", "cat"];
+const LONGEST_PATH: usize = 4096;
+/// Its two Jobs may wait for others, and for their image.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// One file of a backup.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "FetchStart")]
+pub(crate) struct Fetch {
+    /// Its path from the top of the volume, or the key of an object. A folder comes as a tar file.
+    pub(crate) path: String,
+    /// The name of a backup. Default: the newest proved one.
+    pub(crate) backup: Option<String>,
+}
+
+pub(crate) async fn send(ctx: &Context, (kind, name): (DataKind, &str), fetch: Fetch, socket: &mut Socket) -> Outcome {
+    if !(1..=LONGEST_PATH).contains(&fetch.path.len()) || fetch.path.contains('\0') {
+        return Err(usage(format!("path: want 1 to {LONGEST_PATH} bytes, without a zero byte")));
+    }
+    check_backup(kind, fetch.backup.as_deref())?;
+    read(ctx, kind, name).await?;
+    ctx.may_stream("exec").await?;
+    let token = uuid()?.replace('-', "");
+    let request = fetch.backup.map_or_else(|| token.clone(), |backup| format!("{token}@{backup}"));
+    patch(ctx, kind, name, json!({"metadata": {"annotations": {annotation::FETCH: request}}})).await?;
+    ctx.emit(Event::Step(format!("Opening the backup of {kind} {name}")));
+    let end = async {
+        let pod = while_open(socket.closed.clone(), opened(ctx, (kind, name), &token)).await?;
+        let command = COMMAND.map(String::from).into_iter().chain([format!("--path={}", fetch.path)]).collect();
+        exec::exec(ctx, (&pod, Some(CONTAINER.into())), command, Input::None, socket).await
+    };
+    let end = end.await;
+    ctx.warn_of_rest(close(ctx, (kind, name), &request).await, "the backup stays open for up to an hour");
+    match end? {
+        End::Code(0) => Ok(()),
+        End::Code(_) => Err(failed("the file was not fetched").hint("the line above says why")),
+        End::NotStarted(_, why) => Err(failed(why)),
+    }
+}
+
+/// Waits for the pod, and returns its name.
+async fn opened(ctx: &Context, (kind, name): (DataKind, &str), token: &str) -> Outcome<String> {
+    let start = instant();
+    loop {
+        let why = match progress(&read(ctx, kind, name).await?, token)? {
+            Some(why) => why,
+            None => match ctx.list::<Pod>(&format!("{}={token}", label::FETCH)).await?.pop() {
+                Some(pod) => return Ok(pod.name_any()),
+                None => "its pod is gone".into(),
+            },
+        };
+        if start.elapsed() > OPEN_TIMEOUT {
+            let why = format!("the backup is not open after {} s: {why}", OPEN_TIMEOUT.as_secs());
+            return Err(because(Reason::Unavailable, why));
+        }
+        tokio::time::sleep(2 * POLL_INTERVAL).await;
+    }
+}
+
+/// What the backup still waits for, unless it is open.
+fn progress(holding: &Holding, token: &str) -> Outcome<Option<String>> {
+    let request = holding.metadata.annotations.as_ref().and_then(|all| all.get(annotation::FETCH));
+    if !request.is_some_and(|request| request.starts_with(token)) {
+        let failure = because(Reason::Refused, "another fetch has taken the place of this one");
+        return Err(failure.hint("try again once that has ended"));
+    }
+    let answer = condition::find(&holding.conditions, FETCH);
+    match answer.and_then(|it| Some((it.reason.as_str(), it.message.strip_prefix(token)?.strip_prefix(": ")?))) {
+        Some(("Open", _)) => Ok(None),
+        Some(("Failed", why)) => Err(failed(format!("the backup cannot be opened: {why}"))),
+        Some((_, why)) => Ok(Some(why.into())),
+        None => Ok(Some("the controller has not answered".into())),
+    }
+}
+
+/// Takes the request back, unless somebody has made another.
+async fn close(ctx: &Context, (kind, name): (DataKind, &str), request: &str) -> Outcome {
+    let attempt = || async {
+        let object = existing(ctx, kind, name).await?;
+        if object.annotations().get(annotation::FETCH).is_none_or(|now| now != request) {
+            return Ok(Some(()));
+        }
+        let metadata = json!({"resourceVersion": object.resource_version(), "annotations": {annotation::FETCH: null}});
+        Ok(patch(ctx, kind, name, json!({"metadata": metadata})).await?.map(drop))
+    };
+    retry_on_conflict("close the backup", attempt).await
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_apps_core::api::Volume;
+
+    use super::*;
+
+    #[test]
+    fn only_the_answer_to_this_request_counts() {
+        let seen = |request: &str, reason: &str, message: &str| {
+            let conditions = [condition::new(FETCH, false, reason, message, None, jiff::Timestamp::UNIX_EPOCH)];
+            let metadata = json!({"annotations": {annotation::FETCH: request}});
+            let volume = json!({"metadata": metadata, "spec": {"size": "1Gi"}, "status": {"conditions": conditions}});
+            let holding = Holding::from(&Volume::deserialize(&volume).unwrap());
+            progress(&holding, "own").map_err(|failure| failure.error.unwrap().to_string())
+        };
+        assert_eq!(seen("own@20260301-020000", "Open", "own: it is open"), Ok(None));
+        assert_eq!(seen("own", "Open", "earlier: it is open"), Ok(Some("the controller has not answered".into())));
+        assert_eq!(seen("own", "Starting", "own: it waits"), Ok(Some("it waits".into())));
+        assert!(seen("own", "Failed", "own: no backup").unwrap_err().ends_with("opened: no backup"));
+        assert!(seen("later", "Open", "own: it is open").unwrap_err().starts_with("another fetch"));
+    }
+}

@@ -1,0 +1,144 @@
+//! Makes a new volume, bucket or key-value store of a backup. Shell.
+
+use bko_api::Reason;
+use bko_apps_addons_core::dump::{self, PROVED, UNPROVED};
+use bko_apps_core::api::{DataRecovery, DatabaseBackup};
+use bko_base::dns;
+use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::{Data, DataKind, find, get, listed};
+use crate::ops::addons::spec::{self, Wanted};
+use crate::ops::context::{Context, Outcome, because, usage};
+use crate::ops::volumes;
+
+/// The fields of a spec that a copy does not get.
+const OWN: [&str; 4] = ["recovery", "fromSnapshot", "secretName", "deletionPolicy"];
+
+/// A new volume, bucket or key-value store, made of a backup. It has the settings of the old one, if that still exists.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "DataRestore")]
+pub(crate) struct Restore {
+    /// Its name.
+    #[serde(rename = "as")]
+    pub(crate) name: String,
+    /// A time in RFC 3339. The newest proved backup that is not later is taken.
+    pub(crate) to: Option<String>,
+    /// Or the name of a backup. Default: the newest proved one.
+    pub(crate) backup: Option<String>,
+    /// The size of its disk. A volume that was deleted needs it.
+    pub(crate) storage: Option<String>,
+}
+
+/// Refuses what cannot be the name of a backup.
+pub(super) fn check_backup(kind: DataKind, backup: Option<&str>) -> Outcome {
+    if backup.is_none_or(|name| dump::begun(name).is_some()) {
+        return Ok(());
+    }
+    let hint = format!("`bko-install app {} backups NAME` lists them", kind.verb());
+    Err(usage("backup: want a name such as 20260301-020000").hint(hint))
+}
+
+/// `from` may have been deleted.
+pub(crate) async fn restore(ctx: &Context, kind: DataKind, from: &str, restore: Restore) -> Outcome<Data> {
+    let Restore { name, to, backup, storage } = restore;
+    if !dns::is_label(from) {
+        return Err(super::absent(kind, from));
+    }
+    if to.is_some() && backup.is_some() {
+        return Err(usage("want a time or a backup, not both"));
+    }
+    check_backup(kind, backup.as_deref())?;
+    let time = to.map(|text| text.parse::<Timestamp>()).transpose();
+    let time = time.map_err(|_| usage("to: want a time with its zone, such as 2026-03-01T14:30:00Z"))?;
+    // Under its own name, data that was kept would stay and pass for the backup.
+    if name == from {
+        let failure = because(Reason::Refused, format!("a restore makes a new {kind}, and overwrites nothing"));
+        return Err(failure.hint(format!("give it another name, such as {from}-restored")));
+    }
+    let old = find(ctx, kind, from).await?;
+    let (all, warning) = listed(ctx, (kind, from), old.as_ref()).await?;
+    if warning.is_none() && !all.iter().any(|one| fits(one, backup.as_deref(), time)) {
+        let failure = because(Reason::Refused, format!("{kind} {from} has no such backup, so nothing was made"));
+        return Err(failure.hint(format!("`bko-install app {} backups {from}` lists those that it has", kind.verb())));
+    }
+    let old = old.and_then(|old| old.data["spec"].as_object().cloned()).unwrap_or_default();
+    let recovery = DataRecovery { from: from.into(), backup, target_time: time.map(|time| time.to_string()) };
+    let spec = copied(kind, old, storage, &recovery)?;
+    if let Some(addon) = kind.addon() {
+        spec::create(ctx, addon, &name, Wanted { spec, ..Wanted::default() }).await?;
+    } else {
+        volumes::create(ctx, &name, serde_json::from_value(spec.into())?, false).await?;
+    }
+    get(ctx, kind, &name).await
+}
+
+/// An unproved one is taken only by its name.
+fn fits(one: &DatabaseBackup, name: Option<&str>, not_after: Option<Timestamp>) -> bool {
+    match name {
+        Some(name) => one.name == name && [PROVED, UNPROVED].contains(&one.phase.as_str()),
+        None => one.phase == PROVED && not_after.is_none_or(|time| dump::begun(&one.name) <= Some(time)),
+    }
+}
+
+fn copied(
+    kind: DataKind,
+    mut spec: Map<String, Value>,
+    storage: Option<String>,
+    recovery: &DataRecovery,
+) -> Outcome<Map<String, Value>> {
+    spec.retain(|field, _| !OWN.contains(&field.as_str()));
+    spec.insert("recovery".into(), json!(recovery));
+    if let Some(storage) = storage {
+        if kind == DataKind::ObjectBucket {
+            return Err(usage("storage: a bucket has no disk"));
+        }
+        volumes::check_size("storage", &storage)?;
+        spec.insert(if kind == DataKind::Volume { "size" } else { "storage" }.into(), storage.into());
+    }
+    if kind == DataKind::Redis {
+        spec.insert("persistent".into(), true.into());
+    }
+    if kind == DataKind::Volume && !spec.contains_key("size") {
+        let failure = usage(format!("storage: Volume {} is gone, so its size is not known", recovery.from));
+        return Err(failure.hint("give one, such as --storage 5Gi"));
+    }
+    Ok(spec)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_has_the_old_settings_and_nothing_that_ties_it_to_the_old_data() {
+        let recovery = DataRecovery { from: "old".into(), ..DataRecovery::default() };
+        let copy = |kind, old: Value, storage: Option<&str>| {
+            copied(kind, old.as_object().cloned().unwrap(), storage.map(Into::into), &recovery).ok().map(Value::Object)
+        };
+        let old =
+            json!({"size": "1Gi", "fromSnapshot": "a", "deletionPolicy": "Delete", "recovery": {"from": "older"}});
+        assert_eq!(copy(DataKind::Volume, old, None), Some(json!({"size": "1Gi", "recovery": recovery})));
+        let old = json!({"secretName": "own", "maxBytes": 2048});
+        assert_eq!(copy(DataKind::ObjectBucket, old, None), Some(json!({"maxBytes": 2048, "recovery": recovery})));
+        let want = json!({"persistent": true, "storage": "2Gi", "recovery": recovery});
+        assert_eq!(copy(DataKind::Redis, json!({}), Some("2Gi")), Some(want));
+        let refused =
+            [(DataKind::Volume, None), (DataKind::Volume, Some("much")), (DataKind::ObjectBucket, Some("1Gi"))];
+        assert!(refused.into_iter().all(|(kind, storage)| copy(kind, json!({}), storage).is_none()));
+    }
+
+    #[test]
+    fn only_a_stored_backup_fits_and_an_unproved_one_only_by_its_name() {
+        let name = "20260301-020000";
+        let one = |phase: &str| DatabaseBackup { name: name.into(), phase: phase.into(), ..Default::default() };
+        let phases = [PROVED, UNPROVED, "Failed"].map(one);
+        assert_eq!(phases.each_ref().map(|one| fits(one, None, None)), [true, false, false]);
+        assert_eq!(phases.each_ref().map(|one| fits(one, Some(name), None)), [true, true, false]);
+        let times = ["2026-03-01T01:59:59Z", "2026-03-01T02:00:00Z"];
+        assert_eq!(times.map(|time| fits(&phases[0], None, time.parse().ok())), [false, true]);
+    }
+}

@@ -1,0 +1,306 @@
+//! How one piece of data stands, by its status. Pure.
+
+use bko_apps_addons_core::holding::{self, Holding};
+use bko_apps_addons_core::postgres::{self, LOG};
+use bko_apps_core::api::{App, BACKUPS, Postgres, RESTORED};
+use bko_apps_core::config::Place;
+use bko_apps_core::preview;
+use bko_backup_cluster::Status;
+use bko_base::condition;
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube::ResourceExt as _;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::ops::context::ready;
+use crate::ops::data_kind::DataKind;
+
+/// The kind of the cluster's archive.
+pub(crate) const ARCHIVE: &str = "Archive";
+
+const NO_LOCATION: &str = "the installation has no backup location; an administrator sets `backup.url`";
+const SWITCHED_OFF: &str = "the installation backs up only databases; an administrator sets `backup.volumes=true`";
+const ONE_OF_BOTH: &str = "an administrator has not set `backup.url`, or not `backup.volumes=true`";
+const FIRST: &str = "its first backup is still to come";
+
+/// How a piece of data stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[schemars(rename = "DataState")]
+pub(crate) enum State {
+    /// Its last backup was restored and compared, and the next is not overdue.
+    Proved,
+    /// It has no proved backup yet, and one is on its way.
+    Waiting,
+    /// Its last backup has failed, or is unproved.
+    Failed,
+    /// Its schedule has asked for a backup that is more than 12 hours late.
+    Overdue,
+    /// It could not be restored, and waits for a person.
+    Missing,
+    /// The archive lacks something that it should hold.
+    Incomplete,
+    /// The installation takes no backup of it.
+    Off,
+    /// It needs no backup, or its project wants none.
+    Excluded,
+}
+
+/// One piece of data.
+#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "DataPiece")]
+pub(crate) struct Piece {
+    /// The archive has none.
+    pub(crate) project: Option<String>,
+    /// `Postgres`, its `Log`, `Volume`, `Redis`, `ObjectBucket`, or the cluster's `Archive`.
+    pub(crate) kind: String,
+    /// Its name.
+    pub(crate) name: String,
+    /// How it stands.
+    pub(crate) state: State,
+    /// When its newest proved backup was begun.
+    pub(crate) proved_at: Option<Time>,
+    /// Why it stands so. It may be empty.
+    pub(crate) detail: String,
+    /// The command that says more.
+    pub(crate) command: String,
+}
+
+impl Piece {
+    pub(crate) fn is_safe(&self) -> bool {
+        matches!(self.state, State::Proved | State::Excluded)
+    }
+}
+
+/// Why the installation backs up no data of this kind.
+pub(crate) fn lack(place: &Place, kind: DataKind) -> Option<&'static str> {
+    if place.url.is_empty() {
+        return Some(NO_LOCATION);
+    }
+    (kind != DataKind::Postgres && !place.volumes).then_some(SWITCHED_OFF)
+}
+
+/// What the data of one project is judged by.
+pub(crate) struct Judge<'a> {
+    pub(crate) project: String,
+    /// A destroyed app has none.
+    pub(crate) app: Option<&'a App>,
+    /// Not everybody may read it.
+    pub(crate) place: Option<&'a Place>,
+    pub(crate) now: Timestamp,
+}
+
+type Verdict = (State, String);
+
+impl Judge<'_> {
+    /// A database, and its log if that is backed up.
+    pub(super) fn database(&self, database: &Postgres) -> Vec<Piece> {
+        let (name, status) = (database.name_any(), database.status.clone().unwrap_or_default());
+        let conditions = &status.addon.conditions;
+        let reason = condition::find(conditions, BACKUPS).map(|backups| backups.reason.as_str());
+        let log = condition::find(conditions, LOG).filter(|log| log.reason != "NotSupported");
+        let is_external = status.provider.as_deref() == Some("external") || database.spec.url_from.is_some();
+        let verdict = match restoring(database.spec.recovery.is_some(), status.addon.phase.as_deref(), conditions) {
+            Some(verdict) => verdict,
+            None if is_external && database.spec.backups.is_none() => {
+                (State::Excluded, "it runs elsewhere, and has no schedule here".into())
+            }
+            None if reason == Some("NoPlace") || self.lack(DataKind::Postgres).is_some() => {
+                (State::Off, NO_LOCATION.into())
+            }
+            None => {
+                let trouble = postgres::backup_trouble(database, self.now);
+                match scheduled(trouble, postgres::has_failed(&status), status.last_good_backup.is_some()) {
+                    (State::Proved, _) if log.is_none() => (State::Proved, "it returns only to its dumps".into()),
+                    verdict => verdict,
+                }
+            }
+        };
+        let dumps = self.piece(DataKind::Postgres, &name, status.last_good_backup.clone(), verdict);
+        let Some(log) = log else { return vec![dumps] };
+        let proved_at = status.log.as_ref().and_then(|log| log.last_good_base.clone());
+        let (state, detail) = match postgres::log_trouble(database, self.now) {
+            Some(why) => (State::Failed, why),
+            None if log.status == "True" && proved_at.is_some() => (State::Proved, String::new()),
+            None => (State::Waiting, log.message.clone()),
+        };
+        let command = format!("bko-install app pg info {name} --app {}", self.project);
+        let log = Piece { kind: LOG.into(), state, proved_at, detail, command, ..dumps.clone() };
+        vec![dumps, log]
+    }
+
+    /// A volume, a bucket or a persistent key-value store.
+    pub(crate) fn holding(&self, kind: DataKind, holding: &Holding) -> Piece {
+        let reason = condition::find(&holding.conditions, BACKUPS).map(|backups| backups.reason.as_str());
+        let excluded = |why: &str| (State::Excluded, why.to_owned());
+        let restoring = restoring(holding.recovery.is_some(), holding.phase.as_deref(), &holding.conditions);
+        let verdict = match (restoring, self.lack(kind)) {
+            (Some(verdict), _) => verdict,
+            _ if self.app.is_some_and(|app| preview::parent(&app.metadata).is_some()) => {
+                excluded("it belongs to a preview")
+            }
+            _ if holding::is_opted_out(holding, self.app.map(|app| &app.spec)) => {
+                excluded("its backups are switched off")
+            }
+            (_, Some(why)) => (State::Off, why.into()),
+            _ if reason.is_none() && self.place.is_none() => (State::Off, ONE_OF_BOTH.into()),
+            _ if reason == Some("NoData") => excluded("it has no disk yet"),
+            _ => {
+                let is_proved = holding.data.last_good_backup.is_some();
+                // Data that is older than the installation's backups is late from their first moment on.
+                let is_first = matches!(&holding.data.backups[..], [only] if only.ended_at.is_none()) && !is_proved;
+                let trouble = holding::trouble(holding, self.now).filter(|_| !is_first);
+                scheduled(trouble, holding::has_failed(holding), is_proved)
+            }
+        };
+        let name = holding.metadata.name.as_deref().unwrap_or_default();
+        self.piece(kind, name, holding.data.last_good_backup.clone(), verdict)
+    }
+
+    fn lack(&self, kind: DataKind) -> Option<&'static str> {
+        lack(self.place?, kind)
+    }
+
+    fn piece(&self, kind: DataKind, name: &str, proved_at: Option<Time>, (state, detail): Verdict) -> Piece {
+        let command = format!("bko-install app {} backups {name} --app {}", kind.verb(), self.project);
+        let project = Some(self.project.clone());
+        Piece { project, kind: kind.to_string(), name: name.into(), state, proved_at, detail, command }
+    }
+}
+
+/// Of data that does not hold yet what its `spec.recovery` names.
+fn restoring(has_recovery: bool, phase: Option<&str>, conditions: &[Condition]) -> Option<Verdict> {
+    (has_recovery && !condition::is_true(conditions, RESTORED)).then(|| match phase {
+        Some("Failed") => (State::Missing, ready(conditions).1.into()),
+        _ => (State::Waiting, "it is being restored".into()),
+    })
+}
+
+fn scheduled(trouble: Option<String>, has_failed: bool, is_proved: bool) -> Verdict {
+    match trouble {
+        Some(why) => (if has_failed { State::Failed } else { State::Overdue }, why),
+        None if is_proved => (State::Proved, String::new()),
+        None => (State::Waiting, FIRST.into()),
+    }
+}
+
+/// The cluster's archive, which has the config vars, the releases and the keys that open all other backups.
+pub(super) fn archive(status: Option<&Status>, is_admin: bool, now: Timestamp) -> Piece {
+    let told = |why: String| if is_admin { why } else { "an administrator sees why".into() };
+    let (state, detail) = match status {
+        None => (State::Waiting, "its state cannot be read".into()),
+        Some(status) if !status.enabled => (State::Off, NO_LOCATION.into()),
+        Some(status) => match (status.outcome.last.as_ref().and_then(|last| last.error.clone()), status.overdue(now)) {
+            (Some(error), _) => (State::Failed, told(error)),
+            (_, Some(late)) => (State::Overdue, format!("a good backup is {} hours overdue", late.as_hours())),
+            _ if status.outcome.last_success.is_none() => (State::Waiting, FIRST.into()),
+            _ if status.outcome.missed.is_empty() => (State::Proved, String::new()),
+            _ => (State::Incomplete, told(format!("it lacks {}", status.outcome.missed.join("; ")))),
+        },
+    };
+    let proved_at = status.and_then(|status| status.outcome.last_success).map(Time);
+    let command = "bko-install cluster backup".into();
+    Piece { project: None, kind: ARCHIVE.into(), name: "cluster".into(), state, proved_at, detail, command }
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_apps_core::api::{READY, Volume};
+    use serde_json::{Value, json};
+
+    use super::State::*;
+    use super::*;
+
+    fn hour(hour: i64) -> Timestamp {
+        Timestamp::from_second(hour * 3600).unwrap()
+    }
+
+    fn said(type_: &str, is_true: bool, reason: &str) -> Condition {
+        condition::new(type_, is_true, reason, "why", None, hour(0))
+    }
+
+    fn judge(place: Option<&Place>, now: i64) -> Judge<'_> {
+        Judge { project: "shop".into(), app: None, place, now: hour(now) }
+    }
+
+    fn object<T: serde::de::DeserializeOwned>(spec: &Value, status: &Value) -> T {
+        let metadata = json!({"namespace": "app-shop", "name": "one", "creationTimestamp": hour(0)});
+        serde_json::from_value(json!({"metadata": metadata, "spec": spec, "status": status})).unwrap()
+    }
+
+    #[test]
+    fn a_volume_is_safe_only_with_a_recent_proof_or_when_it_needs_none() {
+        let on = Place { url: "s3://backups".into(), volumes: true, ..Place::default() };
+        let (off, none) = (Place { volumes: false, ..on.clone() }, Place::default());
+        let daily = json!({"size": "1Gi", "backups": {"schedule": "0 2 * * *"}});
+        let (opted_out, lost) = (
+            json!({"size": "1Gi", "backups": {"enabled": false}}),
+            json!({"size": "1Gi", "recovery": {"from": "one"}}),
+        );
+        let scheduled = [said(BACKUPS, true, "Scheduled")];
+        let (new, proved) =
+            (json!({"conditions": scheduled}), json!({"conditions": scheduled, "lastGoodBackup": hour(2)}));
+        let failed = json!({
+            "conditions": [said(BACKUPS, false, "BackupFailed")], "lastGoodBackup": hour(2),
+            "backups": [{"name": "b", "phase": "Failed"}],
+        });
+        for (place, spec, status, now, want) in [
+            (Some(&on), &daily, &proved, 38, Proved),
+            (None, &daily, &proved, 38, Proved),
+            (Some(&on), &daily, &proved, 39, Overdue),
+            (Some(&on), &daily, &new, 1, Waiting),
+            (Some(&on), &daily, &new, 15, Overdue),
+            (
+                Some(&on),
+                &daily,
+                &json!({"conditions": scheduled, "backups": [{"name": "b", "phase": "Running"}]}),
+                99,
+                Waiting,
+            ),
+            (Some(&on), &daily, &failed, 3, Failed),
+            (Some(&off), &daily, &proved, 3, Off),
+            (Some(&none), &daily, &json!({}), 3, Off),
+            (None, &daily, &json!({}), 3, Off),
+            (Some(&none), &opted_out, &json!({}), 99, Excluded),
+            (Some(&on), &daily, &json!({"conditions": [said(BACKUPS, false, "NoData")]}), 99, Excluded),
+            (Some(&off), &lost, &json!({"phase": "Restoring"}), 3, Waiting),
+            (
+                Some(&off),
+                &lost,
+                &json!({"phase": "Failed", "conditions": [said(READY, false, "NoBackup")]}),
+                3,
+                Missing,
+            ),
+        ] {
+            let piece = judge(place, now).holding(DataKind::Volume, &Holding::from(&object::<Volume>(spec, status)));
+            assert_eq!(piece.state, want, "{spec} {status} at {now}");
+        }
+    }
+
+    #[test]
+    fn the_log_of_a_database_is_judged_apart_from_its_dumps() {
+        let states = |log: Option<Condition>| {
+            let conditions = Vec::from_iter([said(BACKUPS, true, "Scheduled")].into_iter().chain(log));
+            let status = json!({
+                "provider": "builtin", "conditions": conditions, "lastGoodBackup": hour(2), "log": {"lastGoodBase": hour(2)},
+            });
+            Vec::from_iter(judge(None, 3).database(&object(&json!({}), &status)).into_iter().map(|it| it.state))
+        };
+        assert_eq!([None, Some(said(LOG, false, "NotSupported"))].map(states), [[Proved], [Proved]]);
+        assert_eq!(states(Some(said(LOG, true, "Streaming"))), [Proved, Proved]);
+        assert_eq!(states(Some(said(LOG, false, "Interrupted"))), [Proved, Failed]);
+        let external = object(&json!({"urlFrom": {"name": "url"}}), &json!({}));
+        assert_eq!(judge(Some(&Place::default()), 99).database(&external)[0].state, Excluded);
+    }
+
+    #[test]
+    fn only_an_administrator_learns_what_the_archive_lacks() {
+        let mut status = Status { enabled: true, schedule: "0 3 * * *".into(), ..Status::default() };
+        (status.outcome.last_success, status.outcome.missed) = (Some(hour(3)), vec!["a dump of blog".into()]);
+        let [admin, other] = [true, false].map(|is_admin| archive(Some(&status), is_admin, hour(4)));
+        assert!(admin.state == Incomplete && admin.detail.contains("blog") && !other.detail.contains("blog"));
+        assert_eq!(archive(Some(&status), false, hour(40)).state, Overdue);
+        assert!(!archive(None, true, hour(4)).is_safe());
+    }
+}

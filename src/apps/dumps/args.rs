@@ -7,6 +7,7 @@ use bko_apps_addons_core::dump::job::{ORDER, Report, SCRATCH, SECRETS, WORK};
 use bko_base::printable;
 
 use crate::job::Job;
+use crate::log::{base, gather, proof, receive, replay, segment, ship};
 use crate::{fetch, prove, restore, take, upload};
 
 /// In characters. The kubelet keeps 3072 bytes of each message in a pod with four containers.
@@ -32,6 +33,9 @@ pub struct Args {
     /// Where the report goes
     #[arg(long, hide = true, default_value = "/dev/termination-log")]
     report_file: PathBuf,
+    /// The segment that the scratch server asks for
+    #[arg(long, hide = true, default_value = "")]
+    segment: String,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -42,10 +46,26 @@ enum Step {
     Prove,
     /// Store it, read it back, and apply the retention
     Upload,
-    /// Download a dump
+    /// Download a dump, or a base with its log
     Fetch,
+    /// Replay that log in a scratch server, and dump it
+    Replay,
     /// Restore it into an empty database
     Restore,
+    /// Stream the database's log into the spool
+    Receive,
+    /// Store what the spool holds
+    Ship,
+    /// Copy the server's files, and count the rows at a point of its log
+    TakeBase,
+    /// Download the log up to that point
+    FetchLog,
+    /// Replay it in a scratch server
+    ProveBase,
+    /// Store the base, read it back, and apply the retention
+    UploadBase,
+    /// Print a segment of the downloaded log
+    Segment,
 }
 
 impl Args {
@@ -70,7 +90,15 @@ impl Args {
             Step::Prove => prove::run(&job).map(|()| None),
             Step::Upload => runtime()?.block_on(upload::run(&job)).map(Some),
             Step::Fetch => runtime()?.block_on(fetch::run(&job)).map(|()| None),
-            Step::Restore => restore::run(&job).map(Some),
+            Step::Replay => replay::run(&job).map(|()| None),
+            Step::Restore => restore::run(&replay::moved(&job, &replay::folder(&job))).map(Some),
+            Step::Receive => receive::run(&job).map(|()| None),
+            Step::Ship => runtime()?.block_on(ship::run(&job)).map(|()| None),
+            Step::TakeBase => base::take(&job).map(|()| None),
+            Step::FetchLog => runtime()?.block_on(gather::for_proof(&job)).map(|()| None),
+            Step::ProveBase => proof::run(&job).map(|()| None),
+            Step::UploadBase => runtime()?.block_on(base::upload(&job)).map(Some),
+            Step::Segment => segment::print(&job, &self.segment).map(|()| None),
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The number of rows in each table, by which a restored database is compared with its source. Pure.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context as _, bail};
 use bko_apps_addons_core::dump::{FORMAT, Proof};
 use serde::{Deserialize, Serialize};
@@ -32,11 +34,16 @@ impl Counts {
         }
     }
 
+    /// Schema and name of the tables that differ.
+    pub(crate) fn odd<'a>(&'a self, restored: &'a Self) -> BTreeSet<(&'a String, &'a String)> {
+        let lacks = |counts: &Self, table| counts.0.binary_search(table).is_err();
+        let odd = self.0.iter().chain(&restored.0).filter(|table| lacks(self, table) || lacks(restored, table));
+        odd.map(|(schema, name, _)| (schema, name)).collect()
+    }
+
     /// Names a table that differs.
     pub(crate) fn expect(&self, restored: &Self) -> anyhow::Result<()> {
-        let lacks = |counts: &Self, table| counts.0.binary_search(table).is_err();
-        let mut odd = self.0.iter().chain(&restored.0).filter(|table| lacks(self, table) || lacks(restored, table));
-        let Some((schema, name, _)) = odd.next() else { return Ok(()) };
+        let Some((schema, name)) = self.odd(restored).pop_first() else { return Ok(()) };
         let rows = |counts: &Self| match counts.0.iter().find(|table| (&table.0, &table.1) == (schema, name)) {
             Some((.., rows)) => format!("has {rows} rows"),
             None => "is missing".into(),

@@ -63,6 +63,12 @@ impl Database {
         Ok(self)
     }
 
+    /// The same, with further options of libpq, as a URL has them.
+    pub(crate) fn with_options(&self, options: &str) -> Self {
+        let separator = if self.url.ends_with('?') { "" } else { "&" };
+        Self { url: format!("{}{separator}{options}", self.url), ..self.clone() }
+    }
+
     /// The same, with further settings for each session. Only for our own servers, since a pooler refuses them.
     pub(crate) fn with<'a>(&self, settings: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let mut database = self.clone();

@@ -1,12 +1,14 @@
-//! Chooses a dump in the place, and downloads it.
+//! Chooses a dump in the place and downloads it, unless the log comes closer to the time that is wanted.
 
 use anyhow::{Context as _, anyhow, bail};
-use bko_apps_addons_core::dump::job::{Order, Report};
+use bko_apps_addons_core::dump::job::{NO_BACKUP, Order, Report};
 use bko_apps_addons_core::dump::{About, DUMP};
 use bko_backup::{Backup, Record, State};
 use serde::{Deserialize, Serialize};
 
 use crate::job::Job;
+use crate::log::gather::{self, Source};
+use crate::upload::warn;
 
 /// The note of this step. It has an error if the database may turn out to need no dump.
 pub(crate) type Fetched = Result<Chosen, String>;
@@ -23,31 +25,50 @@ pub(crate) struct Chosen {
 }
 
 pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<()> {
-    match fetch(job).await {
+    fetch(job).await.transpose().map_or(Ok(()), |fetched| leave(job, fetched))
+}
+
+/// Leaves the note for `restore`.
+pub(crate) fn leave(job: &Job<'_>, fetched: anyhow::Result<Chosen>) -> anyhow::Result<()> {
+    match fetched {
         Err(error) if !job.order.keeps_data => Err(error),
         fetched => job.write_note(&fetched.map_err(|error| format!("{error:#}"))),
     }
 }
 
-async fn fetch(job: &Job<'_>) -> anyhow::Result<Chosen> {
+/// `None` if it has taken the log.
+async fn fetch(job: &Job<'_>) -> anyhow::Result<Option<Chosen>> {
     let place = job.place()?;
     let backups = place.backups().await?;
-    let (record, warning) = choose(&backups, &job.order)?;
+    let dumped = backups.iter().find(|backup| fits(backup, &job.order)).map(|backup| backup.created);
+    let Source::Dump { remark } = gather::for_restore(job, dumped).await? else { return Ok(None) };
+    let (record, warning) = match (choose(&backups, &job.order), &remark) {
+        (Err(_), Some(remark)) if is_empty(&backups) => bail!("{remark}, and there is no dump"),
+        (Err(error), Some(remark)) => bail!("{remark}, and {error}"),
+        (chosen, _) => chosen?,
+    };
     let name = short(&record.name).to_owned();
     let about = About::parse(&record.about).map_err(|why| anyhow!("the backup {name} cannot be used: {why}"))?;
     let mut file = tokio::fs::File::create(job.file()).await.context("cannot write to the Job's disk")?;
     let copied = place.open(&record.name).await?.copy_to(&mut file).await;
     let bytes = copied.with_context(|| format!("cannot download the backup {name}"))?.size;
     let hint = (!about.is_proved && !job.order.skips_errors).then(|| ways_out(&backups, &name, &job.order));
-    let report = Report { name, bytes, proof: about.proof, warning, ..Report::default() };
-    Ok(Chosen { report, settings: about.settings, hint })
+    let mut report = Report { name, bytes, proof: about.proof, warning, ..Report::default() };
+    if let Some(remark) = remark {
+        warn(&mut report, format!("{remark}, so it has the rows of that dump"));
+    }
+    Ok(Some(Chosen { report, settings: about.settings, hint }))
 }
 
 fn short(file: &str) -> &str {
     file.strip_suffix(DUMP).unwrap_or(file)
 }
 
-pub(crate) fn is_unproved(record: &Record) -> bool {
+fn is_empty(backups: &[Backup]) -> bool {
+    backups.iter().all(|backup| backup.state == State::Unfinished)
+}
+
+fn is_unproved(record: &Record) -> bool {
     About::parse(&record.about).is_ok_and(|about| !about.is_proved)
 }
 
@@ -56,16 +77,19 @@ fn proved(backups: &[Backup]) -> impl Iterator<Item = &str> {
     backups.iter().filter_map(Backup::record).filter(|record| !is_unproved(record)).map(|record| short(&record.name))
 }
 
-/// `backups` has the newest first. One that is unusable or unproved is never passed over in silence.
-fn choose<'a>(backups: &'a [Backup], order: &Order) -> anyhow::Result<(&'a Record, Option<String>)> {
-    let fits = |backup: &&Backup| match &order.name {
+fn fits(backup: &Backup, order: &Order) -> bool {
+    match &order.name {
         Some(name) => short(&backup.name) == name,
         None => {
             !matches!(backup.state, State::Unfinished | State::Unrecorded)
                 && order.not_after.is_none_or(|latest| backup.created <= latest)
         }
-    };
-    let fitting = || backups.iter().filter(fits);
+    }
+}
+
+/// `backups` has the newest first. One that is unusable or unproved is never passed over in silence.
+fn choose<'a>(backups: &'a [Backup], order: &Order) -> anyhow::Result<(&'a Record, Option<String>)> {
+    let fitting = || backups.iter().filter(|backup| fits(backup, order));
     let newest = usable(fitting().next(), backups)?;
     let name = short(&newest.name);
     if order.name.is_some() || !is_unproved(newest) {
@@ -84,11 +108,14 @@ fn choose<'a>(backups: &'a [Backup], order: &Order) -> anyhow::Result<(&'a Recor
 
 fn usable<'a>(backup: Option<&'a Backup>, backups: &[Backup]) -> anyhow::Result<&'a Record> {
     let good: Vec<&str> = proved(backups).take(15).collect();
-    let hint = format!("hint: the newest proved ones are {}", good.join(", "));
+    let hint = match good.is_empty() {
+        true => "hint: none is proved, and `bko-install app pg backups` lists all".into(),
+        false => format!("hint: the newest proved ones are {}", good.join(", ")),
+    };
     match backup {
         Some(Backup { state: State::Good(record), .. }) => Ok(record),
         Some(Backup { name, state: State::Newer, .. }) => bail!("a later release wrote the backup {}", short(name)),
-        _ if good.is_empty() => bail!("this project has no proved backup of a database of that name"),
+        _ if is_empty(backups) => bail!(NO_BACKUP),
         Some(Backup { name, state, .. }) => bail!("the backup {} is {}; {hint}", short(name), state.word()),
         None => bail!("there is no backup of that name, or of that time or earlier; {hint}"),
     }

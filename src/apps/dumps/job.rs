@@ -5,19 +5,22 @@ use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use bko_apps_addons_core::dump::job::{CA, KEY, Order, URL};
+use bko_apps_addons_core::dump::job::{CA, KEY, LOG_URL, Order, URL};
 use bko_apps_addons_core::dump::key_id;
-use bko_backup::{Identity, Place, Recipient, S3Flags};
+use bko_backup::{Identity, Place, Recipient};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::database::Database;
+use crate::location;
 
 /// How many bytes move at a time.
 pub(crate) const CHUNK: usize = 256 << 10;
 /// How many characters of an error are reported, so that its hint still fits into a termination message.
 pub(crate) const LONGEST_CAUSE: usize = 400;
 const NOTE: &str = "note.json";
+/// A connection that lasts finds out within half a minute that the server's node is gone.
+const KEEPALIVES: &str = "keepalives_idle=10&keepalives_interval=5&keepalives_count=4&tcp_user_timeout=30000";
 
 pub(crate) struct Job<'a> {
     pub(crate) order: Order,
@@ -27,7 +30,7 @@ pub(crate) struct Job<'a> {
 }
 
 impl Job<'_> {
-    /// The encrypted dump.
+    /// The encrypted dump or base.
     pub(crate) fn file(&self) -> PathBuf {
         self.work.join("dump.age")
     }
@@ -60,6 +63,11 @@ impl Job<'_> {
         Recipient::parse_list(&self.order.place.recipients.join("\n"))
     }
 
+    /// Those and the project's.
+    pub(crate) fn all_recipients(&self) -> anyhow::Result<Vec<Recipient>> {
+        Ok([self.recipients()?, vec![self.identity()?.recipient()]].concat())
+    }
+
     pub(crate) fn key_id(&self) -> anyhow::Result<String> {
         self.secret(KEY).map(|secret| key_id(&secret))
     }
@@ -73,15 +81,13 @@ impl Job<'_> {
         Ok(database)
     }
 
+    /// Its server, for the role that reads the log.
+    pub(crate) fn streamer(&self) -> anyhow::Result<Database> {
+        Ok(Database::new(self.secret(LOG_URL)?.trim(), None)?.with_options(KEEPALIVES))
+    }
+
     /// The folder of its dumps.
     pub(crate) fn place(&self) -> anyhow::Result<Place> {
-        let place = &self.order.place;
-        let flags = S3Flags {
-            s3_endpoint: Some(place.endpoint.clone()),
-            s3_region: Some(place.region.clone()),
-            s3_ca_bundle: Some(place.ca_bundle.clone()),
-            ..S3Flags::default()
-        };
-        Place::s3(&place.url, flags.settings()?)?.below(&self.order.folder)
+        location::open(&self.order.place)?.below(&self.order.folder)
     }
 }

@@ -1,4 +1,4 @@
-//! The program in the Jobs that dump a database, prove the dump, and restore it.
+//! The program in the Jobs that back up an app's data, prove the backup, and restore it.
 //!
 //! In: an [`Order`](bko_apps_addons_core::dump::job::Order). Out: a termination message. IO: PostgreSQL's own programs,
 //! files and S3. A dump is on a disk only encrypted, and no step holds it in memory.
@@ -6,9 +6,11 @@
 //! | | |
 //! |---|---|
 //! | [`Args`] | `app-agent dump STEP` |
+//! | [`ResticArgs`] | `app-agent restic STEP`: volumes, buckets and key-value stores |
 //! | `take`, `prove`, `upload` | the steps of a backup |
 //! | `fetch`, `restore` | the steps of a restore |
-//! | `job` | what steps share, and hand to the next |
+//! | [`log`] | the steps that store the write-ahead log and its bases, and replay them |
+//! | `job`, [`location`], `scratch` | what steps share, and hand to the next; the place for backups; a scratch server |
 //! | `load`, `settings`, `verdict` | how a dump is loaded; what lies beside its rows; what has come of its proof |
 //! | `pooler` | the check that a dump cannot harm the application |
 //! | `database`, `program`, `counts` | a connection; a child process; the rows of each table |
@@ -20,13 +22,18 @@ mod database;
 mod fetch;
 mod job;
 mod load;
+pub mod location;
+pub mod log;
 mod pooler;
 mod program;
 mod prove;
+mod restic;
 mod restore;
+mod scratch;
 mod settings;
 mod take;
 mod upload;
 mod verdict;
 
 pub use args::Args;
+pub use restic::ResticArgs;

@@ -16,6 +16,8 @@ use crate::pooler;
 use crate::program::{Program, major};
 use crate::settings::Settings;
 
+/// Begins a transaction that has locked every table, and has no snapshot yet.
+pub(crate) const LOCK: &str = include_str!("sql/lock.sql");
 const OTHER_URL: &str = "give a URL that psql takes to `bko-install app pg update NAME --backup-url-file FILE`";
 
 /// The note of a dump that was taken.
@@ -37,26 +39,30 @@ pub(crate) struct Taken {
 }
 
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
-    let mut recipients = job.recipients()?;
-    recipients.push(job.identity()?.recipient());
+    let recipients = job.all_recipients()?;
     let database = job.database().map_err(explain)?;
     pooler::refuse(&database)?;
-    let settings = Settings::read(&database)?.seal(&recipients)?;
+    job.write_note(&take(job, &database, &recipients)?)
+}
+
+/// Leaves the dump in the Job's file.
+pub(crate) fn take(job: &Job<'_>, database: &Database, recipients: &[Recipient]) -> anyhow::Result<Taken> {
+    let settings = Settings::read(database)?.seal(recipients)?;
     let mut session = Program::start(&mut database.psql())?;
     let (stdin, stdout) = session.child.stdin.as_mut().zip(session.child.stdout.take()).context("no pipes")?;
-    let script = format!("{SESSION}{}{COUNT}", include_str!("sql/snapshot.sql"));
+    let script = format!("{SESSION}{LOCK}{}{COUNT}", include_str!("sql/snapshot.sql"));
     let (mut stdout, mut printed) = (BufReader::new(stdout), String::new());
     if stdin.write_all(script.as_bytes()).is_err() || stdout.read_line(&mut printed)? == 0 {
         return Err(explain(session.finish().err().unwrap_or_else(|| anyhow!("psql has printed no snapshot"))));
     }
     let (at, snapshot) = (Timestamp::now(), serde_json::from_str::<Value>(&std::mem::take(&mut printed))?);
-    let dumped = dump(job, &database, snapshot["id"].as_str().unwrap_or_default(), &recipients);
+    let dumped = dump(job, database, snapshot["id"].as_str().unwrap_or_default(), recipients);
     drop(session.child.stdin.take());
     stdout.read_to_string(&mut printed)?;
     // A session that has failed has taken its snapshot along, and knows the cause.
     let digest = session.finish().and(dumped).map_err(explain)?;
     let (counts, version) = (Counts::parse(&printed)?, major("pg_dump")?);
-    job.write_note(&Taken { at, snapshot, counts, version, digest, key: job.key_id()?, settings })
+    Ok(Taken { at, snapshot, counts, version, digest, key: job.key_id()?, settings })
 }
 
 fn dump(job: &Job<'_>, database: &Database, snapshot: &str, recipients: &[Recipient]) -> anyhow::Result<Digest> {
@@ -64,17 +70,24 @@ fn dump(job: &Job<'_>, database: &Database, snapshot: &str, recipients: &[Recipi
     command.args(["--format=custom", "--no-subscriptions", "--lock-wait-timeout=60000", "--snapshot", snapshot]);
     let mut dump = Program::start(&mut command)?;
     let mut plain = BufReader::with_capacity(CHUNK, dump.child.stdout.take().context("no pipe")?);
-    let mut write = || {
-        let file = Hashed(BufWriter::with_capacity(CHUNK, File::create(job.file())?), Hasher::default());
-        let mut cipher = bko_backup::encrypt(recipients, file)?;
-        io::copy(&mut plain, &mut cipher)?;
-        let mut file = cipher.finish()?;
-        file.flush()?;
-        anyhow::Ok(file.1.digest())
-    };
-    let digest = write().context("cannot write the dump to the Job's disk")?;
+    let digest = write_encrypted(job, recipients, |cipher| io::copy(&mut plain, cipher).map(drop));
+    let digest = digest.context("cannot write the dump to the Job's disk")?;
     dump.finish()?;
     Ok(digest)
+}
+
+/// Makes the Job's file of what `write` writes.
+pub(crate) fn write_encrypted(
+    job: &Job<'_>,
+    recipients: &[Recipient],
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> anyhow::Result<Digest> {
+    let file = Hashed(BufWriter::with_capacity(CHUNK, File::create(job.file())?), Hasher::default());
+    let mut cipher = bko_backup::encrypt(recipients, file)?;
+    write(&mut cipher)?;
+    let mut file = cipher.finish()?;
+    file.flush()?;
+    Ok(file.1.digest())
 }
 
 struct Hashed<W>(W, Hasher);
@@ -89,7 +102,7 @@ impl<W: Write> Write for Hashed<W> {
     }
 }
 
-fn explain(error: anyhow::Error) -> anyhow::Error {
+pub(crate) fn explain(error: anyhow::Error) -> anyhow::Error {
     let hints = [
         ("row-level security", "the database's user needs BYPASSRLS, or the dump would lack rows"),
         ("due to lock timeout", "a table stayed locked for a minute; pg_locks names the transaction"),

@@ -3,11 +3,11 @@
 use anyhow::{Context as _, anyhow, bail};
 use bko_apps_addons_core::dump::job::{LISTED, Report};
 use bko_apps_addons_core::dump::{About, DUMP};
-use bko_backup::{Backup, Keep, Place, Upload};
+use bko_backup::{Backup, Digest, Keep, Place, Upload};
 use bko_base::printable;
 use jiff::{SignedDuration, Timestamp};
+use serde_json::Value;
 
-use crate::fetch::is_unproved;
 use crate::job::Job;
 use crate::take::Taken;
 use crate::verdict::Verdict;
@@ -32,39 +32,65 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<Report> {
         recipients: job.recipients()?.iter().map(ToString::to_string).collect(),
         settings,
     };
-    let file = tokio::fs::File::open(job.file()).await.context("cannot open the dump")?;
-    let mut upload = Upload::begin_encrypted(&place, &format!("{name}{DUMP}"), taken.at).await?;
-    let copied = upload.copy(file).await;
-    if copied.as_ref().ok() != Some(&taken.digest) {
-        upload.abort().await;
-        bail!("the dump has changed on the Job's disk: {} were written, and {} read", taken.digest, copied?);
-    }
-    upload.finish(about.to_value()).await?;
+    store(job, &place, &format!("{name}{DUMP}"), (taken.at, &taken.digest), about.to_value()).await?;
     let mut report =
-        Report { name, bytes: taken.digest.size, proof: about.proof, expired: Vec::new(), warning, unproved };
+        Report { name, bytes: taken.digest.size, proof: about.proof, warning, unproved, ..Report::default() };
     if let Some(hours) = job.order.retention_hours.filter(|_| about.is_proved) {
-        match prune(&place, hours).await {
-            Ok(expired) => report.expired = expired,
-            Err(error) => {
-                let left = printable::line(&format!("old backups are left: {error:#}"), 300);
-                report.warning = Some(Vec::from_iter(report.warning.take().into_iter().chain([left])).join("; "));
-            }
-        }
+        let expired = prune(&place, hours, DUMP, |about| About::parse(about).map(|about| about.is_proved)).await;
+        note_expired(&mut report, expired);
     }
     Ok(report)
 }
 
-/// It deletes nothing beside a dump that this release does not understand.
-async fn prune(place: &Place, hours: u32) -> anyhow::Result<Vec<String>> {
+/// Stores the Job's file, which was begun at that time and has that digest, and reads it back.
+pub(crate) async fn store(
+    job: &Job<'_>,
+    place: &Place,
+    name: &str,
+    (at, digest): (Timestamp, &Digest),
+    about: Value,
+) -> anyhow::Result<()> {
+    let file = tokio::fs::File::open(job.file()).await.context("cannot open the dump")?;
+    let mut upload = Upload::begin_encrypted(place, name, at).await?;
+    let copied = match upload.reserve(digest.size) {
+        Ok(()) => upload.copy(file).await,
+        Err(error) => Err(error),
+    };
+    if copied.as_ref().ok() != Some(digest) {
+        upload.abort().await;
+        bail!("the dump has changed on the Job's disk: {digest} were written, and {} read", copied?);
+    }
+    upload.finish(about).await.map(drop)
+}
+
+/// Puts the outcome of the retention into a report.
+pub(crate) fn note_expired(report: &mut Report, expired: anyhow::Result<Vec<String>>) {
+    match expired {
+        Ok(expired) => report.expired = expired,
+        Err(error) => warn(report, printable::line(&format!("old backups are left: {error:#}"), 300)),
+    }
+}
+
+pub(crate) fn warn(report: &mut Report, warning: String) {
+    report.warning = Some(Vec::from_iter(report.warning.take().into_iter().chain([warning])).join("; "));
+}
+
+/// It deletes nothing beside a backup whose record `is_proved` does not understand.
+pub(crate) async fn prune(
+    place: &Place,
+    hours: u32,
+    suffix: &str,
+    is_proved: fn(&Value) -> Result<bool, String>,
+) -> anyhow::Result<Vec<String>> {
     let (backups, now) = (place.backups().await?, Timestamp::now());
     for record in backups.iter().filter_map(Backup::record) {
-        About::parse(&record.about).map_err(|why| anyhow!("{}: {why}", record.name))?;
+        is_proved(&record.about).map_err(|why| anyhow!("{}: {why}", record.name))?;
     }
-    // An unproved dump takes the place of no proved one, so all stay back to the last of those that are always kept.
+    // An unproved one takes the place of no proved one, so all stay back to the last of those that are always kept.
     let counted = (1..).zip(backups.iter().filter_map(Backup::record).filter(|record| record.created <= now));
-    let proved = Vec::from_iter(counted.filter(|(_, record)| !is_unproved(record)).map(|(count, _)| count));
-    let last = proved.get(ALWAYS_KEPT - 1).copied().unwrap_or(backups.len());
+    let proved = counted.filter(|(_, record)| is_proved(&record.about) == Ok(true)).map(|(count, _)| count);
+    let last = Vec::from_iter(proved).get(ALWAYS_KEPT - 1).copied().unwrap_or(backups.len());
     let keep = Keep { last, within: SignedDuration::from_hours(hours.into()), ..Keep::NEWEST };
     let deleted = place.prune(&keep, now).await?;
-    Ok(deleted.iter().filter_map(|file| file.strip_suffix(DUMP)).map(Into::into).take(LISTED).collect())
+    Ok(deleted.iter().filter_map(|file| file.strip_suffix(suffix)).map(Into::into).take(LISTED).collect())
 }

@@ -40,19 +40,21 @@ pub(crate) struct Verdict {
     pub(crate) unproved: Option<String>,
     /// What a restore will leave out.
     pub(crate) warning: Option<String>,
+    /// Of a base: whether the one before it was replayed up to the same point.
+    pub(crate) has_replayed_earlier: bool,
 }
 
 impl Verdict {
     /// `proof` has the warning of a proof that has succeeded.
     pub(crate) fn new(digest: Digest, proof: anyhow::Result<Option<String>>) -> Self {
         match proof {
-            Ok(warning) => Self { digest, unproved: None, warning },
+            Ok(warning) => Self { digest, unproved: None, warning, has_replayed_earlier: false },
             Err(error) => {
                 let cause = format!("{error:#}");
                 let remedy = REMEDIES.iter().find(|(words, _)| cause.contains(words));
                 let remedy = remedy.map_or("fix that, and back up again", |(_, remedy)| remedy);
                 let unproved = format!("{}; hint: {remedy}", printable::line(&cause, LONGEST_CAUSE));
-                Self { digest, unproved: Some(unproved), warning: None }
+                Self { digest, unproved: Some(unproved), warning: None, has_replayed_earlier: false }
             }
         }
     }
@@ -69,7 +71,7 @@ impl Verdict {
         let found = std::fs::read(job.scratch.join(FILE)).ok().and_then(|text| serde_json::from_slice(&text).ok());
         found.filter(|verdict: &Self| verdict.digest == *digest).unwrap_or_else(|| {
             let unproved = format!("the proof has left no result, as on a full disk; hint: {MORE_SPACE}");
-            Self { digest: digest.clone(), unproved: Some(unproved), warning: None }
+            Self { digest: digest.clone(), unproved: Some(unproved), warning: None, has_replayed_earlier: false }
         })
     }
 }

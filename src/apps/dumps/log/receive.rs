@@ -1,0 +1,92 @@
+//! Runs `pg_receivewal` into the spool, and keeps the server's slot.
+//!
+//! `pg_receivewal` would move a slot past all that it has written. So it streams without one, and the slot is moved from
+//! here, once `ship` has read the log back from the place.
+
+use std::convert::Infallible;
+
+use anyhow::{Context as _, bail};
+use bko_apps_addons_core::dump::log::{lsn, segment_start};
+use jiff::Timestamp;
+
+use super::failures::{Failures, say};
+use super::server::Session;
+use super::settings::Settings;
+use super::spool::{Answer, Progress, Spool};
+use crate::database::Database;
+use crate::job::Job;
+use crate::program::Program;
+
+const LOST: &str = "the server has dropped log that was not stored yet, to save its disk; a new chain begins";
+const DIVERGED: &str = "the server's log does not continue the stored one; a new chain begins";
+
+/// It ends only with a failure that has lasted.
+pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
+    let settings = Settings::of(job)?;
+    let mut failures = Failures::new(settings);
+    loop {
+        let Err(error) = stream(job, settings, &mut failures);
+        std::thread::sleep(failures.add(error)?);
+    }
+}
+
+/// One session, for as long as its connection and its slot last.
+fn stream(job: &Job<'_>, settings: Settings, failures: &mut Failures) -> anyhow::Result<Infallible> {
+    let (streamer, spool) = (job.streamer()?, Spool::of(job));
+    let mut session = Session::open(&streamer)?;
+    let mut progress = begin(&mut session)?;
+    spool.begin(&progress)?;
+    let (mut receiver, mut limit, mut stored) = (None::<Program>, 0, progress.start);
+    loop {
+        match spool.answer(&progress) {
+            Some(Answer::Stored(position)) => stored = stored.max(position),
+            Some(Answer::Diverged) => return session.drop_slots(None).and_then(|()| bail!(DIVERGED)),
+            None => {}
+        }
+        // The segment of the last stored byte stays, so that `ship` can compare it after a restart.
+        progress.start = progress.start.max(segment_start(stored.saturating_sub(1)));
+        let whole = spool.sweep(&progress)?;
+        let server = session.look()?;
+        let (_, held) = server.chain().filter(|(chain, _)| *chain == progress.chain).context(LOST)?;
+        if held < progress.start {
+            session.advance(&progress.chain, progress.start)?;
+        }
+        let written = server.written_by(&progress.session);
+        progress.flushed = server.flushed;
+        progress.received = progress.received.max(written.unwrap_or(0).max(whole).min(server.flushed));
+        progress.mark(server.time()?, stored);
+        spool.tell(&progress)?;
+
+        if let Some(mut ended) = receiver.take_if(|program| !matches!(program.child.try_wait(), Ok(None))) {
+            ended.finish()?;
+        }
+        if receiver.is_none() && limit < progress.start + settings.spool_bytes {
+            limit = progress.start + settings.spool_bytes;
+            receiver = Some(start(&streamer, &spool, &progress, limit)?);
+        } else if written.is_some() || receiver.is_none() {
+            failures.end();
+        }
+        std::thread::sleep(settings.poll);
+    }
+}
+
+/// Finds the server's chain, or begins one.
+fn begin(session: &mut Session) -> anyhow::Result<Progress> {
+    let server = session.look()?;
+    session.drop_slots(server.chain().map(|(chain, _)| chain))?;
+    if server.chain().is_none() {
+        session.begin_chain(&server)?;
+    }
+    let (chain, held) = session.look()?.chain().context(LOST)?;
+    let (session, start) = (format!("bko-log-{}", Timestamp::now().as_nanosecond()), segment_start(held));
+    say(&format!("it receives the chain {} from {}", chain.name(), lsn(start)));
+    Ok(Progress { session, chain, start, received: start, flushed: start, marks: Vec::new() })
+}
+
+/// It ends by itself once it is past `limit`, which bounds the spool.
+fn start(streamer: &Database, spool: &Spool, progress: &Progress, limit: u64) -> anyhow::Result<Program> {
+    spool.seed(progress)?;
+    let mut command = streamer.command("pg_receivewal");
+    command.args(["--no-loop", "--no-sync", "--status-interval=1", "--endpos", &lsn(limit)]);
+    Program::start(command.arg("--directory").arg(spool.folder(progress)).env("PGAPPNAME", &progress.session))
+}

@@ -1,0 +1,61 @@
+//! Makes a dump of a database as it was at a time, from the base and the log that `fetch` has downloaded. So a restore
+//! from the log loads the new database as any other does, also one of a later major version.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, anyhow};
+use bko_apps_addons_core::dump::job::Report;
+use bko_base::printable;
+
+use super::notes::Fetched;
+use super::recovery::Recovery;
+use crate::fetch::{self, Chosen};
+use crate::job::{Job, LONGEST_CAUSE};
+use crate::take::take;
+
+const WAYS_OUT: &str = "restore to an earlier time, or name a dump with `--backup` or in spec.recovery.backup";
+const SKIP: &str = "`--skip-errors`, or spec.recovery.skipErrors, gives all that can be restored";
+
+/// Where the dump is left. This step can write to no other folder.
+pub(crate) fn folder(job: &Job<'_>) -> PathBuf {
+    job.scratch.join("replayed")
+}
+
+/// The Job with its dump in that `folder`, if `fetch` has taken the log.
+pub(crate) fn moved<'a>(job: &Job<'a>, folder: &'a Path) -> Job<'a> {
+    let work = if job.work.join(Fetched::NOTE).exists() { folder } else { job.work };
+    Job { order: job.order.clone(), work, scratch: job.scratch, secrets: job.secrets }
+}
+
+pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
+    let Some(fetched) = Fetched::read(job)? else { return Ok(()) };
+    let folder = folder(job);
+    std::fs::create_dir_all(&folder).context("cannot write to the Job's disk")?;
+    let output = moved(job, &folder);
+    let chosen = dump(job, &output, fetched).map_err(|error| {
+        let cause = printable::line(&format!("{error:#}"), LONGEST_CAUSE);
+        let hint = if cause.contains("needs more than") { "raise spec.backups.diskSpace" } else { WAYS_OUT };
+        anyhow!("{cause}; hint: {hint}")
+    });
+    fetch::leave(&output, chosen)
+}
+
+fn dump(job: &Job<'_>, output: &Job<'_>, fetched: Fetched) -> anyhow::Result<Chosen> {
+    let (Fetched { base, end, until, mut warnings }, wanted) = (fetched, job.order.not_after);
+    let (file, recipients) = (job.file(), [job.identity()?.recipient()]);
+    let recovery = Recovery { job, base: &base, file: &file, taken: None };
+    let (taken, is_passed) = recovery.at(wanted, end, |database| take(output, database, &recipients))?;
+    let instant = wanted.filter(|wanted| is_passed || *wanted <= until).unwrap_or(until);
+    if let Some(wanted) = wanted.filter(|wanted| *wanted != instant) {
+        warnings.insert(0, format!("the log reaches only to {until}, and not to {wanted}"));
+    }
+    let report = Report {
+        name: base.name.clone(),
+        bytes: taken.digest.size,
+        proof: taken.counts.proof(taken.version),
+        warning: Some(warnings.join("; ")).filter(|warning| !warning.is_empty()),
+        instant: Some(instant),
+        ..Report::default()
+    };
+    Ok(Chosen { report, settings: Some(taken.settings), hint: (!job.order.skips_errors).then(|| SKIP.into()) })
+}

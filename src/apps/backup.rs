@@ -1,14 +1,18 @@
 //! What apps put into the cluster's archive, and how it comes back.
 //!
-//! A restore puts the objects back as `adapt` has changed them. From there the controller goes on by itself: the loop
-//! of add-ons fills each database, and an App's pass waits for that and builds its image again.
+//! A restore puts the objects back as `adapt` has changed them. From there the controller goes on by itself: it fills
+//! each database, volume, bucket and Redis, and an App's pass waits for that and builds an image that is gone.
 
 mod adapt;
+mod closing;
+mod data;
 mod dumps;
+mod images;
 mod restore;
 mod revocations;
 mod save;
 mod sources;
+mod standing;
 
 use bko_apps_core::api::MANAGER;
 use bko_apps_core::config::NAMESPACE;
@@ -23,5 +27,6 @@ pub const BACKUP: Contributor = Contributor {
     adapt: adapt::adapt,
     restore: |restore| Box::pin(restore::steps(restore)),
     warnings: |restore| Box::pin(async move { revocations::warnings(restore.contents) }),
+    closing: closing::closing,
     ..Contributor::new("apps")
 };

@@ -5,6 +5,8 @@ use bko_apps_core::edge::{self, CertificateRecord};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
+use super::data::{self, OPTED_OUT};
+use super::standing::{self, State};
 use crate::ops::kept::CREATED_AT;
 
 pub(super) fn adapt(object: &mut Value) {
@@ -12,6 +14,7 @@ pub(super) fn adapt(object: &mut Value) {
     match object["kind"].as_str() {
         Some("App") if is_ours => app(object),
         Some("Postgres") if is_ours => database(object),
+        Some("Volume" | "Redis" | "ObjectBucket") if is_ours => storage(object),
         Some("Release") if is_ours => {}
         Some("Build") if Build::deserialize(&*object).is_ok_and(|build| build.phase().has_ended()) => {}
         // Its status tells of pods and disks that are not there.
@@ -72,6 +75,23 @@ fn database(database: &mut Value) {
     database["status"] = chosen.map(|key| (key, status[key].clone())).collect();
 }
 
+/// The same for a volume, a bucket or a Redis, unless its data was not meant to be kept.
+fn storage(object: &mut Value) {
+    let (name, status) = (object["metadata"]["name"].clone(), object["status"].clone());
+    let is_unfilled = status["lastGoodBackup"].is_null() && standing::data(object).0 != State::Up;
+    if status[OPTED_OUT] == true || object["spec"]["backups"]["enabled"] == false {
+        remove(object, "/spec", "recovery");
+    } else if data::has_storage(object) && !is_unfilled {
+        object["spec"]["recovery"] = json!({"from": name});
+        remove(object, "/spec", "fromSnapshot");
+    }
+    remove(object, "/metadata/annotations", annotation::FETCH);
+    remove(object, "", "status");
+    if let Some(request) = status.get("observedBackupRequest") {
+        object["status"] = json!({"observedBackupRequest": request});
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use bko_apps_core::project;
@@ -129,6 +149,26 @@ mod tests {
         let status = json!({"provider": "builtin", "version": "17", "phase": "Ready"});
         let kept = json!({"provider": "builtin", "version": "17"});
         assert_eq!(adapted(saved("Postgres", json!({}), status))["status"], kept);
+    }
+
+    #[test]
+    fn storage_that_had_data_never_begins_empty_unless_that_was_asked_for() {
+        let spec = |kind, spec, status| adapted(saved(kind, spec, status))["spec"].clone();
+        let (own, copy) = (|| json!({"recovery": {"from": "db"}}), || json!({"recovery": {"from": "other"}}));
+        let phase = |phase: &str| json!({"phase": phase});
+        assert_eq!(spec("Volume", json!({"fromSnapshot": "s"}), phase("Bound")), own());
+        assert_eq!(spec("ObjectBucket", json!({}), phase("Ready")), own());
+        assert_eq!(spec("Redis", json!({"persistent": true}), phase("Pending"))["recovery"], own()["recovery"]);
+        assert_eq!(spec("Redis", json!({}), phase("Ready")), json!({}));
+        assert_eq!(spec("Volume", json!({}), phase("Pending")), json!({}));
+
+        let filled = json!({"phase": "Bound", "conditions": [{"type": "Restored", "status": "True"}]});
+        assert_eq!(spec("Volume", copy(), filled), own());
+        assert_eq!(spec("ObjectBucket", copy(), phase("Restoring")), copy());
+        assert_eq!(spec("Volume", copy(), json!({"phase": "Bound", OPTED_OUT: true})), json!({}));
+
+        let status = json!({"phase": "Bound", "observedBackupRequest": "r"});
+        assert_eq!(adapted(saved("Volume", json!({}), status))["status"], json!({"observedBackupRequest": "r"}));
     }
 
     #[test]

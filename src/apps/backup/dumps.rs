@@ -152,6 +152,7 @@ impl Chosen {
             }
         }
         for record in self.records {
+            all.bytes += record.digest.size;
             all.dated.push(format!("{what} {}", dated(record.created)));
             let (name, project, place) = (format!("{folder}{}", record.name), Some(project.to_owned()), place.clone());
             let text: Reader = Box::pin(Cursor::new(serde_json::to_vec(&record)?));

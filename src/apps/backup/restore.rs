@@ -1,4 +1,4 @@
-//! The steps by which projects come back, after their objects. IO: what `sources` and `dumps` do, and the API server.
+//! The steps by which projects come back, after their objects. IO: the API server, and what the steps do.
 #![expect(clippy::disallowed_methods, reason = "a wait has an end")]
 
 use std::time::Duration;
@@ -17,6 +17,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::dumps::{self, RECORD};
+use super::images::{self, IMAGES};
 use super::sources::{self, SOURCES, told};
 use crate::ops::{Context, lifecycle};
 
@@ -40,12 +41,15 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
         if name.starts_with(SOURCES) {
             let line = format!("upload a source of the project {project}");
             steps.push(Step { line, stage, run: Box::pin(sources::put_back(client, contents, name)) });
+        } else if name.starts_with(IMAGES) {
+            steps.extend(images::steps(restore, name).await?);
         } else if let Some(name) = name.strip_suffix(RECORD) {
             let line = format!("put {name} into the place for backups, if that lacks it");
             steps.push(Step { line, stage, run: Box::pin(dumps::put_back(installation, contents, project, name)) });
         }
     }
-    for (project, database) in of_kind("Postgres").filter(|(_, it)| it["status"]["provider"] != "external") {
+    let is_awaited = |(_, database): &(&str, &Value)| restore.waits && database["status"]["provider"] != "external";
+    for (project, database) in of_kind("Postgres").filter(is_awaited) {
         let what = format!("the database {} of the project {project}", Live(database).name().unwrap_or_default());
         steps.push(if let Some(created) = dumps::held(contents, database).await {
             Step {
@@ -55,8 +59,8 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
             }
         } else {
             let line = format!(
-                "leave {what} unfilled unless its disk or another dump fills it, since the archive has no proved dump \
-                 of it: an app that is bound to it waits"
+                "leave {what} unfilled unless its disk or another backup fills it, since the archive has no proved \
+                 dump of it: an app that is bound to it waits"
             );
             Step { line, stage: Stage::Running, run: Box::pin(async { Ok(()) }) }
         });

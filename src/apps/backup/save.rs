@@ -1,4 +1,4 @@
-//! Finds what there is to save. IO: the API server, the source store and the place for backups.
+//! Finds what there is to save. IO: the API server, the registry, the source store and the place for backups.
 
 use std::collections::BTreeMap;
 
@@ -14,20 +14,16 @@ use bko_base::object::Live;
 use serde_json::Value;
 
 use super::dumps::Dumps;
-use super::sources;
-
-const NOT_HELD: [(&str, &str); 2] = [
-    ("App", "the images of apps: that of each live release is built again from its source"),
-    ("Volume", "the contents of the volumes of apps, which come back empty"),
-];
+use super::{data, images, sources};
 
 pub(super) async fn contribution(installation: &Installation) -> Result<Contribution<'_>> {
     let (client, mut all) = (&installation.client, Contribution::default());
     let mut spaces = read(installation).await?;
-    let has = |kind: &str| spaces.values().flatten().any(|object| object["kind"] == kind);
-    let of_addons = AddonKind::ALL.into_iter().filter_map(|kind| Some((kind.name(), kind.not_backed_up()?)));
-    let not_held = NOT_HELD.into_iter().chain(of_addons).filter(|(kind, _)| has(kind));
-    all.not_held.extend(not_held.map(|(_, what)| what.to_owned()));
+    let off = if installation.text("backup.url").is_empty() {
+        Some("nothing is backed up without backup.url")
+    } else {
+        installation.values.get("backup.volumes").is_none_or(|value| *value != true).then_some("backup.volumes is off")
+    };
     let key = sources::key(client).await?;
     let mut dumps = Dumps::new(installation, &key).await?;
     all.objects.extend(own_secrets(installation).await?.into_iter().map(|object| Saved { project: None, object }));
@@ -52,6 +48,8 @@ pub(super) async fn contribution(installation: &Installation) -> Result<Contribu
         objects.extend(secrets(installation, &name).await?.into_iter().chain(resources));
         sources::save(client, &key, &name, &objects, &mut all).await?;
         dumps.save(&name, &objects, &mut all).await?;
+        images::save(installation, &key, &name, &objects, &mut all).await?;
+        data::save(&name, &mut objects, off, &mut all);
         objects.extend(of_project);
         all.objects.extend(objects.into_iter().map(|object| Saved { project: Some(name.clone()), object }));
     }
@@ -109,6 +107,7 @@ async fn secrets(installation: &Installation, name: &str) -> Result<Vec<Value>> 
 fn is_saved(secret: &Value) -> bool {
     let mut owners = secret["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     !matches!(Live(secret).name(), Some(project::PULL_SECRET | project::PUSH_SECRET | listing::SECRET))
+        && Live(secret).label(label::DATA).is_none()
         && secret["type"] != "kubernetes.io/service-account-token"
         && !owners.any(|owner| owner["apiVersion"] == "postgresql.cnpg.io/v1" || owner["kind"] == "Job")
 }

@@ -1,5 +1,6 @@
 //! The source store and the registry, through the API server's proxy. Shell.
 
+pub(crate) mod images;
 pub(crate) mod streams;
 
 use std::pin::Pin;
@@ -85,20 +86,8 @@ impl Sources {
 
     /// Downloads an archive as it is read. The last read fails unless the bytes have this hash.
     pub(crate) async fn get(&self, sha256: &str) -> Outcome<impl AsyncRead + Send + use<>> {
-        let request = request(Method::GET, &self.path(sha256)?, &self.token)?.body(Vec::new())?;
-        let body = Box::pin(ask("download a source", self.client.request_stream(request)).await?);
-        let next = |(mut body, mut hash, wanted): (Pin<Box<_>>, Sha256, String)| async move {
-            let mut chunk = vec![0; 256 << 10];
-            let count = tokio::time::timeout(SILENCE_TIMEOUT, AsyncReadExt::read(&mut body, &mut chunk)).await??;
-            chunk.truncate(count);
-            hash.update(&chunk);
-            match count {
-                0 if hex::encode(hash.clone().finalize()) == wanted => Ok(None),
-                0 => Err(std::io::Error::other(format!("the source {wanted} is damaged in the source store"))),
-                _ => Ok(Some((Bytes::from(chunk), (body, hash, wanted)))),
-            }
-        };
-        Ok(StreamReader::new(futures::stream::try_unfold((body, Sha256::new(), sha256.to_owned()), next)))
+        let damaged = format!("the source {sha256} is damaged in the source store");
+        download(&self.client, (&self.path(sha256)?, &self.token), "a source", sha256, damaged).await
     }
 
     /// Whether the archive is there already.
@@ -142,6 +131,31 @@ impl Sources {
         hex::decode_to_slice(sha256, &mut [0; 32]).map_err(|_| usage("want a SHA-256 in hex"))?;
         Ok(project::source_path(&self.id, sha256))
     }
+}
+
+/// What a path gives to a token, as it is read. The last read fails with `damaged` unless the bytes have this hash.
+async fn download(
+    client: &Client,
+    (path, token): (&str, &str),
+    what: &str,
+    sha256: &str,
+    damaged: String,
+) -> Outcome<Pin<Box<dyn AsyncRead + Send>>> {
+    let request = request(Method::GET, path, token)?.body(Vec::new())?;
+    let body = Box::pin(ask(format!("download {what}"), client.request_stream(request)).await?);
+    let next = |(mut body, mut hash, [wanted, damaged]): (Pin<Box<_>>, Sha256, [String; 2])| async move {
+        let mut chunk = vec![0; 256 << 10];
+        let count = tokio::time::timeout(SILENCE_TIMEOUT, AsyncReadExt::read(&mut body, &mut chunk)).await??;
+        chunk.truncate(count);
+        hash.update(&chunk);
+        match count {
+            0 if hex::encode(hash.clone().finalize()) == wanted => Ok(None),
+            0 => Err(std::io::Error::other(damaged)),
+            _ => Ok(Some((Bytes::from(chunk), (body, hash, [wanted, damaged])))),
+        }
+    };
+    let chunks = futures::stream::try_unfold((body, Sha256::new(), [sha256.to_owned(), damaged]), next);
+    Ok(Box::pin(StreamReader::new(chunks)))
 }
 
 fn sensitive(token: &str) -> Outcome<http::HeaderValue> {

@@ -38,20 +38,31 @@ impl Sources {
 
     /// Uploads a source as it is read, and returns the hash that the store has found.
     pub(crate) async fn add(&self, source: impl AsyncRead + Unpin) -> Outcome<String> {
-        let (sender, chunks) = mpsc::channel(1);
-        let (path, body) = (project::source_path(&self.id, ""), relayed(Body::from_stream(chunks)).await?);
-        let path = path.trim_end_matches('/');
-        let mut upload = pin!(send(&self.client, Method::PUT, path, &self.token, Some((None, body))));
-        let answer = tokio::select! {
-            // A source that fails cuts the upload, and knows better why.
-            biased;
-            passed = pass(source, LARGEST_SOURCE, sender) => {
-                passed?;
-                upload.await
-            }
-            answer = &mut upload => answer,
-        };
-        accepted("upload the source", answer?)
+        let path = project::source_path(&self.id, "");
+        let answer = upload(&self.client, path.trim_end_matches('/'), &self.token, source, LARGEST_SOURCE).await?;
+        accepted("upload the source", answer)
+    }
+}
+
+/// Sends at most `most` bytes as they are read, and returns the answer.
+pub(super) async fn upload(
+    client: &kube::Client,
+    path: &str,
+    token: &str,
+    source: impl AsyncRead + Unpin,
+    most: u64,
+) -> Outcome<(StatusCode, String)> {
+    let (sender, chunks) = mpsc::channel(1);
+    let body = relayed(Body::from_stream(chunks)).await?;
+    let mut upload = pin!(send(client, Method::PUT, path, token, Some((None, body))));
+    tokio::select! {
+        // A source that fails cuts the upload, and knows better why.
+        biased;
+        passed = pass(source, most, sender) => {
+            passed?;
+            upload.await
+        }
+        answer = &mut upload => answer,
     }
 }
 

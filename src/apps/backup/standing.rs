@@ -1,0 +1,174 @@
+//! How a restored app or its data stands, and how long it is waited for. Pure.
+
+use std::time::Duration;
+
+use bko_apps_core::api::{App, AppPhase, DOMAINS_READY, ProcessStatus, READY};
+use bko_base::condition;
+use serde_json::Value;
+
+/// How long after a failure it may still recover, as an instance does that has started before another app.
+const AFTER_FAILURE: Duration = Duration::from_secs(120);
+/// How long it may take beside its builds and its data.
+const PATIENCE: Duration = Duration::from_secs(600);
+/// How long those may take.
+const LONGEST: Duration = Duration::from_secs(6 * 3600);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum State {
+    Up,
+    /// It is being built or filled.
+    Busy,
+    Coming,
+    Failing,
+    /// Its data has no backup, so only a person can help.
+    Missing,
+}
+
+/// A state, and the same for people.
+pub(super) type Standing = (State, String);
+
+/// Of a live object with data.
+pub(super) fn data(object: &Value) -> Standing {
+    let (status, none) = (&object["status"], Value::Null);
+    let find = |type_: &str| status["conditions"].as_array().into_iter().flatten().find(|it| it["type"] == type_);
+    let ready = find(READY).unwrap_or(&none);
+    let is_filled = object["spec"]["recovery"].is_null() || find("Restored").is_some_and(|it| it["status"] == "True");
+    let state = match (status["phase"].as_str(), ready["reason"].as_str()) {
+        _ if is_filled => State::Up,
+        (Some("Failed"), Some("NoBackup" | "NoPlace")) => State::Missing,
+        (Some("Failed"), _) => State::Failing,
+        (Some("Restoring"), _) => State::Busy,
+        _ => State::Coming,
+    };
+    (state, ready["message"].as_str().unwrap_or("the controller has not looked at it yet").to_owned())
+}
+
+/// Of a live App, given the states of its project's data.
+pub(super) fn app(app: &App, data: &[State]) -> Standing {
+    let status = app.status.clone().unwrap_or_default();
+    let (Some(ready), Some(phase)) = (condition::find(&status.conditions, READY), status.phase) else {
+        return (State::Coming, "the controller has not looked at it yet".into());
+    };
+    let is_held = status.restored.is_some();
+    let runs = |process: &ProcessStatus| process.ready >= process.desired && process.failing == 0;
+    let all_run = !status.processes.is_empty() && status.processes.values().all(runs);
+    // A failed deploy leaves the App failed while its live release serves.
+    let is_up = ready.status == "True" || (all_run && phase != AppPhase::Deploying);
+    if let Some(live) = status.live_release.filter(|_| is_up && !is_held) {
+        let has_web = status.processes.get("web").is_some_and(|web| web.ready > 0);
+        let mut message = match status.url.as_ref().filter(|_| has_web) {
+            _ if phase == AppPhase::Sleeping => format!("v{live} sleeps until its next request"),
+            Some(url) => format!("v{live} answers at {url}"),
+            None => format!("v{live} runs"),
+        };
+        let others = [ready].into_iter().chain(condition::find(&status.conditions, DOMAINS_READY));
+        message.extend(others.filter(|it| it.status != "True").map(|it| format!("; {}", it.message)));
+        return (State::Up, message);
+    }
+    let waits_for_data = is_held && matches!(&*ready.reason, "AddonFailed" | "DataMissing");
+    let state = match phase {
+        _ if waits_for_data && data.contains(&State::Missing) => State::Missing,
+        // Its data is no longer missing, and the controller has yet to see that.
+        _ if waits_for_data && !data.contains(&State::Failing) => State::Coming,
+        AppPhase::Failed => State::Failing,
+        AppPhase::Building | AppPhase::Releasing => State::Busy,
+        _ if data.contains(&State::Busy) => State::Busy,
+        _ => State::Coming,
+    };
+    let hint = status.hint.as_ref().map(|hint| format!("; hint: {hint}")).unwrap_or_default();
+    (state, format!("{}{hint}", ready.message))
+}
+
+/// The wait for one app or its data. Times count from the beginning of the wait.
+#[derive(Default)]
+pub(super) struct Wait {
+    last_busy: Duration,
+    /// Its first failure since then. An instance that keeps crashing is not failed all the time.
+    failed: Option<Duration>,
+}
+
+impl Wait {
+    /// Whether it is of no use to wait any longer.
+    pub(super) fn is_over(&mut self, state: State, now: Duration) -> bool {
+        match state {
+            State::Up => {
+                *self = Self { last_busy: now, failed: None };
+                return true;
+            }
+            State::Missing => return true,
+            State::Busy => *self = Self { last_busy: now, failed: None },
+            State::Failing => self.failed = self.failed.or(Some(now)),
+            State::Coming => {}
+        }
+        now > LONGEST || now > self.last_busy + PATIENCE || self.failed.is_some_and(|first| now > first + AFTER_FAILURE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::State::{Busy, Coming, Failing, Missing, Up};
+    use super::*;
+
+    fn condition(type_: &str, holds: bool, reason: &str) -> Value {
+        json!(condition::new(type_, holds, reason, &reason.to_lowercase(), None, jiff::Timestamp::UNIX_EPOCH))
+    }
+
+    fn of(phase: &str, reason: &str, more: Value, data: &[State]) -> Standing {
+        let ready = condition(READY, ["Running", "Sleeping"].contains(&phase), reason);
+        let mut status = json!({"phase": phase, "conditions": [ready], "liveRelease": 3, "url": "https://shop.test"});
+        status.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        app(&serde_json::from_value(json!({"metadata": {}, "spec": {}, "status": status})).unwrap(), data)
+    }
+
+    fn running(name: &str, ready: u32) -> Value {
+        json!({"processes": {name: {"desired": 2, "ready": ready}}})
+    }
+
+    #[test]
+    fn an_app_is_up_when_its_live_release_serves_whatever_became_of_later_ones() {
+        let up = |text: &str| (Up, text.to_owned());
+        assert_eq!(of("Running", "Running", running("web", 2), &[]), up("v3 answers at https://shop.test"));
+        assert_eq!(of("Running", "Running", running("worker", 2), &[Missing]), up("v3 runs"));
+        assert_eq!(of("Sleeping", "Sleeping", json!({}), &[]), up("v3 sleeps until its next request"));
+        assert_eq!(of("Failed", "Later", running("web", 2), &[]), up("v3 answers at https://shop.test; later"));
+        assert_eq!(of("Failed", "Later", running("web", 1), &[]).0, Failing);
+        assert_eq!(of("Deploying", "Deploying", running("web", 2), &[]).0, Coming);
+        assert_eq!(of("Pending", "", json!({"conditions": []}), &[]).0, Coming);
+    }
+
+    #[test]
+    fn an_app_that_is_held_says_what_it_waits_for() {
+        let held = || json!({"restored": {}, "hint": "do this"});
+        assert_eq!(of("Failed", "ImageGone", held(), &[Missing]), (Failing, "imagegone; hint: do this".into()));
+        assert_eq!(of("Failed", "DataMissing", held(), &[Up, Missing]).0, Missing);
+        assert_eq!(of("Failed", "DataMissing", held(), &[Up]).0, Coming);
+        assert_eq!(of("Failed", "AddonFailed", held(), &[Failing]).0, Failing);
+        assert_eq!(of("Pending", "WaitingForData", held(), &[Busy]).0, Busy);
+        assert_eq!(of("Building", "Building", held(), &[]).0, Busy);
+    }
+
+    #[test]
+    fn data_is_missing_only_where_the_controller_has_found_no_backup() {
+        let state = |phase: &str, conditions: Value| {
+            data(&json!({"spec": {"recovery": {"from": "a"}}, "status": {"phase": phase, "conditions": conditions}})).0
+        };
+        assert_eq!(state("Failed", json!([condition(READY, false, "NoBackup")])), Missing);
+        assert_eq!(state("Failed", json!([condition(READY, false, "RestoreFailed")])), Failing);
+        assert_eq!(state("Restoring", json!([])), Busy);
+        assert_eq!(state("Bound", json!([condition("Restored", true, "Restored")])), Up);
+        assert_eq!(data(&json!({"spec": {}})).0, Up);
+    }
+
+    #[test]
+    fn a_wait_outlasts_a_long_restore_and_not_an_instance_that_keeps_crashing() {
+        let ends = |state: fn(u64) -> State| {
+            let mut wait = Wait::default();
+            (0..).find(|minute| wait.is_over(state(*minute), Duration::from_secs(minute * 60))).unwrap()
+        };
+        assert_eq!(ends(|minute| if minute < 90 { Busy } else { Up }), 90);
+        assert_eq!(ends(|minute| if minute % 2 == 0 { Failing } else { Coming }), 3);
+        assert_eq!([ends(|_| Missing), ends(|_| Coming), ends(|_| Busy)], [0, 11, 361]);
+    }
+}

@@ -22,7 +22,7 @@ TIMED = TIMEFORMAT='$(1): %0R s, CPU %0U + %0S s'; time
 NODE_MODULES := $(BKO_CACHE)/dashboard/node_modules
 NODE := NODE_PATH=$(NODE_MODULES) $(BKO_CACHE)/dashboard/node
 
-PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps ordinary-apps nodes fuzz flux helm3 kubernetes upgrade
+PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps soak-backups ordinary-apps nodes fuzz flux helm3 kubernetes upgrade
 
 .PHONY: help tools build release check test test-changed test-full stale simulation demo demo-cluster demo-apps screenshot bench bench-gateway fuzz lint audit sbom format clean
 
@@ -200,7 +200,7 @@ bench: tools build
 	cargo bench --locked --profile dev --bench control_plane --bench one_host --bench installer --bench incus
 	cargo bench --locked --profile dev --bench packages --bench promotion --bench delivery --bench history --bench apps --bench zfs
 	cargo bench --locked --profile dev --bench rollouts --bench edge --bench api --bench dashboard --bench dumps --bench drains \
-		--bench streams --bench idle --bench pushes
+		--bench streams --bench idle --bench pushes --bench database_log --bench volumes
 	for part in 'zero 1000 5000 10000 --quiet 600' 'bare 1000' 'cold 1000' 'route 300'; do \
 		cargo bench --locked --profile dev --bench scale -- $$part || exit; \
 	done
@@ -220,7 +220,7 @@ lint:
 	cargo clippy --locked --all-targets -- -D warnings
 	cargo clippy --locked --test demo --test demo_apps -- -D warnings
 	@tests/tools/install.sh lint
-	shellcheck .ci/run tests/tools/{bases,git,notices,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data}.sh src/testkit/{machine,k3s}.sh
+	shellcheck .ci/run tests/tools/{bases,git,notices,postgres,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data}.sh src/testkit/{machine,k3s}.sh
 	shellcheck tests/released/rustdoc.sh src/farm/host/incus/*.sh src/testkit/incus.sh tests/tools/incus.sh
 	perl -Mwarnings=FATAL,all -c src/verify/probe.pl
 	$(BKO_CACHE)/bin/ruff format $(RUFF_ARGS) --check

@@ -66,10 +66,11 @@ pub(crate) fn of(target: &str) -> Vec<&'static str> {
 
         "apps" => &[&[
             "tests/apps/cluster", "tests/apps/imports", FARM, "tests/apps/node/same", RELEASED, "docs/apps/install.md",
+            "docs/apps/write-ahead-log.md", "docs/apps/volume-repositories.md",
         ], &CONSOLE],
         "apps_node" => &[&APPS_WORLD, &CONSOLE, &[
             FARM, BROWSER, "tests/tools/bases.sh", "docs/apps/api.md", "docs/apps/install.md", "docs/apps/registry.md",
-            "tests/tools/django", "tests/tools/socketio", "tests/apps/cluster/calm/screen.rs",
+            "tests/tools/django", "tests/tools/socketio", "tests/apps/cluster/calm/screen.rs", RELEASED,
         ]],
         "apps_builder" => &[&["tests/apps/builder", FARM, "tests/it/build/daemon.rs"]],
         "apps_registry" => &[&["tests/apps/registry", RELEASED]],

@@ -115,12 +115,14 @@ fn one_host() -> [Tier; 2] {
     [local, released.with(&[EXECUTABLE, "docs", "tests/delivery/released"])]
 }
 
+/// The stories of one module of `apps_node`, on a node of their own.
+fn alone(name: &'static str) -> Tier {
+    let module = name.trim_start_matches("apps_node-");
+    Tier { name, environment: vec![("BKO_HALF", "serial"), ("BKO_ONLY", module)], ..tier("apps_node") }
+}
+
 /// The soak of apps. Its main story fills two cores. The others each need an empty node, and fill one.
 fn apps_soak() -> Vec<Stage> {
-    let alone = |name: &'static str| {
-        let module = name.trim_start_matches("apps_node-");
-        Tier { name, environment: vec![("BKO_HALF", "serial"), ("BKO_ONLY", module)], ..tier("apps_node") }
-    };
     #[rustfmt::skip]
     let (first, second) = (
         ["apps_node-edge", "apps_node-calls", "apps_node-console", "apps_node-access", "apps_node-addons",
@@ -137,6 +139,21 @@ fn apps_soak() -> Vec<Stage> {
     first.push(alone("apps_node-monitors").with(&[EXECUTABLE]));
     let second = [second.map(alone).into(), lane(["apps", "apps_builder"])].concat();
     vec![vec![vec![story]], vec![first, second], vec![lane(["api"])]]
+}
+
+/// The stories of logs, volumes and images. Each needs an empty node, so a module with two is named by each test.
+fn backups_soak() -> Vec<Vec<Tier>> {
+    let story =
+        |name, test| Tier { name, environment: vec![("BKO_HALF", "serial"), ("BKO_ONLY", test)], ..tier("apps_node") };
+    let first = [
+        story("apps_node-pitr", "pitr::a_database"),
+        story("apps_node-pitr-garage", "pitr::so_it_does"),
+        story("apps_node-images", "images::a_restore"),
+        story("apps_node-images-released", "images::an_archive"),
+        alone("apps_node-kills"),
+    ];
+    let second = ["apps_node-volumes", "apps_node-folder", "apps_node-lost", "apps_node-outages"];
+    vec![first.into(), second.map(alone).into()]
 }
 
 /// The stories on three nodes. Each gets a cluster of its own, since it leaves nodes dead.
@@ -193,9 +210,9 @@ fn on_kubernetes(more: [Vec<Tier>; 2]) -> Vec<Stage> {
 
 /// The parts of `make test-full`.
 #[rustfmt::skip]
-pub(crate) const PARTS: [&str; 15] = [
+pub(crate) const PARTS: [&str; 16] = [
     "variants", "release", "simulation", "soak-node", "soak-host", "soak-cluster", "soak-delivery", "soak-apps",
-    "ordinary-apps", "nodes", "fuzz", "flux", "helm3", "kubernetes", "upgrade",
+    "soak-backups", "ordinary-apps", "nodes", "fuzz", "flux", "helm3", "kubernetes", "upgrade",
 ];
 
 /// The stages of one of the [`PARTS`].
@@ -248,6 +265,7 @@ fn tiers_of(part: &str) -> Vec<Stage> {
         "soak-host" => vec![lane(["local"]), lane(["it"])],
         "soak-cluster" => halves("cluster", "cluster-serial").into(),
         "soak-delivery" => vec![lane(["delivery_node"]), lane(["delivery"]), lane(["migrations", "packages"])],
+        "soak-backups" => backups_soak(),
         "ordinary-apps" => vec![lane(["apps_node"])],
         "nodes" => vec![three_nodes()],
         "fuzz" => vec![vec![make("fuzz-briefly", &["benches/gateway", "src/farm", "tests/fuzz"])]],

@@ -22,6 +22,7 @@ mod edge;
 mod export;
 mod files;
 mod fixture;
+mod holdings;
 mod hosts;
 mod images;
 mod imports;
@@ -37,12 +38,14 @@ mod project;
 mod refusals;
 mod released;
 mod releases;
+mod restic;
 mod restored;
 mod rollouts;
 mod routing;
 mod standby;
 mod state;
 mod stores;
+mod wal;
 
 use std::process::ExitCode;
 
@@ -62,6 +65,9 @@ fn main() -> ExitCode {
         domains::tests(),
         dumps::tests(),
         backups::tests(),
+        wal::tests(),
+        restic::tests(),
+        holdings::tests(),
         drains::tests(),
         commands::tests(),
         openness::tests(),

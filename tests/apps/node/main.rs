@@ -16,20 +16,28 @@ mod doors;
 mod drains;
 mod dumps;
 mod edge;
+mod filled;
+mod folder;
 mod forge;
 mod greed;
 mod hello;
 mod history;
 mod idle;
+mod images;
 mod internet;
 mod journey;
 mod kept;
+mod kills;
 mod load;
+mod location;
+mod lost;
 mod metrics;
 mod monitors;
 mod notify;
 mod ordinary;
 mod other;
+mod outages;
+mod pitr;
 mod policies;
 mod previews;
 mod proofs;
@@ -46,8 +54,10 @@ mod terminal;
 mod times;
 mod uploads;
 mod verify;
+mod volumes;
 mod wayback;
 mod world;
+mod writes;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -126,6 +136,27 @@ fn main() -> ExitCode {
         test!(notify::a_filling_disk_is_told_once_and_so_is_its_end).limit(limit).guard().serial().only_in(Part::Soak),
         test!(pushes::every_git_deploys).limit(limit).guard().serial().only_in(Part::Soak),
         test!(previews::a_pull_request_goes_to_production).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(pitr::a_database_returns_to_any_second).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(pitr::so_it_does_from_garage).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(volumes::files_objects_and_keys_come_back).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(images::a_restore_runs_the_same_digests_and_says_which_apps_answer)
+            .limit(limit)
+            .guard()
+            .serial()
+            .only_in(Part::Soak),
+        test!(images::an_archive_of_58f59f6_is_restored_and_starts_no_new_kind_of_backup)
+            .limit(limit)
+            .guard()
+            .serial()
+            .only_in(Part::Soak),
+        test!(folder::a_mounted_folder_holds_every_kind_and_its_absence_is_told)
+            .limit(limit)
+            .guard()
+            .serial()
+            .only_in(Part::Soak),
+        test!(lost::a_cluster_that_is_lost_under_writes_comes_back).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(outages::a_location_that_fails_loses_nothing_older).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(kills::a_killed_run_loses_nothing_older).limit(limit).guard().serial().only_in(Part::Soak),
         test!(ordinary::apps_run_unchanged_or_say_why_not).limit(Duration::from_secs(2400)).only_in(Part::OrdinaryApps),
     ])
 }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_addons_core::restic::Kind;
 use bko_testkit::garage::Garage;
-use bko_testkit::process::{Process, START};
+use bko_testkit::process::Process;
 use bko_testkit::s3::S3;
-use bko_testkit::{ADDRESS, Cluster};
+use bko_testkit::{ADDRESS, Cluster, DEADLINE};
 
 use super::job::{Job, TRUSTED, free_port, shell};
 use super::{NAME, by_the_manual, fails, job};
@@ -96,7 +96,7 @@ async fn server(job: &Job, cluster: &Cluster) -> Result<(Process, u16, String)> 
     let server = Process::spawn(format!("valkey-{port}"), command)?;
     let ask = format!("REDISCLI_AUTH={} valkey-cli -h 127.0.0.1 -p {port}", job.access);
     let (root, ping) = (job.root.clone(), format!("{ask} ping"));
-    server.wait_until(START, async move || shell(&root, &ping).await.is_ok_and(|said| said == "PONG\n")).await?;
+    server.wait_until(DEADLINE, async move || shell(&root, &ping).await.is_ok_and(|said| said == "PONG\n")).await?;
     Ok((server, port, ask))
 }
 

@@ -14,6 +14,7 @@ use bko_testkit::s3::{BUCKET, S3};
 use bko_testkit::{ADDRESS, Cluster, Part, Test, test};
 
 use self::job::{Job, shell};
+use crate::restic;
 
 const NAME: &str = "20260301-020000";
 const MANUAL: &str = include_str!("../../../docs/apps/volume-repositories.md");
@@ -22,14 +23,14 @@ const ROOM: &str = "/run/restic";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
-        test!(a_volume_comes_back_as_it_was_also_by_stock_programs),
-        test!(without_root_what_cannot_be_read_or_owned_is_said).variant(),
-        test!(streams::a_bucket_comes_back_with_its_headers_and_odd_keys).variant(),
-        test!(streams::a_store_comes_back_from_a_folder).variant(),
-        test!(faults::a_project_reaches_one_repository_and_changes_nothing_in_it).variant(),
-        test!(faults::expired_backups_free_their_room_and_damage_is_found).only_in(Part::Soak),
-        test!(faults::a_place_that_is_down_full_or_cut_loses_nothing).only_in(Part::Soak),
-        test!(faults::the_run_after_a_kill_completes).only_in(Part::Soak),
+        test!(restic::a_volume_comes_back_as_it_was_also_by_stock_programs),
+        test!(restic::without_root_what_cannot_be_read_or_owned_is_said).variant(),
+        test!(restic::streams::a_bucket_comes_back_with_its_headers_and_odd_keys).variant(),
+        test!(restic::streams::a_store_comes_back_from_a_folder).variant(),
+        test!(restic::faults::a_project_reaches_one_repository_and_changes_nothing_in_it).variant(),
+        test!(restic::faults::expired_backups_free_their_room_and_damage_is_found).only_in(Part::Soak),
+        test!(restic::faults::a_place_that_is_down_full_or_cut_loses_nothing).only_in(Part::Soak),
+        test!(restic::faults::the_run_after_a_kill_completes).only_in(Part::Soak),
     ]
 }
 

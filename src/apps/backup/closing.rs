@@ -11,7 +11,7 @@ use bko_base::object::Live;
 use bko_engine::cli::report;
 use kube::Client;
 use serde::Deserialize as _;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::data::{self, KINDS, Kind};
@@ -75,11 +75,12 @@ async fn watch(restore: &Restore<'_>, mut subjects: Vec<Subject<'_>>) -> Result<
         let (mut states, mut awaited) = (BTreeMap::<_, Vec<State>>::new(), Vec::new());
         for subject in &mut subjects {
             let states = states.entry(subject.project).or_default();
-            subject.standing = subject.judge(objects.get(&key(subject.saved)), states)?;
+            let live = objects.get(&key(subject.saved));
+            subject.standing = subject.judge(live, states)?;
             if let Some(kind) = subject.kind {
-                if restore.accepts_empty && subject.standing.0 == State::Missing {
-                    accept(client, kind, subject.saved).await?;
-                    (subject.standing.0, subject.is_accepted) = (State::Coming, true);
+                if let Some(live) = live.filter(|_| restore.accepts_empty && subject.standing.0 == State::Missing) {
+                    subject.is_accepted = accept(client, kind, live).await?;
+                    subject.standing.0 = State::Coming;
                 }
                 states.push(subject.standing.0);
             }
@@ -98,13 +99,17 @@ async fn watch(restore: &Restore<'_>, mut subjects: Vec<Subject<'_>>) -> Result<
     }
 }
 
-/// What `accept-empty` does.
-async fn accept(client: &Client, kind: &Kind, saved: &Value) -> Result<()> {
-    let [_, namespace, name] = key(saved);
+/// What `accept-empty` does, unless the object has changed: a try that began meanwhile may succeed.
+async fn accept(client: &Client, kind: &Kind, live: &Value) -> Result<bool> {
+    let [_, namespace, name] = key(live);
     let path = format!("/apis/{API_VERSION}/namespaces/{namespace}/{}/{name}", kind.plural);
+    let change =
+        json!({"metadata": {"resourceVersion": live["metadata"]["resourceVersion"]}, "spec": {"recovery": null}});
     let request = http::Request::patch(&path).header(http::header::CONTENT_TYPE, "application/merge-patch+json");
-    let answer = client.request::<Value>(request.body(br#"{"spec": {"recovery": null}}"#.to_vec())?).await;
-    answer.map(drop).with_context(|| format!("cannot write {path}"))
+    match client.request::<Value>(request.body(change.to_string().into_bytes())?).await {
+        Err(kube::Error::Api(status)) if status.code == 409 => Ok(false),
+        answer => answer.map(|_| true).with_context(|| format!("cannot write {path}")),
+    }
 }
 
 impl Subject<'_> {

@@ -555,6 +555,9 @@ spec:
                   additionalProperties:
                     description: "A Volume that an App asks for."
                     properties:
+                      backups:
+                        description: "With `false`, it is backed up only on request. The Volume's own `backups.enabled` comes first."
+                        type: "boolean"
                       shared:
                         description: "Whether many instances may mount it, which takes a class with `ReadWriteMany`."
                         type: "boolean"
@@ -1249,6 +1252,19 @@ spec:
                     - "ReadWriteOnce"
                     - "ReadWriteMany"
                   type: "string"
+                backups:
+                  description: "Its backups."
+                  properties:
+                    enabled:
+                      description: "With `false`, one is taken only on request."
+                      type: "boolean"
+                    retention:
+                      description: "How long they are kept."
+                      type: "string"
+                    schedule:
+                      description: "A cron expression."
+                      type: "string"
+                  type: "object"
                 deletionPolicy:
                   description: "Default: `Retain`."
                   enum:
@@ -1258,6 +1274,22 @@ spec:
                 fromSnapshot:
                   description: "A VolumeSnapshot to begin from."
                   type: "string"
+                recovery:
+                  description: "What it begins from."
+                  properties:
+                    backup:
+                      description: "One of its backups. Default: the newest."
+                      type: "string"
+                    from:
+                      description: "An object of the same kind in this project. It may have been deleted."
+                      type: "string"
+                      maxLength: 63
+                    targetTime:
+                      description: "No backup that is later than this is taken."
+                      type: "string"
+                  required:
+                    - "from"
+                  type: "object"
                 size:
                   description: "Such as `5Gi`. It can grow."
                   type: "string"
@@ -1281,8 +1313,42 @@ spec:
             status:
               description: "The state of a volume."
               properties:
+                backups:
+                  description: "Its newest backups, the newest first."
+                  items:
+                    description: "One backup."
+                    properties:
+                      bytes:
+                        description: "Its size in the place for backups."
+                        format: "int64"
+                        type: "integer"
+                      endedAt:
+                        description: "When it ended."
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "What was proved, or why it failed."
+                        type: "string"
+                      name:
+                        description: "What `recovery.backup` takes."
+                        type: "string"
+                      phase:
+                        description: "`Running`, `Proved`, `Unproved` or `Failed`."
+                        type: "string"
+                      request:
+                        description: "The value of the annotation `shpyrd.io/backup-at` that asked for it."
+                        type: "string"
+                      startedAt:
+                        description: "When it was begun."
+                        format: "date-time"
+                        type: "string"
+                    required:
+                      - "name"
+                      - "phase"
+                    type: "object"
+                  type: "array"
                 conditions:
-                  description: "`Ready`."
+                  description: "`Ready`, and those of its backups."
                   items:
                     description: "Condition contains details for one aspect of the current state of this API Resource."
                     properties:
@@ -1311,11 +1377,18 @@ spec:
                       - "type"
                     type: "object"
                   type: "array"
+                lastGoodBackup:
+                  description: "When the newest proved backup was begun."
+                  format: "date-time"
+                  type: "string"
                 mountedBy:
                   description: "Process types that mount it."
                   items:
                     type: "string"
                   type: "array"
+                observedBackupRequest:
+                  description: "The last value of the annotation `shpyrd.io/backup-at` for which a backup was begun."
+                  type: "string"
                 observedGeneration:
                   description: "The generation that this status describes."
                   format: "int64"
@@ -1340,6 +1413,8 @@ spec:
               rule: "size(self.metadata.name) <= 59"
             - message: "a volume cannot shrink"
               rule: "!isQuantity(self.spec.size) || !quantity(self.spec.size).isLessThan(quantity(oldSelf.spec.size)) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase == 'Failed'"
+            - message: "recovery cannot be added or changed, nor removed while it is under way: restore under a new name"
+              rule: "has(self.spec.recovery) ? self.spec.recovery.from == self.metadata.name || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase != 'Restoring'"
       served: true
       storage: true
       subresources:
@@ -2415,6 +2490,11 @@ spec:
                   description: "What happens to its data."
                   pattern: "^(FinalBackup|Retain|Delete)$"
                   type: "string"
+                extensions:
+                  description: "Extensions that a superuser makes in it, such as `vector`. A change restarts its server, and drops none."
+                  items:
+                    type: "string"
+                  type: "array"
                 instances:
                   description: "Its servers."
                   format: "int32"
@@ -2439,7 +2519,7 @@ spec:
                       description: "Whether what cannot be restored is left out and named. It is meant for an unproved backup."
                       type: "boolean"
                     targetTime:
-                      description: "The point."
+                      description: "The point. Without a backup of the log, the newest dump that is not later stands for it."
                       type: "string"
                   required:
                     - "from"
@@ -2470,7 +2550,7 @@ spec:
                 backups:
                   description: "Its newest backups, the newest first."
                   items:
-                    description: "One backup of a database."
+                    description: "One backup."
                     properties:
                       bytes:
                         description: "Its size in the place for backups."
@@ -2541,6 +2621,52 @@ spec:
                   description: "When the newest proved backup was begun."
                   format: "date-time"
                   type: "string"
+                log:
+                  description: "The backup of its write-ahead log, while that is switched on."
+                  properties:
+                    bases:
+                      description: "The newest of the copies from which the log is replayed, the newest first."
+                      items:
+                        description: "One backup."
+                        properties:
+                          bytes:
+                            description: "Its size in the place for backups."
+                            format: "int64"
+                            type: "integer"
+                          endedAt:
+                            description: "When it ended."
+                            format: "date-time"
+                            type: "string"
+                          message:
+                            description: "What was proved, or why it failed."
+                            type: "string"
+                          name:
+                            description: "What `recovery.backup` takes."
+                            type: "string"
+                          phase:
+                            description: "`Running`, `Proved`, `Unproved` or `Failed`."
+                            type: "string"
+                          request:
+                            description: "The value of the annotation `shpyrd.io/backup-at` that asked for it."
+                            type: "string"
+                          startedAt:
+                            description: "When it was begun."
+                            format: "date-time"
+                            type: "string"
+                        required:
+                          - "name"
+                          - "phase"
+                        type: "object"
+                      type: "array"
+                    lastGoodBase:
+                      description: "When the newest proved base was begun."
+                      format: "date-time"
+                      type: "string"
+                    streamingSince:
+                      description: "Since when the log is being stored. Absent while it is not."
+                      format: "date-time"
+                      type: "string"
+                  type: "object"
                 observedBackupRequest:
                   description: "The last value of the annotation `shpyrd.io/backup-at` for which a backup was begun."
                   type: "string"
@@ -2624,6 +2750,19 @@ spec:
             spec:
               description: "A key-value store."
               properties:
+                backups:
+                  description: "Its backups."
+                  properties:
+                    enabled:
+                      description: "With `false`, one is taken only on request."
+                      type: "boolean"
+                    retention:
+                      description: "How long they are kept."
+                      type: "string"
+                    schedule:
+                      description: "A cron expression."
+                      type: "string"
+                  type: "object"
                 deletionPolicy:
                   description: "What happens to that disk. Default: `Retain`."
                   enum:
@@ -2638,6 +2777,22 @@ spec:
                 persistent:
                   description: "Whether it has a disk."
                   type: "boolean"
+                recovery:
+                  description: "What it begins from."
+                  properties:
+                    backup:
+                      description: "One of its backups. Default: the newest."
+                      type: "string"
+                    from:
+                      description: "An object of the same kind in this project. It may have been deleted."
+                      type: "string"
+                      maxLength: 63
+                    targetTime:
+                      description: "No backup that is later than this is taken."
+                      type: "string"
+                  required:
+                    - "from"
+                  type: "object"
                 size:
                   description: "A size of the catalog."
                   type: "string"
@@ -2655,8 +2810,42 @@ spec:
                   rule: "(has(self.persistent) && self.persistent) == (has(oldSelf.persistent) && oldSelf.persistent)"
               default: {}
             status:
-              description: "The state of an add-on."
+              description: "The state of a key-value store."
               properties:
+                backups:
+                  description: "Its newest backups, the newest first."
+                  items:
+                    description: "One backup."
+                    properties:
+                      bytes:
+                        description: "Its size in the place for backups."
+                        format: "int64"
+                        type: "integer"
+                      endedAt:
+                        description: "When it ended."
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "What was proved, or why it failed."
+                        type: "string"
+                      name:
+                        description: "What `recovery.backup` takes."
+                        type: "string"
+                      phase:
+                        description: "`Running`, `Proved`, `Unproved` or `Failed`."
+                        type: "string"
+                      request:
+                        description: "The value of the annotation `shpyrd.io/backup-at` that asked for it."
+                        type: "string"
+                      startedAt:
+                        description: "When it was begun."
+                        format: "date-time"
+                        type: "string"
+                    required:
+                      - "name"
+                      - "phase"
+                    type: "object"
+                  type: "array"
                 conditions:
                   description: "`Ready`."
                   items:
@@ -2693,6 +2882,13 @@ spec:
                 endpoint:
                   description: "Where it listens."
                   type: "string"
+                lastGoodBackup:
+                  description: "When the newest proved backup was begun."
+                  format: "date-time"
+                  type: "string"
+                observedBackupRequest:
+                  description: "The last value of the annotation `shpyrd.io/backup-at` for which a backup was begun."
+                  type: "string"
                 observedGeneration:
                   description: "The generation that this status describes."
                   format: "int64"
@@ -2727,6 +2923,8 @@ spec:
           x-kubernetes-validations:
             - message: "the name has at most 40 small letters, digits and inner hyphens, with a letter first"
               rule: "self.metadata.name.matches('^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$')"
+            - message: "recovery cannot be added or changed, nor removed while it is under way: restore under a new name"
+              rule: "has(self.spec.recovery) ? self.spec.recovery.from == self.metadata.name || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase != 'Restoring'"
       served: true
       storage: true
       subresources:
@@ -2759,6 +2957,19 @@ spec:
             spec:
               description: "An S3 bucket."
               properties:
+                backups:
+                  description: "Its backups."
+                  properties:
+                    enabled:
+                      description: "With `false`, one is taken only on request."
+                      type: "boolean"
+                    retention:
+                      description: "How long they are kept."
+                      type: "string"
+                    schedule:
+                      description: "A cron expression."
+                      type: "string"
+                  type: "object"
                 browsers:
                   description: "Whether browsers use it, by presigned URLs. Its app then gets the public endpoint, and it gets rules for CORS."
                   type: "boolean"
@@ -2778,6 +2989,22 @@ spec:
                   items:
                     type: "string"
                   type: "array"
+                recovery:
+                  description: "What it begins from."
+                  properties:
+                    backup:
+                      description: "One of its backups. Default: the newest."
+                      type: "string"
+                    from:
+                      description: "An object of the same kind in this project. It may have been deleted."
+                      type: "string"
+                      maxLength: 63
+                    targetTime:
+                      description: "No backup that is later than this is taken."
+                      type: "string"
+                  required:
+                    - "from"
+                  type: "object"
                 retentionDays:
                   description: "How long objects are kept."
                   format: "int32"
@@ -2800,6 +3027,40 @@ spec:
             status:
               description: "The state of a bucket."
               properties:
+                backups:
+                  description: "Its newest backups, the newest first."
+                  items:
+                    description: "One backup."
+                    properties:
+                      bytes:
+                        description: "Its size in the place for backups."
+                        format: "int64"
+                        type: "integer"
+                      endedAt:
+                        description: "When it ended."
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "What was proved, or why it failed."
+                        type: "string"
+                      name:
+                        description: "What `recovery.backup` takes."
+                        type: "string"
+                      phase:
+                        description: "`Running`, `Proved`, `Unproved` or `Failed`."
+                        type: "string"
+                      request:
+                        description: "The value of the annotation `shpyrd.io/backup-at` that asked for it."
+                        type: "string"
+                      startedAt:
+                        description: "When it was begun."
+                        format: "date-time"
+                        type: "string"
+                    required:
+                      - "name"
+                      - "phase"
+                    type: "object"
+                  type: "array"
                 bucket:
                   description: "Its name in S3."
                   type: "string"
@@ -2843,6 +3104,10 @@ spec:
                 endpoint:
                   description: "Where it listens."
                   type: "string"
+                lastGoodBackup:
+                  description: "When the newest proved backup was begun."
+                  format: "date-time"
+                  type: "string"
                 measuredAt:
                   description: "When those two were last found changed."
                   format: "date-time"
@@ -2851,6 +3116,9 @@ spec:
                   description: "How many there are."
                   format: "int64"
                   type: "integer"
+                observedBackupRequest:
+                  description: "The last value of the annotation `shpyrd.io/backup-at` for which a backup was begun."
+                  type: "string"
                 observedGeneration:
                   description: "The generation that this status describes."
                   format: "int64"
@@ -2893,6 +3161,8 @@ spec:
           x-kubernetes-validations:
             - message: "the name has at most 40 small letters, digits and inner hyphens, with a letter first"
               rule: "self.metadata.name.matches('^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$')"
+            - message: "recovery cannot be added or changed, nor removed while it is under way: restore under a new name"
+              rule: "has(self.spec.recovery) ? self.spec.recovery.from == self.metadata.name || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase != 'Restoring'"
       served: true
       storage: true
       subresources:

@@ -16,18 +16,19 @@ use jiff::Timestamp;
 
 use self::job::{BASE_STEPS, RESTORE_STEPS, Server};
 use self::world::{World, fails};
+use crate::wal;
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
-        test!(a_database_returns_to_the_moment_before_a_delete),
-        test!(so_does_one_of_postgresql_18).only_in(Part::Soak),
-        test!(stock_programs_replay_the_log_as_the_manual_says).variant(),
-        test!(a_restore_takes_what_comes_closest_and_says_when_that_falls_short).variant(),
-        test!(old_bases_go_with_their_log_and_a_miscounted_one_takes_none_along).variant(),
-        test!(faults::an_outage_fills_no_disk_and_a_new_base_closes_its_gap).variant(),
-        test!(faults::kills_lose_nothing).only_in(Part::Soak),
-        test!(faults::a_disk_that_was_set_back_begins_a_new_chain).variant(),
-        test!(faults::a_damaged_log_is_never_taken_for_its_end).variant(),
+        test!(wal::a_database_returns_to_the_moment_before_a_delete),
+        test!(wal::so_does_one_of_postgresql_18).only_in(Part::Soak),
+        test!(wal::stock_programs_replay_the_log_as_the_manual_says).variant(),
+        test!(wal::a_restore_takes_what_comes_closest_and_says_when_that_falls_short).variant(),
+        test!(wal::old_bases_go_with_their_log_and_a_miscounted_one_takes_none_along).variant(),
+        test!(wal::faults::an_outage_fills_no_disk_and_a_new_base_closes_its_gap).variant(),
+        test!(wal::faults::kills_lose_nothing).only_in(Part::Soak),
+        test!(wal::faults::a_disk_that_was_set_back_begins_a_new_chain).variant(),
+        test!(wal::faults::a_damaged_log_is_never_taken_for_its_end).variant(),
     ]
 }
 

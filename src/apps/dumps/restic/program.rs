@@ -29,6 +29,11 @@ const CALM: Duration = Duration::from_secs(180);
 const LONGEST_LINE: u64 = 16 << 10;
 /// How many of its errors a message quotes.
 const QUOTED: usize = 2;
+/// A backup lacks nothing after these: the app has just deleted a file, or the last snapshot is of no use for it.
+const HARMLESS: [&str; 3] =
+    [": no such file or directory", "; storing the file again", "; the repository could be damaged"];
+/// What rclone says of a part of the repository that a staging folder does not have yet.
+pub(super) const NO_FAULT: &str = "error listing: directory not found";
 
 pub(super) struct Restic {
     pub(super) repository: String,
@@ -119,6 +124,20 @@ impl Restic {
         match worked {
             Ok(_) => bail!("restic: {why}"),
             Err(error) => bail!("restic: {why} ({error:#})"),
+        }
+    }
+
+    /// Repeats `work` while an outage may last. Through rclone's union, a place that is down seems to lack its files,
+    /// and restic does not ask for those again.
+    pub(super) fn patiently<T>(&self, work: impl Fn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+        let mut first_failure = None;
+        loop {
+            match work() {
+                Err(_) if first_failure.get_or_insert_with(Instant::now).elapsed() < self.patience => {
+                    std::thread::sleep(LEAST_PATIENCE);
+                }
+                ended => return ended,
+            }
         }
     }
 
@@ -214,13 +233,12 @@ impl Complaints {
         let json: Value = serde_json::from_str(line).unwrap_or_default();
         let short = |text: &str| printable::line(text.trim_start_matches("Fatal: "), 160);
         if let Some(message) = json["error"]["message"].as_str() {
-            // An app may delete a file between restic's look at the folder and its look at the file.
-            if json["during"] != "archival" || !message.ends_with("no such file or directory") {
+            if json["during"] != "archival" || !HARMLESS.iter().any(|words| message.contains(words)) {
                 self.files.0.extend((self.files.1 < QUOTED).then(|| short(message)));
                 self.files.1 += 1;
             }
         } else if line.starts_with("rclone: ") {
-            self.rclone = Some(cause(line));
+            self.rclone = (!line.ends_with(NO_FAULT)).then(|| cause(line)).or(self.rclone.take());
         } else if let Some((_, why)) = line.split_once(" returned error, retrying after ") {
             let now = Instant::now();
             let first = self.trouble.filter(|(_, last)| now - *last < CALM).map_or(now, |(first, _)| first);
@@ -256,7 +274,7 @@ mod tests {
             Complaints::read(String::from_iter(lines).as_bytes(), CALM, || ()).files()
         };
         let gone = "lstat data/tmp: no such file or directory";
-        assert_eq!(read(&[gone]), None);
+        assert_eq!(read(&[gone, "parts of a not found in the repository index; storing the file again"]), None);
         assert_eq!(read(&["a: denied", gone, "b: denied", "c: denied"]).unwrap(), "a: denied, b: denied, and 1 more");
     }
 }

@@ -86,7 +86,7 @@ fn snapshot(job: &Job<'_>, restic: &Restic, parent: Option<About>) -> anyhow::Re
     let top = fs::metadata(&data).context("cannot look at the volume")?;
     let [lost, marker] = NO_DATA.map(|name| format!("--exclude={}", data.join(name).display()));
     let parent = parent.map_or("--force".into(), |parent| format!("--parent={}", parent.saved.snapshot));
-    let (saved, left_out) = restic.save_folder(job.root, &[&lost, &marker, &parent])?;
+    let (saved, left_out) = restic.patiently(|| restic.save_folder(job.root, &[&lost, &marker, &parent]))?;
     let reader = Owner { uid: geteuid().as_raw(), gid: getegid().as_raw() };
     let top = Some((Owner { uid: top.uid(), gid: top.gid() }, top.mode() & 0o7777));
     let remark = left_out.map(|files| {
@@ -126,8 +126,8 @@ fn restore(job: &Job<'_>, restic: &Restic, backup: Backup, data: &Path) -> anyho
         file.sync_all()?;
     }
     let remark = match job.order.kind {
-        Kind::Volume => files(restic, &about.saved, data)?,
-        Kind::Redis => keys(restic, &about.saved, data).map(|()| None)?,
+        Kind::Volume => restic.patiently(|| files(restic, &about.saved, data))?,
+        Kind::Redis => restic.patiently(|| keys(restic, &about.saved, data)).map(|()| None)?,
         Kind::Bucket => bail!("a bucket has no claim"),
     };
     // restic leaves that to the kernel, and the node may fail a moment after the restore counts as done.

@@ -19,7 +19,7 @@ use bko_apps_addons_core::restic::{self, About};
 use bko_base::printable;
 
 use super::job::{Done, Job, OUTCOME, Outcome, TASK, Task};
-use super::program::{Restic, USER, cause, search_path};
+use super::program::{NO_FAULT, Restic, USER, cause, search_path};
 
 /// The folder beside the repository in which each backup has its own, until it is checked.
 pub(super) const STAGING: &str = "staging";
@@ -159,5 +159,5 @@ fn read_outcome(file: &Path) -> Option<Outcome> {
 }
 
 fn last_cause(log: &[u8]) -> Option<String> {
-    String::from_utf8_lossy(log).lines().rfind(|line| !line.trim().is_empty()).map(cause)
+    String::from_utf8_lossy(log).lines().rfind(|line| !line.trim().is_empty() && !line.ends_with(NO_FAULT)).map(cause)
 }

@@ -122,6 +122,6 @@ pub(super) async fn a_store_comes_back_from_a_folder(cluster: Arc<Cluster>) -> R
     fails(copy.restore().await, &["has data already"])?;
 
     job.access = "wrong".into();
-    fails(job.back_up("20260302-020000").await, &["cannot copy the keys", "NOAUTH"])?;
+    fails(job.back_up("20260302-020000").await, &["cannot copy the keys", "AUTH failed"])?;
     source.kill()
 }

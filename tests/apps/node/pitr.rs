@@ -31,7 +31,11 @@ pub(crate) async fn so_it_does_from_garage(node: Arc<Node>) -> Result<()> {
 
 async fn story(world: &World, s3: &S3, is_whole: bool) -> Result<()> {
     let _enforcer = policies::enforce(world).await?;
-    let install = location::install(world, s3, "--set apps.buckets.enabled=false");
+    let mut flags = "--set apps.buckets.enabled=false".to_owned();
+    for (major, file) in [(15, "postgres.tar"), (18, "postgres18.tar")] {
+        flags += &format!(" --set apps.addons.images.postgres.{major}={}", world.node.archive(file)?.reference());
+    }
+    let install = location::install(world, s3, &flags);
     world.stage("init", async { tokio::try_join!(install, world.import("postgres18.tar")) }).await?;
     let old = async {
         world.stage("15: a database", create(world, OLD, "--version 15")).await?;
@@ -135,7 +139,8 @@ async fn an_extension_that_the_image_lacks(world: &World) -> Result<()> {
     pg(world, 0, OLD, "update db --remove-extension vector --extension pg_stat_statements").await?;
     // A Service takes a moment to lead to a new pod.
     let counts = async || sql(world, OLD, "db", "SELECT count(*) > 0 FROM pg_stat_statements").await;
-    ensure!(bko_testkit::eventually("it counts statements", counts).await? == "t");
+    bko_testkit::eventually("it answers", counts).await?;
+    ensure!(counts().await? == "t", "it counts no statements");
     let restarted = Timestamp::now();
     let goes_on = async {
         loop {

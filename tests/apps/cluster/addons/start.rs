@@ -106,6 +106,7 @@ pub(super) async fn extensions_are_made_and_a_missing_one_stops_no_server(cluste
         ensure!(said == "absent: extension \"absent\" is not available", "{said}");
     }
     let mut server = container.start().await?;
+    container.sql("app", "select 1").await?;
     let counts = container.sql("app", "select count(*) > 0 from pg_stat_statements").await;
     container.run(&format!("kill {}", server.id().context("it has ended")?)).await?;
     server.wait().await?;

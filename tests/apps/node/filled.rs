@@ -5,10 +5,10 @@ use bko_testkit::eventually;
 use bko_testkit::s3::{Object, S3};
 use futures::future::join_all;
 use jiff::Timestamp;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::location::PREFIX;
-use crate::world::{World, all, condition, items, mentions, name, text};
+use crate::world::{World, all, condition, items, mentions, name, text, write};
 use crate::writes::{self, Row, Writer};
 use crate::{addons, location};
 
@@ -35,6 +35,14 @@ async fn in_web(world: &World, script: &str) -> Result<String> {
     let pods = world.pods(APP, "web").await?;
     let script = format!("{OBJECT}\n{script}");
     world.node.exec(NAMESPACE, name(pods.first().context("web has no pod")?), ["sh", "-c", &script]).await
+}
+
+/// Installs with every kind of backup, and with the versions that the tools' images of PostgreSQL really have.
+pub(crate) async fn install(world: &World, s3: &S3, flags: &str) -> Result<()> {
+    let [old, new] = ["postgres.tar", "postgres18.tar"].map(|name| world.node.archive(name));
+    let images = json!({"15": old?.reference(), "18": new?.reference()});
+    write("versions.yaml", json!({"apps": {"addons": {"images": {"postgres": images}}}}).to_string())?;
+    location::install(world, s3, &format!("--values versions.yaml {flags}")).await
 }
 
 /// Makes a database of this major version, and waits until it can return to any second.
@@ -177,7 +185,7 @@ impl Older {
     /// Installs, deploys, and backs everything up. The writer goes on.
     pub(crate) async fn make(world: &World, s3: &S3, version: u8) -> Result<(Self, Writer)> {
         // A run fails after seconds, and does not wait minutes for the location.
-        world.stage("init", location::install(world, s3, "--set backup.patienceSeconds=0")).await?;
+        world.stage("init", install(world, s3, "--set backup.patienceSeconds=0")).await?;
         world.stage("an app with data of every kind", deploy(world, version)).await?;
         let writer = Writer::start(world, APP, "db").await?;
         let backups = async {

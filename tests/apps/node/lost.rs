@@ -31,7 +31,7 @@ pub(crate) async fn a_cluster_that_is_lost_under_writes_comes_back(node: Arc<Nod
 }
 
 async fn story(world: &World, s3: &S3) -> Result<()> {
-    world.stage("init", location::install(world, s3, "")).await?;
+    world.stage("init", filled::install(world, s3, "")).await?;
     world.stage("an app with data of every kind", filled::deploy(world, 15)).await?;
     world.stage("a database of PostgreSQL 18", filled::database(world, YOUNG, 18)).await?;
     let (old, young) = tokio::try_join!(Writer::start(world, APP, "db"), Writer::start(world, APP, YOUNG))?;

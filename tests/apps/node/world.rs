@@ -107,9 +107,7 @@ fn values(node: &Node, internet: &Internet, images: [&str; 6]) -> Value {
             // The node's registry does not have the default one.
             "builder": "",
             "registry": {"image": registry_image},
-            "addons": {
-                "storageClass": "local", "images": {"valkey": {"8": valkey_image}, "postgres": {"15": postgres_image}},
-            },
+            "addons": {"storageClass": "local", "images": {"valkey": {"8": valkey_image}}},
             "buckets": {
                 "enabled": true, "image": garage_image, "storageClass": "local",
                 "resources": {"requests": {"cpu": "5m"}},

@@ -108,9 +108,11 @@ pub(super) async fn extensions_are_made_and_a_missing_one_stops_no_server(cluste
     let mut server = container.start().await?;
     container.sql("app", "select 1").await?;
     let counts = container.sql("app", "select count(*) > 0 from pg_stat_statements").await;
+    let dump = container.run("pg_dump --username=bko_dump").await;
     container.run(&format!("kill {}", server.id().context("it has ended")?)).await?;
     server.wait().await?;
     ensure!(counts? == "t");
+    ensure!(dump?.contains("CREATE EXTENSION IF NOT EXISTS pg_stat_statements"), "a dump leaves the extension out");
     Ok(())
 }
 

@@ -89,7 +89,7 @@ pub(crate) async fn lose(world: &World, s3: &S3) -> Result<()> {
             xargs --no-run-if-empty kubectl delete --ignore-not-found
         for kind in $(kubectl get crds -o name | grep -E 'shpyrd|buildkit-' || true); do kubectl delete $kind; done
         images='{} images'
-        $images list | {{ grep --fixed-strings --file digests.txt || true; }} | cut -d ' ' -f 1 |
+        $images list | {{ grep --fixed-strings --file digests.txt || cat >/dev/null; }} | cut -d ' ' -f 1 |
             xargs --no-run-if-empty $images remove --sync
         rm values.yaml backup.yaml",
         ctr()

@@ -67,11 +67,18 @@ async fn nothing_is_written_without_it(world: &World) -> Result<()> {
         bko-install cluster backup; echo \"archive: $?\"
         {APP} pg backup db; echo \"dump: $?\"
         [ \"$before\" = \"$(find {FOLDER}/databases -type f)\" -a ! -e {FOLDER}/archives ] && echo nothing is new
-        touch {FOLDER}/BKO-BACKUP"
+        kubectl -n bko-backup delete pod -l app.kubernetes.io/name=bko-backup-reader
+        {} >init.log 2>&1; grep -q 'is not mounted' init.log && echo init says so || tail init.log
+        bko-install cluster check >check.log 2>&1; grep -q 'is not mounted' check.log && echo check says so
+        touch {FOLDER}/BKO-BACKUP",
+        world.init_line("")
     );
     let said = world.ends(0, "", &script).await?;
     ensure!(said.matches(&format!("the folder {FOLDER} is not mounted")).count() >= 2, "{said}");
-    mentions(&said, &["archive: 1", "dump: 1", "nothing is new"])
+    mentions(&said, &["archive: 1", "dump: 1", "nothing is new", "init says so", "check says so"])?;
+    run(world, "kubectl -n bko-backup wait deployment/bko-backup-reader --for=condition=Available --timeout=2m")
+        .await?;
+    run(world, &world.init_line("")).await.map(drop)
 }
 
 /// Root makes the folders, in which the Job then writes, and whose records it reads.

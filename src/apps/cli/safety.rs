@@ -100,7 +100,7 @@ mod tests {
 
     fn piece(kind: &str, state: State) -> Piece {
         let (project, name, detail) = (Some("shop".into()), "one".into(), "why".into());
-        Piece { project, kind: kind.into(), name, state, proved_at: None, detail, command: "more".into() }
+        Piece { project, kind: kind.into(), name, state, proved_at: None, detail, command: "more".into(), since: None }
     }
 
     #[test]

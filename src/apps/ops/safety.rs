@@ -57,8 +57,9 @@ impl Installation {
     /// The answer about these pieces. What is wrong with the archive may name any project, so only an admin is told.
     pub(crate) fn answer(&self, objects: &Objects, is_admin: bool, now: Timestamp) -> Safety {
         let place = self.place.as_ref();
-        let archive = place.map(|_| verdict::archive(self.archive.as_ref(), is_admin, now));
-        let data = Vec::from_iter(archive.into_iter().chain(objects.pieces(place, now)));
+        let pieces = objects.pieces(place, now);
+        let archive = place.map(|_| verdict::archive(self.archive.as_ref(), &pieces, is_admin, now));
+        let data = Vec::from_iter(archive.into_iter().chain(pieces));
         let warning = |kind| place.and_then(|place| lack(place, kind)).map(str::to_owned);
         Safety {
             is_safe: data.iter().all(Piece::is_safe),

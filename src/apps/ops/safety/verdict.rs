@@ -2,13 +2,13 @@
 
 use bko_apps_addons_core::holding::{self, Holding};
 use bko_apps_addons_core::postgres::{self, LOG};
-use bko_apps_core::api::{App, BACKUPS, Postgres, RESTORED};
+use bko_apps_core::api::{App, BACKUPS, DatabaseBackup, Postgres, RESTORED};
 use bko_apps_core::config::Place;
 use bko_apps_core::preview;
 use bko_backup_cluster::Status;
 use bko_base::condition;
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ const FIRST: &str = "its first backup is still to come";
 pub(crate) enum State {
     /// Its last backup was restored and compared, and the next is not overdue.
     Proved,
-    /// It has no proved backup yet, and one is on its way.
+    /// A proved backup of all that it holds is still to come.
     Waiting,
     /// Its last backup has failed, or is unproved.
     Failed,
@@ -65,6 +65,9 @@ pub(crate) struct Piece {
     pub(crate) detail: String,
     /// The command that says more.
     pub(crate) command: String,
+    /// An earlier archive lacks its object, or the project's seed without which no backup of it is found.
+    #[serde(skip)]
+    pub(crate) since: Option<Timestamp>,
 }
 
 impl Piece {
@@ -118,6 +121,7 @@ impl Judge<'_> {
             }
         };
         let dumps = self.piece(DataKind::Postgres, &name, status.last_good_backup.clone(), verdict);
+        let dumps = Piece { since: since(&database.metadata, conditions, &status.backups), ..dumps };
         let Some(log) = log else { return vec![dumps] };
         let proved_at = status.log.as_ref().and_then(|log| log.last_good_base.clone());
         let (state, detail) = match postgres::log_trouble(database, self.now) {
@@ -126,7 +130,7 @@ impl Judge<'_> {
             None => (State::Waiting, log.message.clone()),
         };
         let command = format!("bko-install app pg info {name} --app {}", self.project);
-        let log = Piece { kind: LOG.into(), state, proved_at, detail, command, ..dumps.clone() };
+        let log = Piece { kind: LOG.into(), state, proved_at, detail, command, since: None, ..dumps.clone() };
         vec![dumps, log]
     }
 
@@ -155,7 +159,8 @@ impl Judge<'_> {
             }
         };
         let name = holding.metadata.name.as_deref().unwrap_or_default();
-        self.piece(kind, name, holding.data.last_good_backup.clone(), verdict)
+        let since = since(&holding.metadata, &holding.conditions, &holding.data.backups);
+        Piece { since, ..self.piece(kind, name, holding.data.last_good_backup.clone(), verdict) }
     }
 
     fn lack(&self, kind: DataKind) -> Option<&'static str> {
@@ -165,8 +170,15 @@ impl Judge<'_> {
     fn piece(&self, kind: DataKind, name: &str, proved_at: Option<Time>, (state, detail): Verdict) -> Piece {
         let command = format!("bko-install app {} backups {name} --app {}", kind.verb(), self.project);
         let project = Some(self.project.clone());
-        Piece { project, kind: kind.to_string(), name: name.into(), state, proved_at, detail, command }
+        Piece { project, kind: kind.to_string(), name: name.into(), state, proved_at, detail, command, since: None }
     }
+}
+
+/// When it was made, or when its backups began if that is later. The condition also changes with each failure.
+fn since(metadata: &ObjectMeta, conditions: &[Condition], backups: &[DatabaseBackup]) -> Option<Timestamp> {
+    let scheduled = condition::find(conditions, BACKUPS).map(|told| told.last_transition_time.0);
+    let oldest = backups.iter().filter_map(|backup| Some(backup.started_at.as_ref()?.0));
+    oldest.chain(scheduled).min().max(metadata.creation_timestamp.as_ref().map(|time| time.0))
 }
 
 /// Of data that does not hold yet what its `spec.recovery` names.
@@ -186,8 +198,15 @@ fn scheduled(trouble: Option<String>, has_failed: bool, is_proved: bool) -> Verd
 }
 
 /// The cluster's archive, which has the config vars, the releases and the keys that open all other backups.
-pub(super) fn archive(status: Option<&Status>, is_admin: bool, now: Timestamp) -> Piece {
+pub(super) fn archive(status: Option<&Status>, data: &[Piece], is_admin: bool, now: Timestamp) -> Piece {
     let told = |why: String| if is_admin { why } else { "an administrator sees why".into() };
+    let proved_at = status.and_then(|status| status.outcome.last_success);
+    let is_newer = |one: &&Piece| one.since > proved_at && ![State::Off, State::Excluded].contains(&one.state);
+    let newer = data.iter().find(is_newer).map(|one| {
+        let (project, more) = (one.project.as_deref().unwrap_or_default(), data.iter().filter(is_newer).count() - 1);
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        format!("a lost cluster would come back without what is newer: {} {project}/{}{more}", one.kind, one.name)
+    });
     let (state, detail) = match status {
         None => (State::Waiting, "its state cannot be read".into()),
         Some(status) if !status.enabled => (State::Off, NO_LOCATION.into()),
@@ -195,13 +214,23 @@ pub(super) fn archive(status: Option<&Status>, is_admin: bool, now: Timestamp) -
             (Some(error), _) => (State::Failed, told(error)),
             (_, Some(late)) => (State::Overdue, format!("a good backup is {} hours overdue", late.as_hours())),
             _ if status.outcome.last_success.is_none() => (State::Waiting, FIRST.into()),
-            _ if status.outcome.missed.is_empty() => (State::Proved, String::new()),
+            _ if status.outcome.missed.is_empty() => {
+                newer.map_or((State::Proved, String::new()), |why| (State::Waiting, why))
+            }
             _ => (State::Incomplete, told(format!("it lacks {}", status.outcome.missed.join("; ")))),
         },
     };
-    let proved_at = status.and_then(|status| status.outcome.last_success).map(Time);
-    let command = "bko-install cluster backup".into();
-    Piece { project: None, kind: ARCHIVE.into(), name: "cluster".into(), state, proved_at, detail, command }
+    let (proved_at, command) = (proved_at.map(Time), "bko-install cluster backup".into());
+    Piece {
+        project: None,
+        kind: ARCHIVE.into(),
+        name: "cluster".into(),
+        state,
+        proved_at,
+        detail,
+        command,
+        since: None,
+    }
 }
 
 #[cfg(test)]
@@ -295,12 +324,35 @@ mod tests {
     }
 
     #[test]
+    fn the_archive_is_not_safe_while_data_or_its_backups_are_newer() {
+        let mut status = Status { enabled: true, ..Status::default() };
+        status.outcome.last_success = Some(hour(3));
+        for (created, scheduled, first_backup, enabled, want) in [
+            (1, 1, 4, true, Proved),
+            (4, 4, 4, true, Waiting),
+            (4, 4, 4, false, Proved),
+            (1, 4, 4, true, Waiting),
+            // It has had a failure since.
+            (1, 4, 2, true, Proved),
+        ] {
+            let conditions = [condition::new(BACKUPS, true, "Scheduled", "", None, hour(scheduled))];
+            let backups = [json!({"name": "b", "phase": "Proved", "startedAt": hour(first_backup)})];
+            let told = json!({"conditions": conditions, "backups": backups, "lastGoodBackup": hour(4)});
+            let mut volume: Volume = object(&json!({"size": "1Gi", "backups": {"enabled": enabled}}), &told);
+            volume.metadata.creation_timestamp = Some(Time(hour(created)));
+            let data = [judge(None, 5).holding(DataKind::Volume, &Holding::from(&volume))];
+            let piece = archive(Some(&status), &data, false, hour(5));
+            assert_eq!((piece.state, piece.detail.ends_with("Volume shop/one")), (want, want == Waiting), "{volume:?}");
+        }
+    }
+
+    #[test]
     fn only_an_administrator_learns_what_the_archive_lacks() {
         let mut status = Status { enabled: true, schedule: "0 3 * * *".into(), ..Status::default() };
         (status.outcome.last_success, status.outcome.missed) = (Some(hour(3)), vec!["a dump of blog".into()]);
-        let [admin, other] = [true, false].map(|is_admin| archive(Some(&status), is_admin, hour(4)));
+        let [admin, other] = [true, false].map(|is_admin| archive(Some(&status), &[], is_admin, hour(4)));
         assert!(admin.state == Incomplete && admin.detail.contains("blog") && !other.detail.contains("blog"));
-        assert_eq!(archive(Some(&status), false, hour(40)).state, Overdue);
-        assert!(!archive(None, true, hour(4)).is_safe());
+        assert_eq!(archive(Some(&status), &[], false, hour(40)).state, Overdue);
+        assert!(!archive(None, &[], true, hour(4)).is_safe());
     }
 }

@@ -143,6 +143,8 @@ pub struct About {
     pub added: u64,
     /// The operator's public keys of age, whose private keys open the password.
     pub recipients: Vec<String>,
+    /// The retention under which it was taken, if that could be read.
+    pub retention_hours: Option<u32>,
 }
 
 impl About {

@@ -66,7 +66,8 @@ fn snapshot(
     let unproved =
         failure.map(|error| format!("it cannot be restored: {}; hint: {DAMAGED}", sentence(&error))).or(remark);
     let (repository, proved) = (rclone.repository.clone(), unproved.is_none());
-    Ok((About { format: FORMAT, repository, saved, proved, added, recipients: Vec::new() }, unproved))
+    let retention_hours = job.order.retention_hours;
+    Ok((About { format: FORMAT, repository, saved, proved, added, recipients: Vec::new(), retention_hours }, unproved))
 }
 
 /// Makes the repository if there is none.

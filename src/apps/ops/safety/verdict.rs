@@ -149,6 +149,9 @@ impl Judge<'_> {
             }
             (_, Some(why)) => (State::Off, why.into()),
             _ if reason.is_none() && self.place.is_none() => (State::Off, ONE_OF_BOTH.into()),
+            _ if reason == Some("NoData") && holding.data.last_good_backup.is_some() => {
+                (State::Failed, "its disk is gone; restore its backup under a new name".into())
+            }
             _ if reason == Some("NoData") => excluded("it has no disk yet"),
             _ => {
                 let is_proved = holding.data.last_good_backup.is_some();
@@ -293,6 +296,13 @@ mod tests {
             (None, &daily, &json!({}), 3, Off),
             (Some(&none), &opted_out, &json!({}), 99, Excluded),
             (Some(&on), &daily, &json!({"conditions": [said(BACKUPS, false, "NoData")]}), 99, Excluded),
+            (
+                Some(&on),
+                &daily,
+                &json!({"conditions": [said(BACKUPS, false, "NoData")], "lastGoodBackup": hour(2)}),
+                3,
+                Failed,
+            ),
             (Some(&off), &lost, &json!({"phase": "Restoring"}), 3, Waiting),
             (
                 Some(&off),

@@ -116,7 +116,8 @@ pub(crate) async fn files(world: &World, volume: &str) -> Result<String> {
     let disk = items(&disks["items"]).iter().find(is_it).with_context(|| format!("{volume} has no disk"))?;
     let script = "find . -mindepth 1 -printf '%p %y %m %U:%G %n %l\\n' | sort
         find . -type f -exec sha256sum {} + | sort";
-    let found = world.sh("", &format!("cd {}; {script}", disk["spec"]["local"]["path"])).await?;
+    let folder = ["local", "hostPath"].into_iter().find_map(|kind| disk["spec"][kind]["path"].as_str());
+    let found = world.sh(folder.context("the disk is no folder")?, script).await?;
     ensure!(found.lines().count() > 100, "{volume} has only:\n{found}");
     Ok(found)
 }

@@ -83,7 +83,8 @@ async fn before_a_delete(world: &World) -> Result<()> {
     let ((), moment) = tokio::try_join!(write, delete)?;
 
     let (report, found) = world.restore(Some(moment)).await?;
-    ensure!(report.instant == Some(moment) && report.warning.is_none(), "{report:?}");
+    let emptied = Some("the unlogged tables public.fleeting are empty, since no log has their rows");
+    ensure!(report.instant == Some(moment) && report.warning.as_deref() == emptied, "{report:?}");
     let acknowledged = rows.iter().filter(|(_, acknowledged)| *acknowledged <= moment).count();
     let sent = rows.iter().filter(|(sent, _)| *sent <= moment).count();
     ensure!(acknowledged > 0 && (acknowledged..=sent).contains(&found.len()), "{acknowledged} to {sent}: {found:?}");
@@ -94,7 +95,7 @@ async fn before_a_delete(world: &World) -> Result<()> {
     world.insert(1_000_000).await?;
     let idle = Timestamp::now();
     let (report, found) = world.restore(Some(idle)).await?;
-    ensure!(report.instant == Some(idle) && report.warning.is_none(), "{report:?}");
+    ensure!(report.instant == Some(idle) && report.warning.as_deref() == emptied, "{report:?}");
     ensure!(found == world.ids("app").await?, "{found:?}");
     let stored = world.stored().await?;
     ensure!(!stored.wants_base() && matches!(stored.spans()[..], [span] if span.to >= idle), "{stored:?}");

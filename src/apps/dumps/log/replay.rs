@@ -9,8 +9,10 @@ use bko_base::printable;
 
 use super::notes::Fetched;
 use super::recovery::Recovery;
+use crate::database::Database;
 use crate::fetch::{self, Chosen};
 use crate::job::{Job, LONGEST_CAUSE};
+use crate::program::listed;
 use crate::take::take;
 
 const WAYS_OUT: &str = "restore to an earlier time, or name a dump with `--backup` or in spec.recovery.backup";
@@ -44,7 +46,9 @@ fn dump(job: &Job<'_>, output: &Job<'_>, fetched: Fetched) -> anyhow::Result<Cho
     let (Fetched { base, end, until, mut warnings }, wanted) = (fetched, job.order.not_after);
     let (file, recipients) = (job.file(), [job.identity()?.recipient()]);
     let recovery = Recovery { job, base: &base, file: &file, taken: None };
-    let (taken, is_passed) = recovery.at(wanted, end, |database| take(output, database, &recipients))?;
+    let work = |database: &Database| anyhow::Ok((take(output, database, &recipients)?, emptied(database)?));
+    let ((taken, emptied), is_passed) = recovery.at(wanted, end, work)?;
+    warnings.extend(emptied);
     let instant = wanted.filter(|wanted| is_passed || *wanted <= until).unwrap_or(until);
     if let Some(wanted) = wanted.filter(|wanted| *wanted != instant) {
         warnings.insert(0, format!("the log reaches only to {until}, and not to {wanted}"));
@@ -58,4 +62,13 @@ fn dump(job: &Job<'_>, output: &Job<'_>, fetched: Fetched) -> anyhow::Result<Cho
         ..Report::default()
     };
     Ok(Chosen { report, settings: Some(taken.settings), hint: (!job.order.skips_errors).then(|| SKIP.into()) })
+}
+
+/// Names the unlogged tables. A dump of the source would have had their rows.
+fn emptied(database: &Database) -> anyhow::Result<Option<String>> {
+    let names = "SELECT coalesce(jsonb_agg(nspname || '.' || relname ORDER BY nspname, relname), '[]')";
+    let names: Vec<String> =
+        serde_json::from_str(&database.ask(&format!("{names} :tables AND relpersistence = 'u';"))?)?;
+    Ok((!names.is_empty())
+        .then(|| format!("the unlogged tables {} are empty, since no log has their rows", listed(names.iter()))))
 }

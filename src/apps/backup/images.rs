@@ -102,7 +102,7 @@ pub(super) async fn save(
         };
         match registry.parts(repository, sha256).await.map_err(told)? {
             Some(parts) => images.push(Image { what, repository: repository.into(), sha256: sha256.into(), parts }),
-            None => all.missed.push(format!("{what}, which the registry lacks")),
+            None => all.missed.push(format!("{what}, which is not whole in the registry")),
         }
     }
     for image in &images {

@@ -76,7 +76,16 @@ async fn only_the_key_of_the_installation_moves_images_and_only_whole_ones() {
     for (repository, want) in [("a/_layers", 400), (&*repository_path(BLOG), 410), (&*repository, 200)] {
         assert_eq!(call(&server, Method::GET, &image_path(repository, &image.manifest), "").await.0, want);
     }
-    let blobs = server.path("data/registry/docker/registry/v2/blobs/sha256");
-    std::fs::remove_dir_all(blobs.join(&layer[..2]).join(&layer)).unwrap();
+    let root = server.path("data/registry/docker/registry/v2");
+    let [layer_file, manifest_file] =
+        [&layer, &hash(&image.manifest)].map(|it| root.join(format!("blobs/sha256/{}/{it}/data", &it[..2])));
+    for file in [layer_file, manifest_file] {
+        let whole = std::fs::read(&file).unwrap();
+        for (bytes, want) in [(&whole[..1], 410), (&whole[..], 200)] {
+            std::fs::write(&file, bytes).unwrap();
+            assert_eq!(call(&server, Method::GET, &path, "").await.0, want, "{file:?}");
+        }
+    }
+    std::fs::remove_dir_all(root.join(format!("repositories/{repository}/_layers/sha256/{layer}"))).unwrap();
     assert_eq!(call(&server, Method::GET, &path, "").await.0, 410);
 }

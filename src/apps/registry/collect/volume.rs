@@ -12,6 +12,7 @@ use std::time::SystemTime;
 use bko_apps_core::project::repository_path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 
 use super::keep::{Images, Repository, Sources, Stored, Unkept};
 use crate::error::{Error, optional};
@@ -133,11 +134,16 @@ fn repository(folder: &Path, path: String) -> Result<Repository, Error> {
     Ok(Repository { path, revisions, tags, changed })
 }
 
-fn references(manifest: &[u8]) -> Vec<String> {
+/// What a manifest names, each with its digest.
+fn descriptors(manifest: &[u8]) -> Vec<(String, Value)> {
     let manifest: Value = serde_json::from_slice(manifest).unwrap_or_default();
     let lists = ["manifests", "layers"].into_iter().filter_map(|list| manifest[list].as_array()).flatten();
-    let digests = lists.chain([&manifest["config"]]).filter_map(|descriptor| descriptor["digest"].as_str());
-    digests.map(|digest| digest.trim_start_matches("sha256:").to_owned()).collect()
+    let named = |it: &Value| Some((it["digest"].as_str()?.trim_start_matches("sha256:").to_owned(), it.clone()));
+    lists.chain([&manifest["config"]]).filter_map(named).collect()
+}
+
+fn references(manifest: &[u8]) -> Vec<String> {
+    descriptors(manifest).into_iter().map(|(digest, _)| digest).collect()
 }
 
 /// A manifest, a configuration or a layer.
@@ -154,7 +160,7 @@ pub struct ImagePart {
 
 /// The parts of an image of a repository, with the image itself last. `None` unless it is whole.
 ///
-/// Only what may be pulled from that repository counts, whatever its manifests name.
+/// Only what may be pulled from that repository counts, whatever its manifests name. A layer with `urls` lies elsewhere.
 pub(crate) fn parts(data: &Path, repository: &str, digest: &str) -> Result<Option<Vec<ImagePart>>, Error> {
     let from = repositories(data).join(repository);
     let has = |part: &str, digest: &str| is_hash(digest) && from.join(part).join(digest).join("link").is_file();
@@ -164,13 +170,18 @@ pub(crate) fn parts(data: &Path, repository: &str, digest: &str) -> Result<Optio
     let (mut pending, mut seen) = (vec![digest.to_owned()], BTreeSet::new());
     let (mut layers, mut manifests) = (Vec::new(), Vec::new());
     while let Some(next) = pending.pop() {
-        let Some(manifest) = read(&blob(data, &next))? else { return Ok(None) };
-        for named in references(&manifest).into_iter().filter(|named| seen.insert(named.clone())) {
-            if has(LAYERS, &named) {
-                let Some(Stored { size, .. }) = stored(&blob(data, &named))? else { return Ok(None) };
+        let manifest = read(&blob(data, &next))?.filter(|manifest| hex::encode(Sha256::digest(manifest)) == next);
+        let Some(manifest) = manifest else { return Ok(None) };
+        for (named, descriptor) in descriptors(&manifest).into_iter().filter(|(named, _)| seen.insert(named.clone())) {
+            let (is_layer, is_manifest) = (has(LAYERS, &named), has(REVISIONS, &named));
+            if is_layer {
+                let size = stored(&blob(data, &named))?.map(|found| found.size);
+                let Some(size) = size.filter(|size| descriptor["size"] == *size) else { return Ok(None) };
                 layers.push(ImagePart { sha256: named.clone(), size, is_manifest: false });
+            } else if !is_manifest && descriptor["urls"].is_null() {
+                return Ok(None);
             }
-            pending.extend(has(REVISIONS, &named).then_some(named));
+            pending.extend(is_manifest.then_some(named));
         }
         manifests.push(ImagePart { sha256: next, size: manifest.len() as u64, is_manifest: true });
     }

@@ -132,14 +132,10 @@ impl Subject<'_> {
         })
     }
 
-    /// Data that is back needs no line.
+    /// Data that this restore has left alone needs no line.
     fn verdict(self) -> Option<Verdict> {
         let (name, (state, message)) = (self.name(), self.standing);
-        match (state, self.kind) {
-            (State::Up, Some(_)) => {
-                self.is_accepted.then(|| Verdict { name, up: true, message: "it had no backup, and is empty".into() })
-            }
-            _ => Some(Verdict { name, up: state == State::Up, message }),
-        }
+        let message = if self.is_accepted { "it had no backup, and is empty".to_owned() } else { message };
+        (state != State::Up || !message.is_empty()).then_some(Verdict { name, up: state == State::Up, message })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bko_apps_core::api::{App, AppPhase, DOMAINS_READY, ProcessStatus, READY};
+use bko_apps_core::api::{App, AppPhase, DOMAINS_READY, ProcessStatus, READY, RESTORED};
 use bko_base::condition;
 use serde_json::Value;
 
@@ -27,14 +27,17 @@ pub(super) enum State {
 /// A state, and the same for people.
 pub(super) type Standing = (State, String);
 
-/// Of a live object with data.
+/// Of a live object with data. One that was filled says from which backup, and with which warning.
 pub(super) fn data(object: &Value) -> Standing {
     let (status, none) = (&object["status"], Value::Null);
     let find = |type_: &str| status["conditions"].as_array().into_iter().flatten().find(|it| it["type"] == type_);
     let ready = find(READY).unwrap_or(&none);
-    let is_filled = object["spec"]["recovery"].is_null() || find("Restored").is_some_and(|it| it["status"] == "True");
+    if object["spec"]["recovery"].is_null() {
+        return (State::Up, String::new());
+    } else if let Some(restored) = find(RESTORED).filter(|it| it["status"] == "True") {
+        return (State::Up, restored["message"].as_str().unwrap_or_default().to_owned());
+    }
     let state = match (status["phase"].as_str(), ready["reason"].as_str()) {
-        _ if is_filled => State::Up,
         (Some("Failed"), Some("NoBackup" | "NoPlace")) => State::Missing,
         (Some("Failed"), _) => State::Failing,
         (Some("Restoring"), _) => State::Busy,
@@ -157,8 +160,9 @@ mod tests {
         assert_eq!(state("Failed", json!([condition(READY, false, "NoBackup")])), Missing);
         assert_eq!(state("Failed", json!([condition(READY, false, "RestoreFailed")])), Failing);
         assert_eq!(state("Restoring", json!([])), Busy);
-        assert_eq!(state("Bound", json!([condition("Restored", true, "Restored")])), Up);
-        assert_eq!(data(&json!({"spec": {}})).0, Up);
+        let filled = json!({"conditions": [condition(RESTORED, true, "FromTheLog")]});
+        assert_eq!(data(&json!({"spec": {"recovery": {}}, "status": filled})), (Up, "fromthelog".into()));
+        assert_eq!(data(&json!({"spec": {}, "status": filled})), (Up, String::new()));
     }
 
     #[test]

@@ -137,7 +137,10 @@ async fn by_the_manual(world: &World) -> Result<()> {
 
 async fn a_restore_takes_what_comes_closest_and_says_when_that_falls_short(cluster: Arc<Cluster>) -> Result<()> {
     let world = World::start(&cluster, 15).await?;
-    fails(world.restore(None).await, &[NO_BACKUP])?;
+    fails(world.restore(None).await, &["no base leads there, and there is no dump"])?;
+    let mut other = world.restore_job(None).await?;
+    other.order.log.as_mut().context("no log")?.folder = "logs/other/".into();
+    fails(other.run(&RESTORE_STEPS).await, &[NO_BACKUP])?;
     let early = Timestamp::now();
     world.insert(1).await?;
     world.base().await?;

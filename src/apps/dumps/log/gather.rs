@@ -29,7 +29,7 @@ const MORE_SPACE: &str = "hint: raise spec.backups.diskSpace";
 pub(crate) enum Source {
     /// It was downloaded.
     Log,
-    /// The remark says why the log, which has bases, is of no use.
+    /// The remark says why the log that is there is of no use.
     Dump { remark: Option<String> },
 }
 
@@ -81,11 +81,12 @@ pub(crate) async fn for_restore(job: &Job<'_>, dumped: Option<Timestamp>) -> any
     let (place, wanted) = (settings::place(job)?, job.order.not_after);
     let stored = caught_up(job, &place).await?;
     let Some(replay) = stored.choose(wanted).filter(|replay| Some(replay.until) >= dumped) else {
-        let remark = match wanted {
-            Some(time) => Some(format!("the log does not reach {time}")),
-            None => stored.choose(None).is_none().then(|| "no base has the log that it needs".into()),
+        let remark = match (wanted, stored.until().filter(|until| Some(*until) > dumped)) {
+            _ if stored.bases.is_empty() && stored.until().is_none() => None,
+            (Some(time), _) => Some(format!("the log does not reach {time}")),
+            (None, Some(until)) => Some(format!("the log goes on to {until}, but no base leads there")),
+            (None, None) => dumped.is_none().then(|| "no base has the log that it needs".into()),
         };
-        let remark = remark.filter(|_| !stored.bases.is_empty());
         return Ok(Source::Dump { remark });
     };
     let (base, latest) = (replay.base.clone(), wanted.unwrap_or(Timestamp::MAX));

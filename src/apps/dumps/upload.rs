@@ -36,7 +36,8 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     let mut report =
         Report { name, bytes: taken.digest.size, proof: about.proof, warning, unproved, ..Report::default() };
     if let Some(hours) = job.order.retention_hours.filter(|_| about.is_proved) {
-        let expired = prune(&place, hours, DUMP, |about| About::parse(about).map(|about| about.is_proved)).await;
+        let within = SignedDuration::from_hours(hours.into());
+        let expired = prune(&place, within, DUMP, |about| About::parse(about).map(|about| about.is_proved)).await;
         note_expired(&mut report, expired);
     }
     Ok(report)
@@ -78,7 +79,7 @@ pub(crate) fn warn(report: &mut Report, warning: String) {
 /// It deletes nothing beside a backup whose record `is_proved` does not understand.
 pub(crate) async fn prune(
     place: &Place,
-    hours: u32,
+    within: SignedDuration,
     suffix: &str,
     is_proved: fn(&Value) -> Result<bool, String>,
 ) -> anyhow::Result<Vec<String>> {
@@ -90,7 +91,7 @@ pub(crate) async fn prune(
     let counted = (1..).zip(backups.iter().filter_map(Backup::record).filter(|record| record.created <= now));
     let proved = counted.filter(|(_, record)| is_proved(&record.about) == Ok(true)).map(|(count, _)| count);
     let last = Vec::from_iter(proved).get(ALWAYS_KEPT - 1).copied().unwrap_or(backups.len());
-    let keep = Keep { last, within: SignedDuration::from_hours(hours.into()), ..Keep::NEWEST };
+    let keep = Keep { last, within, ..Keep::NEWEST };
     let deleted = place.prune(&keep, now).await?;
     Ok(deleted.iter().filter_map(|file| file.strip_suffix(suffix)).map(Into::into).take(LISTED).collect())
 }

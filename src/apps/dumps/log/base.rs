@@ -8,6 +8,7 @@ use bko_apps_addons_core::dump::job::Report;
 use bko_apps_addons_core::dump::log::{BASE, BASES, Base, Chain, FORMAT, position};
 use bko_backup::{Digest, Place};
 use futures::{StreamExt as _, TryStreamExt as _};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::notes::{Earlier, LOGGED, Taken};
@@ -113,13 +114,32 @@ pub(crate) async fn upload(job: &Job<'_>) -> anyhow::Result<Report> {
 
 /// Bases go before their log, so a kill leaves none that lacks it.
 async fn retire(place: &Place, hours: u32, proved: &Chain) -> anyhow::Result<Vec<String>> {
-    // It fails beside what a later release has written.
-    survey(place).await?;
+    let bases = survey(place).await?.bases;
+    let within = kept(Vec::from_iter(bases.iter().filter(|base| base.is_proved).map(|base| base.at)), hours);
     let expired =
-        prune(&place.below(BASES)?, hours, BASE, |about| Base::parse(about).map(|base| base.is_proved)).await?;
+        prune(&place.below(BASES)?, within, BASE, |about| Base::parse(about).map(|base| base.is_proved)).await?;
     let stored = survey(place).await?;
     let deletions = futures::stream::iter(stored.expired(proved))
         .map(|(chain, piece)| async move { place.below(&chain.name())?.delete(&piece.name(chain.timeline)).await });
     deletions.buffer_unordered(AT_ONCE).try_collect::<()>().await?;
     Ok(expired)
+}
+
+/// How much older than the newest a base may be. The first second of the retention needs the proved base before it.
+fn kept(proved: Vec<Timestamp>, hours: u32) -> SignedDuration {
+    let (retention, newest) = (SignedDuration::from_hours(hours.into()), proved.iter().max());
+    let ages = proved.iter().filter_map(|at| Some(newest?.duration_since(*at)));
+    ages.filter(|age| *age >= retention).min().unwrap_or(retention)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_base_before_the_retention_stays() {
+        let at = |hour: i64| Timestamp::from_second(hour * 3600).unwrap();
+        let within = |hours| kept([0, 7, 14, 21, 28].map(at).into(), hours).as_hours();
+        assert_eq!([0, 14, 20, 30].map(within), [0, 14, 21, 30]);
+    }
 }

@@ -22,6 +22,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(a_database_keeps_its_version_and_outlives_its_object),
         test!(start::the_command_of_a_database_survives_kills_and_refuses_other_data).variant(),
         test!(start::extensions_are_made_and_a_missing_one_stops_no_server),
+        test!(start::a_slot_is_given_up_before_it_fills_a_tight_disk).variant(),
         test!(a_bound_store_stays_and_holds_up_no_namespace).variant(),
         test!(an_old_role_and_a_full_quota_are_told_with_their_cures).variant(),
         test!(an_external_url_becomes_credentials),

@@ -98,6 +98,34 @@ impl Container {
     }
 }
 
+pub(super) async fn a_slot_is_given_up_before_it_fills_a_tight_disk(cluster: Arc<Cluster>) -> Result<()> {
+    const START: &str = "# shellcheck disable=SC2086\n";
+    let mut container = Container::new(&cluster, "pg-tight", 15411).await?;
+    // Its `df` says what the file `free` holds, and notes that it was asked.
+    let df = "df() { echo head; echo disk 1 1 $(cat free) 1% /; echo >>looks; }\n";
+    let log = include_str!("../../../../src/apps/addons/core/postgres/replication.sh");
+    container.script = container.script.replace(START, &format!("{df}LOG_PASSWORD=secret LOG_BOUND=1024MB\n{log}"));
+    container.run("echo 500000 >free").await?;
+    let mut server = container.start().await?;
+    let admin = |sql: &str| format!("echo \"{sql}\" | psql -qAt -U postgres");
+    let story = async {
+        container.run(&admin("select pg_create_physical_replication_slot('bko_log_v1', true)")).await?;
+        let segments = "create table t (); drop table t; select pg_switch_wal();".repeat(4);
+        container.run(&admin(&format!("{segments} checkpoint"))).await?;
+        container.run(": >looks").await?;
+        eventually("it has looked twice", async || container.run("[ $(wc -l <looks) -ge 2 ]").await).await?;
+        let slots = async || container.run(&admin("select count(*) from pg_replication_slots")).await;
+        ensure!(slots().await? == "1", "the slot has gone while there is room");
+        container.run("echo 40000 >free").await?;
+        eventually("the slot is given up", async || (slots().await? == "0").then_some(()).context("it is there")).await
+    };
+    let outcome = story.await;
+    let group = server.id().context("it has ended")?;
+    container.run(&format!("kill -s TERM -- -{group}")).await?;
+    server.wait().await?;
+    outcome
+}
+
 pub(super) async fn extensions_are_made_and_a_missing_one_stops_no_server(cluster: Arc<Cluster>) -> Result<()> {
     let container = Container::with(&cluster, "pg-extensions", 15410, &["absent", "pg_stat_statements"]).await?;
     for _ in 0..2 {

@@ -48,7 +48,8 @@ pub(super) fn keep(
     let settings = Vec::from_iter(settings.map(|(name, value)| format!("-c {name}={value}"))).join(" ");
     let (prepare, run) = START.split_at(START.find(PREPARED).unwrap_or(0));
     let log = replication::is_on(pass).then(|| replication::keep(pass, wanted)).transpose()?;
-    let script = [prepare, if log.is_some() { replication::SCRIPT } else { "" }, run].concat();
+    let script =
+        [prepare, if log.is_some() { replication::SCRIPT } else { replication::script_while_off(pass) }, run].concat();
     let first = [prepare, extensions::SCRIPT].concat();
     let passwords = [credentials.password.as_str(), log.as_ref().map_or("", |log| &log.password)].concat();
     let past = if log.is_some() { "" } else { "; it can return to a dump, and not to any point in time" };

@@ -6,7 +6,7 @@ use bko_apps_core::quantity::millis;
 use serde_json::{Value, json};
 
 use super::credentials::PORT;
-use crate::dump::log::STREAMER;
+use crate::dump::log::{SLOT_PREFIX, STREAMER};
 use crate::names;
 use crate::pass::{Pass, State};
 use crate::project::text;
@@ -15,6 +15,8 @@ use crate::size::{MI, Wanted};
 
 /// What runs before the server starts.
 pub(super) const SCRIPT: &str = include_str!("replication.sh");
+/// What takes its place once the log is switched off. Nobody would move the slot any more.
+const RELEASE: &str = "rm -rf \"$PGDATA\"/pg_replslot/bko_log_*\n";
 
 /// The key in the Secret with the bound. In the pod's template, a disk that grows would restart the server.
 const BOUND: &str = "bound";
@@ -30,6 +32,13 @@ pub(super) struct Reader {
 /// Whether the logs of this project's built-in databases are backed up.
 pub(super) fn is_on(pass: &Pass<'_>) -> bool {
     pass.config.backup.log && !pass.config.backup.url.is_empty() && !pass.project.is_preview
+}
+
+/// What runs before a server starts while the log is off. That is nothing, unless it has been on.
+pub(super) fn script_while_off(pass: &Pass<'_>) -> &'static str {
+    let live = pass.project.object("StatefulSet", &pass.kind.server(pass.name));
+    let script = live.and_then(|live| live["spec"]["template"]["spec"]["containers"][0]["command"][2].as_str());
+    if script.is_some_and(|script| script.contains(SLOT_PREFIX)) { RELEASE } else { "" }
 }
 
 pub(super) fn secret(name: &str) -> String {

@@ -155,6 +155,8 @@ fn the_pod_of_the_log_follows_its_settings_and_goes_with_the_switch_or_the_datab
     world.settle();
     assert!(world.jobs().streamers.all.is_empty());
     assert!(world.condition("Log").is_null() && world.database["status"]["log"].is_null());
+    let server = world.server().to_string();
+    assert!(server.contains("/pg_replslot/bko_log_*") && !server.contains("LOG_PASSWORD"), "{server}");
 
     let mut world = World::streaming();
     world.database["spec"]["deletionPolicy"] = json!("Retain");

@@ -38,6 +38,7 @@ pub(crate) async fn an_archive_of_58f59f6_is_restored_and_starts_no_new_kind_of_
 }
 
 async fn released(world: &World, s3: &S3) -> Result<()> {
+    tokio::try_join!(world.import("restic.tar"), world.import("rclone.tar"))?;
     let folder = std::path::absolute("tests/released/58f59f6")?;
     let script = format!(
         "bko-install cluster restore --from {:?} --identity {:?} --image {} --values values.yaml --dns-server {} \
@@ -56,6 +57,7 @@ async fn released(world: &World, s3: &S3) -> Result<()> {
     };
     let (printed, ()) = tokio::try_join!(world.ends(0, "", &script), cloud)?;
     let lines = [
+        "\ndatabase db of the project notes: it began from the backup 20261230-023810",
         "\nvolume data of the project hello: it had no backup, and is empty",
         "\nRedis cache of the project notes: it had no backup, and is empty",
         "\napp hello: v2 answers at https://hello.",

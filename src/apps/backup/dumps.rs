@@ -135,6 +135,11 @@ fn unreadable(error: &anyhow::Error) -> String {
     format!("since the backup location cannot be read: {}", printable::line(&format!("{error:#}"), 500))
 }
 
+/// The time in the name of a dump, which `pg info` shows too. Its Job may have begun later.
+fn begun(record: &Record) -> Timestamp {
+    record.name.strip_suffix(DUMP).and_then(dump::begun).unwrap_or(record.created)
+}
+
 /// The time of a dump, and its age.
 pub(super) fn dated(created: Timestamp) -> String {
     format!("as of {created:.0}, {} ago", elapsed::one_unit(elapsed::between(created, Clock::default().now())))
@@ -148,12 +153,12 @@ impl Chosen {
             (None, None) => all.missed.push(format!("{what}, which has no proved dump yet")),
             (Some(flaw), None) => all.missed.push(format!("{what} in a proved dump: {flaw}")),
             (Some(flaw), Some(proved)) => {
-                all.missed.push(format!("{what} in a proved dump later than {:.0}: {flaw}", proved.created));
+                all.missed.push(format!("{what} in a proved dump later than {:.0}: {flaw}", begun(proved)));
             }
         }
         for record in self.records {
             all.bytes += record.digest.size;
-            all.dated.push(format!("{what} {}", dated(record.created)));
+            all.dated.push(format!("{what} {}", dated(begun(&record))));
             let (name, project, place) = (format!("{folder}{}", record.name), Some(project.to_owned()), place.clone());
             let text: Reader = Box::pin(Cursor::new(serde_json::to_vec(&record)?));
             let open = Box::pin(async { Ok(text) });
@@ -176,7 +181,7 @@ pub(super) async fn held(contents: &dyn Contents, database: &Value) -> Option<Ti
         // The step that puts a dump back says why its record cannot be read.
         let Ok((_, record)) = record(contents, name).await else { continue };
         if About::parse(&record.about).is_ok_and(|about| about.is_proved) {
-            return Some(record.created);
+            return Some(begun(&record));
         }
     }
     None

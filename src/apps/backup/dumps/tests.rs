@@ -15,7 +15,7 @@ fn folder(place: &Place) -> Place {
 async fn leave(place: &Place, day: u32, key: &[u8], is_proved: bool) {
     let (name, proof) = (format!("2026030{day}-020000"), Proof { format: 1, ..Proof::default() });
     let recipient = Identity::from_hex(&dump::secret(key, "app-shop", SEED)).unwrap().recipient();
-    let (file, begun) = (format!("{name}{DUMP}"), dump::begun(&name).unwrap());
+    let (file, begun) = (format!("{name}{DUMP}"), dump::begun(&name).unwrap() + Duration::from_secs(32));
     let mut upload = Upload::begin(&folder(place), &file, &[recipient], begun).await.unwrap();
     upload.write(b"rows").await.unwrap();
     upload.finish(About { proof, is_proved, ..About::default() }.to_value()).await.unwrap();

@@ -1,19 +1,24 @@
 //! The backups of a database. Shell.
 
 use bko_api::Reason;
+use bko_apps_addons_core::dump::job::NO_BACKUP;
+use bko_apps_addons_core::dump::listing::{Listing, MOST, MOST_OF_LOGS};
 use bko_apps_addons_core::postgres::Provider;
 use bko_apps_addons_core::{dump, names, postgres};
 use bko_apps_core::api::{DatabaseBackup, PostgresSpec, PostgresStatus, Recovery, annotation};
 use bko_apps_core::bindings::AddonKind::Postgres;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
 
 use super::spec::{self, Wanted};
-use super::{Resource, annotate, existing, find};
+use super::{Resource, annotate, existing, find, listing};
 use crate::ops::context::{Context, Outcome, because, usage, uuid};
+
+/// How far the caller's clock may be behind that of a database.
+const SKEW: SignedDuration = SignedDuration::from_mins(5);
 
 /// A new database, made of a backup.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
@@ -84,6 +89,7 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
     let (old, status): (PostgresSpec, PostgresStatus) =
         old.map(|old| (old.spec_as(), old.status_as())).unwrap_or_default();
     refuse_what_cannot_be_found(ctx, from, backup.as_deref(), &status.backups).await?;
+    refuse_what_the_location_lacks(ctx, from, time).await?;
     let provider = Provider::named(status.provider.as_deref());
     let mut version = version.or(status.version).or(old.version);
     if version.is_none() && provider == Some(Provider::External) {
@@ -114,7 +120,7 @@ pub(crate) fn with_extensions(mut all: Vec<String>, more: &[String]) -> Vec<Stri
     all
 }
 
-/// Only the Job sees the place for backups, so this refuses no more than is certain without it.
+/// What is certain without a look at the place for backups.
 async fn refuse_what_cannot_be_found(
     ctx: &Context,
     from: &str,
@@ -140,6 +146,42 @@ async fn refuse_what_cannot_be_found(
     }
 }
 
+/// Without a listing of this moment, the Job finds out.
+#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
+async fn refuse_what_the_location_lacks(ctx: &Context, from: &str, time: Option<Timestamp>) -> Outcome {
+    let is_answered = listing::refresh(ctx).await.is_some();
+    let (listed, warning) = listing::current(ctx).await;
+    match lack(&listed, from, time, Timestamp::now()).filter(|_| is_answered && warning.is_none()) {
+        Some((why, hint)) => Err(because(Reason::Refused, format!("{why}, so no database was made")).hint(hint)),
+        None => Ok(()),
+    }
+}
+
+/// Why nothing that is listed can be the state of a database at a time, and a hint.
+fn lack(listed: &Listing, from: &str, time: Option<Timestamp>, now: Timestamp) -> Option<(String, String)> {
+    let (dumps, log) = (listed.databases.get(from).map_or(&[][..], Vec::as_slice), listed.logs.get(from));
+    // A listing that is full may have left it out.
+    let is_full = dumps.len() >= MOST / listed.databases.len().max(1) || listed.logs.len() >= MOST_OF_LOGS.0;
+    if dumps.is_empty() && log.is_none() && !is_full {
+        let hint = match Vec::from_iter(listed.databases.keys().take(20).map(String::as_str)).join(", ") {
+            names if names.is_empty() => "`bko-install app pg backup NAME` takes one".into(),
+            names => format!("the backup location has backups of {names}"),
+        };
+        return Some((NO_BACKUP.into(), hint));
+    }
+    let time = time?;
+    // The log would be replayed to its end, and so past the mistake that is to be undone.
+    if log.is_some() && time.duration_since(now) > SKEW {
+        return Some((format!("{time} lies in the future"), format!("it is now {now:.0}")));
+    }
+    // A base that is not proved has no span, and can be restored all the same.
+    let spans = log.map_or(Some(&[][..]), |log| Some(&log.spans[..]).filter(|all| !all.is_empty()))?;
+    let begun = dumps.iter().filter_map(|dump| dump.started_at.as_ref()).map(|time| time.0);
+    let first = begun.chain(spans.iter().map(|span| span.from)).min()?;
+    (time < first && !is_full && spans.len() < MOST_OF_LOGS.1)
+        .then(|| (format!("{from} has no backup of {time} or earlier"), format!("its oldest is of {first}")))
+}
+
 /// A status lists every proved backup from its oldest entry on. An earlier database of the name may have older ones.
 fn is_ruled_out(name: &str, listed: &[DatabaseBackup]) -> bool {
     listed.iter().any(|one| one.name.as_str() <= name)
@@ -149,6 +191,28 @@ fn is_ruled_out(name: &str, listed: &[DatabaseBackup]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_wrong_name_and_a_time_that_no_backup_can_have_are_refused() {
+        let at = |hour: u8| format!("2026-03-01T{hour:02}:00:00Z");
+        let dumps = json!([{"name": "a", "phase": "Proved", "startedAt": at(4)}]);
+        let log = json!({"spans": [{"from": at(2), "to": at(9), "version": 17}]});
+        let listed = json!({"databases": {"db": dumps, "dumped": dumps}, "logs": {"db": log, "unproved": {}}});
+        let listed: Listing = serde_json::from_value(listed).unwrap();
+        let hint = |from: &str, hour: Option<u8>| {
+            let time = hour.map(|hour| at(hour).parse().unwrap());
+            lack(&listed, from, time, at(10).parse().unwrap()).map(|(_, hint)| hint)
+        };
+        assert_eq!(hint("bd", None).unwrap(), "the backup location has backups of db, dumped");
+        assert_eq!(hint("db", Some(11)).unwrap(), "it is now 2026-03-01T10:00:00Z");
+        assert_eq!(hint("db", Some(1)).unwrap(), "its oldest is of 2026-03-01T02:00:00Z");
+        assert_eq!(hint("dumped", Some(3)).unwrap(), "its oldest is of 2026-03-01T04:00:00Z");
+        for (from, hour) in
+            [("db", None), ("db", Some(2)), ("db", Some(10)), ("dumped", Some(11)), ("unproved", Some(1))]
+        {
+            assert_eq!(hint(from, hour), None, "{from} {hour:?}");
+        }
+    }
 
     #[test]
     fn a_backup_is_ruled_out_only_by_a_list_that_would_have_it() {

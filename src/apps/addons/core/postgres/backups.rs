@@ -144,6 +144,11 @@ fn wanted(
     if let Some(asked) = asked.filter(|asked| status.observed_backup_request.as_deref() != Some(*asked)) {
         return Some(Some(asked.into()));
     }
+    // No dump lies under the new name of a restored database, and the cluster's archive holds only dumps.
+    let is_copy = database.spec.recovery.as_ref().is_some_and(|recovery| recovery.from != pass.name);
+    if is_copy && status.backups.is_empty() && status.log.is_some() {
+        return Some(None);
+    }
     let created = pass.metadata.creation_timestamp.as_ref()?.0;
     let due = schedule(database, status)
         .filter(|_| has_place && !pass.project.is_preview)?

@@ -203,6 +203,16 @@ fn a_log_is_replayed_by_its_own_version_and_its_instant_is_told() {
 }
 
 #[test]
+fn a_database_that_is_restored_under_a_new_name_is_dumped_at_once() {
+    for (from, is_dumped) in [("old", true), ("db", false)] {
+        let mut world = World::running(json!({"recovery": {"from": from}}), true);
+        world.end("dump-", 0, &json!(Report { name: "a".into(), ..Report::default() }).to_string());
+        world.says("Restored", "Restored", "");
+        assert_eq!(world.job("dump-").is_some_and(|job| names(&job)[0] == "take"), is_dumped, "{from}");
+    }
+}
+
+#[test]
 fn a_failed_restore_names_its_way_out() {
     for (said, reason, way) in [
         (NO_BACKUP, "NoBackup", "pg accept-empty db"),

@@ -187,6 +187,8 @@ impl Story {
         }
         self.jobs.end(&trusted, 0, &report()).await?;
         project.live(2).await?;
+        self.jobs.end(&job(&self.jobs, "backup").await?.0, 0, &report()).await?;
+        project.until("Volume", "copy", "/status/backups/0/phase", json!("Proved")).await?;
         self.nothing_is_left().await
     }
 

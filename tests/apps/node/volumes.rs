@@ -120,8 +120,10 @@ impl App<'_> {
 async fn a_volume_comes_back(app: App<'_>) -> Result<()> {
     app.begin(false, FILES).await?;
     mentions(&app.comes_back(false).await?, &["regular file 600 65534:", "symbolic link"])?;
-    // The copy has had no backup yet.
-    let pieces = [r#""name":"copy","state":"Waiting""#, r#""name":"data","state":"Proved""#];
+    let is_proved = "wait volumes.shpyrd.io/copy --for=jsonpath='{.status.lastGoodBackup}' --timeout=300s";
+    app.world.ends(0, "", &format!("kubectl -n app-shop {is_proved}")).await?;
+    // The cluster has had no archive yet.
+    let pieces = [r#""name":"copy","state":"Proved""#, r#""name":"data","state":"Proved""#];
     mentions(&app.ends(1, "backups --json").await?, &pieces)?;
     mentions(&app.run("volumes backups data").await?, &["Proved"])
 }

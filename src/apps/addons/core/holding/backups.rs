@@ -121,6 +121,10 @@ pub(super) fn keep(pass: &mut Pass<'_>, is_filled: bool) {
 }
 
 fn is_due(pass: &mut Pass<'_>) -> bool {
+    // A copy has data from the start, and the backups of its source expire without regard to it.
+    if pass.data.backups.is_empty() && pass.holding.recovery.as_ref().is_some_and(|it| it.from != pass.holding.name()) {
+        return true;
+    }
     let created = pass.holding.metadata.creation_timestamp.as_ref().map_or(pass.now, |time| time.0);
     let Some(due) = schedule(pass.holding).ok().and_then(|it| it.due(created, &pass.data.backups)) else {
         return false;

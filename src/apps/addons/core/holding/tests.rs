@@ -315,6 +315,18 @@ fn only_a_location_that_was_read_says_that_there_is_no_backup() {
 }
 
 #[test]
+fn a_copy_is_backed_up_as_soon_as_it_is_filled() {
+    let mut world = World::unfilled("other");
+    world.settle();
+    assert_eq!(world.holding().data.backups, []);
+    world.end(TRUSTED, 0, &report("20251231-020000"));
+    assert!(order(&world.job(TRUSTED)).folder.ends_with("/volume/data/"));
+    world.end(TRUSTED, 0, &report("20260101-120000"));
+    world.wait(60);
+    assert!(world.is_at_rest() && world.holding().data.last_good_backup.is_some());
+}
+
+#[test]
 fn data_that_is_there_is_never_restored_over() {
     for (from, reason) in [("data", "Restored"), ("other", "OtherData"), ("../other", "InvalidSpec")] {
         let mut world = World::new("Volume", json!({"recovery": {"from": from}}));

@@ -50,10 +50,12 @@ async fn new_data_says_that_it_is_not_safe_until_it_is_left_out(cluster: Arc<Clu
         ("volumes backup data", 5, "cannot be backed up"),
         ("redis backup cache", 5, "is a cache"),
         ("volumes restore data --as data", 5, "overwrites nothing"),
-        ("bucket restore files --as copy", 5, "nothing was made"),
+        ("bucket restore files --as copy", 5, "`bko-install app bucket backup files` takes one"),
+        ("volumes restore dta --as copy", 1, "there is no Volume \"dta\""),
+        ("volumes restore data --as copy --to 2999-01-01T00:00:00Z", 2, "still to come"),
         ("volumes restore data --as copy --to yesterday", 2, "want a time"),
         ("volumes fetch data a.txt - --backup newest", 2, "want a name such as"),
-        ("volumes fetch data a.txt -", 1, "cannot be opened"),
+        ("volumes fetch data a.txt -", 5, "has no such backup"),
         ("volumes update data --retention 7", 2, "backups.retention"),
         ("volumes accept-empty data --confirm data", 5, "waits for no data"),
         ("volumes update data --no-backups --retention 30d", 0, "Changed"),
@@ -71,7 +73,10 @@ async fn new_data_says_that_it_is_not_safe_until_it_is_left_out(cluster: Arc<Clu
     );
     let volume = project.get("Volume", "data").await?;
     ensure!(volume["spec"]["backups"] == json!({"enabled": false, "retention": "30d"}), "{volume}");
-    ensure!(volume["metadata"]["annotations"]["shpyrd.io/fetch"].is_null(), "a fetch has left its request: {volume}");
+    ensure!(
+        volume["metadata"]["annotations"]["shpyrd.io/fetch"].is_null(),
+        "a refused fetch has made a request: {volume}"
+    );
 
     let (dana, eve) = (console.cookie_of(&browser)?, console.person("eve").await?);
     console.grant("eve", "viewer", "unsafe").await?;

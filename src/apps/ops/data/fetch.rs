@@ -1,11 +1,12 @@
 //! Sends one file of a backup. The controller opens the backup to a pod of the project, in which it is read. Shell.
 
+use std::path::Path;
 use std::time::Duration;
 
 use bko_api::Reason;
 use bko_api::socket::Socket;
 use bko_apps_addons_core::holding::Holding;
-use bko_apps_core::api::{FETCH, annotation, label};
+use bko_apps_core::api::{App, FETCH, annotation, label};
 use bko_base::condition;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
@@ -13,7 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::restore::check_backup;
+use super::restore::{check_backup, require_backup};
 use super::{DataKind, existing, patch, read};
 use crate::ops::context::{Context, Outcome, POLL_INTERVAL, because, failed, instant, usage, uuid};
 use crate::ops::event::Event;
@@ -43,7 +44,14 @@ pub(crate) async fn send(ctx: &Context, (kind, name): (DataKind, &str), fetch: F
         return Err(usage(format!("path: want 1 to {LONGEST_PATH} bytes, without a zero byte")));
     }
     check_backup(kind, fetch.backup.as_deref())?;
-    read(ctx, kind, name).await?;
+    let object = existing(ctx, kind, name).await?;
+    if kind == DataKind::Volume {
+        let processes = ctx.get::<App>(&ctx.name).await?.map(|app| app.spec.processes).unwrap_or_default();
+        let mounts = processes.values().flat_map(|process| &process.volumes).filter(|mount| mount.name == name);
+        check_path(&fetch.path, mounts.map(|mount| mount.path.as_str()))?;
+    }
+    // Each request ends the one before, so none is made in vain.
+    require_backup(ctx, (kind, name), Some(&object), (fetch.backup.as_deref(), None)).await?;
     ctx.may_stream("exec").await?;
     let token = uuid()?.replace('-', "");
     let request = fetch.backup.map_or_else(|| token.clone(), |backup| format!("{token}@{backup}"));
@@ -58,8 +66,24 @@ pub(crate) async fn send(ctx: &Context, (kind, name): (DataKind, &str), fetch: F
     ctx.warn_of_rest(close(ctx, (kind, name), &request).await, "the backup stays open for up to an hour");
     match end? {
         End::Code(0) => Ok(()),
-        End::Code(_) => Err(failed("the file was not fetched").hint("the line above says why")),
+        End::Code(_) if kind == DataKind::Volume => Err(failed("the file was not fetched").hint(
+            "a path begins at the top of the volume, and a link is not followed: fetch its target or its folder",
+        )),
+        End::Code(_) => Err(failed("the object was not fetched").hint("name the whole key of one object")),
         End::NotStarted(_, why) => Err(failed(why)),
+    }
+}
+
+/// Refuses a path that leaves the volume, or that is the one which the app sees at one of these mounts.
+fn check_path<'a>(path: &str, mut mounts: impl Iterator<Item = &'a str>) -> Outcome {
+    let wrong = || usage("path: want one from the top of the volume");
+    if path.split('/').any(|part| part == "..") {
+        return Err(wrong().hint("leave out `..`"));
+    }
+    match mounts.find_map(|mount| Some((mount, Path::new(path).strip_prefix(mount).ok()?))) {
+        Some((mount, rest)) => Err(wrong()
+            .hint(format!("the app mounts it at {mount}, so this is \"{}\"", Path::new(".").join(rest).display()))),
+        None => Ok(()),
     }
 }
 
@@ -116,6 +140,14 @@ mod tests {
     use bko_apps_core::api::Volume;
 
     use super::*;
+
+    #[test]
+    fn the_path_that_the_app_sees_is_refused_with_the_right_one() {
+        let hint = |path: &str| check_path(path, ["/data"].into_iter()).err().and_then(|failure| failure.hint);
+        assert_eq!(hint("/data/a/b").unwrap(), "the app mounts it at /data, so this is \"./a/b\"");
+        assert_eq!(hint("a/../../etc").unwrap(), "leave out `..`");
+        assert_eq!(["data/a", "/database", "a..b"].map(hint), [None, None, None]);
+    }
 
     #[test]
     fn only_the_answer_to_this_request_counts() {

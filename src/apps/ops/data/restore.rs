@@ -3,8 +3,10 @@
 use bko_api::Reason;
 use bko_apps_addons_core::dump::{self, PROVED, UNPROVED};
 use bko_apps_core::api::{DataRecovery, DatabaseBackup};
+use bko_base::clock::Clock;
 use bko_base::dns;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
+use kube::api::DynamicObject;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -14,6 +16,8 @@ use crate::ops::addons::spec::{self, Wanted};
 use crate::ops::context::{Context, Outcome, because, usage};
 use crate::ops::volumes;
 
+/// How far the caller's clock may be ahead.
+const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(1);
 /// The fields of a spec that a copy does not get.
 const OWN: [&str; 4] = ["recovery", "fromSnapshot", "secretName", "deletionPolicy"];
 
@@ -54,17 +58,16 @@ pub(crate) async fn restore(ctx: &Context, kind: DataKind, from: &str, restore: 
     check_backup(kind, backup.as_deref())?;
     let time = to.map(|text| text.parse::<Timestamp>()).transpose();
     let time = time.map_err(|_| usage("to: want a time with its zone, such as 2026-03-01T14:30:00Z"))?;
+    if time.is_some_and(|time| time.duration_since(Clock::default().now()) > CLOCK_SKEW) {
+        return Err(usage("to: that time is still to come").hint("leave it out for the newest backup"));
+    }
     // Under its own name, data that was kept would stay and pass for the backup.
     if name == from {
         let failure = because(Reason::Refused, format!("a restore makes a new {kind}, and overwrites nothing"));
         return Err(failure.hint(format!("give it another name, such as {from}-restored")));
     }
     let old = find(ctx, kind, from).await?;
-    let (all, warning) = listed(ctx, (kind, from), old.as_ref()).await?;
-    if warning.is_none() && !all.iter().any(|one| fits(one, backup.as_deref(), time)) {
-        let failure = because(Reason::Refused, format!("{kind} {from} has no such backup, so nothing was made"));
-        return Err(failure.hint(format!("`bko-install app {} backups {from}` lists those that it has", kind.verb())));
-    }
+    require_backup(ctx, (kind, from), old.as_ref(), (backup.as_deref(), time)).await?;
     let old = old.and_then(|old| old.data["spec"].as_object().cloned()).unwrap_or_default();
     let recovery = DataRecovery { from: from.into(), backup, target_time: time.map(|time| time.to_string()) };
     let spec = copied(kind, old, storage, &recovery)?;
@@ -74,6 +77,25 @@ pub(crate) async fn restore(ctx: &Context, kind: DataKind, from: &str, restore: 
         volumes::create(ctx, &name, serde_json::from_value(spec.into())?, false).await?;
     }
     get(ctx, kind, &name).await
+}
+
+/// Refuses what the backup location does not hold. While that cannot be read, the controller will tell.
+pub(super) async fn require_backup(
+    ctx: &Context,
+    (kind, name): (DataKind, &str),
+    object: Option<&DynamicObject>,
+    (backup, not_after): (Option<&str>, Option<Timestamp>),
+) -> Outcome {
+    let (all, warning) = listed(ctx, (kind, name), object).await?;
+    if warning.is_some() || all.iter().any(|one| fits(one, backup, not_after)) {
+        return Ok(());
+    }
+    let hint = match (all.is_empty(), object) {
+        (true, None) => return Err(super::absent(kind, name)),
+        (true, Some(_)) => format!("it has none yet; `bko-install app {} backup {name}` takes one", kind.verb()),
+        (false, _) => format!("`bko-install app {} backups {name}` lists those that it has", kind.verb()),
+    };
+    Err(because(Reason::Refused, format!("{kind} {name} has no such backup")).hint(hint))
 }
 
 /// An unproved one is taken only by its name.

@@ -16,6 +16,8 @@ use crate::ops::{Outcome, usage};
 const DATA: Check = Check::new(410, "data");
 /// How many pieces a finding names.
 const SHOWN: usize = 5;
+/// The JSON has the whole text.
+const DETAIL_WIDTH: usize = 160;
 
 /// The exit code is 1 unless all is safe.
 pub(super) async fn run(cli: &Cli, all: bool) -> Outcome<u8> {
@@ -31,17 +33,24 @@ pub(super) async fn run(cli: &Cli, all: bool) -> Outcome<u8> {
 fn report(all: &[Piece]) -> String {
     let row = |one: &Piece| {
         let (state, age) = (format!("{:?}", one.state), age(one.proved_at.as_ref()));
-        [cell(one.project.as_ref()), one.kind.clone(), one.name.clone(), state, age, one.detail.clone()]
+        let detail = printable::clip(&one.detail, DETAIL_WIDTH);
+        [cell(one.project.as_ref()), one.kind.clone(), one.name.clone(), state, age, detail]
     };
     let rows = table::plain(["APP", "KIND", "NAME", "STATE", "LAST PROOF", "DETAIL"], all.iter().map(row));
     let open = Vec::from_iter(all.iter().filter(|one| !one.is_safe()));
-    let verdict = match open.iter().find(|one| one.state != State::Off) {
+    // The archive comes last, since it holds what the others have by then.
+    let verdict = match open.iter().filter(|one| one.state != State::Off).min_by_key(|one| one.kind == ARCHIVE) {
         _ if all.is_empty() => return "There is no data to back up.".into(),
         _ if open.is_empty() => "Everything is safe.".into(),
         Some(first) if first.kind != ARCHIVE => {
-            format!("Not safe: {} of {}. `{}` says more.", open.len(), all.len(), first.command)
+            format!("Not safe: {} of {}. Run `{}`.", open.len(), all.len(), first.command)
         }
-        Some(first) => format!("Not safe: {} of {}. `{}` makes an archive now.", open.len(), all.len(), first.command),
+        Some(first) => format!(
+            "Not safe: {} of {}. An administrator with a kubeconfig runs `{}`.",
+            open.len(),
+            all.len(),
+            first.command
+        ),
         None => format!("Not safe: {} of {}.", open.len(), all.len()),
     };
     format!("{}\n\n{verdict}", rows.trim_end())
@@ -139,7 +148,10 @@ mod tests {
     fn the_report_ends_with_the_answer() {
         let end = |states: [State; 2]| report(&states.map(|it| piece("Volume", it))).lines().last().unwrap().to_owned();
         assert_eq!(end([State::Proved, State::Excluded]), "Everything is safe.");
-        assert_eq!(end([State::Proved, State::Waiting]), "Not safe: 1 of 2. `more` says more.");
+        assert_eq!(end([State::Proved, State::Waiting]), "Not safe: 1 of 2. Run `more`.");
+        let archive = Piece { command: "archive".into(), ..piece(ARCHIVE, State::Incomplete) };
+        assert!(report(&[archive.clone(), piece("Postgres", State::Waiting)]).ends_with("Run `more`."));
+        assert!(report(&[archive]).ends_with("with a kubeconfig runs `archive`."));
         assert_eq!(end([State::Off, State::Off]), "Not safe: 2 of 2.");
     }
 }

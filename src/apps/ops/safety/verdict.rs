@@ -63,7 +63,7 @@ pub(crate) struct Piece {
     pub(crate) proved_at: Option<Time>,
     /// Why it stands so. It may be empty.
     pub(crate) detail: String,
-    /// The command that says more.
+    /// The command that says more, or that takes the backup which it waits for.
     pub(crate) command: String,
     /// An earlier archive lacks its object, or the project's seed without which no backup of it is found.
     #[serde(skip)]
@@ -171,7 +171,8 @@ impl Judge<'_> {
     }
 
     fn piece(&self, kind: DataKind, name: &str, proved_at: Option<Time>, (state, detail): Verdict) -> Piece {
-        let command = format!("bko-install app {} backups {name} --app {}", kind.verb(), self.project);
+        let verb = if detail == FIRST { "backup" } else { "backups" };
+        let command = format!("bko-install app {} {verb} {name} --app {}", kind.verb(), self.project);
         let project = Some(self.project.clone());
         Piece { project, kind: kind.to_string(), name: name.into(), state, proved_at, detail, command, since: None }
     }

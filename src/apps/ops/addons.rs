@@ -65,6 +65,7 @@ impl Resource {
             Some(phase) if status.observed_generation >= object.metadata.generation => {
                 (phase, ready(&status.conditions))
             }
+            _ if object.metadata.deletion_timestamp.is_some() => ("Deleting", ("Unseen", "it is about to be deleted")),
             _ => ("Pending", ("Unseen", "it is about to be set up")),
         };
         let phase = if object.metadata.deletion_timestamp.is_some() { "Deleting" } else { phase };

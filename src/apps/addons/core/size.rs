@@ -27,7 +27,8 @@ pub(crate) fn image(images: &Images, version: &str) -> Result<String, State> {
     let offered = Vec::from_iter(images.iter().filter(|(_, image)| !image.is_empty()));
     let found = offered.iter().find(|(major, _)| *major == version).map(|(_, image)| (*image).clone());
     let all = Vec::from_iter(offered.iter().map(|(major, _)| major.as_str())).join(", ");
-    found.ok_or_else(|| invalid(format!("version: want a major version of {all}, found {version:?}")))
+    let why = "the installation has an image for no other, and an administrator adds one in apps.addons.images";
+    found.ok_or_else(|| invalid(format!("version: want a major version of {all}, found {version:?}: {why}")))
 }
 
 pub(crate) fn storage(text: &str, least: i128) -> Result<i128, State> {

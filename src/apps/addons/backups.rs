@@ -79,10 +79,10 @@ async fn observe_streamers(context: &Context, database: &ObjectMeta, streamers: 
         streamers.role = requests.of::<Role>(namespace).get_metadata(ROLE).await?.and_then(|role| role.uid);
     } else if !streamers.all.iter().any(Streamers::is_ready) {
         streamers.pods = requests.of::<Pod>(namespace).list(&selector).await?;
-        for name in Vec::from_iter(streamers.all.iter().filter_map(|one| one.metadata.name.clone())) {
-            if requests.of::<Secret>(namespace).get_metadata(&name).await?.is_none() {
-                streamers.without_secret.push(name);
-            }
+    }
+    for name in Vec::from_iter(streamers.all.iter().filter_map(|one| one.metadata.name.clone())) {
+        if requests.of::<Secret>(namespace).get_metadata(&name).await?.is_none() {
+            streamers.without_secret.push(name);
         }
     }
     Ok(())

@@ -270,7 +270,8 @@ impl Story {
         ensure!(order.log.is_some_and(|log| log.folder.ends_with("/logged/")), "{job}");
         let streamer = self.jobs.list("Deployment", OURS).await?.pop().context("it has no Deployment")?;
         ensure!(streamer["metadata"]["ownerReferences"][0]["kind"] == "Role", "{streamer}");
-        self.jobs.get("Secret", text(&streamer["metadata"]["name"])).await?;
+        let secret = async || self.jobs.get("Secret", text(&streamer["metadata"]["name"])).await;
+        eventually("it has its Secret", secret).await?;
         self.end(&job, 1, "the bucket is full").await?;
         ensure!(self.says("logged", "Log", "BaseFailed").await?.contains("upload-base: the bucket is full"));
         let series = "bko_apps_database_log_failed{namespace=\"app-dumped\",name=\"logged\"}";

@@ -35,7 +35,7 @@ pub struct Streamers {
     pub all: Vec<Deployment>,
     /// Their pods. Read only while none is ready.
     pub pods: Vec<Pod>,
-    /// Those of them that lack their Secret. Likewise.
+    /// Those of them that lack their Secret.
     pub without_secret: Vec<String>,
     /// The uid of the [`ROLE`]. Read only while there is no Deployment.
     pub role: Option<String>,
@@ -74,7 +74,8 @@ pub(super) fn keep(
     let (url, seed) = replication::url(pass).zip(jobs::seed(pass)).ok_or(NOT_UP)?;
     let files = json!({LOG_URL: url, KEY: dump::secret(&jobs.key, pass.namespace, seed)});
     let log = Some(LogOrder { ready_port: Some(READY_PORT), ..LogOrder::default() });
-    let mut task = jobs::task(pass, database, (String::new(), pod::STREAM), pass.name, Order { log, ..Order::default() })?;
+    let mut task =
+        jobs::task(pass, database, (String::new(), pod::STREAM), pass.name, Order { log, ..Order::default() })?;
     (task.room, task.order.disk_bytes) = (ROOM, None);
     let uid = pass.metadata.uid.as_deref().unwrap_or_default();
     task.name = format!("log-{}-{}", hash(uid), hash(&format!("{} {files}", template(pass, &task))));
@@ -89,8 +90,11 @@ pub(super) fn keep(
     if streamers.without_secret.contains(&task.name) {
         let ObjectMeta { name, uid, labels, .. } = &live.metadata;
         let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": name, "uid": uid});
-        let metadata = json!({"name": name, "namespace": BACKUP_NAMESPACE, "labels": labels, "ownerReferences": [owner]});
-        pass.write(Write::Create(json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": files})));
+        let metadata =
+            json!({"name": name, "namespace": BACKUP_NAMESPACE, "labels": labels, "ownerReferences": [owner]});
+        pass.write(Write::Create(
+            json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": files}),
+        ));
     }
     match Streamers::is_ready(live) {
         true => Ok(()),
@@ -107,7 +111,8 @@ fn template(pass: &Pass<'_>, task: &Task<'_>) -> Value {
     let mut pod = task.pod(task.steps.len(), pass.config);
     for list in ["initContainers", "containers"] {
         for container in pod[list].as_array_mut().into_iter().flatten() {
-            container["resources"] = json!({"requests": {"cpu": "5m", "memory": "24Mi"}, "limits": {"memory": "512Mi"}});
+            container["resources"] =
+                json!({"requests": {"cpu": "5m", "memory": "24Mi"}, "limits": {"memory": "512Mi"}});
         }
     }
     // The port closes for 30 seconds or more at each gap.
@@ -135,7 +140,8 @@ fn why(pods: &[Pod], deployment: &str) -> String {
     if let Some(trouble) = job::obstacle(&pods) {
         return format!("its pod cannot run: {}", trouble.describe());
     }
-    let steps = Vec::from_iter(pods.iter().filter_map(|pod| pod.status.as_ref()?.container_statuses.as_ref()).flatten());
+    let steps =
+        Vec::from_iter(pods.iter().filter_map(|pod| pod.status.as_ref()?.container_statuses.as_ref()).flatten());
     let last_exit = |step: &&ContainerStatus| {
         let exit = [&step.state, &step.last_state].into_iter().flatten().find_map(|state| state.terminated.clone())?;
         let plain = format!("it ended with code {} ({})", exit.exit_code, exit.reason.unwrap_or_default());

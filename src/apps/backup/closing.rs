@@ -19,7 +19,7 @@ use super::standing::{self, Standing, State, Wait};
 
 const PAUSE: Duration = Duration::from_secs(2);
 /// Between two lines that say what is waited for.
-const PROGRESS: Duration = Duration::from_secs(60);
+pub(super) const PROGRESS: Duration = Duration::from_secs(30);
 
 /// Live objects by kind, namespace and name.
 type Objects = BTreeMap<[String; 3], Value>;

@@ -16,6 +16,7 @@ use kube::Client;
 use serde_json::Value;
 use tokio::time::Instant;
 
+use super::closing::PROGRESS;
 use super::dumps::{self, RECORD};
 use super::images::{self, IMAGES};
 use super::sources::{self, SOURCES, told};
@@ -59,8 +60,8 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
             }
         } else {
             let line = format!(
-                "leave {what} unfilled unless its disk or another backup fills it, since the archive has no proved \
-                 dump of it: an app that is bound to it waits"
+                "let {what} be filled from its log or a later dump, since the archive has no proved dump of it; \
+                 without either, an app that is bound to it waits"
             );
             Step { line, stage: Stage::Running, run: Box::pin(async { Ok(()) }) }
         });
@@ -81,7 +82,7 @@ async fn furnish(installation: &Installation, project: &str) -> Result<()> {
 async fn filled(client: &Client, database: &Value) -> Result<()> {
     let (space, name) = (Live(database).namespace().unwrap_or_default(), Live(database).name().unwrap_or_default());
     let (path, mut since) = (format!("/apis/{API_VERSION}/namespaces/{space}/postgres/{name}"), Instant::now());
-    let mut has_failed = false;
+    let (mut has_failed, mut said) = (false, since);
     loop {
         let live = api::get(client, &path).await?.with_context(|| format!("Postgres {space}/{name} was deleted"))?;
         let AddonStatus { phase, conditions, .. } = serde_json::from_value::<Addon>(live)?.status;
@@ -96,6 +97,10 @@ async fn filled(client: &Client, database: &Value) -> Result<()> {
             Some("Restoring") if !has_failed => since = Instant::now(),
             Some("Failed") => has_failed = true,
             _ => {}
+        }
+        if let Some(why) = message(READY).filter(|_| said.elapsed() > PROGRESS) {
+            report::complain(&format!("waiting for Postgres {space}/{name}: {why}"));
+            said = Instant::now();
         }
         if since.elapsed() > PATIENCE {
             bail!(

@@ -22,7 +22,7 @@ pub(crate) const ARCHIVE: &str = "Archive";
 const NO_LOCATION: &str = "the installation has no backup location; an administrator sets `backup.url`";
 const SWITCHED_OFF: &str = "the installation backs up only databases; an administrator sets `backup.volumes=true`";
 const ONE_OF_BOTH: &str = "an administrator has not set `backup.url`, or not `backup.volumes=true`";
-const FIRST: &str = "its first backup is still to come";
+const FIRST: &str = "no backup was proved since it was made or restored";
 
 /// How a piece of data stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]

@@ -140,12 +140,12 @@ fn the_verbs_of_the_console_work_below_app_and_are_hidden_there() {
 fn a_slip_between_families_gets_a_tip() {
     for (line, tip) in [
         ("status", "'bko-install cluster status'"),
-        ("backup", "did you mean 'bko-install cluster backup' or 'bko-install app pg backup'?"),
+        ("backup", "did you mean 'bko-install cluster backup' or 'bko-install app volumes backup' or"),
         ("logs", "'bko-install pkg logs'"),
         ("logs -a shop", "did you mean 'bko-install app logs'?"),
         ("ps -a shop", "'bko-install app ps'"),
         ("-v pkg deploy", "'bko-install app deploy'"),
-        ("app -a config backup", "did you mean 'bko-install app pg backup'?"),
+        ("app -a config backup", "did you mean 'bko-install app volumes backup' or 'bko-install app pg backup' or"),
         ("app deplyo", "'deploy'"),
         ("help deploy", "'bko-install app deploy'"),
         ("cluster init --dry-run", "'bko-install cluster plan'"),

@@ -110,7 +110,8 @@ fn while_stopped(pass: &mut Pass<'_>, status: &PostgresStatus, log: &DatabaseLog
 }
 
 fn while_streaming(pass: &Pass<'_>, log: &DatabaseLog, listing: &Listing) -> (&'static str, String) {
-    let about = |base: &DatabaseBackup| format!("base {}: {}", base.name, base.message.as_deref().unwrap_or("it begins"));
+    let about =
+        |base: &DatabaseBackup| format!("base {}: {}", base.name, base.message.as_deref().unwrap_or("it begins"));
     let next = bases::running(log).map_or("one is about to be taken".into(), about);
     match log.bases.iter().find(|base| base.phase != RUNNING) {
         None => (STARTING, format!("its log is being stored, and waits for its first base; {next}")),

@@ -4,9 +4,9 @@ use bko_apps_core::api::{Postgres, PostgresStatus, Recovery};
 use bko_base::condition;
 use jiff::SignedDuration;
 
+use super::NO_PLACE;
 use super::jobs::{self, Jobs, Outcome};
 use super::pod::{self, Task};
-use super::NO_PLACE;
 use crate::dump;
 use crate::dump::job::{LogOrder, NO_BACKUP, Order};
 use crate::dump::listing::{self, Listing};
@@ -56,7 +56,8 @@ fn task<'a>(
     order.log = Some(LogOrder::default());
     let mut task = jobs::task(pass, database, (name, pod::REPLAY), from, order)?;
     if let Some(major) = log.and_then(|log| log.version_at(time)) {
-        let missing = || format!("the log of {from:?} is of PostgreSQL {major}, and the installation has no image of that");
+        let missing =
+            || format!("the log of {from:?} is of PostgreSQL {major}, and the installation has no image of that");
         task.scratch_image = jobs::scratch_image(pass, &major.to_string()).ok_or_else(missing)?;
     }
     Ok(task)
@@ -66,7 +67,8 @@ fn task<'a>(
 fn failure(database: &str, why: &str) -> State {
     let pg = "bko-install app pg";
     let hint = if why.contains(NO_BACKUP) {
-        let ways = format!("`{pg} accept-empty {database}` uses the database as it is, and `{pg} delete {database}` gives up");
+        let ways =
+            format!("`{pg} accept-empty {database}` uses the database as it is, and `{pg} delete {database}` gives up");
         return State::failed(FAILURES[1], format!("{why}; it is tried again; {ways}"));
     } else if why.contains("extension \"") {
         format!("; hint: `{pg} update {database} --extension NAME` makes an extension")

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_testkit::installation::BUILDS;
 use bko_testkit::s3::{Mode, S3};
 use bko_testkit::{ADDRESS, Node};
 use jiff::{SignedDuration, Timestamp};
@@ -39,7 +38,6 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     // So neither a dump nor a base is new enough.
     let later = Timestamp::now() + MOST_LOST;
     let (release, contents) = (running(world).await?, filled::contents(world).await?);
-    let safe = world.stage("all is said to be safe", filled::all_is_safe(world)).await;
     while Timestamp::now() < later {
         old.wrote(10).await?;
     }
@@ -50,7 +48,6 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     let printed = world.stage("one command", location::restore(world, s3, "")).await?;
     let same_data = async { filled::same(&filled::contents(world).await?, &contents) };
     all([
-        safe,
         mentions(&printed, &[&format!("app {APP}: v1 answers at https://")]),
         world.stage("the same release, with no build", runs_as_before(world, &release)).await,
         world.stage("the rows of PostgreSQL 15", few_rows_are_lost(world, "db", &old)).await,
@@ -77,8 +74,8 @@ async fn runs_as_before(world: &World, want: &Value) -> Result<()> {
     let found = running(world).await?;
     ensure!(found == *want, "it runs {found}, want {want}");
     let builds = world.object(APP, "builds").await?;
-    let daemons = world.get(&format!("/api/v1/namespaces/{BUILDS}/pods")).await?;
-    ensure!(items(&builds["items"]).len() == 1 && items(&daemons["items"]).is_empty(), "it was built again: {builds}");
+    let is_restored = |build: &Value| build["metadata"]["annotations"]["bko-install/restored"].is_string();
+    ensure!(matches!(items(&builds["items"]), [only] if is_restored(only)), "it was built again: {builds}");
     let project = Project { world, name: APP };
     project.serves(&project.host()).await
 }
@@ -99,6 +96,7 @@ async fn goes_on(world: &World) -> Result<()> {
     mentions(&addons::page(world, APP).await?, &["row: the first\n"])?;
     filled::grow(world).await?;
     filled::back_up(world, 0).await?;
+    filled::app(world, 0, &format!("pg backup {YOUNG}")).await?;
     tokio::try_join!(filled::streams(world, "db"), filled::streams(world, YOUNG))?;
     world.ends(0, "", "bko-install cluster backup").await?;
     filled::all_is_safe(world).await

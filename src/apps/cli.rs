@@ -2,6 +2,7 @@
 
 mod access;
 mod addons;
+mod agent;
 mod archive;
 mod cluster;
 mod config;
@@ -45,6 +46,7 @@ use bko_engine::cli::screen::TerminalArgs;
 use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, report};
 use clap::{Args, Subcommand};
 
+use self::agent::Agent;
 use self::follow::ChangeArgs;
 use self::session::Cli;
 use crate::ops::{Order, Outcome};
@@ -72,28 +74,6 @@ enum Command {
     /// What the pods of apps run
     #[command(subcommand, hide = true)]
     AppAgent(Box<Agent>),
-}
-
-#[derive(Subcommand)]
-enum Agent {
-    /// Copy this executable into a folder
-    Install(bko_apps_builder::InstallArgs),
-    /// Carry out one build
-    Build(bko_apps_builder::BuildArgs),
-    /// Wait until the add-ons of a run accept a connection
-    Await(bko_apps_builder::AwaitArgs),
-    /// Carry out one step of a database's backup or restore
-    Dump(bko_apps_dumps::Args),
-    /// Carry out one step of the backup or restore of a volume, a bucket or a key-value store
-    Restic(bko_apps_dumps::ResticArgs),
-    /// Serve the registry, its tokens and the sources
-    Registry(bko_apps_registry::RegistryArgs),
-    /// Serve the metrics of apps, and the targets of Prometheus
-    Metrics(bko_apps_metrics::ServerArgs),
-    /// Make a node trust the registry
-    Node(bko_apps_registry::NodeArgs),
-    /// Send the logs of projects to their drains
-    Drains(bko_apps_drains::ForwarderArgs),
 }
 
 #[derive(Args)]
@@ -360,17 +340,7 @@ impl Run for Command {
     fn run(self, global: &Global) -> ExitCode {
         match self {
             Self::App(args) => args.run(global),
-            Self::AppAgent(agent) => match *agent {
-                Agent::Install(args) => args.run(global),
-                Agent::Build(args) => args.run(global),
-                Agent::Await(args) => args.run(global),
-                Agent::Dump(args) => exit::finish(args.run().map_err(Into::into)),
-                Agent::Restic(args) => exit::finish(args.run().map_err(Into::into)),
-                Agent::Registry(args) => args.run(global),
-                Agent::Metrics(args) => args.run(global),
-                Agent::Node(args) => args.run(global),
-                Agent::Drains(args) => args.run(global),
-            },
+            Self::AppAgent(agent) => agent.run(global),
         }
     }
 }

@@ -1,0 +1,45 @@
+//! `app-agent`: what the pods of apps run.
+
+use std::process::ExitCode;
+
+use bko_engine::cli::platform::Run;
+use bko_engine::cli::{Global, exit};
+use clap::Subcommand;
+
+#[derive(Subcommand)]
+pub(super) enum Agent {
+    /// Copy this executable into a folder
+    Install(bko_apps_builder::InstallArgs),
+    /// Carry out one build
+    Build(bko_apps_builder::BuildArgs),
+    /// Wait until the add-ons of a run accept a connection
+    Await(bko_apps_builder::AwaitArgs),
+    /// Carry out one step of a database's backup or restore
+    Dump(bko_apps_dumps::Args),
+    /// Carry out one step of the backup or restore of a volume, a bucket or a key-value store
+    Restic(bko_apps_dumps::ResticArgs),
+    /// Serve the registry, its tokens and the sources
+    Registry(bko_apps_registry::RegistryArgs),
+    /// Serve the metrics of apps, and the targets of Prometheus
+    Metrics(bko_apps_metrics::ServerArgs),
+    /// Make a node trust the registry
+    Node(bko_apps_registry::NodeArgs),
+    /// Send the logs of projects to their drains
+    Drains(bko_apps_drains::ForwarderArgs),
+}
+
+impl Run for Agent {
+    fn run(self, global: &Global) -> ExitCode {
+        match self {
+            Self::Install(args) => args.run(global),
+            Self::Build(args) => args.run(global),
+            Self::Await(args) => args.run(global),
+            Self::Dump(args) => exit::finish(args.run().map_err(Into::into)),
+            Self::Restic(args) => exit::finish(args.run().map_err(Into::into)),
+            Self::Registry(args) => args.run(global),
+            Self::Metrics(args) => args.run(global),
+            Self::Node(args) => args.run(global),
+            Self::Drains(args) => args.run(global),
+        }
+    }
+}

@@ -71,8 +71,7 @@ pub(crate) async fn deploy(world: &World, version: u8) -> Result<()> {
     addons::check_out(world, APP).await?;
     let mount = format!(
         "sed -i '/^  web:/a\\    volumes: [{{name: {VOLUME}, path: /data}}]' shpyrd.yaml
-        git commit --quiet --all --message 'Mount a volume'
-        bko-install app volumes create {VOLUME} --size 1Gi --storage-class local"
+        git commit --quiet --all --message 'Mount a volume'; bko-install app volumes create {VOLUME} --size 1Gi"
     );
     world.sh(APP, &mount).await?;
     database(world, "db", version).await?;

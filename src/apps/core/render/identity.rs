@@ -47,7 +47,10 @@ pub fn as_volume_owner(pod: &mut PodSpec, release: &ReleaseSpec, fills: bool) {
     let Some(user) = release.run_as.clone().or(named.map(|uid| RunAs { uid, ..RunAs::default() })) else { return };
     let (context, group) = (pod.security_context.get_or_insert_default(), volume_group(release));
     (context.run_as_user, context.run_as_group) = (Some(user.uid.into()), Some(user.gid.unwrap_or(user.uid).into()));
-    (context.run_as_non_root, context.supplemental_groups) = (Some(user.uid != 0), group.map(|group| vec![group]));
+    // A runtime gives the group 0 to a user whom the image does not know, and only a member can give a file a group.
+    let groups = Vec::from_iter(group.into_iter().chain(user.gid.is_none().then_some(0)));
+    (context.run_as_non_root, context.supplemental_groups) =
+        (Some(user.uid != 0), Some(groups).filter(|it| !it.is_empty()));
     context.fs_group = group.filter(|_| fills);
     pod.host_users = user.user_namespace.then_some(false);
     for container in pod.containers.iter_mut().filter(|_| user.allowed) {

@@ -147,14 +147,15 @@ impl Restic {
         self.with(self.command(arguments), discard).map(drop)
     }
 
-    /// Whether a snapshot has something in its folder `data` that belongs to another user.
-    pub(super) fn has_others(&self, snapshot: &str, user: u32) -> anyhow::Result<bool> {
+    /// Whether a snapshot has something in its folder `data` that belongs to another user, or to none of these groups.
+    pub(super) fn has_others(&self, snapshot: &str, user: u32, groups: &[u32]) -> anyhow::Result<bool> {
         let command = self.command(&["ls", "--no-lock", &format!("{snapshot}:/{}", Kind::Volume.entry())]);
         let work = |_, output: ChildStdout| {
             let mut is_found = false;
             for line in BufReader::new(output).split(b'\n') {
                 let node: Value = serde_json::from_slice(&line?)?;
-                is_found |= node["message_type"] == "node" && node["uid"] != user;
+                let is_own = node["uid"] == user && groups.iter().any(|group| node["gid"] == *group);
+                is_found |= node["message_type"] == "node" && !is_own;
             }
             Ok(is_found)
         };

@@ -13,7 +13,7 @@ use bko_base::printable;
 use bko_runtime::http_client::{self, Proxy};
 use bko_runtime::s3::cause;
 use reqwest::{Client, Method};
-use rustix::process::{getegid, geteuid};
+use rustix::process::{getegid, geteuid, getgroups};
 
 use super::job::{Done, Hashed, Job, MARKER, OUTCOME, Outcome, TASK, Task, sentence};
 use super::objects;
@@ -146,8 +146,10 @@ fn files(restic: &Restic, saved: &Saved, data: &Path) -> anyhow::Result<Option<S
     let (source, target) = (format!("{}:/{}", saved.snapshot, Kind::Volume.entry()), data.display().to_string());
     restic.run(&["restore", "--no-lock", &source, "--target", &target, "--sparse", "--delete", &lost, &marker])?;
     if user != 0 {
-        let differs = format!("all files now belong to the user {user}, since only root can give them to others");
-        return Ok(restic.has_others(&saved.snapshot, user)?.then_some(differs));
+        let groups = Vec::from_iter(getgroups()?.into_iter().chain([getegid()]).map(|group| group.as_raw()));
+        let differs =
+            format!("all files now belong to the user {user} and its groups, since only root can give them to others");
+        return Ok(restic.has_others(&saved.snapshot, user, &groups)?.then_some(differs));
     }
     if let Some((Owner { uid, gid }, mode)) = saved.top {
         std::os::unix::fs::chown(data, Some(uid), Some(gid)).context("cannot give the volume its owner")?;

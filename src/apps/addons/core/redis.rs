@@ -14,7 +14,7 @@ use crate::server::{self, DISK, Server, password, variable};
 use crate::size::{self, MI, Wanted, invalid};
 use crate::{network, unfilled};
 
-/// The smallest disk that a persistent one gets unasked.
+/// The size of the disk of a persistent one.
 pub const DEFAULT_STORAGE: &str = "1Gi";
 const PORT: u16 = 6379;
 /// The configuration comes through a pipe, so the password is in no command line and in no file.
@@ -55,11 +55,7 @@ fn resolve(spec: &RedisSpec, config: &Config) -> Result<Wanted, State> {
         return Err(invalid("storage: a cache has no disk; make it persistent, or leave storage out"));
     }
     let storage = spec.persistent.then(|| size::storage(spec.storage.as_deref().unwrap_or(DEFAULT_STORAGE), 64 * MI));
-    let mut wanted = Wanted::new(image(spec, config)?, spec.size.as_ref(), 64 * MI, storage.transpose()?, config)?;
-    if spec.storage.is_none() {
-        wanted.storage = wanted.storage.map(|least| least.max(enough_disk(&wanted)));
-    }
-    Ok(wanted)
+    Wanted::new(image(spec, config)?, spec.size.as_ref(), 64 * MI, storage.transpose()?, config)
 }
 
 /// What its data may take of the memory, in bytes.
@@ -91,8 +87,8 @@ pub fn plan(store: &Redis, project: &Project, config: &Config, now: Timestamp) -
 }
 
 fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Result<State, State> {
-    let (mut wanted, engine) = (resolve(spec, pass.config)?, engine(spec));
-    let remark = choose_disk(pass, spec, &mut wanted);
+    let (wanted, engine) = (resolve(spec, pass.config)?, engine(spec));
+    let remark = small_disk(pass, &wanted);
     let (service, secret) = (AddonKind::Redis.server(pass.name), names::redis_secret(pass.name));
     let servers = vec![wanted.resources()];
     network::check_service(pass, &service)?;
@@ -141,17 +137,14 @@ fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Res
     }
 }
 
-/// A disk that is there grows only on request, since not every one can. Returns what the status is to add.
-fn choose_disk(pass: &Pass<'_>, spec: &RedisSpec, wanted: &mut Wanted) -> String {
+/// What the status adds of a disk that the append-only file alone can outgrow.
+fn small_disk(pass: &Pass<'_>, wanted: &Wanted) -> String {
     let claim = pass.project.object("PersistentVolumeClaim", &AddonKind::Redis.claim(pass.name));
     let has = claim.and_then(|claim| millis(claim["spec"]["resources"]["requests"]["storage"].as_str()?));
-    let Some(asked) = wanted.storage else { return String::new() };
-    let (storage, enough) = (has.filter(|_| spec.storage.is_none()).unwrap_or(asked), enough_disk(wanted));
-    wanted.storage = Some(storage);
-    if storage.max(has.unwrap_or(0)) >= enough {
+    if wanted.storage.is_none_or(|asked| asked.max(has.unwrap_or(0)) >= 2000 * most_data(wanted)) {
         return String::new();
     }
-    let (name, enough) = (pass.name, show("storage", enough));
+    let (name, enough) = (pass.name, show("storage", enough_disk(wanted)));
     format!("; its disk may fill before its memory: run `bko-install app redis update {name} --storage {enough}`")
 }
 

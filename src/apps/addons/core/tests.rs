@@ -208,7 +208,7 @@ fn a_store_uses_three_quarters_of_its_memory_and_only_a_cache_evicts() {
 }
 
 #[test]
-fn the_disk_of_a_new_store_follows_its_size_and_a_small_one_is_named() {
+fn a_disk_that_is_small_for_its_store_is_named() {
     let disk = |world: &mut World| world.object(CLAIM)["spec"]["resources"]["requests"]["storage"].clone();
     let mut world = World::new("Redis", json!({"size": "small", "persistent": true}));
     world.start();
@@ -217,9 +217,8 @@ fn the_disk_of_a_new_store_follows_its_size_and_a_small_one_is_named() {
     world.object(CLAIM)["status"] = json!({"phase": "Bound", "capacity": {"storage": "1Gi"}});
     world.says("Ready", "app redis update db --storage 4608Mi");
     assert_eq!(disk(&mut world), "1Gi");
-    world.project.objects.clear();
-    world.start();
-    assert_eq!((disk(&mut world), world.settle().contains("may fill")), (json!("4608Mi"), false));
+    world.config.sizes.get_mut("small").unwrap().memory = "512Mi".into();
+    assert!(!world.settle().contains("may fill"));
 }
 
 #[test]

@@ -40,7 +40,7 @@ pub(in crate::cli) enum RedisVerb {
 pub(in crate::cli) struct Settings {
     #[command(flatten)]
     server: ServerArgs,
-    /// The disk of a persistent one [default: three times what its data may take, at least 1Gi]
+    /// The disk of a persistent one [default: 1Gi]
     #[arg(long, value_name = "SIZE")]
     storage: Option<String>,
     #[command(flatten)]

@@ -84,12 +84,22 @@ fn serve(
     }
 }
 
+/// One that was refused, or never seen, has never had the data that lies under its name.
+///
+/// A pass writes the status last, and a deletion makes that write fail. So without it, the spec is judged again.
+fn was_served(pass: &Pass<'_>, database: &Postgres) -> bool {
+    let (spec, status) = (&database.spec, database.status.clone().unwrap_or_default());
+    let was_seen = pass.metadata.finalizers.iter().flatten().any(|one| one == names::FINALIZER);
+    let is_accepted = spec::choose(pass, spec, &status)
+        .is_ok_and(|(provider, version)| spec::resolve(spec, provider, &version, pass.config).is_ok());
+    status.provider.is_some() || (was_seen && is_accepted)
+}
+
 /// Its data goes only if that was asked for. The Secret goes last, since kept data needs it.
 fn leave(mut pass: Pass<'_>, database: &Postgres) -> Plan {
     let name = pass.name;
-    // One that was refused has never had the data that lies under its name.
-    let was_served = database.status.as_ref().is_some_and(|status| status.provider.is_some());
-    let deletes_data = was_served && pass.deletes_data(database.spec.deletion_policy.as_deref() == Some("Delete"));
+    let is_asked = pass.deletes_data(database.spec.deletion_policy.as_deref() == Some("Delete"));
+    let deletes_data = is_asked && was_served(&pass, database);
     server::remove(&mut pass, &names::postgres_service(name), deletes_data);
     cnpg::remove(&mut pass, deletes_data);
     pass.delete("Secret", &names::url_secret(name));

@@ -135,6 +135,27 @@ fn kept_data_is_found_again_with_its_password_its_version_and_its_provider() {
 }
 
 #[test]
+fn a_deletion_that_overtakes_the_first_status_still_takes_the_data() {
+    for (has_cnpg, data) in [(false, "postgres-db"), (true, "db")] {
+        let mut world = World::new("Postgres", json!({"deletionPolicy": "Retain"}));
+        world.project.has_cnpg = has_cnpg;
+        world.settle();
+        let kept = world.delete();
+        assert!(kept.iter().any(|name| name == data), "{kept:?}");
+
+        world.create(json!({"deletionPolicy": "Delete"}));
+        world.addon["metadata"]["finalizers"] = json!([]);
+        assert_eq!(world.delete(), kept, "no pass has seen this one");
+
+        world.create(json!({"deletionPolicy": "Delete"}));
+        for write in world.plan().writes.into_iter().filter(|write| !matches!(write, Write::Status(_))) {
+            world.carry_out(write);
+        }
+        assert_eq!(world.delete(), [""; 0]);
+    }
+}
+
+#[test]
 fn without_a_policy_a_deletion_waits_only_for_a_backup_that_can_be_taken() {
     for (place, is_ready, waits) in [("s3://b", "True", true), ("s3://b", "False", false), ("", "True", false)] {
         let mut world = World::new("Postgres", json!({}));

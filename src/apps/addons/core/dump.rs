@@ -54,6 +54,18 @@ pub fn begun(text: &str) -> Option<Timestamp> {
     jiff::tz::Offset::UTC.to_timestamp(time).ok().filter(|time| name(*time) == text)
 }
 
+/// Checks the fields of a `recovery` that choose its backup, and returns the time.
+pub(crate) fn check_recovery(backup: Option<&str>, target_time: Option<&str>) -> Result<Option<Timestamp>, String> {
+    if let Some(name) = backup.filter(|name| begun(name).is_none()) {
+        return Err(format!("recovery.backup: want a name such as \"20260301-020000\", found {name:?}"));
+    }
+    let time = |text: &str| {
+        text.parse::<Timestamp>()
+            .map_err(|_| format!("recovery.targetTime: want one such as \"2026-03-01T12:00:00Z\", found {text:?}"))
+    };
+    target_time.map(time).transpose()
+}
+
 /// What a dump's record says about it. That is not encrypted, so it names nothing that the database holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Proof {
@@ -106,6 +118,14 @@ mod tests {
     fn a_name_is_a_time_and_nothing_else() {
         assert_eq!(begun("20260301-020000"), "2026-03-01T02:00:00Z".parse().ok());
         assert_eq!(["../20260301-020000", "20260301-020000/", "2026-03-01"].map(begun), [None; 3]);
+    }
+
+    #[test]
+    fn a_wrong_recovery_names_its_field() {
+        assert_eq!(check_recovery(Some("20260301-020000"), None), Ok(None));
+        assert_eq!(check_recovery(None, Some("2026-03-01T02:00:00Z")), Ok(begun("20260301-020000")));
+        assert!(check_recovery(Some("../other"), None).unwrap_err().starts_with("recovery.backup: "));
+        assert!(check_recovery(None, Some("2026-03-01")).unwrap_err().starts_with("recovery.targetTime: "));
     }
 
     #[test]

@@ -25,14 +25,7 @@ fn order(recovery: &DataRecovery, own: &str) -> Result<Order, String> {
     if !dns::is_name(&recovery.from) {
         return Err(format!("recovery.from: want a name, found {:?}", recovery.from));
     }
-    if let Some(name) = recovery.backup.as_ref().filter(|name| dump::begun(name).is_none()) {
-        return Err(format!("recovery.backup: want a name such as \"20260301-020000\", found {name:?}"));
-    }
-    let time = |text: &String| {
-        text.parse()
-            .map_err(|_| format!("recovery.targetTime: want one such as \"2026-03-01T12:00:00Z\", found {text:?}"))
-    };
-    let not_after = recovery.target_time.as_ref().map(time).transpose()?;
+    let not_after = dump::check_recovery(recovery.backup.as_deref(), recovery.target_time.as_deref())?;
     Ok(Order { name: recovery.backup.clone(), not_after, keeps_data: recovery.from == own, ..Order::default() })
 }
 

@@ -28,14 +28,7 @@ pub(super) fn pending<'a>(database: &'a Postgres, status: &PostgresStatus) -> Op
 
 fn order(recovery: &Recovery, database: &str) -> Result<Order, String> {
     names::check(&recovery.from).map_err(|why| format!("recovery.from: {why}"))?;
-    if let Some(name) = recovery.backup.as_ref().filter(|name| dump::begun(name).is_none()) {
-        return Err(format!("recovery.backup: want a name such as \"20260301-020000\", found {name:?}"));
-    }
-    let time = |text: &String| {
-        text.parse()
-            .map_err(|_| format!("recovery.targetTime: want one such as \"2026-03-01T12:00:00Z\", found {text:?}"))
-    };
-    let not_after = recovery.target_time.as_ref().map(time).transpose()?;
+    let not_after = dump::check_recovery(recovery.backup.as_deref(), recovery.target_time.as_deref())?;
     let (keeps_data, skips_errors) = (recovery.from == database, recovery.skip_errors == Some(true));
     Ok(Order { name: recovery.backup.clone(), not_after, keeps_data, skips_errors, ..Order::default() })
 }

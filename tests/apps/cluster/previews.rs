@@ -222,6 +222,7 @@ async fn story(cluster: &Cluster, parent: &Project, played: &Played) -> Result<(
     parent.until("App", name, "/status/previews/problem", json!("nobody answers")).await?;
     parent.put("Secret", &preview::config_secret(name), vars("Mg==")).await?;
     own.until("Secret", &project::config_secret(&own.name), "/data/OF_PREVIEWS", json!("Mg==")).await?;
+    // Nothing must happen, so there is no cause to wait for: this is time for a wrong removal to show.
     tokio::time::sleep(Duration::from_secs(2)).await;
     ensure!(!is_gone(&own).await && !is_gone(&fork).await, "a silent forge has cost a preview");
 

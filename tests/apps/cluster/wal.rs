@@ -68,6 +68,7 @@ async fn before_a_delete(world: &World) -> Result<()> {
             let sent = Timestamp::now();
             world.insert(u32::try_from(rows.len())?).await?;
             rows.push((sent, Timestamp::now()));
+            // The pace of the writes, which leaves time between two rows.
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         anyhow::Ok(())

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
+use bko_apps_addons_core::dump::log::{self, Piece};
 use bko_testkit::s3::S3;
 use bko_testkit::{ADDRESS, Node, eventually};
 
@@ -95,13 +96,20 @@ async fn archives(world: &World) -> Result<()> {
 /// The last row is in the log only.
 async fn comes_back(world: &World) -> Result<()> {
     let insert = format!(
-        "{APP} pg psql db -- -c \"INSERT INTO notes VALUES ('second')\"; touch written
-        kubectl -n app-shop wait postgres/db --for=condition=Log --timeout=5m; sleep 20"
+        "{APP} pg psql db -- -c \"INSERT INTO notes VALUES ('second')\"
+        {APP} pg psql db -- -Atc 'SELECT pg_current_wal_flush_lsn()'
+        kubectl -n app-shop wait postgres/db --for=condition=Log --timeout=5m"
     );
-    run(world, &insert).await?;
-    let pieces = format!("find {FOLDER}/logs -name '*.age' -newer written | grep .");
-    eventually("the log is stored", async || run(world, &pieces).await).await?;
-    run(world, &format!("cp -a {FOLDER} {FOLDER}-then")).await?;
+    let said = run(world, &insert).await?;
+    let end = said.split_whitespace().find_map(log::position).with_context(|| format!("no position in {said}"))?;
+    // The copy fails if a piece is replaced meanwhile.
+    eventually("a copy of the folder has the row", async || {
+        let names = run(world, &format!("find {FOLDER}/logs -type f -printf '%f\\n'")).await?;
+        let stored = names.lines().filter_map(|name| Piece::parse(name, 1)).map(|piece| piece.to).max();
+        ensure!(stored >= Some(end), "the log is not stored up to {}:\n{names}", log::lsn(end));
+        run(world, &format!("rm -rf {FOLDER}-then; cp -a {FOLDER} {FOLDER}-then")).await
+    })
+    .await?;
     location::lose(world, &S3::start(world.node.tools(), ADDRESS).await?).await?;
     let again = "kubectl get pv -o name | grep /bko-backup- | xargs kubectl delete";
     run(world, &format!("{again}; rm -r {FOLDER}; mv {FOLDER}-then {FOLDER}")).await?;

@@ -1,7 +1,6 @@
 //! A database returns to the second before a mistake, and one with pgvector is backed up like any other.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::s3::S3;
@@ -142,18 +141,14 @@ async fn an_extension_that_the_image_lacks(world: &World) -> Result<()> {
     bko_testkit::eventually("it answers", counts).await?;
     ensure!(counts().await? == "t", "it counts no statements");
     let restarted = Timestamp::now();
-    let goes_on = async {
-        loop {
-            sql(world, OLD, "db", "DELETE FROM beats WHERE id = (SELECT max(id) FROM beats)").await?;
-            streams(world, OLD).await?;
-            match span(world, OLD).await {
-                Ok((still, to)) if to > restarted => return anyhow::Ok(still),
-                other => eprintln!("after the restart: {:?}", other.map_err(|error| error.to_string())),
-            }
-            tokio::time::sleep(Duration::from_secs(5)).await;
-        }
+    let goes_on = async || {
+        sql(world, OLD, "db", "DELETE FROM beats WHERE id = (SELECT max(id) FROM beats)").await?;
+        streams(world, OLD).await?;
+        let (still, to) = span(world, OLD).await?;
+        ensure!(to > restarted, "it ends at {to}, and the server was back at {restarted}");
+        Ok(still)
     };
-    let still = bko_testkit::in_time("the log goes on", goes_on).await??;
+    let still = bko_testkit::eventually("the log goes on", goes_on).await?;
     let database = world.object(OLD, "postgres/db").await?;
     ensure!(still == from, "the span begins at {still}, and began at {from}: {}", condition(&database, "Log"));
     Ok(())

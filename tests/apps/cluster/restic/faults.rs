@@ -161,6 +161,7 @@ pub(super) async fn a_place_that_is_down_full_or_cut_loses_nothing(cluster: Arc<
         s3.set(Mode::Down);
         drop(held);
         eventually("it tries again", async || (s3.faults() > faults).then_some(()).context("not yet")).await?;
+        // The length of the outage: more than the eight seconds that a request is repeated without patience.
         tokio::time::sleep(Duration::from_secs(15)).await;
         s3.set(Mode::Plain);
         anyhow::Ok(())

@@ -23,7 +23,7 @@ use crate::flags::InstallationArgs;
 use crate::installation::{self, Found, Installation};
 use crate::layout::{Manifest, Planned};
 use crate::note::{JOURNAL, OUTCOME, PLACE};
-use crate::outcome::{Attempt, Outcome};
+use crate::outcome::{Attempt, Noted};
 use crate::shelf::{self, OF_CLUSTER, OF_STATE_DIR, Shelved};
 use crate::{api, keys};
 
@@ -99,13 +99,15 @@ impl Backup<'_> {
         }
         let namespace = &found.namespace;
         let owner = api::get(&client, &PLACE.path(namespace)).await?.ok_or_else(|| shelf::no_place("--to"))?;
-        let mut outcome: Outcome = OUTCOME.read(&client, namespace).await?.unwrap_or_default();
-        outcome.last = Some(Attempt { started: self.started, finished: None, error: None });
-        OUTCOME.write(&client, namespace, &outcome, Some(&owner)).await?;
+        let place = PLACE.read(&client, namespace).await?.ok_or_else(|| shelf::no_place("--to"))?;
+        let mut note = Noted::read(&client, namespace, &place).await?;
+        note.outcome.last = Some(Attempt { started: self.started, finished: None, error: None });
+        OUTCOME.write(&client, namespace, &note, Some(&owner)).await?;
         self.countdown.tick();
         let result = self.of_cluster(&client, &found).await;
         let error = result.as_ref().err().and_then(|failure| failure.error.as_ref());
         let error = error.map(|error| bko_base::printable::line(&format!("{error:#}"), 1000));
+        let outcome = &mut note.outcome;
         outcome.last = Some(Attempt { started: self.started, finished: Some(Timestamp::now()), error });
         if let Ok(written) = &result {
             outcome.last_success = Some(self.started);
@@ -114,7 +116,7 @@ impl Backup<'_> {
             outcome.warning.clone_from(&written.warning);
             outcome.archives.clone_from(&written.archives);
         }
-        let noted = OUTCOME.write(&client, namespace, &outcome, Some(&owner)).await;
+        let noted = OUTCOME.write(&client, namespace, &note, Some(&owner)).await;
         let written = result?;
         noted.with_context(|| format!("{} is good, but that was not noted in the cluster", written.location))?;
         Ok(written)

@@ -59,6 +59,38 @@ pub struct Outcome {
     pub warning: Option<String>,
 }
 
+/// The values `backup.*` that matter here.
+#[derive(Default, Deserialize)]
+pub(crate) struct Place {
+    url: String,
+    #[serde(default)]
+    endpoint: String,
+    schedule: String,
+    keep: usize,
+}
+
+/// An outcome as it is noted.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Noted {
+    /// The server and the URL of its place. The notes of earlier releases have none.
+    place: Option<[String; 2]>,
+    #[serde(flatten)]
+    pub(crate) outcome: Outcome,
+}
+
+impl Noted {
+    pub(crate) async fn read(client: &Client, namespace: &str, place: &Place) -> Result<Self> {
+        Ok(OUTCOME.read::<Self>(client, namespace).await?.unwrap_or_default().about(place))
+    }
+
+    /// What was read back from one place says nothing about another.
+    fn about(self, place: &Place) -> Self {
+        let place = Some([&place.endpoint, &place.url].map(|text| text.trim_end_matches('/').to_owned()));
+        let outcome = if self.place.is_none() || self.place == place { self.outcome } else { Outcome::default() };
+        Self { place, outcome }
+    }
+}
+
 /// One run of `cluster backup`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -97,15 +129,26 @@ pub struct Listed {
 /// # Errors
 /// When the two ConfigMaps cannot be read, or a later version has written them.
 pub async fn status(client: &Client, namespace: &str) -> Result<Status> {
-    #[derive(Deserialize)]
-    struct Place {
-        url: String,
-        schedule: String,
-        keep: usize,
-    }
-    let Some(Place { url, schedule, keep }) = PLACE.read(client, namespace).await? else {
-        return Ok(Status::default());
-    };
-    let outcome = OUTCOME.read(client, namespace).await?.unwrap_or_default();
+    let Some(place) = PLACE.read::<Place>(client, namespace).await? else { return Ok(Status::default()) };
+    let outcome = Noted::read(client, namespace, &place).await?.outcome;
+    let Place { url, schedule, keep, .. } = place;
     Ok(Status { enabled: true, url, schedule, keep, outcome })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn an_archive_counts_only_in_the_place_that_has_it() {
+        let about = |note: &Value, url: &str| {
+            Noted::deserialize(note).unwrap().about(&Place { url: url.into(), ..Place::default() })
+        };
+        let note = json!(about(&json!({"version": 1, "lastSuccess": "2026-03-01T03:00:00Z"}), "s3://one"));
+        assert_eq!(note["lastSuccess"], "2026-03-01T03:00:00Z");
+        assert!(about(&note, "s3://one/").outcome.last_success.is_some());
+        assert_eq!(about(&note, "s3://two").outcome, Outcome::default());
+    }
 }

@@ -11,7 +11,7 @@
 //! | [`dump`] | where the dumps of a database lie, and what their Jobs are told |
 //! | [`restic`] | the same for the backups of volumes, buckets and key-value stores |
 //! | [`holding`], [`unfilled`] | the plan for those backups, and the state of an add-on that waits for one |
-//! | [`location`] | what lets a container reach the backup location |
+//! | [`location`], [`whereabouts`] | what lets a container reach the backup location; which one has the backups of a status |
 //! | `server`, `size`, `network`, `health` | a server's pod and disk, its size, who reaches it, why it does not run |
 
 pub mod bucket;
@@ -31,3 +31,4 @@ mod size;
 #[cfg(test)]
 mod tests;
 pub mod unfilled;
+pub mod whereabouts;

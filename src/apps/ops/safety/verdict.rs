@@ -2,6 +2,7 @@
 
 use bko_apps_addons_core::holding::{self, Holding};
 use bko_apps_addons_core::postgres::{self, LOG};
+use bko_apps_addons_core::whereabouts;
 use bko_apps_core::api::{App, BACKUPS, DatabaseBackup, Postgres, RESTORED};
 use bko_apps_core::config::Place;
 use bko_apps_core::preview;
@@ -22,7 +23,7 @@ pub(crate) const ARCHIVE: &str = "Archive";
 const NO_LOCATION: &str = "the installation has no backup location; an administrator sets `backup.url`";
 const SWITCHED_OFF: &str = "the installation backs up only databases; an administrator sets `backup.volumes=true`";
 const ONE_OF_BOTH: &str = "an administrator has not set `backup.url`, or not `backup.volumes=true`";
-const FIRST: &str = "no backup was proved since it was made or restored";
+const FIRST: &str = "no backup was proved since it was made or restored, or since the backup location has changed";
 
 /// How a piece of data stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
@@ -103,6 +104,7 @@ impl Judge<'_> {
         let conditions = &status.addon.conditions;
         let reason = condition::find(conditions, BACKUPS).map(|backups| backups.reason.as_str());
         let log = condition::find(conditions, LOG).filter(|log| log.reason != "NotSupported");
+        let dumped_at = self.here(status.last_good_backup.as_ref(), conditions);
         let is_external = status.provider.as_deref() == Some("external") || database.spec.url_from.is_some();
         let verdict = match restoring(database.spec.recovery.is_some(), status.addon.phase.as_deref(), conditions) {
             Some(verdict) => verdict,
@@ -114,16 +116,16 @@ impl Judge<'_> {
             }
             None => {
                 let trouble = postgres::backup_trouble(database, self.now);
-                match scheduled(trouble, postgres::has_failed(&status), status.last_good_backup.is_some()) {
+                match scheduled(trouble, postgres::has_failed(&status), dumped_at.is_some()) {
                     (State::Proved, _) if log.is_none() => (State::Proved, "it returns only to its dumps".into()),
                     verdict => verdict,
                 }
             }
         };
-        let dumps = self.piece(DataKind::Postgres, &name, status.last_good_backup.clone(), verdict);
+        let dumps = self.piece(DataKind::Postgres, &name, dumped_at, verdict);
         let dumps = Piece { since: since(&database.metadata, conditions, &status.backups), ..dumps };
         let Some(log) = log else { return vec![dumps] };
-        let proved_at = status.log.as_ref().and_then(|log| log.last_good_base.clone());
+        let proved_at = self.here(status.log.as_ref().and_then(|log| log.last_good_base.as_ref()), conditions);
         let (state, detail) = match postgres::log_trouble(database, self.now) {
             Some(why) => (State::Failed, why),
             None if log.status == "True" && proved_at.is_some() => (State::Proved, String::new()),
@@ -139,6 +141,8 @@ impl Judge<'_> {
         let reason = condition::find(&holding.conditions, BACKUPS).map(|backups| backups.reason.as_str());
         let excluded = |why: &str| (State::Excluded, why.to_owned());
         let restoring = restoring(holding.recovery.is_some(), holding.phase.as_deref(), &holding.conditions);
+        let proved_at = self.here(holding.data.last_good_backup.as_ref(), &holding.conditions);
+        let had_data = holding.data.last_good_backup.is_some() || whereabouts::moved_at(&holding.conditions).is_some();
         let verdict = match (restoring, self.lack(kind)) {
             (Some(verdict), _) => verdict,
             _ if self.app.is_some_and(|app| preview::parent(&app.metadata).is_some()) => {
@@ -149,12 +153,12 @@ impl Judge<'_> {
             }
             (_, Some(why)) => (State::Off, why.into()),
             _ if reason.is_none() && self.place.is_none() => (State::Off, ONE_OF_BOTH.into()),
-            _ if reason == Some("NoData") && holding.data.last_good_backup.is_some() => {
+            _ if reason == Some("NoData") && had_data => {
                 (State::Failed, "its disk is gone; restore its backup under a new name".into())
             }
             _ if reason == Some("NoData") => excluded("it has no disk yet"),
             _ => {
-                let is_proved = holding.data.last_good_backup.is_some();
+                let is_proved = proved_at.is_some();
                 // Data that is older than the installation's backups is late from their first moment on.
                 let is_first = matches!(&holding.data.backups[..], [only] if only.ended_at.is_none()) && !is_proved;
                 let trouble = holding::trouble(holding, self.now).filter(|_| !is_first);
@@ -163,7 +167,12 @@ impl Judge<'_> {
         };
         let name = holding.metadata.name.as_deref().unwrap_or_default();
         let since = since(&holding.metadata, &holding.conditions, &holding.data.backups);
-        Piece { since, ..self.piece(kind, name, holding.data.last_good_backup.clone(), verdict) }
+        Piece { since, ..self.piece(kind, name, proved_at, verdict) }
+    }
+
+    /// The time of a proof, unless the location has changed and the controller has yet to see that.
+    fn here(&self, proof: Option<&Time>, conditions: &[Condition]) -> Option<Time> {
+        proof.filter(|_| !self.place.is_some_and(|place| whereabouts::is_elsewhere(conditions, place))).cloned()
     }
 
     fn lack(&self, kind: DataKind) -> Option<&'static str> {
@@ -274,6 +283,8 @@ mod tests {
         let scheduled = [said(BACKUPS, true, "Scheduled")];
         let (new, proved) =
             (json!({"conditions": scheduled}), json!({"conditions": scheduled, "lastGoodBackup": hour(2)}));
+        let elsewhere =
+            json!({"conditions": [scheduled[0], said("BackupLocation", true, "First")], "lastGoodBackup": hour(2)});
         let failed = json!({
             "conditions": [said(BACKUPS, false, "BackupFailed")], "lastGoodBackup": hour(2),
             "backups": [{"name": "b", "phase": "Failed"}],
@@ -282,6 +293,7 @@ mod tests {
             (Some(&on), &daily, &proved, 38, Proved),
             (None, &daily, &proved, 38, Proved),
             (Some(&on), &daily, &proved, 39, Overdue),
+            (Some(&on), &daily, &elsewhere, 3, Waiting),
             (Some(&on), &daily, &new, 1, Waiting),
             (Some(&on), &daily, &new, 15, Overdue),
             (

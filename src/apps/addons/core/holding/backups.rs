@@ -16,6 +16,7 @@ use crate::dump::{self, PROVED, UNPROVED};
 use crate::postgres::schedule::{FAILED, OVERDUE, RUNNING, Schedule, retention_hours};
 use crate::restic::Kind;
 use crate::restic::job::Order;
+use crate::whereabouts;
 
 /// Between two passes at most. They find a clock that was set.
 const AT_REST: Duration = Duration::from_secs(3600);
@@ -48,6 +49,7 @@ pub fn due(holding: &Holding) -> Option<Timestamp> {
         return None;
     }
     let since = holding.data.last_good_backup.as_ref().or(holding.metadata.creation_timestamp.as_ref())?.0;
+    let since = whereabouts::moved_at(&holding.conditions).map_or(since, |moved| moved.max(since));
     // No backup follows from a schedule that cannot be read, so one is missing from then on.
     schedule(holding).map_or(Some(since), |schedule| schedule.due(since, &[]))
 }
@@ -95,6 +97,7 @@ fn emptiness(pass: &Pass<'_>, is_filled: bool) -> Option<&'static str> {
 }
 
 pub(super) fn keep(pass: &mut Pass<'_>, is_filled: bool) {
+    follow_location(pass);
     let (excluded, empty) = (exclusion(pass), emptiness(pass, is_filled));
     let is_opted_out = is_opted_out(pass.holding, pass.observed.app.as_ref().map(|app| &app.spec));
     // Early, so that the cluster's archive has it before the first backup needs it.
@@ -120,9 +123,21 @@ pub(super) fn keep(pass: &mut Pass<'_>, is_filled: bool) {
     }
 }
 
+/// Forgets the backups of an earlier location. A request that was under way there is answered anew.
+fn follow_location(pass: &mut Pass<'_>) {
+    let data = &mut pass.data;
+    if whereabouts::follow(&mut pass.conditions, &pass.config.backup, !data.backups.is_empty(), pass.now) {
+        if data.backups.first().is_some_and(|backup| backup.phase == RUNNING && backup.request.is_some()) {
+            data.observed_backup_request = None;
+        }
+        (data.backups, data.last_good_backup) = (Vec::new(), None);
+    }
+}
+
 fn is_due(pass: &mut Pass<'_>) -> bool {
     // A copy has data from the start, and the backups of its source expire without regard to it.
-    if pass.data.backups.is_empty() && pass.holding.recovery.as_ref().is_some_and(|it| it.from != pass.holding.name()) {
+    let is_copy = pass.holding.recovery.as_ref().is_some_and(|it| it.from != pass.holding.name());
+    if pass.data.backups.is_empty() && (is_copy || whereabouts::moved_at(&pass.conditions).is_some()) {
         return true;
     }
     let created = pass.holding.metadata.creation_timestamp.as_ref().map_or(pass.now, |time| time.0);

@@ -124,7 +124,9 @@ impl<'a> Pass<'a> {
         if (&self.conditions, &self.data) != (&self.holding.conditions, &self.holding.data) {
             let (mut status, data) = (self.holding.status.clone(), json!(self.data));
             status["conditions"] = json!(self.conditions);
-            // None of these fields is ever emptied.
+            if let (Some(fields), Some(old)) = (status.as_object_mut(), json!(self.holding.data).as_object()) {
+                fields.retain(|field, _| !old.contains_key(field));
+            }
             data.as_object().into_iter().flatten().for_each(|(field, value)| status[field] = value.clone());
             self.plan.writes.push(Write::Status(status));
             self.plan.writes.append(&mut self.events);

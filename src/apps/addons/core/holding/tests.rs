@@ -203,6 +203,28 @@ fn a_volume_is_saved_by_a_pod_that_never_has_the_keys_and_only_the_other_job_is_
 }
 
 #[test]
+fn a_new_location_has_none_of_the_proofs_and_gets_a_backup_at_once() {
+    for is_under_way in [false, true] {
+        let mut world = World::new("ObjectBucket", json!({}));
+        world.annotate("backup-at", "1");
+        world.end(TRUSTED, 0, &report("first"));
+        world.wait(1);
+        if is_under_way {
+            world.annotate("backup-at", "2");
+        }
+        assert!(world.holding().data.last_good_backup.is_some());
+        world.settings.config.backup.url = "s3://backups/two".into();
+        world.wait(1);
+        let data = world.holding().data;
+        assert_eq!((data.last_good_backup, data.backups.len()), (None, 1));
+        assert_eq!(data.backups[0].request.as_deref(), is_under_way.then_some("2"));
+        assert_eq!(order(&world.job(TRUSTED)).place.url, "s3://backups/two");
+        world.end(TRUSTED, 0, &report("second"));
+        assert!(world.is_at_rest() && world.holding().data.last_good_backup.is_some());
+    }
+}
+
+#[test]
 fn a_failure_of_either_job_ends_both_and_is_tried_again() {
     let mut world = World::new("Volume", json!({}));
     world.annotate("backup-at", "1");

@@ -10,7 +10,7 @@ mod recovery;
 pub(crate) mod schedule;
 mod streamer;
 
-use bko_apps_core::api::{Backups, DatabaseBackup, Postgres, PostgresStatus, annotation};
+use bko_apps_core::api::{Backups, DatabaseBackup, DatabaseLog, Postgres, PostgresStatus, annotation};
 use bko_base::condition;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -23,6 +23,7 @@ pub use self::streamer::{LOG_OF, ROLE, Streamers};
 use crate::dump::job::{LISTED, Order, Report};
 use crate::dump::{self, PROVED, UNPROVED};
 use crate::pass::{Pass, Phase, State, Write};
+use crate::whereabouts;
 
 /// The condition that says whether a database is backed up.
 const BACKUPS: &str = "Backups";
@@ -50,6 +51,7 @@ pub fn due(database: &Postgres) -> Option<Timestamp> {
         return None;
     }
     let since = status.last_good_backup.as_ref().or(database.metadata.creation_timestamp.as_ref())?.0;
+    let since = whereabouts::moved_at(&status.addon.conditions).map_or(since, |moved| moved.max(since));
     // No backup follows from a schedule that cannot be read, so one is missing from then on.
     schedule(database, status)?.map_or(Some(since), |it| it.due(since, &[]))
 }
@@ -103,6 +105,7 @@ pub(super) fn keep(
     if let Some(recovery) = recovery::pending(database, status) {
         return recovery::keep(pass, (database, status), recovery, jobs, server);
     }
+    follow_location(pass, status);
     let has_place = !pass.config.backup.url.is_empty();
     // A server runs on beside a wrong spec, a full quota or a claim that is being deleted.
     let is_up = server.phase == Phase::Ready || (server.phase == Phase::Failed && pass.project.has_ready_pod());
@@ -125,6 +128,18 @@ pub(super) fn keep(
     after.extend(jobs.clear(pass.metadata, &in_use));
     after.extend(tell(pass, database, status));
     (if last.is_some() { waiting(pass, status, &server) } else { server }, after)
+}
+
+/// Forgets the dumps and bases of an earlier location. A request that was under way there is answered anew.
+fn follow_location(pass: &Pass<'_>, status: &mut PostgresStatus) {
+    let has_backups = !status.backups.is_empty() || status.log.as_ref().is_some_and(|log| !log.bases.is_empty());
+    if whereabouts::follow(&mut status.addon.conditions, &pass.config.backup, has_backups, pass.now) {
+        if status.backups.first().is_some_and(|backup| backup.phase == RUNNING && backup.request.is_some()) {
+            status.observed_backup_request = None;
+        }
+        (status.backups, status.last_good_backup) = (Vec::new(), None);
+        status.log = status.log.is_some().then(DatabaseLog::default);
+    }
 }
 
 /// Whether a backup is to begin now, and on which request.
@@ -154,6 +169,9 @@ fn wanted(
         .filter(|_| has_place && !pass.project.is_preview)?
         .ok()?
         .due(created, &status.backups)?;
+    if status.backups.is_empty() && whereabouts::moved_at(&status.addon.conditions).is_some() {
+        return Some(None);
+    }
     if due > now {
         pass.again(due.duration_since(now).unsigned_abs());
     }

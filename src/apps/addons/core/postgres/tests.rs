@@ -128,6 +128,30 @@ fn a_base_follows_the_dump_of_the_schedule_and_of_a_request() {
 }
 
 #[test]
+fn a_new_location_has_none_of_the_proofs_and_gets_a_dump_and_a_base_at_once() {
+    let (mut world, proved) = (World::streaming(), json!(Report::default()).to_string());
+    world.database["metadata"]["annotations"] = json!({"shpyrd.io/backup-at": "now"});
+    world.wait(60);
+    world.end("dump-", 0, &proved);
+    world.end("base-", 0, &proved);
+    let proofs = |world: &World| {
+        let status = &world.database["status"];
+        [&status["lastGoodBackup"], &status["log"]["lastGoodBase"]].map(Value::is_string)
+    };
+    assert_eq!(proofs(&world), [true, true]);
+    world.config.backup.url = "s3://other".into();
+    world.wait(60);
+    world.stream(true);
+    assert_eq!(proofs(&world), [false, false]);
+    world.says("Log", "Starting", "waits for its first base");
+    for job in ["dump-", "base-"] {
+        assert_eq!(order(&world.job(job).unwrap()).place.url, "s3://other");
+        world.end(job, 0, &proved);
+    }
+    assert_eq!(proofs(&world), [true, true]);
+}
+
+#[test]
 fn a_proof_that_ends_its_pod_costs_no_base() {
     let mut world = World::running(json!({}), true);
     world.stream(true);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use bko_apps_addons_core::dump::{self, About, DUMP};
+use bko_apps_addons_core::postgres::LOG;
 use bko_apps_core::project;
 use bko_backup::{Backup, Identity, Place, Record, Upload};
 use bko_backup_cluster::{Contents, Contribution, Data, Installation, Reader};
@@ -30,6 +31,12 @@ fn seed<'a, 'd>(mut objects: impl Iterator<Item = &'a Value>, database: &'d Valu
             && (Live(object).namespace(), Live(object).name()) == (Some(namespace), Some(dump::SEED_SECRET))
     })?;
     Some((namespace, ByteString::deserialize(&secret["data"][dump::SEED]).ok()?.0))
+}
+
+/// Whether its log is being stored, and a proved base leads to it.
+fn has_log(database: &Value) -> bool {
+    let mut conditions = database["status"]["conditions"].as_array().into_iter().flatten();
+    conditions.any(|told| told["type"] == LOG && told["status"] == "True")
 }
 
 /// Finds the dumps for one archive.
@@ -79,6 +86,9 @@ impl<'a> Dumps<'a> {
                     let identity = Identity::from_hex(&dump::secret(self.key, namespace, &seed))?;
                     let place = place.below(&folder)?;
                     match self.choose(&place, &identity).await {
+                        Ok(Chosen { flaw: None, has_proved: false, .. }) if has_log(database) => {
+                            all.not_held.push(format!("{what}, which has no dump yet and comes back from its log"));
+                        }
                         Ok(chosen) => chosen.add(&place, &folder, project, &what, all)?,
                         Err(error) if self.may_lack => all.missed.push(format!("{what}, {}", unreadable(&error))),
                         Err(error) => return Err(error),

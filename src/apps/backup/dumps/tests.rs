@@ -23,10 +23,15 @@ async fn leave(place: &Place, day: u32, key: &[u8], is_proved: bool) {
 
 /// The days of the dumps that it holds, and what it lacks.
 async fn saved(place: &Place, may_lack: bool) -> Result<(String, String)> {
+    saved_with(place, may_lack, &Value::Null).await
+}
+
+/// The same for a database with this status.
+async fn saved_with(place: &Place, may_lack: bool, status: &Value) -> Result<(String, String)> {
     let metadata = |name| json!({"name": name, "namespace": "app-shop"});
     let objects = [
         json!({"kind": "Secret", "metadata": metadata(dump::SEED_SECRET), "data": {"seed": "YWJj"}}),
-        json!({"kind": "Postgres", "metadata": metadata("db")}),
+        json!({"kind": "Postgres", "metadata": metadata("db"), "status": status}),
     ];
     let (mut dumps, mut all) = (Dumps { place: Ok(Some(place.clone())), key: b"ours", may_lack }, Default::default());
     dumps.save("shop", &objects, &mut all).await?;
@@ -67,4 +72,14 @@ async fn only_an_archive_that_goes_elsewhere_does_without_a_place_that_cannot_be
     let (days, missed) = saved(place, true).await.unwrap();
     assert_eq!(days, "");
     assert!(missed.contains("database db of the project shop, since the backup location cannot be read"), "{missed}");
+}
+
+#[tokio::test]
+async fn an_archive_lacks_nothing_of_a_new_database_whose_log_is_proved() {
+    let root = tempfile::tempdir().unwrap();
+    for (holds, lacks) in [("True", false), ("False", true)] {
+        let status = json!({"conditions": [{"type": LOG, "status": holds}]});
+        let (_, missed) = saved_with(&Place::folder(root.path()), false, &status).await.unwrap();
+        assert_eq!(!missed.is_empty(), lacks, "{missed}");
+    }
 }

@@ -123,7 +123,7 @@ impl Judge<'_> {
             }
         };
         let dumps = self.piece(DataKind::Postgres, &name, dumped_at, verdict);
-        let dumps = Piece { since: since(&database.metadata, conditions, &status.backups), ..dumps };
+        let mut dumps = Piece { since: since(&database.metadata, conditions, &status.backups), ..dumps };
         let Some(log) = log else { return vec![dumps] };
         let proved_at = self.here(status.log.as_ref().and_then(|log| log.last_good_base.as_ref()), conditions);
         let (state, detail) = match postgres::log_trouble(database, self.now) {
@@ -131,6 +131,11 @@ impl Judge<'_> {
             None if log.status == "True" && proved_at.is_some() => (State::Proved, String::new()),
             None => (State::Waiting, log.message.clone()),
         };
+        // A restore needs no dump while the log leads to the newest state.
+        if state == State::Proved && dumps.detail == FIRST {
+            let verdict = (state, "it returns by its log, and has no dump yet".into());
+            dumps = Piece { since: dumps.since, ..self.piece(DataKind::Postgres, &name, proved_at.clone(), verdict) };
+        }
         let command = format!("bko-install app pg info {name} --app {}", self.project);
         let log = Piece { kind: LOG.into(), state, proved_at, detail, command, since: None, ..dumps.clone() };
         vec![dumps, log]
@@ -344,6 +349,20 @@ mod tests {
         assert_eq!(states(Some(said(LOG, false, "Interrupted"))), [Proved, Failed]);
         let external = object(&json!({"urlFrom": {"name": "url"}}), &json!({}));
         assert_eq!(judge(Some(&Place::default()), 99).database(&external)[0].state, Excluded);
+    }
+
+    #[test]
+    fn a_proved_log_stands_in_for_the_first_dump_until_that_is_overdue() {
+        for (log, now, want) in [
+            (said(LOG, true, "Streaming"), 1, Proved),
+            (said(LOG, false, "Interrupted"), 1, Waiting),
+            (said(LOG, true, "Streaming"), 16, Overdue),
+        ] {
+            let conditions = [said(BACKUPS, true, "Scheduled"), log];
+            let status = json!({"provider": "builtin", "conditions": conditions, "log": {"lastGoodBase": hour(0)}});
+            let dumps = judge(None, now).database(&object(&json!({}), &status)).remove(0);
+            assert_eq!((dumps.state, dumps.proved_at.is_some()), (want, want == Proved), "{status} at {now}");
+        }
     }
 
     #[test]

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, anyhow, bail};
 use bko_apps_addons_core::restic::job::{KEY, PORT};
 use bko_apps_addons_core::restic::{self, About};
-use bko_base::printable;
+use bko_base::{printable, quantity};
 
 use super::job::{Done, Job, OUTCOME, Outcome, TASK, Task};
 use super::program::{NO_FAULT, Restic, USER, cause, search_path};
@@ -25,6 +25,8 @@ use super::program::{NO_FAULT, Restic, USER, cause, search_path};
 pub(super) const STAGING: &str = "staging";
 /// Its exit code if a folder is not there.
 const NO_FOLDER: i32 = 3;
+/// What it logs when it refuses a request for `--max-transfer`.
+const TOO_MUCH: &str = "max transfer limit reached";
 const LONGEST_OUTCOME: u64 = 16 << 10;
 const POLL: Duration = Duration::from_millis(50);
 
@@ -129,6 +131,8 @@ impl<'a> Rclone<'a> {
         let (address, log) = (listen.map_or(format!(":{PORT}"), |it| it.to_string()), scratch.join("rclone.log"));
         let mut command = self.command(&["serve", "restic", "--append-only", "--addr", &address, "all:"]);
         command.env("RCLONE_USER", USER).env("RCLONE_PASS", self.job.token()?).stderr(File::create(&log)?);
+        let (most, mut unread) = (self.job.order.most_bytes, File::open(&log)?);
+        command.envs(most.map(|bytes| ("RCLONE_MAX_TRANSFER", format!("{bytes}B"))));
         let mut server = Server(command.spawn().context(NO_RCLONE)?);
         let logged = || last_cause(&fs::read(&log).unwrap_or_default());
         let outcome = loop {
@@ -138,6 +142,15 @@ impl<'a> Rclone<'a> {
                 break outcome;
             } else if let Some(status) = server.0.try_wait()? {
                 bail!("{}", logged().unwrap_or_else(|| format!("rclone: {status}")));
+            }
+            let mut news = Vec::new();
+            unread.read_to_end(&mut news)?;
+            if let Some(most) = most.filter(|_| String::from_utf8_lossy(&news).contains(TOO_MUCH)) {
+                bail!(
+                    "it has sent more than the {} that one backup of this volume may; \
+                     hint: a backup may send twice the size of its volume, so move the files to a larger one",
+                    quantity::size(most)
+                );
             }
             std::thread::sleep(POLL);
         };

@@ -92,7 +92,15 @@ pub(super) async fn a_project_reaches_one_repository_and_changes_nothing_in_it(c
     as_project(&job, spoil).await?;
     fails(server.report().await, &["none of it was kept"])?;
 
-    job.order.name = None;
+    // Nothing of it stays, as the list below shows.
+    job.order.most_bytes = Some(2_500_000);
+    let server = job.trusted("back-up").await?;
+    let answers =
+        as_project(&job, "for id in a b c; do ask repository/index/$id --data-binary @data/file; done").await?;
+    ensure!(answers.starts_with("200 200 ") && !answers.ends_with("200 "), "{answers}");
+    fails(server.report().await, &["it has sent more than"])?;
+
+    (job.order.name, job.order.most_bytes) = (None, None);
     let server = job.trusted("serve").await?;
     let answer = as_project(&job, &format!("ask repository/index/{id} -d x")).await?;
     ensure!(answer != "200 ", "a restore may write");

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bko_apps_core::api::{AppSpec, BACKUPS, Backups, DataBackups, DatabaseBackup, annotation};
+use bko_base::quantity::Quantity;
 use bko_base::{condition, printable, quantity};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -11,6 +12,7 @@ use super::object::Holding;
 use super::pass::{NO_PLACE, Pass};
 use super::pod::Purpose;
 use super::run::{self, Outcome, Task};
+use super::site::capacity;
 use crate::dump::job::LISTED;
 use crate::dump::{self, PROVED, UNPROVED};
 use crate::postgres::schedule::{FAILED, OVERDUE, RUNNING, Schedule, retention_hours};
@@ -23,6 +25,8 @@ const AT_REST: Duration = Duration::from_secs(3600);
 const OPTED_OUT: &str = "OptedOut";
 const NO_DATA: &str = "NoData";
 const LONGEST_MESSAGE: usize = 800;
+/// What the backup of any volume may send. Some storage lets a volume hold more than its size, and cannot grow it.
+const LEAST_ALLOWANCE: u64 = 100 << 30;
 
 /// What is wrong with a schedule or a retention.
 pub fn check(backups: &DataBackups) -> Result<(), String> {
@@ -170,7 +174,10 @@ fn begin(pass: &mut Pass<'_>, request: Option<&str>) {
 fn advance(pass: &mut Pass<'_>, name: String) -> Outcome {
     // A retention that cannot be read deletes nothing.
     let retention_hours = retention_hours(&terms(&pass.holding.backups)).ok();
-    let order = Order { name: Some(name.clone()), retention_hours, ..Order::default() };
+    // Twice, since what an outage has cut off is sent again.
+    let size = pass.observed.claim.as_ref().and_then(capacity).and_then(Quantity::parse).map_or(0, Quantity::units);
+    let most_bytes = u64::try_from(size).ok().map(|size| size.saturating_mul(2).max(LEAST_ALLOWANCE));
+    let order = Order { name: Some(name.clone()), retention_hours, most_bytes, ..Order::default() };
     let source = pass.holding.name();
     run::advance(pass, Task { purpose: Purpose::Backup, attempt: name, source, order })
 }

@@ -225,6 +225,16 @@ fn a_new_location_has_none_of_the_proofs_and_gets_a_backup_at_once() {
 }
 
 #[test]
+fn a_volume_may_send_twice_its_size_and_a_small_one_more() {
+    for (size, gibibytes) in [("1Gi", 100), ("1Ti", 2048)] {
+        let mut world = World::new("Volume", json!({}));
+        world.observed.claim.as_mut().unwrap().status = read(&json!({"phase": "Bound", "capacity": {"storage": size}}));
+        world.annotate("backup-at", "1");
+        assert_eq!(order(&world.job(TRUSTED)).most_bytes, Some(gibibytes << 30));
+    }
+}
+
+#[test]
 fn a_failure_of_either_job_ends_both_and_is_tried_again() {
     let mut world = World::new("Volume", json!({}));
     world.annotate("backup-at", "1");

@@ -63,6 +63,8 @@ pub struct Order {
     pub retention_hours: Option<u32>,
     /// For a backup: the size of [`SCRATCH`], beyond which the pod would be evicted.
     pub disk_bytes: Option<u64>,
+    /// For the backup of a volume: how much the pod of the project may send and read.
+    pub most_bytes: Option<u64>,
     /// In the project, `IP:PORT` of the other Job's pod. Else `HOST:PORT` of a store, or `http://HOST:PORT/BUCKET`.
     pub address: String,
     /// For `take`: `valkey` or `redis`.

@@ -12,6 +12,7 @@
 //! | [`log`] | the steps that store the write-ahead log and its bases, and replay them |
 //! | `job`, [`location`], `scratch` | what steps share, and hand to the next; the place for backups; a scratch server |
 //! | `load`, `settings`, `verdict` | how a dump is loaded; what lies beside its rows; what has come of its proof |
+//! | `promise` | how long a shorter retention waits |
 //! | `pooler` | the check that a dump cannot harm the application |
 //! | `database`, `program`, `counts` | a connection; a child process; the rows of each table |
 #![expect(clippy::disallowed_methods, reason = "shell: every step works on files")]
@@ -26,6 +27,7 @@ pub mod location;
 pub mod log;
 mod pooler;
 mod program;
+mod promise;
 mod prove;
 mod restic;
 mod restore;

@@ -9,6 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use crate::job::Job;
+use crate::promise;
 use crate::take::Taken;
 use crate::verdict::Verdict;
 
@@ -36,11 +37,16 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     let mut report =
         Report { name, bytes: taken.digest.size, proof: about.proof, warning, unproved, ..Report::default() };
     if let Some(hours) = job.order.retention_hours.filter(|_| about.is_proved) {
-        let within = SignedDuration::from_hours(hours.into());
-        let expired = prune(&place, within, DUMP, |about| About::parse(about).map(|about| about.is_proved)).await;
-        note_expired(&mut report, expired);
+        note_expired(&mut report, retire(&place, hours, job.order.place.log).await);
     }
     Ok(report)
+}
+
+/// A shorter retention `waits` only with `backup.log`, so an installation of an earlier release expires as it did.
+async fn retire(place: &Place, hours: u32, waits: bool) -> anyhow::Result<Vec<String>> {
+    let hours = if waits { promise::in_force_at(place, hours).await? } else { hours };
+    let within = SignedDuration::from_hours(hours.into());
+    prune(place, within, DUMP, |about| About::parse(about).map(|about| about.is_proved)).await
 }
 
 /// Stores the Job's file, which was begun at that time and has that digest, and reads it back.
@@ -49,8 +55,9 @@ pub(crate) async fn store(
     place: &Place,
     name: &str,
     (at, digest): (Timestamp, &Digest),
-    about: Value,
+    mut about: Value,
 ) -> anyhow::Result<()> {
+    about[promise::FIELD] = job.order.retention_hours.into();
     let file = tokio::fs::File::open(job.file()).await.context("cannot open the dump")?;
     let mut upload = Upload::begin_encrypted(place, name, at).await?;
     let copied = match upload.reserve(digest.size) {
@@ -94,4 +101,28 @@ pub(crate) async fn prune(
     let keep = Keep { last, within, ..Keep::NEWEST };
     let deleted = place.prune(&keep, now).await?;
     Ok(deleted.iter().filter_map(|file| file.strip_suffix(suffix)).map(Into::into).take(LISTED).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_apps_addons_core::dump::name;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_shorter_retention_of_dumps_waits_where_the_log_is_on() {
+        let root = tempfile::tempdir().unwrap();
+        let (place, now) = (Place::folder(root.path()), Timestamp::now());
+        let before = |hours| now - SignedDuration::from_hours(hours);
+        for (age, retention) in [(24, 48), (3, 1), (2, 1), (1, 1)] {
+            let file = format!("{}{DUMP}", name(before(age)));
+            let mut upload = Upload::begin_encrypted(&place, &file, before(age)).await.unwrap();
+            upload.write(b"rows").await.unwrap();
+            let mut about = About { is_proved: true, ..About::default() }.to_value();
+            about[promise::FIELD] = retention.into();
+            upload.finish(about).await.unwrap();
+        }
+        assert_eq!(retire(&place, 1, true).await.unwrap(), [""; 0]);
+        assert_eq!(retire(&place, 1, false).await.unwrap(), [name(before(24))]);
+    }
 }

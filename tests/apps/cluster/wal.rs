@@ -172,8 +172,13 @@ async fn old_bases_go_with_their_log_and_a_miscounted_one_takes_none_along(clust
     let mut names = Vec::new();
     for id in 0..3 {
         world.insert(id).await?;
-        let report = world.base().await?;
-        ensure!(report.warning.is_none() && report.proof.rows == u64::from(id) + 1, "{report:?}");
+        let mut job = world.base_job()?;
+        job.order.retention_hours = Some(0);
+        let report = job.report(&BASE_STEPS).await?;
+        ensure!(
+            report.unproved.is_none() && report.warning.is_none() && report.proof.rows == u64::from(id) + 1,
+            "{report:?}"
+        );
         names.push(report.name);
     }
     let first = |pieces: &[Piece]| pieces.first().map(|piece| piece.from);
@@ -199,5 +204,12 @@ async fn old_bases_go_with_their_log_and_a_miscounted_one_takes_none_along(clust
     ensure!(first(&stored.chains[&oldest.chain]) == Some(segment_start(oldest.start)), "{stored:?}");
     ensure!(world.place.below(BASES)?.list().await?.len() == 8 && stored.spans()[0].from == oldest.at, "{stored:?}");
     ensure!(world.restore(Some(oldest.at)).await?.1 == [0, 1]);
+
+    // A shorter retention waits for a base that was taken under a longer one.
+    world.base().await?;
+    let mut job = world.base_job()?;
+    job.order.retention_hours = Some(0);
+    let report = job.report(&BASE_STEPS).await?;
+    ensure!(report.unproved.is_none() && report.expired.is_empty(), "{report:?}");
     Ok(())
 }

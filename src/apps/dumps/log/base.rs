@@ -19,6 +19,7 @@ use crate::counts::{COUNT, Counts};
 use crate::database::Database;
 use crate::job::{CHUNK, Job};
 use crate::program::Program;
+use crate::promise;
 use crate::take::{LOCK, explain, write_encrypted};
 use crate::upload::{note_expired, prune, store};
 use crate::verdict::Verdict;
@@ -114,6 +115,7 @@ pub(crate) async fn upload(job: &Job<'_>) -> anyhow::Result<Report> {
 
 /// Bases go before their log, so a kill leaves none that lacks it.
 async fn retire(place: &Place, hours: u32, proved: &Chain) -> anyhow::Result<Vec<String>> {
+    let hours = promise::in_force_at(&place.below(BASES)?, hours).await?;
     let bases = survey(place).await?.bases;
     let within = kept(Vec::from_iter(bases.iter().filter(|base| base.is_proved).map(|base| base.at)), hours);
     let expired =

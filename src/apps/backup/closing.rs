@@ -19,7 +19,7 @@ use super::standing::{self, Standing, State, Wait};
 
 const PAUSE: Duration = Duration::from_secs(2);
 /// Between two lines that say what is waited for.
-pub(super) const PROGRESS: Duration = Duration::from_secs(30);
+const PROGRESS: Duration = Duration::from_secs(30);
 
 /// Live objects by kind, namespace and name.
 type Objects = BTreeMap<[String; 3], Value>;
@@ -76,7 +76,10 @@ async fn watch(restore: &Restore<'_>, mut subjects: Vec<Subject<'_>>) -> Result<
         for subject in &mut subjects {
             let states = states.entry(subject.project).or_default();
             let live = objects.get(&key(subject.saved));
-            subject.standing = subject.judge(live, states)?;
+            let standing = subject.judge(live, states)?;
+            if subject.kind.is_none() || !subject.wait.ignores(standing.0, now) {
+                subject.standing = standing;
+            }
             if let Some(kind) = subject.kind {
                 if let Some(live) = live.filter(|_| restore.accepts_empty && subject.standing.0 == State::Missing) {
                     subject.is_accepted = accept(client, kind, live).await?;

@@ -1,29 +1,15 @@
 //! The steps by which projects come back, after their objects. IO: the API server, and what the steps do.
-#![expect(clippy::disallowed_methods, reason = "a wait has an end")]
 
-use std::time::Duration;
-
-use anyhow::{Context as _, Result, anyhow, bail};
-use bko_apps_addons_core::dump::WARNING;
-use bko_apps_core::api::{API_VERSION, AddonStatus, READY};
-use bko_apps_core::bindings::Addon;
+use anyhow::{Context as _, Result, anyhow};
 use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config};
-use bko_backup_cluster::{Installation, Restore, Stage, Step, api};
-use bko_base::condition;
+use bko_backup_cluster::{Installation, Restore, Stage, Step};
 use bko_base::object::Live;
-use bko_engine::cli::report;
-use kube::Client;
 use serde_json::Value;
-use tokio::time::Instant;
 
-use super::closing::PROGRESS;
 use super::dumps::{self, RECORD};
 use super::images::{self, IMAGES};
 use super::sources::{self, SOURCES, told};
 use crate::ops::{Context, lifecycle};
-
-/// How long a database may be neither ready nor being filled.
-const PATIENCE: Duration = Duration::from_secs(600);
 
 pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>> {
     sources::require_same_key(restore).await?;
@@ -52,19 +38,15 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
     let is_awaited = |(_, database): &(&str, &Value)| restore.waits && database["status"]["provider"] != "external";
     for (project, database) in of_kind("Postgres").filter(is_awaited) {
         let what = format!("the database {} of the project {project}", Live(database).name().unwrap_or_default());
-        steps.push(if let Some(created) = dumps::held(contents, database).await {
-            Step {
-                line: format!("wait until {what} is filled; the archive has its data {}", dumps::dated(created)),
-                stage: Stage::Running,
-                run: Box::pin(filled(client, database)),
-            }
-        } else {
-            let line = format!(
+        let line = match dumps::held(contents, database).await {
+            Some(created) => format!("let {what} be filled; the archive has its data {}", dumps::dated(created)),
+            None => format!(
                 "let {what} be filled from its log or a later dump, since the archive has no proved dump of it; \
                  without either, an app that is bound to it waits"
-            );
-            Step { line, stage: Stage::Running, run: Box::pin(async { Ok(()) }) }
-        });
+            ),
+        };
+        // The controller fills it, and the closing waits for that.
+        steps.push(Step { line, stage: Stage::Running, run: Box::pin(async { Ok(()) }) });
     }
     Ok(steps)
 }
@@ -77,37 +59,4 @@ async fn furnish(installation: &Installation, project: &str) -> Result<()> {
     let config: Config = text.parse().map_err(|fault| anyhow!("{fault}"))?;
     let context = Context::new(installation.client.clone(), project, drop).map_err(told)?;
     lifecycle::furnish(&context, &config).await.map_err(told)
-}
-
-async fn filled(client: &Client, database: &Value) -> Result<()> {
-    let (space, name) = (Live(database).namespace().unwrap_or_default(), Live(database).name().unwrap_or_default());
-    let (path, mut since) = (format!("/apis/{API_VERSION}/namespaces/{space}/postgres/{name}"), Instant::now());
-    let (mut has_failed, mut said) = (false, since);
-    loop {
-        let live = api::get(client, &path).await?.with_context(|| format!("Postgres {space}/{name} was deleted"))?;
-        let AddonStatus { phase, conditions, .. } = serde_json::from_value::<Addon>(live)?.status;
-        let message = |type_| condition::find(&conditions, type_).map(|found| found.message.as_str());
-        match phase.as_deref() {
-            Some("Ready") => {
-                if let Some((_, warning)) = message("Restored").and_then(|message| message.split_once(WARNING)) {
-                    report::complain(&format!("warning: Postgres {space}/{name}: {warning}"));
-                }
-                return Ok(());
-            }
-            Some("Restoring") if !has_failed => since = Instant::now(),
-            Some("Failed") => has_failed = true,
-            _ => {}
-        }
-        if let Some(why) = message(READY).filter(|_| said.elapsed() > PROGRESS) {
-            report::complain(&format!("waiting for Postgres {space}/{name}: {why}"));
-            said = Instant::now();
-        }
-        if since.elapsed() > PATIENCE {
-            bail!(
-                "Postgres {space}/{name} is not filled: {}; hint: mend that and run this again; its app waits meanwhile",
-                message(READY).unwrap_or("the controller does not answer")
-            );
-        }
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
 }

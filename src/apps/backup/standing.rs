@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bko_apps_addons_core::unfilled::NO_SERVER;
 use bko_apps_core::api::{App, AppPhase, DOMAINS_READY, ProcessStatus, READY, RESTORED};
 use bko_base::condition;
 use serde_json::Value;
@@ -37,13 +38,14 @@ pub(super) fn data(object: &Value) -> Standing {
     } else if let Some(restored) = find(RESTORED).filter(|it| it["status"] == "True") {
         return (State::Up, restored["message"].as_str().unwrap_or_default().to_owned());
     }
+    let message = ready["message"].as_str().unwrap_or("the controller has not looked at it yet");
     let state = match (status["phase"].as_str(), ready["reason"].as_str()) {
         (Some("Failed"), Some("NoBackup" | "NoPlace")) => State::Missing,
         (Some("Failed"), _) => State::Failing,
-        (Some("Restoring"), _) => State::Busy,
+        (Some("Restoring"), _) if !message.contains(NO_SERVER) => State::Busy,
         _ => State::Coming,
     };
-    (state, ready["message"].as_str().unwrap_or("the controller has not looked at it yet").to_owned())
+    (state, message.to_owned())
 }
 
 /// Of a live App, given the states of its project's data.
@@ -103,7 +105,16 @@ impl Wait {
             State::Failing => self.failed = self.failed.or(Some(now)),
             State::Coming => {}
         }
-        now > LONGEST || now > self.last_busy + PATIENCE || self.failed.is_some_and(|first| now > first + AFTER_FAILURE)
+        now > LONGEST || now > self.last_busy + PATIENCE || self.has_given_up(now)
+    }
+
+    fn has_given_up(&self, now: Duration) -> bool {
+        self.failed.is_some_and(|first| now > first + AFTER_FAILURE)
+    }
+
+    /// Whether this is only the next try of data that was given up. Its failure stands until a try succeeds.
+    pub(super) fn ignores(&self, state: State, now: Duration) -> bool {
+        matches!(state, State::Busy | State::Coming) && self.has_given_up(now)
     }
 }
 
@@ -160,6 +171,7 @@ mod tests {
         assert_eq!(state("Failed", json!([condition(READY, false, "NoBackup")])), Missing);
         assert_eq!(state("Failed", json!([condition(READY, false, "RestoreFailed")])), Failing);
         assert_eq!(state("Restoring", json!([])), Busy);
+        assert_eq!(state("Restoring", json!([condition(READY, false, NO_SERVER)])), Coming);
         let filled = json!({"conditions": [condition(RESTORED, true, "FromTheLog")]});
         assert_eq!(data(&json!({"spec": {"recovery": {}}, "status": filled})), (Up, "fromthelog".into()));
         assert_eq!(data(&json!({"spec": {}, "status": filled})), (Up, String::new()));
@@ -174,5 +186,15 @@ mod tests {
         assert_eq!(ends(|minute| if minute < 90 { Busy } else { Up }), 90);
         assert_eq!(ends(|minute| if minute % 2 == 0 { Failing } else { Coming }), 3);
         assert_eq!([ends(|_| Missing), ends(|_| Coming), ends(|_| Busy)], [0, 11, 361]);
+    }
+
+    #[test]
+    fn the_next_try_of_data_that_was_given_up_is_not_waited_for() {
+        let (mut wait, minutes) = (Wait::default(), |count: u64| Duration::from_secs(count * 60));
+        assert!(!wait.is_over(Failing, minutes(10)) && !wait.ignores(Busy, minutes(11)));
+        assert_eq!(
+            [Busy, Coming, Failing, Up].map(|state| wait.ignores(state, minutes(13))),
+            [true, true, false, false]
+        );
     }
 }

@@ -179,8 +179,8 @@ impl AcceptArgs {
     pub(super) async fn run(self, cli: &Cli, kind: DataKind) -> Outcome {
         let (Self { name, confirm }, app) = (self, cli.open().await?);
         let question = format!(
-            "The app will start without the data of {kind} {name}, or on the part that a failed restore has left, \
-             in which files may be cut short. Go on?"
+            "The app will start without the data of {kind} {name}, and what a failed restore has written to it is \
+             deleted. Go on?"
         );
         let is_confirmed = match confirm {
             Some(confirm) => confirm == name,
@@ -190,7 +190,7 @@ impl AcceptArgs {
             return Err(refused("empty storage needs a confirmation").hint(format!("pass --confirm {name}")));
         }
         app.call("acceptEmpty", &[kind.name(), &name])?.send::<IgnoredAny>().await?;
-        let text = format!("{kind} {name} is no longer filled from a backup, and the app waits for it no longer.");
+        let text = format!("{kind} {name} is no longer filled from a backup, and the app starts without its data.");
         cli.show(&json!({"kind": kind.name(), "name": name}), &text)
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod restore;
 
 use bko_api::Reason;
 use bko_apps_addons_core::holding::{self, Holding};
+use bko_apps_addons_core::unfilled::{self, EMPTY, RESTORE_FAILED};
 use bko_apps_core::api::{
     AddonStatus, App, BACKUPS, DataBackups, DatabaseBackup, ObjectBucket, RESTORED, Redis, Volume, annotation,
 };
@@ -207,16 +208,40 @@ pub(crate) async fn accept_empty(ctx: &Context, kind: DataKind, name: &str) -> O
             let failure = because(Reason::Refused, format!("{kind} {name} is being restored"));
             return Err(failure.hint("wait until that has ended; `bko-install app backups` shows it"));
         }
+        let mut change = acceptance(kind, &status);
         // A try that begins meanwhile may succeed.
-        let change = json!({"metadata": {"resourceVersion": object.resource_version()}, "spec": {"recovery": null}});
+        change["metadata"]["resourceVersion"] = json!(object.resource_version());
         patch(ctx, kind, name, change).await
     };
     retry_on_conflict(&format!("change {kind} {name}"), attempt).await.map(drop)
 }
 
+/// The patch for that. Only a volume and a bucket can hold a part of a backup, which the controller deletes first.
+fn acceptance(kind: DataKind, status: &AddonStatus) -> Value {
+    match condition::find(&status.conditions, RESTORED).filter(|told| told.reason == RESTORE_FAILED) {
+        Some(told) if matches!(kind, DataKind::Volume | DataKind::ObjectBucket) => {
+            json!({"metadata": {"annotations": {EMPTY: unfilled::failure(told)}}})
+        }
+        _ => json!({"spec": {"recovery": null}}),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn data_that_may_be_half_restored_keeps_its_app_waiting_until_it_is_emptied() {
+        let patch = |kind, reason: &str| {
+            let told = condition::new(RESTORED, false, reason, "", None, jiff::Timestamp::from_second(7).unwrap());
+            acceptance(kind, &AddonStatus { conditions: vec![told], ..AddonStatus::default() })
+        };
+        for kind in [DataKind::Volume, DataKind::ObjectBucket] {
+            assert_eq!(patch(kind, RESTORE_FAILED), json!({"metadata": {"annotations": {EMPTY: "7"}}}));
+            assert_eq!(patch(kind, "NoBackup"), json!({"spec": {"recovery": null}}));
+        }
+        assert_eq!(patch(DataKind::Redis, RESTORE_FAILED), json!({"spec": {"recovery": null}}));
+    }
 
     #[test]
     fn a_setting_that_is_left_out_stays_and_an_empty_one_goes() {

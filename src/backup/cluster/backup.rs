@@ -104,7 +104,7 @@ impl Backup<'_> {
         note.outcome.last = Some(Attempt { started: self.started, finished: None, error: None });
         OUTCOME.write(&client, namespace, &note, Some(&owner)).await?;
         self.countdown.tick();
-        let result = self.of_cluster(&client, &found).await;
+        let result = self.of_cluster(&client, &found).await.map_err(api::explained);
         let error = result.as_ref().err().and_then(|failure| failure.error.as_ref());
         let error = error.map(|error| bko_base::printable::line(&format!("{error:#}"), 1000));
         let outcome = &mut note.outcome;

@@ -1,5 +1,7 @@
 //! The controller's side of the backups of a database. The test plays the pods of the Jobs.
 
+use std::path::PathBuf;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,9 +9,10 @@ use anyhow::{Context as _, Result, ensure};
 use bko_apps_addons_core::dump::job::{Order, Report};
 use bko_apps_addons_core::dump::{FORMAT, Proof};
 use bko_apps_core::api::annotation;
-use bko_apps_core::config::{Config, Place};
+use bko_apps_core::config::{self, CONFIG_KEY, CONFIG_MAP, Config, Place};
+use bko_testkit::executable::executable;
 use bko_testkit::fake_kubelet::FakeKubelet;
-use bko_testkit::{Cluster, Test, eventually, test};
+use bko_testkit::{Cluster, Test, eventually, process, test};
 use serde_json::{Value, json};
 
 use crate::fixture::{Platform, path};
@@ -27,8 +30,8 @@ async fn a_database_is_backed_up_restored_and_held_for_its_final_backup(cluster:
     let project = Project::create(&cluster, "dumped").await?;
     let kubelet = FakeKubelet::start(cluster.client(), NAMESPACE, Duration::ZERO);
     let platform = project.platform;
-    let story =
-        Story { project, jobs: Project { platform, name: String::new(), namespace: NAMESPACE.into(), kubelet } };
+    let jobs = Project { platform, name: String::new(), namespace: NAMESPACE.into(), kubelet };
+    let story = Story { project, jobs, kubeconfig: cluster.kubeconfig().to_path_buf() };
     story.project.put("Postgres", "db", json!({"spec": {"provider": "builtin"}})).await?;
     story.says("db", "Backups", "NoPlace").await?;
     story.ends(&story.ask().await?, "Failed", "backup.url").await?;
@@ -40,12 +43,14 @@ async fn a_database_is_backed_up_restored_and_held_for_its_final_backup(cluster:
     platform.restart(&Platform::account()).await?;
     let outcome = Box::pin(async {
         story.with_a_place().await?;
+        story.a_database_that_cannot_be_filled_takes_another_backup(&config).await?;
         config.backup.log = true;
         Platform::write_config(&config)?;
         platform.restart(&Platform::account()).await?;
         story.a_log_gets_its_pod_and_its_base().await
     })
     .await;
+    platform.publish_config().await?;
     Platform::write_config(&platform.config)?;
     platform.restart(&Platform::account()).await?;
     outcome
@@ -55,6 +60,7 @@ struct Story {
     project: Project,
     /// The namespace of backups.
     jobs: Project,
+    kubeconfig: PathBuf,
 }
 
 fn proved(name: &str) -> String {
@@ -245,6 +251,35 @@ impl Story {
         self.end(&job, 0, &proved("20260301-020000")).await?;
         ensure!(self.says("copy", "Restored", "Restored").await?.contains("20260301-020000 of \"db\""));
         self.says("copy", "Ready", "Ready").await.map(drop)
+    }
+
+    async fn a_database_that_cannot_be_filled_takes_another_backup(&self, config: &Config) -> Result<()> {
+        let metadata = json!({"name": CONFIG_MAP, "namespace": config::NAMESPACE});
+        let data = json!({CONFIG_KEY: json!(config).to_string()});
+        let published = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
+        self.project.platform.put(&published).await?;
+        let take = async |flags: &str| {
+            let mut command = Command::new(executable()?);
+            let words = format!("app pg restore lost --as lost --backup 20260301-020000 --app dumped {flags}");
+            command.env("KUBECONFIG", &self.kubeconfig).args(words.split(' '));
+            process::output(command).await
+        };
+        let is_refused =
+            |ended: Result<String>, why: &str| ended.is_err_and(|error| format!("{error:#}").contains(why));
+        let spec = json!({"provider": "builtin", "deletionPolicy": "Delete", "recovery": {"from": "lost"}});
+        self.project.put("Postgres", "lost", json!({"spec": spec})).await?;
+        let (first, _) = self.job().await?;
+        self.jobs.end(text(&first["metadata"]["name"]), 1, "it is damaged").await?;
+        self.says("lost", "Ready", "RestoreFailed").await?;
+        ensure!(is_refused(take("--version 18").await, "only the backup that fills it"));
+        take("--no-wait").await?;
+        let (job, order) = self.job_after(&first).await?;
+        ensure!(order.name.as_deref() == Some("20260301-020000") && order.keeps_data, "{order:?}");
+        self.end(&job, 0, &proved("20260301-020000")).await?;
+        self.says("lost", "Ready", "Ready").await?;
+        ensure!(is_refused(take("--no-wait").await, "a restore makes a new database"));
+        self.project.delete("Postgres", "lost").await?;
+        self.project.has_no("Postgres").await
     }
 
     async fn the_deletion_waits(&self) -> Result<()> {

@@ -8,9 +8,20 @@ use crate::pass::{Phase, State};
 
 /// The reason of `Restored` and `Ready` when there is no backup of the data, or no location.
 pub const MISSING: &str = "NoBackup";
-pub(crate) const RESTORE_FAILED: &str = "RestoreFailed";
+/// Their reason when a restore has failed, and may have written a part of the data.
+pub const RESTORE_FAILED: &str = "RestoreFailed";
+/// In the message of a database that is `Restoring`, as long as nothing can be loaded into it.
+pub const NO_SERVER: &str = "its server is not ready";
+/// The annotation that asks to delete what a failed restore has written, and to begin empty. It holds the [`failure`]
+/// that a person has seen, and so counts for no later one.
+pub const EMPTY: &str = "shpyrd.io/empty-after";
 pub(crate) const INVALID: &str = "InvalidSpec";
 pub(crate) const OTHER_DATA: &str = "OtherData";
+
+/// Tells one failure in the condition `Restored` from all others.
+pub fn failure(restored: &Condition) -> String {
+    restored.last_transition_time.0.as_second().to_string()
+}
 
 /// What its condition `Restored` says, unless it has its data.
 pub fn state(recovery: Option<&DataRecovery>, conditions: &[Condition]) -> Option<State> {

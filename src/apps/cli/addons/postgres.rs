@@ -176,7 +176,8 @@ impl PostgresVerb {
                     args;
                 let (app, skip_errors) = (&cli.open().await?, skip_errors.then_some(true));
                 let restore = Restore { name: new, to, backup, version, storage, skip_errors, extensions: extension };
-                if switch {
+                // Under its own name, the app has it already.
+                if switch && restore.name != name {
                     switch::restore(cli, app, &name, restore, wait.timeout).await
                 } else {
                     wait.show_ready(cli, app, app.restore(&name, restore).await?).await

@@ -15,6 +15,8 @@ use tokio::runtime::Handle;
 
 /// The file or object that marks a restore as unfinished. It holds the order's `restore`.
 pub(super) const MARKER: &str = ".bko-restoring";
+/// Begins the error of an attempt that finds no backup after one that did. Such data is not just missing.
+pub(super) const PARTIAL: &str = "it holds a part of a backup";
 /// Where the pod of the project finds its [`Task`]: a path at the server, and in the server's scratch folder.
 pub(super) const TASK: &str = "mail/task";
 /// Where it leaves its [`Outcome`].
@@ -84,6 +86,7 @@ impl Job<'_> {
         match marker {
             _ if !has_data => Ok(true),
             Some(marker) if marker == self.order.restore.as_bytes() => Ok(true),
+            _ if self.order.empties => Ok(false),
             Some(_) => bail!(
                 "it holds what an earlier restore has left unfinished, and perhaps newer data, so nothing was changed; \
                  hint: restore under another name"

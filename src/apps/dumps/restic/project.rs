@@ -15,7 +15,7 @@ use bko_runtime::s3::cause;
 use reqwest::{Client, Method};
 use rustix::process::{getegid, geteuid, getgroups};
 
-use super::job::{Done, Hashed, Job, MARKER, OUTCOME, Outcome, TASK, Task, sentence};
+use super::job::{Done, Hashed, Job, MARKER, OUTCOME, Outcome, PARTIAL, TASK, Task, sentence};
 use super::objects;
 use super::program::{Restic, USER};
 
@@ -119,20 +119,42 @@ fn restore(job: &Job<'_>, restic: &Restic, backup: Backup, data: &Path) -> anyho
     if !job.may_fill(marker.as_deref(), has_data)? {
         return Ok(Done { is_kept: true, ..Done::default() });
     }
-    let about = chosen(backup)?;
+    let about = (!job.order.empties).then(|| chosen(backup)).transpose();
+    let about = if has_data { about.context(PARTIAL)? } else { about? };
     if !has_data {
         let mut file = File::create(data.join(MARKER)).context("cannot write to the claim")?;
         file.write_all(job.order.restore.as_bytes())?;
         file.sync_all()?;
     }
-    let remark = match job.order.kind {
-        Kind::Volume => restic.patiently(|| files(restic, &about.saved, data))?,
-        Kind::Redis => restic.patiently(|| keys(restic, &about.saved, data)).map(|()| None)?,
-        Kind::Bucket => bail!("a bucket has no claim"),
+    let remark = match (about, job.order.kind) {
+        (None, _) => clear(data, &NO_DATA).map(|()| None).context("cannot delete what the restore has left")?,
+        (Some(about), Kind::Volume) => restic.patiently(|| files(restic, &about.saved, data))?,
+        (Some(about), Kind::Redis) => restic.patiently(|| keys(restic, &about.saved, data)).map(|()| None)?,
+        (_, Kind::Bucket) => bail!("a bucket has no claim"),
     };
     // restic leaves that to the kernel, and the node may fail a moment after the restore counts as done.
     rustix::fs::syncfs(File::open(data)?).context("cannot write to the claim")?;
     Ok(Done { remark, ..Done::default() })
+}
+
+/// Deletes all in a folder but these names, and follows no link.
+fn clear(folder: &Path, but: &[&str]) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let path = entry.path();
+        if but.iter().any(|name| entry.file_name() == *name) {
+            continue;
+        }
+        if entry.file_type()?.is_dir() {
+            // It may have got back a mode that forbids writing.
+            fs::set_permissions(&path, Permissions::from_mode(0o700))?;
+            clear(&path, &[])?;
+            fs::remove_dir(path)?;
+        } else {
+            fs::remove_file(path)?;
+        }
+    }
+    Ok(())
 }
 
 fn chosen(backup: Backup) -> anyhow::Result<About> {

@@ -6,7 +6,7 @@ use bko_apps_addons_core::restic::{About, Kind, SUFFIX};
 use bko_backup::{Backup, Place, State};
 
 use super::bucket::Bucket;
-use super::job::{Hashed, Job, MARKER, sentence};
+use super::job::{Hashed, Job, MARKER, PARTIAL, sentence};
 use super::objects;
 use super::rclone::Rclone;
 
@@ -16,6 +16,10 @@ const KEPT: &str = "it has data already, which stays";
 type Chosen = (About, Report);
 
 pub(super) fn serve(job: &Job<'_>) -> anyhow::Result<Report> {
+    if job.order.empties {
+        let done = Rclone::new(job, None)?.serve(Ok(None))?;
+        return Ok(if done.is_kept { kept() } else { Report::default() });
+    }
     let place = job.place()?;
     let chosen = match find(job, &place) {
         Err(error) if !job.order.keeps_data => return Err(error),
@@ -34,15 +38,18 @@ pub(super) fn serve(job: &Job<'_>) -> anyhow::Result<Report> {
 pub(super) fn load(job: &Job<'_>) -> anyhow::Result<Report> {
     let bucket = Bucket::of(job)?;
     let marker = bucket.get(MARKER)?.map(std::io::read_to_string).transpose()?;
-    if !job.may_fill(marker.as_deref().map(str::as_bytes), bucket.keys().next().transpose()?.is_some())? {
+    let has_data = bucket.keys().next().transpose()?.is_some();
+    if !job.may_fill(marker.as_deref().map(str::as_bytes), has_data)? {
         return Ok(kept());
     }
-    let place = job.place()?;
-    let (About { saved, .. }, report) = find(job, &place)?;
-    bucket.put(MARKER, &[], job.order.restore.len() as u64, &mut job.order.restore.as_bytes())?;
-    for key in bucket.keys() {
-        bucket.delete(&key?)?;
+    let clear = || bucket.keys().try_for_each(|key| bucket.delete(&key?));
+    if job.order.empties {
+        return clear().and_then(|()| bucket.delete(MARKER)).map(|()| Report::default());
     }
+    let found = find(job, &job.place()?);
+    let (About { saved, .. }, report) = if has_data { found.context(PARTIAL)? } else { found? };
+    bucket.put(MARKER, &[], job.order.restore.len() as u64, &mut job.order.restore.as_bytes())?;
+    clear()?;
     let rclone = Rclone::new(job, None)?;
     rclone.restic(rclone.url(&rclone.repository), "load")?.dump(&saved.snapshot, Kind::Bucket.entry(), |tar| {
         let mut tar = Hashed::new(tar);

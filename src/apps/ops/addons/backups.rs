@@ -5,8 +5,9 @@ use bko_apps_addons_core::dump::job::NO_BACKUP;
 use bko_apps_addons_core::dump::listing::{Listing, MOST, MOST_OF_LOGS};
 use bko_apps_addons_core::postgres::Provider;
 use bko_apps_addons_core::{dump, names, postgres};
-use bko_apps_core::api::{DatabaseBackup, PostgresSpec, PostgresStatus, Recovery, annotation};
+use bko_apps_core::api::{DatabaseBackup, PostgresSpec, PostgresStatus, RESTORED, Recovery, annotation};
 use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_base::condition;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use schemars::JsonSchema;
@@ -14,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
 
 use super::spec::{self, Wanted};
-use super::{Resource, annotate, existing, find, listing};
+use super::{Resource, annotate, existing, find, get, listing, patch};
 use crate::ops::context::{Context, Outcome, because, usage, uuid};
 
 /// How far the caller's clock may be behind that of a database.
@@ -58,7 +59,8 @@ pub async fn ask_for(ctx: &Context, name: &str) -> Outcome<String> {
     Ok(request)
 }
 
-/// Makes a new database of a backup of `from`, which may have been deleted.
+/// Makes a new database of a backup of `from`, which may have been deleted. One that still waits for its own data
+/// takes that backup itself.
 pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Resource> {
     let Restore { name, to, backup, version, storage, skip_errors, extensions } = restore;
     names::check(from).map_err(|why| usage(format!("the database to restore: {why}")))?;
@@ -71,10 +73,17 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
     }
     let time = to.map(|text| text.parse::<Timestamp>()).transpose();
     let time = time.map_err(|_| usage("to: want a time with its zone, such as 2026-03-01T14:30:00Z"))?;
-    let old = find(ctx, Postgres, from).await?;
-    if old.is_some() && name == from {
+    let old = find(ctx, Postgres, from).await?.map(|old| Resource::new(Postgres, &old, &[]));
+    let is_in_place = old.is_some() && name == from;
+    let (old, status): (PostgresSpec, PostgresStatus) =
+        old.map(|old| (old.spec_as(), old.status_as())).unwrap_or_default();
+    if is_in_place && !awaits_itself(from, &old, &status) {
         let failure = because(Reason::Refused, format!("a restore makes a new database, and {name} exists"));
         return Err(failure.hint(format!("give it another name, such as {name}-restored")));
+    }
+    if is_in_place && (version.is_some() || storage.is_some() || !extensions.is_empty()) {
+        let failure = usage(format!("{name} exists, so only the backup that fills it can be chosen"));
+        return Err(failure.hint(format!("`bko-install app pg update {name}` changes its disk and its extensions")));
     }
     // A restore onto kept data fails, and under its own name that would pass for the backup. The Secret stays with it.
     names::check(&name).map_err(|why| usage(format!("name: {why}")))?;
@@ -85,11 +94,13 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
         let cure = format!("give it another name, or get that data back with `bko-install app pg create {name}`");
         return Err(failure.hint(cure));
     }
-    let old = old.map(|old| Resource::new(Postgres, &old, &[]));
-    let (old, status): (PostgresSpec, PostgresStatus) =
-        old.map(|old| (old.spec_as(), old.status_as())).unwrap_or_default();
     refuse_what_cannot_be_found(ctx, from, backup.as_deref(), &status.backups).await?;
     refuse_what_the_location_lacks(ctx, from, time).await?;
+    if is_in_place {
+        let recovery = json!({"backup": backup, "targetTime": time, "skipErrors": skip_errors});
+        patch(ctx, Postgres, from, json!({"spec": {"recovery": recovery}})).await?;
+        return get(ctx, Postgres, from).await;
+    }
     let provider = Provider::named(status.provider.as_deref());
     let mut version = version.or(status.version).or(old.version);
     if version.is_none() && provider == Some(Provider::External) {
@@ -108,6 +119,12 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
     ];
     let spec = Map::from_iter(fields.map(|(key, value)| (key.to_owned(), value)));
     spec::create(ctx, Postgres, &name, Wanted { spec, ..Wanted::default() }).await
+}
+
+/// Whether it is yet to be filled from its own backups, as after a restore of the cluster.
+fn awaits_itself(name: &str, spec: &PostgresSpec, status: &PostgresStatus) -> bool {
+    spec.recovery.as_ref().is_some_and(|recovery| recovery.from == name)
+        && !condition::is_true(&status.addon.conditions, RESTORED)
 }
 
 /// Each once, in their order, since one may need another.

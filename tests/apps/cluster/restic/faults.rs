@@ -220,7 +220,17 @@ pub(super) async fn the_run_after_a_kill_completes(cluster: Arc<Cluster>) -> Res
     fails(copy.restore().await, &["an earlier restore has left unfinished"])?;
     copy.order.restore = job.order.restore.clone();
     copy.restore().await?;
-    is_restored(&copy, &wanted).await
+    is_restored(&copy, &wanted).await?;
+
+    copy.order.empties = true;
+    ensure!(copy.restore().await?.warning.is_some(), "whole data is emptied");
+    is_restored(&copy, &wanted).await?;
+    let unfinished = "mkdir -p data/shut/in kept; touch kept/file; ln -s ../kept data/out; chmod 500 data/shut";
+    shell(&copy.root, &format!("{unfinished}; printf {} > data/.bko-restoring", copy.order.restore)).await?;
+    ensure!(copy.restore().await?.warning.is_none(), "a part of a backup is kept");
+    let left = shell(&copy.root, "ls -A data | sed /^lost+found$/d; ls kept").await?;
+    ensure!(left.trim() == "file", "{left}");
+    Ok(())
 }
 
 /// Kills all processes of a run while this request is held.

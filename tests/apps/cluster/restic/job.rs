@@ -135,8 +135,14 @@ impl Job {
     pub(crate) fn project(&self, words: &[&str]) -> Result<Running> {
         let (folder, address) = (self.pod(self.user)?, format!("127.0.0.1:{}", self.port));
         std::fs::write(folder.join(PASSWORD), self.password())?;
-        let Order { kind, keeps_data, restore, .. } = self.order.clone();
-        self.spawn(folder, self.user, &Order { kind, keeps_data, restore, address, ..Order::default() }, words, &[])
+        let Order { kind, keeps_data, restore, empties, .. } = self.order.clone();
+        self.spawn(
+            folder,
+            self.user,
+            &Order { kind, keeps_data, restore, empties, address, ..Order::default() },
+            words,
+            &[],
+        )
     }
 
     /// The error is the termination message of the trusted step.

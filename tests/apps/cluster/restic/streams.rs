@@ -72,7 +72,13 @@ pub(super) async fn a_bucket_comes_back_with_its_headers_and_odd_keys(cluster: A
     let put = |key: &str, text: &str| format!("{curl} -X PUT --data-raw {text} {endpoint}/copy/{key}\n");
     shell(&root, &(put(".bko-restoring", "earlier") + &put("left", "over"))).await?;
     fails(copy.restore().await, &["an earlier restore has left unfinished"])?;
-    copy.order.restore = "earlier".into();
+    (copy.order.restore, copy.order.empties) = ("earlier".into(), true);
+    ensure!(copy.restore().await?.warning.is_none(), "a part of a backup is kept");
+    for key in ["left", ".bko-restoring"] {
+        ensure!(garage.s3(&job.access, "GET", &format!("copy/{key}"), "").await?.0 == 404, "{key} is not deleted");
+    }
+    shell(&root, &(put(".bko-restoring", "earlier") + &put("left", "over"))).await?;
+    copy.order.empties = false;
     ensure!(copy.restore().await? == second);
     let (wanted, found) = (objects("source").await?, objects("copy").await?);
     ensure!(found == wanted && found.contains("x-amz-meta-by: a b"), "want:\n{wanted}\nfound:\n{found}");

@@ -14,7 +14,7 @@ use super::run::{self, Outcome, Task};
 use crate::dump;
 use crate::restic::Kind;
 use crate::restic::job::{NO_BACKUP, Order, Report};
-use crate::unfilled::{INVALID, MISSING, OTHER_DATA, RESTORE_FAILED};
+use crate::unfilled::{EMPTY, INVALID, MISSING, OTHER_DATA, RESTORE_FAILED, failure};
 
 /// The pause after a failure is as long as all before it has taken, within these bounds.
 const PAUSES: [SignedDuration; 2] = [SignedDuration::from_secs(15), SignedDuration::from_mins(5)];
@@ -71,11 +71,13 @@ fn fill<'a>(pass: &mut Pass<'a>, recovery: &'a DataRecovery, order: Order) {
     } else if pass.seed().is_none() {
         return missing(pass, &format!("{NO_BACKUP} of any data of this project"));
     }
+    let empties = pass.told(RESTORED).is_some_and(|told| holding.annotation(EMPTY) == Some(failure(told).as_str()));
     let restoring = |pass: &mut Pass<'_>, how: &str| {
-        pass.tell(RESTORED, false, RESTORING, &format!("it is filled from a backup of {:?}: {how}", recovery.from));
+        let what = if empties { "emptied".into() } else { format!("filled from a backup of {:?}", recovery.from) };
+        pass.tell(RESTORED, false, RESTORING, &format!("it is {what}: {how}"));
     };
     let Some(told) = pass.told(RESTORED) else { return restoring(pass, "its Job is being made") };
-    let (since, has_failed) = (told.last_transition_time.0, told.reason != RESTORING);
+    let (since, has_failed) = (told.last_transition_time.0, told.reason != RESTORING && !empties);
     let created = holding.metadata.creation_timestamp.as_ref().map_or(since, |time| time.0);
     let rest = since.duration_since(created).clamp(PAUSES[0], PAUSES[1]) - pass.now.duration_since(since);
     if has_failed && rest.is_positive() {
@@ -85,14 +87,19 @@ fn fill<'a>(pass: &mut Pass<'a>, recovery: &'a DataRecovery, order: Order) {
     let restore = claim.and_then(|claim| claim.metadata.uid.clone()).unwrap_or_else(|| {
         format!("{}-{}", holding.metadata.uid.as_deref().unwrap_or_default(), told.observed_generation.unwrap_or(0))
     });
-    let (attempt, order) = (format!("restore-{}", since.as_second()), Order { restore, ..order });
+    let attempt = format!("{}-{}", if empties { "empty" } else { "restore" }, since.as_second());
+    let order = Order { restore, empties, ..order };
     match run::advance(pass, Task { purpose: Purpose::Restore, attempt, source: &recovery.from, order }) {
         // Until data flows the failure stays, so that a person can still accept empty storage.
         Outcome::Running { is_under_way: false, .. } if has_failed => {}
         Outcome::Running { how, .. } => restoring(pass, &how),
         Outcome::Failed(why) => {
             pass.forget(RESTORED);
+            let why = if empties { format!("it cannot be emptied: {why}") } else { why };
             if why.starts_with(NO_BACKUP) { missing(pass, &why) } else { fail(pass, RESTORE_FAILED, &why) }
+        }
+        Outcome::Good(report) if empties && report.warning.is_none() => {
+            succeed(pass, true, "it began empty, as a person has accepted after its restore failed");
         }
         Outcome::Good(report) => {
             let message = origin(&report, holding.kind, &recovery.from);
@@ -118,7 +125,7 @@ fn succeed(pass: &mut Pass<'_>, is_warning: bool, message: &str) {
 fn fail(pass: &mut Pass<'_>, reason: &str, why: &str) {
     let (verb, name) = (pass.holding.verb(), pass.holding.name());
     let (again, way) = match reason {
-        RESTORE_FAILED => ("; it is tried again", "use it as it is"),
+        RESTORE_FAILED => ("; it is tried again", "begin empty"),
         OTHER_DATA => ("", "use that disk"),
         _ => ("", "begin empty"),
     };

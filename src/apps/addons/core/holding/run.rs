@@ -202,7 +202,7 @@ impl<'a> Run<'a> {
         let name = if from_snapshot { self.of_snapshot() } else { self.name.clone() };
         let (kind, keeps_data, address) = (self.order.kind, self.order.keeps_data, SocketAddr::new(ip, PORT));
         let (address, restore) = (address.to_string(), self.order.restore.clone());
-        let order = Order { kind, keeps_data, address, restore, ..Order::default() };
+        let order = Order { kind, keeps_data, address, restore, empties: self.order.empties, ..Order::default() };
         pass.create(pod::client(pass, site, self.purpose, (&name, from_snapshot), &order)?);
         Ok(waiting(STARTING))
     }

@@ -347,6 +347,32 @@ fn only_a_location_that_was_read_says_that_there_is_no_backup() {
 }
 
 #[test]
+fn what_a_failed_restore_has_left_is_deleted_before_the_data_counts_as_empty() {
+    let mut world = World::unfilled("data");
+    let accept = |world: &mut World| {
+        let conditions = world.holding().conditions;
+        let failed = conditions.iter().find(|it| it.type_ == "Restored").unwrap();
+        world.annotate("empty-after", &crate::unfilled::failure(failed));
+    };
+    world.settle();
+    world.end(TRUSTED, 1, "a pack is damaged");
+    accept(&mut world);
+    world.says("Restored", "Restoring", "it is emptied");
+    world.wait(1);
+    world.end(TRUSTED, 1, "it broke");
+    world.says("Restored", "RestoreFailed", "it cannot be emptied: it broke");
+    world.wait(5);
+    assert!(!order(&world.job(TRUSTED)).empties, "it was accepted for another failure");
+    accept(&mut world);
+    world.run(TRUSTED);
+    let fill = order(&world.job(PROJECT));
+    assert!(order(&world.job(TRUSTED)).empties && fill.empties && fill.restore == "c");
+    world.end(TRUSTED, 0, &json!(Report::default()).to_string());
+    world.says("Restored", "Restored", "it began empty");
+    assert!(world.is_at_rest());
+}
+
+#[test]
 fn a_copy_is_backed_up_as_soon_as_it_is_filled() {
     let mut world = World::unfilled("other");
     world.settle();

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use self::world::{BEGIN, World, ended, names, order, steps};
 use crate::dump::job::{NO_BACKUP, Report};
-use crate::dump::listing::Log;
+use crate::dump::listing::{self, Log};
 use crate::dump::log::Span;
 use crate::names::BACKUP_NAMESPACE;
 
@@ -247,6 +247,50 @@ fn a_failed_restore_names_its_way_out() {
         world.end("dump-", 1, said);
         world.says("Ready", reason, way);
     }
+}
+
+#[test]
+fn a_log_that_fails_offers_the_newest_proved_dump_and_takes_it_only_when_asked() {
+    let mut world = World::running(json!({"recovery": {"from": "db"}}), true);
+    let dumps = [("20260101-110000", "Unproved"), ("20260101-020000", "Proved"), ("20251231-020000", "Proved")];
+    let listed = json!({"databases": {"db": dumps.map(|(name, phase)| json!({"name": name, "phase": phase}))}});
+    let metadata = json!({"name": listing::SECRET, "namespace": "app-shop"});
+    world.put(json!({"kind": "Secret", "metadata": metadata, "stringData": {listing::KEY: listed.to_string()}}));
+    world.end("dump-", 1, &"the base is damaged ".repeat(50));
+    let offer = "dump of 2026-01-01T02:00:00Z, 10h old: \
+                 `bko-install app pg restore db --as db --backup 20260101-020000 --app shop` takes it, and loses";
+    world.says("Ready", "RestoreFailed", offer);
+    assert!(order(&world.job("dump-").unwrap()).log.is_some());
+
+    world.database["spec"]["recovery"]["backup"] = json!("20260101-020000");
+    world.remove(&world.all::<Value>("Pod", BACKUP_NAMESPACE)[0]);
+    world.one("Job")["status"] = json!({"conditions": [{"type": "Failed", "status": "True", "reason": "Why"}]});
+    world.says("Ready", "Restoring", "");
+    let taken = order(&world.job("dump-").unwrap());
+    assert_eq!((taken.name.as_deref(), taken.log), (Some("20260101-020000"), None));
+    world.end("dump-", 1, "it is damaged too");
+    world.says("Ready", "RestoreFailed", "--backup 20251231-020000");
+}
+
+#[test]
+fn a_restore_says_what_it_waits_for_and_a_late_failure_stays_to_be_seen() {
+    World::new(json!({"recovery": {"from": "db"}}), true).says("Ready", "Restoring", "its server is not ready");
+    let mut world = World::running(json!({"recovery": {"from": "db"}}), true);
+    world.wait(601);
+    world.wait(170);
+    world.says("Ready", "RestoreFailed", "its Job got no pod");
+    world.wait(10);
+    world.says("Ready", "Restoring", "its pod is starting");
+
+    world.exit("dump-", "containerStatuses", &[]);
+    let unplaced = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no room"});
+    world.one("Pod")["status"] = json!({"phase": "Pending", "conditions": [unplaced]});
+    world.says("Ready", "Restoring", "no room");
+    world.now += SignedDuration::from_hours(1);
+    let mut steps = ended(&[("last", 1, "it broke")]);
+    steps[0]["state"]["terminated"]["finishedAt"] = json!(world.now);
+    world.one("Pod")["status"] = json!({"containerStatuses": steps});
+    world.says("Ready", "RestoreFailed", "it broke");
 }
 
 #[test]

@@ -41,7 +41,7 @@ pub const ACCESS: &str = "access";
 /// How the message of a restore begins when the place was read, and has no backup at all of that data.
 pub const NO_BACKUP: &str = "there is no backup";
 
-/// What to do. A pod of the project gets only `kind`, `address`, `keeps_data` and `restore`.
+/// What to do. A pod of the project gets only `kind`, `address`, `keeps_data`, `restore` and `empties`.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Order {
@@ -59,6 +59,8 @@ pub struct Order {
     pub keeps_data: bool,
     /// For `fill` and `load`: what all attempts of one restore share. Each replaces what the one before has left.
     pub restore: String,
+    /// For a restore: it takes no backup, and only deletes what its earlier attempts have left.
+    pub empties: bool,
     /// For a backup: how much older the others may be. Without it, none is deleted.
     pub retention_hours: Option<u32>,
     /// For a backup: the size of [`SCRATCH`], beyond which the pod would be evicted.

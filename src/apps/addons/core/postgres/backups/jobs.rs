@@ -17,7 +17,7 @@ use serde_json::json;
 use super::pod::{self, Reach, Steps, Task};
 use super::schedule;
 use super::streamer::Streamers;
-use crate::dump::job::{CA, KEY, LOG_URL, LogOrder, Order, Report, URL};
+use crate::dump::job::{CA, KEY, LOG_URL, LogOrder, ORDER, Order, Report, URL};
 use crate::dump::{self, SEED, SEED_SECRET};
 use crate::names::{self, BACKUP_NAMESPACE, DUMP_OF};
 use crate::pass::{Pass, Write, hash};
@@ -80,6 +80,25 @@ impl Jobs {
 
     fn named<'a>(&'a self, database: &'a ObjectMeta, name: &str) -> Option<&'a Job> {
         self.of(database).find(|job| job.metadata.name.as_deref() == Some(name))
+    }
+
+    /// What the Job of a restore was told.
+    pub(super) fn order(&self, database: &ObjectMeta) -> Option<Order> {
+        let pod = self.named(database, &name(database, "restore"))?.spec.as_ref()?.template.spec.as_ref()?;
+        let variable = pod.containers.first()?.env.as_ref()?.iter().find(|variable| variable.name == ORDER)?;
+        serde_json::from_str(variable.value.as_ref()?).ok()
+    }
+
+    /// The latest time at which a Job of a database that has failed may have done so.
+    pub(super) fn failed_at(&self, database: &ObjectMeta, now: Timestamp) -> Option<Timestamp> {
+        let job = self.of(database).next()?;
+        let late = job.metadata.creation_timestamp.as_ref().and_then(|made| made.0.checked_add(PATIENCE).ok());
+        let conditions = job.status.iter().flat_map(|status| status.conditions.iter().flatten());
+        let pods = job::pods(job, &self.pods).into_iter().filter_map(|pod| pod.status.as_ref());
+        let steps = pods.flat_map(|pod| pod.init_container_statuses.iter().chain(&pod.container_statuses).flatten());
+        let ends = steps.filter_map(|step| step.state.as_ref()?.terminated.as_ref()?.finished_at.as_ref());
+        let times = ends.chain(conditions.filter_map(|condition| condition.last_transition_time.as_ref()));
+        times.map(|time| time.0).chain(late.filter(|late| *late <= now)).max()
     }
 
     /// The name of the Job that works for a backup whose first Job is called `first`.
@@ -273,9 +292,10 @@ fn outcome(job: &Job, pods: &[&Pod], now: Timestamp) -> Outcome {
         None if is_late && pods.is_empty() => Outcome::Failed(
             problem("its Job got no pod").hint(format!("see `kubectl -n {BACKUP_NAMESPACE} get events`")),
         ),
-        _ => {
+        obstacle => {
+            let starting = || obstacle.map_or(STARTING.into(), |it| format!("{STARTING}: {}", it.describe()));
             let step = first.chain(last).find(|step| step.state.as_ref().is_some_and(|state| state.running.is_some()));
-            Outcome::Running(step.map_or(STARTING.into(), |step| format!("it is at the step {}", step.name)))
+            Outcome::Running(step.map_or_else(starting, |step| format!("it is at the step {}", step.name)))
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Objects of any kind as JSON, by their path at the API server.
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
+use bko_base::error::Failure;
 use http::{Method, Request};
 use kube::Client;
 use serde_json::Value;
@@ -78,5 +79,58 @@ fn absent(answer: kube::Result<Value>) -> kube::Result<Option<Value>> {
     match answer {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
         answer => answer.map(Some),
+    }
+}
+
+/// A failure whose cause is an API server that is slow or out of reach, in plain words and with a hint. Any other stays.
+pub(crate) fn explained(failure: Failure) -> Failure {
+    let Some(error) = &failure.error else { return failure };
+    // A timeout of etcd comes as a plain 500.
+    let is_late = |message: &str| message.contains("timed out") || message.contains("deadline exceeded");
+    let why = |cause: &kube::Error| match cause {
+        kube::Error::Api(status) if matches!(status.code, 408 | 429 | 502..=504) || is_late(&status.message) => {
+            Some(format!("the API server is too slow or too busy: {}", status.message))
+        }
+        kube::Error::HyperError(_) | kube::Error::Service(_) | kube::Error::ReadEvents(_) => {
+            Some(format!("the API server does not answer: {}", error.root_cause()))
+        }
+        _ => None,
+    };
+    let found = error.chain().enumerate().find_map(|(at, cause)| Some((at, why(cause.downcast_ref()?)?)));
+    let Some((at, why)) = found else { return failure };
+    // What was being done may end with a hint for other causes.
+    let steps = error.chain().take(at).map(|step| step.to_string().split("; hint: ").take(1).collect::<String>());
+    let error = anyhow!(Vec::from_iter(steps.chain([why])).join(": "));
+    let again = "run the same command again once `bko-install cluster check` reaches the cluster";
+    Failure { code: failure.code, error: Some(error), hint: failure.hint.or_else(|| Some(again.into())) }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_timeout_says_what_was_read_and_what_to_do() {
+        let told = |cause: kube::Error| {
+            let error = anyhow!(cause).context("cannot list /api/v1/secrets").context("cannot save it; hint: rights");
+            explained(error.into()).into_problem().line()
+        };
+        let answer = |code: u16| {
+            kube::Error::Api(serde_json::from_value(json!({"code": code, "message": "Timeout: too long"})).unwrap())
+        };
+        let plain = |why: &str| {
+            format!(
+                "cannot save it: cannot list /api/v1/secrets: the API server {why}; \
+                 hint: run the same command again once `bko-install cluster check` reaches the cluster"
+            )
+        };
+        assert_eq!(told(answer(504)), plain("is too slow or too busy: Timeout: too long"));
+        let silence = kube::Error::Service(io::Error::from(io::ErrorKind::TimedOut).into());
+        assert_eq!(told(silence), plain("does not answer: timed out"));
+        assert!(told(answer(403)).starts_with("cannot save it; hint: rights: "));
     }
 }

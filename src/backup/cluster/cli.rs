@@ -7,7 +7,7 @@ use bko_engine::cli::{Examples as _, Global, block_on, report};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::contract::Contributor;
-use crate::{backup, backups, key, restore};
+use crate::{api, backup, backups, key, restore};
 
 #[expect(missing_docs, reason = "a comment here would become the help of `cluster`")]
 #[derive(Debug, clap::Subcommand)]
@@ -45,7 +45,7 @@ fn until_signal(work: impl Future<Output = Result<(), Failure>>) -> Result<(), F
     block_on(async {
         let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
         tokio::select! {
-            result = Box::pin(work) => return result,
+            result = Box::pin(work) => return result.map_err(api::explained),
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
         }

@@ -50,7 +50,8 @@ pub(crate) async fn database(world: &World, database: &str, version: u8) -> Resu
     if version == 18 {
         world.import("postgres18.tar").await?;
     }
-    app(world, 0, &format!("pg create {database} --version {version} --size shared-m --storage {DISK_MIB}Mi")).await?;
+    // The node's disks are a tmpfs, so all that is on one counts against the memory of the pod that wrote it.
+    app(world, 0, &format!("pg create {database} --version {version} --size shared-xl --storage {DISK_MIB}Mi")).await?;
     let found = writes::sql(world, APP, database, "SHOW server_version").await?;
     ensure!(found.starts_with(&format!("{version}.")), "the server is {found}");
     streams(world, database).await

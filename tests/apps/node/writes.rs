@@ -16,6 +16,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::world::World;
 
+/// The pace of the writes, which leaves time between two rows.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// One of the table `beats`. It was committed between its two times.

@@ -4,9 +4,10 @@
 //! here, once `ship` has read the log back from the place.
 
 use std::convert::Infallible;
+use std::time::Instant;
 
 use anyhow::{Context as _, bail};
-use bko_apps_addons_core::dump::log::{lsn, segment_start};
+use bko_apps_addons_core::dump::log::{SEGMENT, lsn, segment_start};
 use jiff::Timestamp;
 
 use super::failures::{Failures, say};
@@ -37,6 +38,7 @@ fn stream(job: &Job<'_>, settings: Settings, failures: &mut Failures) -> anyhow:
     let mut progress = begin(&mut session)?;
     spool.begin(&progress)?;
     let (mut receiver, mut limit, mut stored) = (None::<Program>, 0, progress.start);
+    let mut started = None::<Instant>;
     loop {
         match spool.answer(&progress) {
             Some(Answer::Stored(position)) => stored = stored.max(position),
@@ -60,14 +62,26 @@ fn stream(job: &Job<'_>, settings: Settings, failures: &mut Failures) -> anyhow:
         if let Some(mut ended) = receiver.take_if(|program| !matches!(program.child.try_wait(), Ok(None))) {
             ended.finish()?;
         }
-        if receiver.is_none() && limit < progress.start + settings.spool_bytes {
-            limit = progress.start + settings.spool_bytes;
+        let is_slow = started.is_none_or(|at| at.elapsed() >= settings.busy);
+        let next = next_limit(limit, (progress.start, progress.flushed), settings.spool_bytes, is_slow);
+        if let Some(next) = next.filter(|_| receiver.is_none()) {
+            (limit, started) = (next, Some(Instant::now()));
             receiver = Some(start(&streamer, &spool, &progress, limit)?);
         } else if written.is_some() || receiver.is_none() {
             failures.end();
         }
         std::thread::sleep(settings.poll);
     }
+}
+
+/// Where the next `pg_receivewal` is to end, if one is to follow that which has ended at `last`.
+///
+/// Following the segment that is being written wakes two processes for each commit. So a fast log is fetched in whole
+/// segments, which is as often as they can be stored.
+fn next_limit(last: u64, (start, flushed): (u64, u64), spool_bytes: u64, is_slow: bool) -> Option<u64> {
+    let whole = segment_start(flushed);
+    let wanted = if whole > last.max(start) { Some(whole) } else { is_slow.then_some(whole + SEGMENT) };
+    wanted.map(|limit| limit.min(start + spool_bytes)).filter(|limit| *limit > last)
 }
 
 /// Finds the server's chain, or begins one.
@@ -89,4 +103,21 @@ fn start(streamer: &Database, spool: &Spool, progress: &Progress, limit: u64) ->
     let mut command = streamer.command("pg_receivewal");
     command.args(["--no-loop", "--no-sync", "--status-interval=1", "--endpos", &lsn(limit)]);
     Program::start(command.arg("--directory").arg(spool.folder(progress)).env("PGAPPNAME", &progress.session))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fast_log_is_fetched_in_whole_segments_and_a_slow_one_is_followed() {
+        let next = |last: u64, start: u64, whole: u64, is_slow| {
+            let limit = next_limit(last * SEGMENT, (start * SEGMENT, whole * SEGMENT + 7), 4 * SEGMENT, is_slow);
+            limit.map(|limit| limit / SEGMENT)
+        };
+        assert_eq!(next(0, 5, 5, true), Some(6), "a session begins");
+        assert_eq!([next(6, 5, 8, false), next(6, 5, 8, true)], [Some(8); 2]);
+        assert_eq!([next(8, 7, 8, false), next(8, 7, 8, true)], [None, Some(9)]);
+        assert_eq!([next(6, 5, 20, true), next(9, 5, 20, true), next(9, 5, 9, true)], [Some(9), None, None]);
+    }
 }

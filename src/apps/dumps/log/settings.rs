@@ -16,6 +16,8 @@ pub(super) struct Settings {
     pub(super) poll: Duration,
     /// Between two pieces of one segment.
     pub(super) interval: Duration,
+    /// A log that fills a segment within this time is fast.
+    pub(super) busy: Duration,
     /// Between two signs of life of a log that does not grow.
     pub(super) heartbeat: Duration,
     /// How long a failure may last. The kubelet starts a container again at once if it has run for ten minutes.
@@ -36,6 +38,7 @@ impl Settings {
         Ok(Self {
             poll: interval / 5,
             interval,
+            busy: interval * 3 / 5,
             heartbeat: interval * 4,
             patience: interval * 40,
             spool_bytes: order.spool_bytes.max(2 * SEGMENT),

@@ -1,5 +1,6 @@
 //! How far one Job is, by its pod.
 
+use bko_base::readiness::Why;
 use bko_workload::job;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
@@ -9,6 +10,8 @@ use super::observed::Side;
 
 /// How long a pod may fail to start.
 pub(super) const PATIENCE: SignedDuration = SignedDuration::from_mins(10);
+/// How the failure of a pod begins whose image cannot be pulled.
+pub(super) const NO_IMAGE: &str = "its pod lacks an image";
 
 pub(super) struct Progress<'a> {
     pub(super) job: &'a Job,
@@ -97,7 +100,8 @@ impl<'a> Progress<'a> {
         let (is_late, namespace) = (self.age > patience, self.job.metadata.namespace.as_deref().unwrap_or_default());
         match job::obstacle(&self.pods) {
             Some(trouble) if is_late || trouble.is_fatal() => {
-                Some(format!("its pod cannot run: {}", trouble.describe()))
+                let lacks_image = matches!(trouble.why, Why::Image(_) | Why::ImagePending(_));
+                Some(format!("{}: {}", if lacks_image { NO_IMAGE } else { "its pod cannot run" }, trouble.describe()))
             }
             None if is_late && !self.has_started() && job::end(self.job).is_none() => {
                 Some(format!("its pod has not started; hint: see `kubectl -n {namespace} get events`"))

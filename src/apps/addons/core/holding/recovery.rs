@@ -10,6 +10,7 @@ use jiff::SignedDuration;
 
 use super::pass::{NO_PLACE, Pass};
 use super::pod::Purpose;
+use super::progress::NO_IMAGE;
 use super::run::{self, Outcome, Task};
 use crate::dump;
 use crate::restic::Kind;
@@ -83,6 +84,8 @@ fn fill<'a>(pass: &mut Pass<'a>, recovery: &'a DataRecovery, order: Order) {
     if has_failed && rest.is_positive() {
         return pass.again(rest.unsigned_abs());
     }
+    // An installation that takes no such backups need not have their images. After another failure it may hold a part.
+    let expects_none = is_own && !pass.config.backup.volumes && !empties && told.reason != RESTORE_FAILED;
     // A claim is filled only once. A bucket may be used as it is, and later be filled again.
     let restore = claim.and_then(|claim| claim.metadata.uid.clone()).unwrap_or_else(|| {
         format!("{}-{}", holding.metadata.uid.as_deref().unwrap_or_default(), told.observed_generation.unwrap_or(0))
@@ -93,6 +96,10 @@ fn fill<'a>(pass: &mut Pass<'a>, recovery: &'a DataRecovery, order: Order) {
         // Until data flows the failure stays, so that a person can still accept empty storage.
         Outcome::Running { is_under_way: false, .. } if has_failed => {}
         Outcome::Running { how, .. } => restoring(pass, &how),
+        Outcome::Failed(why) if expects_none && why.starts_with(NO_IMAGE) => {
+            pass.forget(RESTORED);
+            missing(pass, &format!("backup.volumes is off, and no Job can look for older backups: {why}"));
+        }
         Outcome::Failed(why) => {
             pass.forget(RESTORED);
             let why = if empties { format!("it cannot be emptied: {why}") } else { why };

@@ -150,8 +150,9 @@ impl World {
         metadata["ownerReferences"] =
             json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "", "uid": metadata["uid"]}]);
         let name = &job["spec"]["template"]["spec"]["containers"][0]["name"];
+        let phase = if state["waiting"].is_null() { "Running" } else { "Pending" };
         let step = json!({"name": name, "image": "", "imageID": "", "ready": true, "restartCount": 0, "state": state});
-        let status = json!({"phase": "Running", "podIP": "fd00::7", "containerStatuses": [step]});
+        let status = json!({"phase": phase, "podIP": "fd00::7", "containerStatuses": [step]});
         self.made.retain(|it| it["kind"] != "Pod" || it["metadata"]["namespace"] != namespace);
         self.made.push(json!({"kind": "Pod", "metadata": metadata, "status": status}));
         self.settle();
@@ -344,6 +345,26 @@ fn only_a_location_that_was_read_says_that_there_is_no_backup() {
     world.end(TRUSTED, 0, &report("20251231-020000"));
     world.says("Restored", "Restored", "20251231-020000 of \"data\": 2 files with 9 bytes");
     assert!(world.is_at_rest());
+}
+
+#[test]
+fn an_image_that_cannot_be_pulled_holds_back_only_data_that_is_backed_up() {
+    for (is_on, has_failed, cause, reason) in [
+        (false, false, "ImagePullBackOff", "NoBackup"),
+        (true, false, "ImagePullBackOff", "RestoreFailed"),
+        (false, true, "ImagePullBackOff", "RestoreFailed"),
+        (false, false, "CreateContainerConfigError", "RestoreFailed"),
+    ] {
+        let mut world = World::unfilled("data");
+        world.settings.config.backup.volumes = is_on;
+        world.settle();
+        if has_failed {
+            world.end(TRUSTED, 1, "a pack is damaged");
+            world.wait(5);
+        }
+        world.pod(TRUSTED, json!({"waiting": {"reason": cause, "message": "it is not there"}}));
+        world.says("Restored", reason, "it is not there");
+    }
 }
 
 #[test]

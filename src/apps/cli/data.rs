@@ -179,8 +179,8 @@ impl AcceptArgs {
     pub(super) async fn run(self, cli: &Cli, kind: DataKind) -> Outcome {
         let (Self { name, confirm }, app) = (self, cli.open().await?);
         let question = format!(
-            "The app will start without the data of {kind} {name}, and what a failed restore has written to it is \
-             deleted. Go on?"
+            "The app will start without the data of {kind} {name}. A volume or a bucket loses all that was written to \
+             it since its restore began. Go on?"
         );
         let is_confirmed = match confirm {
             Some(confirm) => confirm == name,

@@ -40,11 +40,21 @@ pub struct Remote {
     pub env: Vec<(String, String)>,
 }
 
+impl Remote {
+    pub(crate) fn folder(path: &Path) -> Self {
+        Self { path: path.display().to_string(), env: vec![no_config()] }
+    }
+}
+
+fn no_config() -> (String, String) {
+    ("RCLONE_CONFIG".into(), "/dev/null".into())
+}
+
 /// The part `folder` of the location, which must answer. A private authority is written into `scratch`.
 pub async fn rclone(place: &config::Place, folder: &str, scratch: &Path) -> anyhow::Result<Remote> {
-    let (part, mut env) = (open(place)?.below(folder)?, vec![("RCLONE_CONFIG".to_owned(), "/dev/null".to_owned())]);
+    let (part, mut env) = (open(place)?.below(folder)?, vec![no_config()]);
     if let Some(path) = part.make().await? {
-        return Ok(Remote { path: path.display().to_string(), env });
+        return Ok(Remote::folder(path));
     }
     // Our own client refuses what is no S3 server's address, and says what cures a refusal.
     part.has("config").await?;

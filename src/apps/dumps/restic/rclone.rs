@@ -20,6 +20,7 @@ use bko_base::{printable, quantity};
 
 use super::job::{Done, Job, OUTCOME, Outcome, TASK, Task};
 use super::program::{NO_FAULT, Restic, USER, cause, search_path};
+use crate::location::{self, Remote};
 
 /// The folder beside the repository in which each backup has its own, until it is checked.
 pub(super) const STAGING: &str = "staging";
@@ -53,7 +54,12 @@ impl Drop for Server {
 impl<'a> Rclone<'a> {
     /// Without a staging folder, `both:` takes nothing.
     pub(super) fn new(job: &'a Job<'a>, staging: Option<&str>) -> anyhow::Result<Self> {
-        let remote = job.wait(crate::location::rclone(&job.order.place, &job.order.folder, job.scratch))?;
+        let remote = if job.order.empties {
+            // A person accepts empty storage also when the location is gone.
+            Remote::folder(&job.scratch.join("nowhere"))
+        } else {
+            job.wait(location::rclone(&job.order.place, &job.order.folder, job.scratch))?
+        };
         let (repository, mail) = (restic::repository(&job.secret(KEY)?), job.scratch.join("mail"));
         fs::create_dir_all(&mail).context("cannot write to the Job's disk")?;
         let writable = staging.map_or("mail:nothing:ro".into(), |staging| format!("here:{staging}"));

@@ -223,6 +223,7 @@ pub(super) async fn the_run_after_a_kill_completes(cluster: Arc<Cluster>) -> Res
     is_restored(&copy, &wanted).await?;
 
     copy.order.empties = true;
+    s3.set(Mode::Down);
     ensure!(copy.restore().await?.warning.is_some(), "whole data is emptied");
     is_restored(&copy, &wanted).await?;
     let unfinished = "mkdir -p data/shut/in kept; touch kept/file; ln -s ../kept data/out; chmod 500 data/shut";

@@ -81,7 +81,9 @@ pub(super) fn trusted(pass: &Pass<'_>, purpose: Purpose<'_>, name: &str, order: 
         let items = json!([{"key": ACCESS, "path": ACCESS}]);
         add_volume(&mut pod, json!({"name": "access", "secret": {"secretName": name, "items": items}}));
     }
-    location::grant(&mut pod, &[step], &config.backup);
+    if !order.empties {
+        location::grant(&mut pod, &[step], &config.backup);
+    }
     let mut labels = labels(pass, purpose);
     labels[DUMP_OF] = json!(holding.namespace());
     let mut job = job(purpose, &json!({"name": name, "namespace": BACKUP_NAMESPACE, "labels": labels}), &pod);

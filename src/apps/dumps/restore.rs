@@ -17,11 +17,18 @@ use crate::settings::Settings;
 const LONGEST_WARNING: usize = 900;
 const NO_ROLE_SETTINGS: &str =
     "the backup is from a release that saved no `ALTER ROLE … SET`, so repeat any that the source had";
+/// The empty schema that tells a part of a dump from kept data, while a load that skips errors is under way.
+const MARKER: &str = "bko_restoring";
 
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     // The settings that an earlier Job has restored may say otherwise.
     let database = job.database()?.with([("default_transaction_read_only", "off")]);
     let (before, here) = (count(&database)?, Settings::read(&database)?);
+    ensure!(
+        before.tables == 0 || database.ask(&format!("SELECT to_regnamespace('{MARKER}') IS NULL;"))?.trim() == "t",
+        "a try that skips errors was cut short, and has left {}; hint: drop its tables with `bko-install app pg psql`",
+        before.contents()
+    );
     let chosen = match job.note::<Fetched>()? {
         fetched if before.tables == 0 => fetched.map_err(anyhow::Error::msg)?,
         // An earlier Job has ended after its commit. Kept data that has settings keeps those too.
@@ -65,6 +72,9 @@ fn saved(job: &Job<'_>, chosen: &Chosen) -> anyhow::Result<Settings> {
 /// Loads the dump and counts its rows. Returns what was skipped.
 fn fill(job: &Job<'_>, database: &Database, chosen: &Chosen) -> anyhow::Result<Vec<String>> {
     let Report { name, proof: wanted, .. } = &chosen.report;
+    if job.order.keeps_data && job.order.skips_errors {
+        database.ask(&format!("CREATE SCHEMA IF NOT EXISTS {MARKER};"))?;
+    }
     let loaded = match job.order.skips_errors {
         true => load::skipping_errors(job, database),
         false => load::whole(job, database).map(|()| Vec::new()),
@@ -79,6 +89,9 @@ fn fill(job: &Job<'_>, database: &Database, chosen: &Chosen) -> anyhow::Result<V
         skipped
             .insert(0, format!("the backup {name} has {}, but {} were restored", wanted.contents(), found.contents()));
         ensure!(job.order.skips_errors && found.tables > 0, "{}", skipped.join("; "));
+    }
+    if job.order.keeps_data {
+        database.ask(&format!("DROP SCHEMA IF EXISTS {MARKER};"))?;
     }
     Ok(skipped)
 }

@@ -135,6 +135,8 @@ async fn a_restored_database_has_the_rows_of_the_snapshot(cluster: Arc<Cluster>)
     fails(job.restore().await, &["6 tables with 5042 rows already", "nothing was changed"])?;
     (job.order.keeps_data, job.order.folder) = (true, "none/".into());
     ensure!(job.restore().await?.warning.is_some_and(|warning| warning.contains("5042 rows")));
+    postgres.sql("copy", "CREATE SCHEMA bko_restoring").await?;
+    fails(job.restore().await, &["was cut short", "5042 rows"])?;
     job.url = url(postgres.port, "app");
     fails(job.restore().await, &["has no proved backup"])
 }

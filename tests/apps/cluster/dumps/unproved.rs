@@ -49,6 +49,7 @@ pub(super) async fn an_unproved_dump_is_kept_and_can_be_restored(cluster: Arc<Cl
     warns(&copy.restore().await?, NEWER, &["left out FOREIGN DATA WRAPPER far", "the checks fitting are NOT VALID"])?;
     let url = url(servers.postgres.port, "newer");
     ensure!(servers.postgres.sql_at(&url, "SELECT count(*), (TABLE offers) FROM t").await? == "1001|1");
+    ensure!(servers.postgres.sql_at(&url, "SELECT to_regnamespace('bko_restoring') IS NULL").await? == "t");
     let refusal = servers.postgres.sql_at(&url, "INSERT INTO offers VALUES (2)").await.err();
     ensure!(refusal.is_some_and(|error| format!("{error:#}").contains("violates check constraint")));
     Ok(())

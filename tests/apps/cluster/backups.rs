@@ -269,6 +269,8 @@ impl Story {
         let spec = json!({"provider": "builtin", "deletionPolicy": "Delete", "recovery": {"from": "lost"}});
         self.project.put("Postgres", "lost", json!({"spec": spec})).await?;
         let (first, _) = self.job().await?;
+        self.says("lost", "Ready", "Restoring").await?;
+        ensure!(is_refused(take("--no-wait").await, "is being restored"));
         self.jobs.end(text(&first["metadata"]["name"]), 1, "it is damaged").await?;
         self.says("lost", "Ready", "RestoreFailed").await?;
         ensure!(is_refused(take("--version 18").await, "only the backup that fills it"));

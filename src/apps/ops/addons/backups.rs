@@ -85,6 +85,11 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
         let failure = usage(format!("{name} exists, so only the backup that fills it can be chosen"));
         return Err(failure.hint(format!("`bko-install app pg update {name}` changes its disk and its extensions")));
     }
+    // That try might succeed, and pass for the one that was asked for.
+    if is_in_place && status.addon.phase.as_deref() == Some("Restoring") {
+        let failure = because(Reason::Refused, format!("{name} is being restored"));
+        return Err(failure.hint(format!("wait until that has ended; `bko-install app pg info {name}` shows it")));
+    }
     // A restore onto kept data fails, and under its own name that would pass for the backup. The Secret stays with it.
     names::check(&name).map_err(|why| usage(format!("name: {why}")))?;
     let has_secret = ctx.get::<Secret>(&names::postgres_secret(&name)).await?.is_some();

@@ -45,7 +45,7 @@ pub(super) fn closing<'a>(restore: &'a Restore<'a>) -> Option<Closing<'a>> {
         let (Some(project), saved) = (saved.project.as_deref(), &saved.object) else { continue };
         let kind = data::kind(saved).filter(|_| !saved["spec"]["recovery"].is_null());
         if kind.is_some() || saved["kind"] == "App" {
-            let (wait, standing) = (Wait::default(), (State::Coming, String::new()));
+            let (wait, standing) = (Wait::of(&saved["kind"]), (State::Coming, String::new()));
             subjects.push(Subject { saved, project, kind, wait, standing, is_accepted: false });
         }
     }

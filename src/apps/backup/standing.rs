@@ -90,18 +90,27 @@ pub(super) struct Wait {
     last_busy: Duration,
     /// Its first failure since then. An instance that keeps crashing is not failed all the time.
     failed: Option<Duration>,
+    /// Whether a failure is waited out until its next try.
+    awaits_retry: bool,
 }
 
 impl Wait {
+    /// For an object of this kind. The second try of a database comes minutes after the first.
+    pub(super) fn of(kind: &Value) -> Self {
+        Self { awaits_retry: kind == "Postgres", ..Self::default() }
+    }
+
     /// Whether it is of no use to wait any longer.
     pub(super) fn is_over(&mut self, state: State, now: Duration) -> bool {
         match state {
             State::Up => {
-                *self = Self { last_busy: now, failed: None };
+                (self.last_busy, self.failed) = (now, None);
                 return true;
             }
             State::Missing => return true,
-            State::Busy => *self = Self { last_busy: now, failed: None },
+            State::Busy => {
+                *self = Self { last_busy: now, failed: None, awaits_retry: self.awaits_retry && self.failed.is_none() };
+            }
             State::Failing => self.failed = self.failed.or(Some(now)),
             State::Coming => {}
         }
@@ -109,7 +118,7 @@ impl Wait {
     }
 
     fn has_given_up(&self, now: Duration) -> bool {
-        self.failed.is_some_and(|first| now > first + AFTER_FAILURE)
+        self.failed.is_some_and(|first| now > first + if self.awaits_retry { PATIENCE } else { AFTER_FAILURE })
     }
 
     /// Whether this is only the next try of data that was given up. Its failure stands until a try succeeds.
@@ -186,6 +195,22 @@ mod tests {
         assert_eq!(ends(|minute| if minute < 90 { Busy } else { Up }), 90);
         assert_eq!(ends(|minute| if minute % 2 == 0 { Failing } else { Coming }), 3);
         assert_eq!([ends(|_| Missing), ends(|_| Coming), ends(|_| Busy)], [0, 11, 361]);
+    }
+
+    #[test]
+    fn a_database_gets_one_more_try() {
+        let ends = |state: fn(u64) -> State| {
+            let mut wait = Wait::of(&json!("Postgres"));
+            (0..400).find(|minute| wait.is_over(state(*minute), Duration::from_secs(minute * 60)))
+        };
+        let second_succeeds = |minute| match minute {
+            1..=5 => Failing,
+            0 | 6..=15 => Busy,
+            _ => Up,
+        };
+        assert_eq!(ends(second_succeeds), Some(16));
+        assert_eq!(ends(|minute| if minute % 5 == 0 { Busy } else { Failing }), Some(9));
+        assert_eq!(ends(|_| Failing), Some(11));
     }
 
     #[test]

@@ -133,8 +133,12 @@ base-images:
 	@$(call TIMED,base images) tests/tools/install.sh bases
 
 part-nodes: compiled
-	@$(call TIMED,CSI) tests/tools/install.sh csi
 	@$(RUN_PART)
+
+.PHONY: csi
+part-nodes part-soak-backups: csi
+csi:
+	@$(call TIMED,CSI) tests/tools/install.sh csi
 
 part-flux: compiled
 	@$(call TIMED,Flux) tests/tools/install.sh flux

@@ -1,4 +1,4 @@
-//! Storage by CSI on the [`Nodes`]: the stock snapshot controller, sidecars and registrar, around the driver of
+//! Storage by CSI on real nodes: the stock snapshot controller, sidecars and registrar, around the driver of
 //! `tests/tools/csi`. Its volumes are XFS on loop devices and are bound to a node; its snapshots outlive the node.
 
 use std::process::Command;
@@ -10,7 +10,7 @@ use kube::Api;
 use crate::machine::Machine;
 use crate::process::{self, Process};
 use crate::tools::Tools;
-use crate::{Nodes, ROOT, eventually};
+use crate::{Node, ROOT, eventually};
 
 /// The name of the StorageClass, and of the VolumeSnapshotClass.
 pub const CLASS: &str = "disks";
@@ -45,7 +45,7 @@ deletionPolicy: Delete
 ///
 /// # Errors
 /// `tests/tools/install.sh csi` has not run, or a node does not register the driver.
-pub async fn start(nodes: &Nodes) -> Result<()> {
+pub async fn start(nodes: &Node) -> Result<()> {
     ensure!(nodes.tools().file("snapshot-crds").is_dir(), "not installed: run `tests/tools/install.sh csi`");
     let tools = Tools::locate(&PROGRAMS)?;
     let kubectl = |arguments: &[&str]| {
@@ -59,7 +59,7 @@ pub async fn start(nodes: &Nodes) -> Result<()> {
     eventually("the classes are made", async || kubectl(&["apply", "--filename", &objects]).await).await?;
 
     std::fs::create_dir_all(FOLDER)?;
-    let socket = format!("{ROOT}/csi.sock");
+    let socket = format!("{ROOT}/csi-controller.sock");
     Process::spawn("csi-disks", serving(tools.command("csi-disks"), &socket))?;
     let address = format!("--csi-address={socket}");
     for (program, flags) in [
@@ -84,7 +84,7 @@ fn serving(mut driver: Command, socket: &str) -> Command {
 }
 
 /// Runs the driver on a machine, so that its mounts end with that.
-async fn register(nodes: &Nodes, tools: &Tools, machine: &Machine) -> Result<()> {
+async fn register(nodes: &Node, tools: &Tools, machine: &Machine) -> Result<()> {
     let socket = format!("{}/csi.sock", machine.folder());
     let mut driver = serving(machine.command(tools, "csi-disks"), &socket);
     driver.args(["-node", machine.name()]);

@@ -152,8 +152,14 @@ fn backups_soak() -> Vec<Vec<Tier>> {
         story("apps_node-images-released", "images::an_archive"),
         alone("apps_node-kills"),
     ];
-    let second = ["apps_node-volumes", "apps_node-folder", "apps_node-lost", "apps_node-outages"];
-    vec![first.into(), second.map(alone).into()]
+    let second = [
+        story("apps_node-volumes", "volumes::files"),
+        story("apps_node-snapshots", "volumes::a_disk").with(&["tests/tools/csi"]),
+        alone("apps_node-folder"),
+        alone("apps_node-lost"),
+        alone("apps_node-outages"),
+    ];
+    vec![first.into(), second.into()]
 }
 
 /// The stories on three nodes. Each gets a cluster of its own, since it leaves nodes dead.

@@ -139,6 +139,7 @@ fn main() -> ExitCode {
         test!(pitr::a_database_returns_to_any_second).limit(limit).guard().serial().only_in(Part::Soak),
         test!(pitr::so_it_does_from_garage).limit(limit).guard().serial().only_in(Part::Soak),
         test!(volumes::files_objects_and_keys_come_back).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(volumes::a_disk_with_snapshots_is_read_from_one).limit(limit).guard().serial().only_in(Part::Soak),
         test!(images::a_restore_runs_the_same_digests_and_says_which_apps_answer)
             .limit(limit)
             .guard()

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::s3::S3;
-use bko_testkit::{ADDRESS, Node, eventually};
+use bko_testkit::tcp_proxy::Moment;
+use bko_testkit::{ADDRESS, Node, csi, eventually, in_time};
 use serde_json::json;
 
 use crate::world::{CLIENTS, World, all, condition, mentions, ready, text, write};
@@ -43,6 +44,30 @@ pub(crate) async fn files_objects_and_keys_come_back(node: Arc<Node>) -> Result<
         eprintln!("{}", location::state(world).await);
     }
     told?;
+    nothing_is_left(world).await
+}
+
+pub(crate) async fn a_disk_with_snapshots_is_read_from_one(node: Arc<Node>) -> Result<()> {
+    csi::start(&node).await?;
+    let world = &World::new(node).await?;
+    let (_enforcer, s3) = (policies::enforce(world).await?, S3::start(world.node.tools(), ADDRESS).await?);
+    world.stage("init with a place for backups", location::install(world, &s3, "")).await?;
+    let shop = App { world, name: "shop" };
+    let told = shop.stage("a snapshot", a_snapshot_comes_back(shop, &s3)).await;
+    if told.is_err() {
+        eprintln!("{}", location::state(world).await);
+    }
+    told?;
+    nothing_is_left(world).await?;
+    eventually("the storage has only the two volumes", async || {
+        let files = world.sh(csi::FOLDER, "ls").await?;
+        ensure!(files.lines().count() == 2 && !files.contains("snapshot"), "{files}");
+        Ok(())
+    })
+    .await
+}
+
+async fn nothing_is_left(world: &World) -> Result<()> {
     eventually("no pod runs between backups, and no key is left", async || {
         let left = world.sh("", "kubectl get jobs,pods,secrets,networkpolicies -A -l shpyrd.io/data -o name").await?;
         left.is_empty().then_some(()).context(left)
@@ -93,12 +118,12 @@ impl App<'_> {
     }
 
     /// Makes the volume `data`, and runs a script on it.
-    async fn begin(self, is_root: bool, script: &str) -> Result<()> {
+    async fn begin(self, is_root: bool, flags: &str, script: &str) -> Result<()> {
         self.run(&format!("create {}", self.name)).await?;
         if is_root {
             self.run("allow-root").await?;
         }
-        self.run("volumes create data --size 1Gi").await?;
+        self.run(&format!("volumes create data --size 1Gi {flags}")).await?;
         self.deploy(0, "data", is_root).await?;
         self.inside(script).await.map(drop)
     }
@@ -118,7 +143,7 @@ impl App<'_> {
 }
 
 async fn a_volume_comes_back(app: App<'_>) -> Result<()> {
-    app.begin(false, FILES).await?;
+    app.begin(false, "", FILES).await?;
     mentions(&app.comes_back(false).await?, &["regular file 600 65534:", "symbolic link"])?;
     let is_proved = "wait volumes.shpyrd.io/copy --for=jsonpath='{.status.lastGoodBackup}' --timeout=300s";
     app.world.ends(0, "", &format!("kubectl -n app-shop {is_proved}")).await?;
@@ -128,8 +153,26 @@ async fn a_volume_comes_back(app: App<'_>) -> Result<()> {
     mentions(&app.run("volumes backups data").await?, &["Proved"])
 }
 
+async fn a_snapshot_comes_back(app: App<'_>, s3: &S3) -> Result<()> {
+    // A snapshot has what is on the disk, and not what waits in the node's memory.
+    app.begin(false, &format!("--storage-class {}", csi::CLASS), &format!("{FILES}; sync")).await?;
+    let (world, upload) = (app.world, s3.trap("PUT", "/staging/", Moment::BeforeSend));
+    let reads_a_copy = async {
+        let held = in_time("the upload of its files", upload).await??;
+        let sources = "get pvc -o jsonpath='{.items[*].spec.dataSource.kind}'";
+        mentions(&world.sh("", &format!("kubectl -n app-shop {sources}")).await?, &["VolumeSnapshot"])?;
+        let readers = world.sh("", "kubectl -n app-shop get pods -l shpyrd.io/data -o yaml").await?;
+        ensure!(readers.contains("ephemeral:") && !readers.contains("claimName: vol-data"), "{readers}");
+        held.resume();
+        Ok(())
+    };
+    tokio::try_join!(reads_a_copy, app.comes_back(false))?;
+    let is_proved = "wait volumes.shpyrd.io/copy --for=jsonpath='{.status.lastGoodBackup}' --timeout=300s";
+    world.ends(0, "", &format!("kubectl -n app-shop {is_proved}")).await.map(drop)
+}
+
 async fn owners_come_back(app: App<'_>) -> Result<()> {
-    app.begin(true, &format!("{FILES}; chown -R 70:71 a/b; chmod 700 a/b; chown -h 5:6 link")).await?;
+    app.begin(true, "", &format!("{FILES}; chown -R 70:71 a/b; chmod 700 a/b; chown -h 5:6 link")).await?;
     mentions(&app.comes_back(true).await?, &["regular file 600 70:71", "5:6"])
 }
 

@@ -36,12 +36,24 @@ pub enum AddonKind {
 
 /// What a binding needs to know of an add-on of any kind.
 #[derive(Clone, Debug, Default, Deserialize)]
+#[serde(try_from = "Value")]
 pub struct Addon {
     /// Its metadata.
     pub metadata: ObjectMeta,
     /// Its state.
-    #[serde(default)]
     pub status: AddonStatus,
+    /// All of it.
+    pub object: Value,
+}
+
+impl TryFrom<Value> for Addon {
+    type Error = serde_json::Error;
+
+    fn try_from(object: Value) -> Result<Self, Self::Error> {
+        let metadata = ObjectMeta::deserialize(&object["metadata"])?;
+        let status = Option::<AddonStatus>::deserialize(&object["status"])?.unwrap_or_default();
+        Ok(Self { metadata, status, object })
+    }
 }
 
 /// All that the code which serves every kind alike knows of one.

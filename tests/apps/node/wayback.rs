@@ -80,7 +80,7 @@ fn write_file(database: &str, release: &str) -> Result<()> {
     let resources = json!({"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"cpu": 1, "memory": "128Mi"}});
     let web = json!({"resources": resources, "command": "trap 'exit 0' TERM; httpd -f -p 8080 -h /etc & wait"});
     let file = json!({
-        "name": APP, "bindings": [{"kind": "Postgres", "name": database}], "rollout": {"watch": "0s"},
+        "name": APP, "bindings": [{"kind": "Postgres", "name": database}], "rollout": {"watch": "0s", "backup": false},
         "processes": {"web": web, "release": {"resources": resources, "command": release}},
     });
     write(&format!("{APP}/shpyrd.yaml"), file.to_string())
@@ -152,7 +152,10 @@ async fn a_failed_release_command_names_the_backup(world: &World) -> Result<()> 
     write_file("db2", "echo half done; exit 1")?;
     let way_back = format!("pg restore db2 --backup {} --as NEW --switch", text(&backup));
     let said = exits(world, 1, APP, &deploy(world)).await?;
-    mentions(&said, &["Postgres db2 may be half changed", " old: ", "rollback 2", &way_back])
+    mentions(
+        &said,
+        &["Postgres db2 may be half changed", "(rollout.backup is false)", " old: ", "rollback 2", &way_back],
+    )
 }
 
 async fn a_yes_moves_back(world: &World) -> Result<()> {

@@ -97,12 +97,12 @@ fn request(pass: &Pass<'_>) -> String {
     }
 }
 
-fn addon<'a>(pass: &Pass<'a>, binding: &Binding) -> Option<&'a Addon> {
+pub(super) fn addon<'a>(pass: &Pass<'a>, binding: &Binding) -> Option<&'a Addon> {
     let all = pass.observed.answers.addons.as_ref()?.get(&binding.addon_kind()?)?;
     all.iter().find(|addon| addon.metadata.name.as_ref() == Some(&binding.name))
 }
 
-fn is_ready(addon: &Addon) -> bool {
+pub(super) fn is_ready(addon: &Addon) -> bool {
     addon.status.phase.as_deref() == Some("Ready") && addon.metadata.deletion_timestamp.is_none()
 }
 

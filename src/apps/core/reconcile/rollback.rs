@@ -4,8 +4,9 @@ use k8s_openapi::api::core::v1::Secret;
 
 use super::context::{Pass, State, Step, Stop};
 use super::environment::{self, Environment, Variables};
-use super::{Unavailable, bindings, config_vars, desired, images, openness, quota, status, volumes};
+use super::{Unavailable, Write, bindings, config_vars, desired, images, openness, quota, status, volumes};
 use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, annotation};
+use crate::restore_point::Moves;
 
 /// Answers the annotation, if it is new. Returns what goes on for it.
 pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
@@ -16,10 +17,17 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
     if request.is_empty() || pass.status.rollback.as_ref().is_some_and(|answer| answer.request == request) {
         return Ok(None);
     }
-    let (old, environment) = match choose(pass, request) {
+    let ((old, environment), moves) = match Moves::read(request).and_then(|(to, moves)| Ok((choose(pass, to)?, moves)))
+    {
         Ok(found) => found,
         Err(why) => return refuse(pass, request, why),
     };
+    let (wanted, of_app) =
+        (moves.apply(&old.spec.bindings), moves.for_app(&pass.app.spec.bindings, &old.spec.bindings));
+    let is_moving = of_app != pass.app.spec.bindings;
+    if let Some(why) = crate::bindings::check(&of_app).err().filter(|_| is_moving) {
+        return refuse(pass, request, format!("bindings: {why}"));
+    }
     let (number, reference) = (old.spec.number, &old.spec.image.reference);
     match images::inspect(pass, reference, old.spec.pull_secret.as_ref())? {
         Ok(_) => {}
@@ -35,7 +43,7 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
             )));
         }
     }
-    let bound = match bindings::resolve(pass, &old.spec.bindings) {
+    let bound = match bindings::resolve(pass, &wanted) {
         Ok(bound) => bound,
         Err(state) if state.phase == AppPhase::Pending => return Ok(Some(state)),
         Err(state) => return refuse(pass, request, format!("v{number} cannot run: {}", state.message)),
@@ -48,8 +56,15 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let environment = environment.with_bound(pass, &bound.values);
     let env_hash = environment.hash(pass);
     let spec = ReleaseSpec { basis, env_hash, reason: Reason::Rollback, rollback_to: Some(number), ..old.spec.clone() };
+    let spec = ReleaseSpec { bindings: wanted, ..spec };
     if let Some(state) = config_vars::unfilled(pass, &spec, &environment) {
         return refuse(pass, request, format!("v{number} cannot run: {}", state.message));
+    }
+    // Only now, since after a refusal the new bindings would release the latest image, which may have done the damage.
+    if is_moving {
+        let mut app = pass.app.clone();
+        app.spec.bindings = of_app;
+        return Err(Stop::Change(vec![Write::update(&app)]));
     }
     restore(pass, &config);
     Ok(Some(desired::create(pass, spec)))
@@ -60,8 +75,8 @@ fn refuse<T>(pass: &mut Pass<'_>, request: &str, why: String) -> Step<T> {
     Err(Stop::Commit)
 }
 
-fn choose<'a>(pass: &Pass<'a>, request: &str) -> Result<(&'a Release, Environment), String> {
-    let old = match request.split('@').next().unwrap_or_default() {
+fn choose<'a>(pass: &Pass<'a>, to: &str) -> Result<(&'a Release, Environment), String> {
+    let old = match to {
         "previous" => {
             let was_live = |release: &&Release| release.status.as_ref().is_some_and(|status| status.live_at.is_some());
             let earlier =

@@ -115,6 +115,7 @@ impl SettingsChange {
                 on_failure: choice(spec.rollout.on_failure, *on_failure),
                 deadline: duration("rollout.deadline", deadline)?,
                 watch: duration("rollout.watch", watch)?,
+                backup: spec.rollout.backup,
             };
         }
         if let Some(allow) = &self.allow {

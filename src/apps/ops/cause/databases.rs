@@ -1,10 +1,10 @@
-//! What a failed release command means for the databases of its release. Shell.
+//! What a failed release command means for the databases of its release that have no restore point. Shell.
 
 #![expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 
 use std::collections::BTreeSet;
 
-use bko_apps_core::api::{DatabaseBackup, Release};
+use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::bindings::AddonKind::Postgres;
 use bko_base::elapsed;
 use jiff::Timestamp;
@@ -12,19 +12,28 @@ use jiff::Timestamp;
 use crate::ops::addons;
 use crate::ops::context::Context;
 
-/// A clause of the hint for each database that the command could reach.
+/// A clause of the hint for each such database. The controller has told of those that its Release lists.
 pub(super) async fn hints(ctx: &Context, failed: u32, live: Option<u32>) -> Vec<String> {
-    let Ok(Some(Release { metadata, spec, .. })) = ctx.release(Some(failed)).await else { return Vec::new() };
+    let Ok(Some(release)) = ctx.release(Some(failed)).await else { return Vec::new() };
     let now = Timestamp::now();
-    let began = metadata.creation_timestamp.map_or(now, |time| time.0);
-    let databases = spec.bindings.iter().filter(|binding| binding.addon_kind() == Some(Postgres));
+    let began = release.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);
+    let databases = release.spec.bindings.iter().filter(|binding| binding.addon_kind() == Some(Postgres));
     let mut all = Vec::new();
     for name in BTreeSet::from_iter(databases.map(|binding| &binding.name)) {
+        let point = release.restore_points().iter().find(|point| point.database == *name);
+        if point.is_some_and(|point| point.time.is_some()) {
+            continue;
+        }
         let way_back = match addons::get(ctx, Postgres, name).await {
             Ok(database) => way_back(name, &database.backups(), (began, now), live),
             Err(_) => format!("`bko-install app pg backups {name}` lists its backups"),
         };
-        all.push(format!("Postgres {name} may be half changed, since nothing takes the command back, and {way_back}"));
+        all.push(match point {
+            Some(_) => format!("as for {name}, {way_back}"),
+            None => {
+                format!("Postgres {name} may be half changed, since nothing takes the command back, and {way_back}")
+            }
+        });
     }
     all
 }

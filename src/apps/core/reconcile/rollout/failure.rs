@@ -11,6 +11,7 @@ use crate::api::{App, AppStatus, OnFailure, Release, RolloutFailure};
 use crate::reconcile::cancel::CANCELLED;
 use crate::reconcile::context::{Pass, Step, Stop};
 use crate::reconcile::masking::clean;
+use crate::reconcile::restore_points;
 use crate::reconcile::status::set_target;
 
 const TAIL_LINES: i64 = 20;
@@ -38,12 +39,19 @@ pub(super) fn fail<T>(pass: &mut Pass<'_>, release: &Release, Finding { problem,
     let log = log.and_then(|log| clean(pass, release, log)).unwrap_or_default();
     let tail = &log[log.ceil_char_boundary(log.len().saturating_sub(TAIL_BYTES))..];
     let ended = pod.filter(|pod| container::last_exit(pod).is_some());
+    let mut hint = hint.or_else(|| ended.map(|pod| hints::of_exit(pod, &log)));
+    let has_command_ended = pass.status.target_release == Some(release.spec.number);
+    let is_cut_short = problem.reason == "ReleaseCommandFailed" || (problem.reason == CANCELLED && !has_command_ended);
+    if let Some(way_back) = restore_points::way_back(pass, release).filter(|_| is_cut_short) {
+        let way_on = hint.or_else(|| hints::of_reason(problem.reason));
+        hint = Some(Vec::from_iter([way_back].into_iter().chain(way_on)).join("; "));
+    }
     let failure = RolloutFailure {
         release: release.spec.number,
         reason: problem.reason.into(),
         message: problem.message,
         log_tail: Some(tail.to_owned()).filter(|tail| !tail.trim().is_empty()),
-        hint: hint.or_else(|| ended.map(|pod| hints::of_exit(pod, &log))),
+        hint,
         ..RolloutFailure::default()
     };
     record(pass.app, &mut pass.status, failure, pass.now);
@@ -58,7 +66,7 @@ pub(in crate::reconcile) fn record(app: &App, status: &mut AppStatus, failure: R
         set_target(status, status.live_release);
     }
     let message = printable::line(&failure.message, 800);
-    let hint = failure.hint.or_else(|| hints::of_reason(&failure.reason)).map(|hint| printable::line(&hint, 800));
+    let hint = failure.hint.or_else(|| hints::of_reason(&failure.reason)).map(|hint| printable::line(&hint, 1500));
     let (at, returned) = (Some(Time(now)), has_rolled && !is_held);
     status.failure = Some(RolloutFailure { message, hint, at, returned, ..failure });
 }

@@ -1,0 +1,129 @@
+//! What each bound database can return to if a release command goes wrong: a time of its log, or a dump.
+
+use std::collections::BTreeSet;
+
+use bko_base::condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use serde::Deserialize as _;
+use serde_json::json;
+
+use super::context::Pass;
+use super::{Write, bindings};
+use crate::api::{Postgres, Reason, Release, RestorePoint, annotation};
+use crate::bindings::{Addon, AddonKind};
+
+/// Asks for the dumps that the release command needs. Returns what it waits for.
+pub(super) fn awaited(pass: &mut Pass<'_>, release: &Release) -> Option<String> {
+    all(pass, release).err()
+}
+
+/// The same, and then writes the points into the Release. They are written once, and before the Job is resumed, so
+/// that none can be later than the command's start.
+pub(super) fn record(pass: &mut Pass<'_>, release: &Release) -> Option<String> {
+    match all(pass, release) {
+        Err(waiting) => return Some(waiting),
+        Ok(points) if points.is_empty() => {}
+        Ok(points) => {
+            let mut release = release.clone();
+            release.status.get_or_insert_default().restore_points = points;
+            pass.write(Write::status(&release));
+        }
+    }
+    None
+}
+
+/// Those that the Release does not have yet. The data of a preview is not kept.
+fn all(pass: &mut Pass<'_>, release: &Release) -> Result<Vec<RestorePoint>, String> {
+    if pass.preview.is_some() || !release.restore_points().is_empty() {
+        return Ok(Vec::new());
+    }
+    let (mut points, mut waiting, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let databases = release.spec.bindings.iter().filter(|binding| binding.addon_kind() == Some(AddonKind::Postgres));
+    for binding in databases.filter(|binding| seen.insert(&binding.name)) {
+        let addon = bindings::addon(pass, binding);
+        match point(pass, release, addon) {
+            Some(point) => points.push(RestorePoint { database: binding.name.clone(), ..point }),
+            None => waiting.push(binding.name.as_str()),
+        }
+    }
+    if waiting.is_empty() {
+        return Ok(points);
+    }
+    Err(format!(
+        "v{} waits for a backup of Postgres {}, as the restore point of its release command",
+        release.spec.number,
+        waiting.join(" and ")
+    ))
+}
+
+/// `None` while its dump is waited for.
+fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Option<RestorePoint> {
+    let missing = |why: &str| Some(RestorePoint { missing: Some(why.into()), ..RestorePoint::default() });
+    let Some((addon, Postgres { metadata, spec, status: Some(status) })) =
+        addon.and_then(|addon| Some((addon, Postgres::deserialize(&addon.object).ok()?)))
+    else {
+        return missing("it was not ready");
+    };
+    let request = format!("release v{} {}", release.spec.number, release.metadata.uid.as_deref().unwrap_or_default());
+    let dump = status.backups.iter().find(|backup| backup.request.as_ref() == Some(&request));
+    let asked = metadata.annotations.as_ref().and_then(|all| all.get(annotation::BACKUP_AT));
+    let is_unanswered = asked.is_some_and(|asked| status.observed_backup_request.as_ref() != Some(asked));
+    let is_wanted = pass.app.spec.rollout.backup != Some(false);
+    // Also if the log has come since: a migration would wait for the dump's locks, and hold up the app behind it.
+    let is_coming = dump.map_or(is_unanswered && asked == Some(&request), |dump| dump.phase == "Running");
+    if pass.config.backup.url.is_empty() {
+        return missing("the installation has no place for backups");
+    } else if is_coming && is_wanted && bindings::is_ready(addon) {
+        return None;
+    } else if condition::is_true(&status.addon.conditions, "Log") {
+        return Some(RestorePoint { time: Some(MicroTime(pass.instant)), ..RestorePoint::default() });
+    }
+    match dump {
+        Some(dump) if ["Proved", "Unproved"].contains(&dump.phase.as_str()) => {
+            let time = dump.started_at.as_ref().map(|time| MicroTime(time.0));
+            Some(RestorePoint { time, backup: Some(dump.name.clone()), ..RestorePoint::default() })
+        }
+        _ if !is_wanted => missing("rollout.backup is false"),
+        _ if !bindings::is_ready(addon) => missing("it was not ready"),
+        Some(dump) => missing(&format!("its backup {} has failed", dump.name)),
+        // It is the way out of an outage.
+        None if release.spec.reason == Reason::Rollback => missing("a rollback waits for no backup"),
+        None if status.provider.as_deref() == Some("external") && spec.backups.is_none() => {
+            missing("it is external, and has no spec.backups")
+        }
+        // Somebody else waits for the answer to that request.
+        None if is_unanswered => None,
+        None if asked == Some(&request) => missing("its backup is no longer listed"),
+        None => {
+            let mut object = addon.object.clone();
+            object["metadata"]["annotations"][annotation::BACKUP_AT] = json!(request);
+            pass.write(Write::Update(object));
+            None
+        }
+    }
+}
+
+/// What a release command that was cut short means for the databases, and the way back.
+pub(super) fn way_back(pass: &Pass<'_>, release: &Release) -> Option<String> {
+    let (points, number) = (release.restore_points(), release.spec.number);
+    points.first()?;
+    let names = Vec::from_iter(points.iter().map(|point| point.database.as_str())).join(" and ");
+    let mut said = vec![format!("Postgres {names} may be half changed")];
+    let has_point = |release: &Release| release.restore_points().iter().any(|point| point.time.is_some());
+    let back = |number: u32| format!("`bko-install app rollback --data-before v{number}`");
+    if let Some(live) = pass.status.live_release {
+        if has_point(release) {
+            said.push(format!("{} returns to v{live} and to the data from just before the command", back(number)));
+        }
+        // A second try starts from what the first has left.
+        let mut earlier = pass.releases.iter().filter(|one| (live + 1..number).contains(&one.spec.number));
+        if let Some(first) = earlier.find(|one| has_point(one)).map(|one| one.spec.number) {
+            said.push(format!("the command of v{first} has run too, and {} returns to before that one", back(first)));
+        }
+    } else {
+        let commands = points.iter().filter_map(|point| point.restore_command(number));
+        said.extend(commands.map(|command| format!("{command} makes a database with the data from just before")));
+    }
+    said.extend(points.iter().filter(|point| point.time.is_none()).map(|point| format!("Postgres {point}")));
+    Some(said.join("; "))
+}

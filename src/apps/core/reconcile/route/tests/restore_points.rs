@@ -1,0 +1,171 @@
+//! Restore points, and the rollback that returns to one.
+
+use k8s_openapi::ByteString;
+use kube_core::ResourceExt as _;
+use serde_json::{Value, json};
+
+use super::{World, image, merge, text};
+use crate::api::annotation;
+use crate::bindings::AddonKind;
+
+impl World {
+    /// Changes a database, which is made ready if it is new.
+    fn change_database(&mut self, name: &str, patch: Value) {
+        let keys = ["uri", "host", "port", "username", "password", "dbname"];
+        let data = serde_json::Map::from_iter(keys.map(|key| (key.to_owned(), json!(ByteString(name.into())))));
+        self.put(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": data}));
+        let all = self.addons.entry(AddonKind::Postgres).or_default();
+        let at = all.iter().position(|addon| addon.metadata.name.as_deref() == Some(name));
+        let status = json!({"phase": "Ready", "credentialsSecret": name});
+        let new = json!({"kind": "Postgres", "metadata": {"name": name}, "spec": {}, "status": status});
+        let mut object = at.map_or(new, |at| all.remove(at).object);
+        merge(&mut object, &patch);
+        all.push(serde_json::from_value(object).unwrap());
+    }
+
+    /// As `run`. Returns the requests for a backup.
+    fn proceed(&mut self) -> Vec<String> {
+        let mut requests = Vec::new();
+        for _ in 0..60 {
+            let writes = self.plan().writes;
+            if writes.is_empty() {
+                self.converge();
+            }
+            for write in writes {
+                if write.kind() == "Postgres" {
+                    requests.push(text(&write.object()["metadata"]["annotations"][annotation::BACKUP_AT]));
+                    self.change_database(write.name(), write.object().clone());
+                } else {
+                    self.apply(write);
+                }
+            }
+        }
+        requests
+    }
+
+    fn end_command(&mut self, how: &str) {
+        let status = json!({"conditions": [{"type": how, "status": "True"}]});
+        self.observed.jobs.last_mut().unwrap().status = serde_json::from_value(status).unwrap();
+        self.proceed();
+    }
+
+    fn points(&self) -> Vec<String> {
+        self.observed.releases.last().unwrap().restore_points().iter().map(ToString::to_string).collect()
+    }
+
+    fn hint_of_latest(&self) -> String {
+        self.observed.releases.last().unwrap().status.clone().unwrap().hint.unwrap()
+    }
+
+    fn roll_back_to(&mut self, request: &str) {
+        self.observed.app.annotations_mut().insert(annotation::ROLLBACK_TO.into(), request.into());
+        self.proceed();
+    }
+}
+
+fn streaming() -> Value {
+    let log = json!({
+        "type": "Log", "status": "True", "reason": "Streaming", "message": "", "lastTransitionTime": "1970-01-01T00:00:00Z",
+    });
+    json!({"status": {"conditions": [log]}})
+}
+
+fn dumped(request: &str, phase: &str) -> Value {
+    let dump = json!({"name": "b1", "phase": phase, "request": request, "startedAt": "1970-01-01T00:01:50Z"});
+    json!({"status": {"observedBackupRequest": request, "backups": [dump]}})
+}
+
+/// v1 is live, and the App asks for another image with a release command.
+fn deploying(database: Value) -> World {
+    let mut world = World::new("none", json!({"bindings": [{"kind": "Postgres", "name": "db"}]}));
+    world.settings.config.backup.url = "s3://backups".into();
+    world.change_database("db", database);
+    assert_eq!(world.proceed(), [""; 0]);
+    assert_eq!((world.status().live_release, world.points().len()), (Some(1), 0), "{:?}", world.status());
+    world.edit(json!({"image": image("2"), "processes": {"web": {}, "release": {"command": ["migrate"]}}}));
+    world.second = 100;
+    world
+}
+
+#[test]
+fn a_log_gives_the_moment_and_a_failure_the_way_back_to_the_first_try() {
+    let mut world = deploying(streaming());
+    assert_eq!(world.proceed(), [""; 0]);
+    assert_eq!(world.observed.jobs[0].spec.as_ref().unwrap().suspend, Some(false));
+    // Not even a Job that is resumed again moves it.
+    (world.second, world.observed.jobs[0].spec.as_mut().unwrap().suspend) = (200, Some(true));
+    world.proceed();
+    world.end_command("Failed");
+    assert_eq!(world.points(), ["db at 1970-01-01T00:01:40Z from its log"]);
+    let want = "Postgres db may be half changed; `bko-install app rollback --data-before v2` returns to v1 and ";
+    assert!(world.hint_of_latest().starts_with(want), "{}", world.hint_of_latest());
+    world.edit(json!({"image": image("3")}));
+    world.proceed();
+    world.end_command("Failed");
+    let hint = world.hint_of_latest();
+    assert!(hint.contains("--data-before v3` returns to v1") && hint.contains("v2` returns to before that"), "{hint}");
+}
+
+#[test]
+fn without_a_log_the_command_waits_for_its_own_dump_and_overwrites_no_request() {
+    for (phase, want) in [
+        ("Proved", "db at 1970-01-01T00:01:50Z from the backup b1"),
+        ("Failed", "db has no restore point (its backup b1 has failed)"),
+    ] {
+        let mut world = deploying(json!({"metadata": {"annotations": {annotation::BACKUP_AT: "theirs"}}}));
+        assert_eq!(world.proceed(), [""; 0]);
+        world.change_database("db", dumped("theirs", "Proved"));
+        let [request] = <[String; 1]>::try_from(world.proceed()).unwrap();
+        world.change_database("db", dumped(&request, "Running"));
+        assert_eq!((world.proceed().len(), world.observed.jobs.len()), (0, 0));
+        assert!(world.status().conditions[0].message.starts_with("v2 waits for a backup of Postgres db"));
+        world.change_database("db", dumped(&request, phase));
+        assert_eq!(world.proceed(), [""; 0]);
+        assert_eq!(world.points(), [want]);
+        world.end_command("Failed");
+        assert_eq!(world.hint_of_latest().contains("--data-before"), phase == "Proved");
+    }
+}
+
+#[test]
+fn a_release_that_can_have_no_point_goes_on_and_says_why() {
+    let goes_on = |why: &str, change: fn(&mut World)| {
+        let mut world = deploying(json!({}));
+        change(&mut world);
+        assert_eq!(world.proceed(), [""; 0], "{why}");
+        assert_eq!(world.points(), [format!("db has no restore point ({why})")]);
+        world.end_command("Complete");
+        assert_eq!(world.status().live_release, Some(2), "{why}");
+        world
+    };
+    goes_on("the installation has no place for backups", |world| world.settings.config.backup.url.clear());
+    goes_on("it was not ready", |world| world.change_database("db", json!({"status": {"phase": "Pending"}})));
+    goes_on("it is external, and has no spec.backups", |world| {
+        world.change_database("db", json!({"status": {"provider": "external"}}));
+    });
+    let mut world = goes_on("rollout.backup is false", |world| world.edit(json!({"rollout": {"backup": false}})));
+    world.edit(json!({"rollout": null}));
+    world.roll_back_to("2");
+    assert_eq!(world.points(), ["db has no restore point (a rollback waits for no backup)"]);
+}
+
+#[test]
+fn code_and_data_return_in_one_release_and_only_once_the_copy_is_ready() {
+    let mut world = deploying(streaming());
+    world.proceed();
+    world.end_command("Failed");
+    let state = |world: &World| (world.status().latest_release, world.observed.app.spec.bindings[0].name.clone());
+    for (phase, is_refused) in [("Failed", true), ("Restoring", false)] {
+        world.change_database("copy", json!({"status": {"phase": phase}}));
+        world.roll_back_to(&format!("1,db=copy@{phase}"));
+        assert_eq!(state(&world), (Some(2), "db".into()), "{phase}");
+        assert_eq!(world.status().rollback.as_ref().unwrap().request.ends_with(phase), is_refused);
+    }
+    world.change_database("copy", json!({"status": {"phase": "Ready"}}));
+    world.proceed();
+    assert_eq!((state(&world), world.status().live_release), ((Some(3), "copy".into()), Some(3)));
+    let new = &world.observed.releases.last().unwrap().spec;
+    assert_eq!((&new.image.reference, new.bindings[0].name.as_str()), (&image("1"), "copy"));
+    let secret = world.observed.secrets.iter().find(|secret| secret.name_any() == new.env_secret).unwrap();
+    assert_eq!(secret.data.as_ref().unwrap()["DATABASE_URL"].0, b"copy");
+}

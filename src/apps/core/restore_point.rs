@@ -1,0 +1,135 @@
+//! The state of a database just before a release command, and the rollback that returns to it. Pure.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display, Formatter};
+
+use crate::api::{Binding, Release, RestorePoint};
+use crate::bindings::AddonKind::Postgres;
+
+/// The longest name of an add-on.
+const LONGEST_NAME: usize = 40;
+const BEFORE: &str = "-before-v";
+
+impl Release {
+    /// One for each bound database, once its release command has been started.
+    pub fn restore_points(&self) -> &[RestorePoint] {
+        self.status.as_ref().map_or(&[], |status| &status.restore_points)
+    }
+}
+
+impl RestorePoint {
+    /// The name of a database that is made of it. Each further `attempt` after 1 gives another name.
+    pub fn copy_name(&self, release: u32, attempt: u32) -> String {
+        let end = if attempt > 1 { format!("{BEFORE}{release}-{attempt}") } else { format!("{BEFORE}{release}") };
+        let start = self.database.split(BEFORE).next().unwrap_or_default();
+        let start = &start[..start.floor_char_boundary(LONGEST_NAME - end.len())];
+        format!("{}{end}", start.trim_end_matches('-'))
+    }
+
+    /// The command that makes such a database and changes nothing else, unless the point is missing.
+    pub fn restore_command(&self, release: u32) -> Option<String> {
+        let time = self.time.as_ref()?.0;
+        let which = self.backup.as_ref().map_or(format!("--to {time}"), |backup| format!("--backup {backup}"));
+        Some(format!("`bko-install app pg restore {} {which} --as {}`", self.database, self.copy_name(release, 1)))
+    }
+}
+
+impl Display for RestorePoint {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let database = &self.database;
+        match (&self.time, &self.backup) {
+            (Some(time), None) => write!(f, "{database} at {:.0} from its log", time.0),
+            (Some(time), Some(backup)) => write!(f, "{database} at {:.0} from the backup {backup}", time.0),
+            (None, _) => {
+                write!(f, "{database} has no restore point ({})", self.missing.as_deref().unwrap_or("unknown"))
+            }
+        }
+    }
+}
+
+/// The databases that take the place of others in a rollback, by the names of those.
+#[derive(Debug, Default, PartialEq)]
+pub struct Moves(pub BTreeMap<String, String>);
+
+impl Moves {
+    /// What the annotation `shpyrd.io/rollback-to` has before the text that makes a request a new one.
+    pub fn request(&self, release: u32) -> String {
+        format!("{release}{}@", String::from_iter(self.0.iter().map(|(old, new)| format!(",{old}={new}"))))
+    }
+
+    /// The release that such an annotation names, and its moves.
+    pub(crate) fn read(request: &str) -> Result<(&str, Self), String> {
+        let mut parts = request.split('@').next().unwrap_or_default().split(',');
+        let (release, mut moves) = (parts.next().unwrap_or_default(), BTreeMap::new());
+        for part in parts {
+            let (old, new) = part.split_once('=').ok_or("want OLD=NEW after each comma, with two databases")?;
+            if moves.insert(old.to_owned(), new.to_owned()).is_some() {
+                return Err("want each database once".into());
+            }
+        }
+        if moves.values().any(|new| moves.contains_key(new)) {
+            return Err("a database cannot both replace one and be replaced".into());
+        }
+        Ok((release, Self(moves)))
+    }
+
+    fn of(&self, binding: &Binding) -> Option<Binding> {
+        let name = self.0.get(&binding.name).filter(|_| binding.addon_kind() == Some(Postgres))?;
+        Some(Binding { name: name.clone(), ..binding.clone() })
+    }
+
+    pub(crate) fn apply(&self, bindings: &[Binding]) -> Vec<Binding> {
+        bindings.iter().map(|binding| self.of(binding).unwrap_or_else(|| binding.clone())).collect()
+    }
+
+    /// The App's bindings, so that its next deploy stays with the databases to which those of a release are moved.
+    pub(crate) fn for_app(&self, of_app: &[Binding], of_release: &[Binding]) -> Vec<Binding> {
+        let mut all = self.apply(of_app);
+        for new in of_release.iter().filter_map(|binding| self.of(binding)) {
+            match all.iter_mut().find(|binding| binding.variables() == new.variables()) {
+                Some(binding) => *binding = new,
+                None => all.push(new),
+            }
+        }
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_copy_does_not_grow_and_always_fits() {
+        let name = |database: &str, attempt| {
+            RestorePoint { database: database.into(), ..RestorePoint::default() }.copy_name(12, attempt)
+        };
+        assert_eq!([name("db", 1), name("db-before-v4-2", 3)], ["db-before-v12", "db-before-v12-3"]);
+        assert_eq!(
+            name(&format!("{}-{}", "a".repeat(28), "b".repeat(11)), 1),
+            format!("{}-before-v12", "a".repeat(28))
+        );
+    }
+
+    #[test]
+    fn a_request_gives_its_moves_back_and_none_that_would_never_end() {
+        let moves = Moves([("a".into(), "b".into()), ("c".into(), "d".into())].into());
+        assert_eq!(moves.request(3), "3,a=b,c=d@");
+        assert_eq!(Moves::read("3,a=b,c=d@x,y=z"), Ok(("3", moves)));
+        assert_eq!(Moves::read("previous@x"), Ok(("previous", Moves::default())));
+        for odd in ["3,", "3,a", "3,a=a", "3,a=b,b=a", "3,a=b,a=c"] {
+            assert!(Moves::read(odd).is_err(), "{odd}");
+        }
+    }
+
+    #[test]
+    fn the_app_follows_the_release_also_if_it_has_moved_on_since() {
+        let bound = |kind: &str, name: &str| Binding { kind: kind.into(), name: name.into(), prefix: None };
+        let (moves, old) = (Moves([("db".into(), "copy".into())].into()), [bound("Postgres", "db")]);
+        let want = [bound("Redis", "db"), bound("Postgres", "copy")];
+        for database in [Some("db"), Some("later"), Some("copy"), None] {
+            let own = [bound("Redis", "db")].into_iter().chain(database.map(|name| bound("Postgres", name)));
+            assert_eq!(moves.for_app(&Vec::from_iter(own), &old), want, "{database:?}");
+        }
+    }
+}

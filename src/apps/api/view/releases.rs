@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_apps_core::api::{Process, Reason, Release, ReleasePhase};
+use bko_apps_core::api::{Process, Reason, Release, ReleasePhase, RestorePoint};
 use bko_apps_core::validate::RELEASE;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -33,6 +33,8 @@ pub(super) struct ReleaseSummary {
     live_at: Option<Time>,
     /// Whether it has a release command.
     has_command: bool,
+    /// To what its databases can return, once that has been started.
+    restore_points: Vec<RestorePoint>,
     /// Which of `image`, `processes` and `variables` differ from the release that was live before it, if that is kept.
     changed: Option<Vec<&'static str>>,
 }
@@ -62,6 +64,7 @@ impl ReleaseSummary {
             created_at: release.creation_timestamp(),
             live_at: release.status.as_ref().and_then(|status| status.live_at.clone()),
             has_command: spec.processes.contains_key(RELEASE),
+            restore_points: release.restore_points().to_vec(),
             changed,
         }
     }

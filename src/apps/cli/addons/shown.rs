@@ -29,7 +29,7 @@ pub(super) fn warning(addon: &Resource) -> Option<String> {
 }
 
 /// The backup that it was made of, if any.
-pub(super) fn origin(addon: &Resource) -> Option<String> {
+pub(in crate::cli) fn origin(addon: &Resource) -> Option<String> {
     condition(addon, "Restored")
 }
 

@@ -1,0 +1,23 @@
+//! The rollback of code and data.
+
+use axum::http::Method;
+use bko_api::{Call, Endpoint};
+
+use super::{Events, change, number};
+use crate::api::console::open;
+use crate::api::wire::{Reported, Restart, check_text};
+use crate::ops::{Outcome, Submitted, restore_points};
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    const PATH: &str = "/api/projects/{project}/releases/{release}/restore";
+    let summary = "Returns code and databases to just before a release command.";
+    let route = change(Method::POST, PATH, "rollBackData", "Roll back code and data", summary);
+    vec![route.versioned().takes(answers!(roll_back, body))]
+}
+
+async fn roll_back(call: Call, body: Restart) -> Outcome<Reported<Submitted>> {
+    check_text("note", body.note.as_ref())?;
+    let (number, events) = (number(&call, "release")?, Events::default());
+    let ctx = open(&call, events.sink()).await?;
+    Ok(events.with(restore_points::roll_back(&ctx, number, body.note).await?))
+}

@@ -1,0 +1,137 @@
+//! Returns code and data to the restore points of a release command. Shell.
+//!
+//! It makes the copies and writes one request. The controller waits for them, and moves the app in one release.
+
+use bko_apps_addons_core::names;
+use bko_apps_core::api::{PostgresSpec, Recovery, Release, RestorePoint, annotation};
+use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_apps_core::restore_point::Moves;
+use k8s_openapi::api::core::v1::Secret;
+
+use super::addons::backups::{self, Restore};
+use super::addons::{self, Resource};
+use super::change::Change;
+use super::context::{Context, Outcome, refused};
+use super::event::Event;
+use super::follow::Goal;
+use super::inspect::no_release;
+use super::order::Submitted;
+use super::version;
+
+/// How many names are tried for a copy.
+const NAMES: u32 = 20;
+
+/// Rolls back to the release that was live before this one, on copies of its databases from before its command.
+pub(crate) async fn roll_back(ctx: &Context, number: u32, note: Option<String>) -> Outcome<Submitted> {
+    let ctx = &ctx.acting_as_caller().await;
+    version::check(ctx, &ctx.app().await?)?;
+    let releases = ctx.list::<Release>("").await?;
+    let ((live, points), mut moves) = (way(&releases, number)?, Moves::default());
+    for point in points {
+        let old = &point.database;
+        let Some(time) = &point.time else {
+            ctx.emit(Event::Warning(format!("Postgres {point}, so it stays as it is")));
+            continue;
+        };
+        let new = copy(ctx, point, number, &releases).await?;
+        ctx.emit(Event::Step(format!("Restoring Postgres {point}, as {new}")));
+        let time = time.0;
+        ctx.emit(Event::Warning(format!("what was written after {time:.0} is only in {old}, which stays as it is")));
+        ctx.emit(Event::Warning(format!("if the app's shpyrd.yaml has {old} under `bindings`, write {new} there")));
+        moves.0.insert(old.clone(), new);
+    }
+    let change = Change::new(Goal::stamped(annotation::ROLLBACK_TO, moves.request(live)), |_| Ok(()));
+    let request = change.submit(ctx, note.or_else(|| Some(format!("with the data from before v{number}")))).await?;
+    Ok(Submitted { handle: request.handle(), request: request.token, version: None })
+}
+
+/// The release that was live when the command of this one began, and the points.
+fn way(releases: &[Release], number: u32) -> Outcome<(u32, &[RestorePoint])> {
+    let release = releases.iter().find(|release| release.spec.number == number).ok_or_else(|| no_release(number))?;
+    let points = release.restore_points();
+    let commands = Vec::from_iter(points.iter().filter_map(|point| point.restore_command(number)));
+    if commands.is_empty() {
+        let why = match points {
+            [] => "one is taken only when a release command starts with a database".into(),
+            _ => Vec::from_iter(points.iter().map(|point| format!("Postgres {point}"))).join("; "),
+        };
+        let hint = "`bko-install app pg restore NAME --as NEW --switch` moves the app to an earlier backup";
+        return Err(refused(format!("v{number} has no restore point: {why}")).hint(hint));
+    }
+    let was_live = |release: &&Release| release.status.as_ref().is_some_and(|status| status.live_at.is_some());
+    let numbers = releases.iter().filter(was_live).map(|release| release.spec.number);
+    match numbers.filter(|live| *live < number).max() {
+        Some(live) => Ok((live, points)),
+        None => {
+            Err(refused(format!("no release that is kept was live before v{number}, so there is no code to return to"))
+                .hint(format!("for the data alone, run {}", commands.join(" and "))))
+        }
+    }
+}
+
+/// Makes the copy, unless an earlier try has left one that no release has had. Returns its name.
+async fn copy(ctx: &Context, point: &RestorePoint, number: u32, releases: &[Release]) -> Outcome<String> {
+    let (from, backup) = (&point.database, point.backup.clone());
+    let to = point.time.as_ref().filter(|_| backup.is_none()).map(|time| time.0.to_string());
+    let wanted =
+        Recovery { from: from.clone(), target_time: to.clone(), backup: backup.clone(), ..Recovery::default() };
+    let all = addons::list(ctx).await?;
+    for attempt in 1..=NAMES {
+        let name = point.copy_name(number, attempt);
+        if let Some(other) = all.iter().find(|one| one.kind == Postgres && one.name == name) {
+            if is_unused_copy(other, &wanted, releases) {
+                return Ok(name);
+            }
+        // The Secret stays with the disk of a deleted database.
+        } else if ctx.get::<Secret>(&names::postgres_secret(&name)).await?.is_none() {
+            let restore = Restore { name, to, backup, ..Restore::default() };
+            return Ok(backups::restore(ctx, from, restore).await?.name);
+        }
+    }
+    let failure = refused(format!("{NAMES} databases have names such as {}", point.copy_name(number, 1)));
+    Err(failure.hint("delete one with `bko-install app pg delete NAME --delete-data`"))
+}
+
+/// One whose restore has failed would have the rollback refused before it is tried again.
+fn is_unused_copy(database: &Resource, wanted: &Recovery, releases: &[Release]) -> bool {
+    let mut bindings = releases.iter().flat_map(|release| &release.spec.bindings);
+    database.spec_as::<PostgresSpec>().recovery.as_ref() == Some(wanted)
+        && ["Pending", "Restoring", "Ready"].contains(&database.phase.as_str())
+        && !bindings.any(|binding| binding.is_to(Postgres, &database.name))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn release(number: u32, status: Value) -> Release {
+        let mut release = Release { status: serde_json::from_value(status).unwrap(), ..Release::default() };
+        release.spec.number = number;
+        release
+    }
+
+    #[test]
+    fn the_way_back_leads_to_the_release_that_was_live_then_or_says_why_there_is_none() {
+        let time = "2026-03-01T14:30:00.250000Z";
+        let (point, lack) = (json!({"database": "db", "time": time}), json!({"database": "db", "missing": "why"}));
+        let releases = [
+            release(1, json!({"liveAt": time, "restorePoints": [point]})),
+            release(2, json!({"liveAt": time})),
+            release(3, json!({"restorePoints": [lack]})),
+            release(4, json!({"restorePoints": [point]})),
+            release(5, json!({"liveAt": time, "restorePoints": [point]})),
+        ];
+        assert_eq!([4, 5].map(|number| way(&releases, number).unwrap().0), [2, 2]);
+        let refusal = |number| way(&releases, number).unwrap_err();
+        let alone =
+            "for the data alone, run `bko-install app pg restore db --to 2026-03-01T14:30:00.25Z --as db-before-v1`";
+        assert_eq!(refusal(1).hint.unwrap(), alone);
+        for (number, words) in [(2, "only when a release command"), (3, "no restore point (why)"), (6, "no release v6")]
+        {
+            let said = refusal(number).error.unwrap().to_string();
+            assert!(said.contains(words), "{said}");
+        }
+    }
+}

@@ -16,10 +16,12 @@ rules:
   - {apiGroups: [shpyrd.io], resources: [apps/status], verbs: [update]}
   - {apiGroups: [shpyrd.io], resources: [builds], verbs: [list, watch]}
   - {apiGroups: [shpyrd.io], resources: [releases], verbs: [list, watch]}
+  - {apiGroups: [shpyrd.io], resources: [rehearsals], verbs: [get, list, watch, create, update, delete]}
+  - {apiGroups: [shpyrd.io], resources: [rehearsals/status], verbs: [update]}
   - {apiGroups: [shpyrd.io], resources: [volumes], verbs: [list, watch, create]}
-  - {apiGroups: [shpyrd.io], resources: [postgres], verbs: [get, list, watch, create, patch]}
-  - {apiGroups: [shpyrd.io], resources: [redis], verbs: [get, list, watch, create, patch]}
-  - {apiGroups: [shpyrd.io], resources: [objectbuckets], verbs: [get, list, watch, create, patch]}
+  - {apiGroups: [shpyrd.io], resources: [postgres], verbs: [get, list, watch, create, update, patch]}
+  - {apiGroups: [shpyrd.io], resources: [redis], verbs: [get, list, watch, create, update, patch]}
+  - {apiGroups: [shpyrd.io], resources: [objectbuckets], verbs: [get, list, watch, create, update, patch]}
   - {apiGroups: [shpyrd.io], resources: [postgres/status], verbs: [update]}
   - {apiGroups: [shpyrd.io], resources: [redis/status], verbs: [update]}
   - {apiGroups: [shpyrd.io], resources: [objectbuckets/status], verbs: [update]}

@@ -46,6 +46,7 @@ kinds! {
     App: APPS, "App", "apps";
     Build: APPS, "Build", "builds";
     Release: APPS, "Release", "releases";
+    Rehearsal: APPS, "Rehearsal", "rehearsals";
     Postgres: APPS, "Postgres", "postgres";
     Redis: APPS, "Redis", "redis";
     Namespace: "v1", "Namespace", "namespaces";

@@ -110,6 +110,7 @@ fn is_saved(secret: &Value) -> bool {
         && Live(secret).label(label::DATA).is_none()
         && secret["type"] != "kubernetes.io/service-account-token"
         && !owners.any(|owner| owner["apiVersion"] == "postgresql.cnpg.io/v1" || owner["kind"] == "Job")
+        && Live(secret).label(label::REHEARSAL).is_none()
 }
 
 #[cfg(test)]

@@ -14,7 +14,9 @@ mod edge;
 mod image;
 mod preview;
 mod process;
+mod rehearsal;
 mod release;
+mod report;
 mod schedule;
 mod status;
 mod variables;
@@ -31,7 +33,9 @@ pub use edge::*;
 pub use image::*;
 pub use preview::*;
 pub use process::*;
+pub use rehearsal::*;
 pub use release::*;
+pub use report::*;
 pub use schedule::*;
 pub use status::*;
 pub use variables::*;
@@ -60,6 +64,8 @@ pub mod label {
     pub const PROCESS: &str = "shpyrd.io/process";
     /// The number of a release.
     pub const RELEASE: &str = "shpyrd.io/release";
+    /// On all that a rehearsal runs: its number.
+    pub const REHEARSAL: &str = "shpyrd.io/rehearsal";
     /// The number of a build.
     pub const BUILD: &str = "shpyrd.io/build";
     /// On the Job and the pod of a build: they were made ahead of it. The Build's status says whether it uses them.
@@ -95,9 +101,18 @@ pub mod annotation {
     /// On an App: each new value releases its bindings, also after a rollback.
     pub const BOUND_AT: &str = "shpyrd.io/bound-at";
     /// On an App: `N`, `vN` or `previous`, and optionally `@` and any text that makes the request a new one.
+    /// Before the `@`, each `,OLD=NEW` puts another database in the place of one.
     pub const ROLLBACK_TO: &str = "shpyrd.io/rollback-to";
-    /// On an App: `bN`, `vN`, or both with a comma. That build or release ends, if it is still under way.
+    /// On an App: `bN`, `vN` or `rN`, or several with commas. That build, release or rehearsal ends, if it is still
+    /// under way. On a Rehearsal: it is to end.
     pub const CANCEL: &str = "shpyrd.io/cancel";
+    /// On an App: `true@` or `false@`, and the `shpyrd.io/deployed-at` of the deploy that is rehearsed, or is not.
+    /// On a Release: the same from its deploy, `true` from an earlier one of its image, or `enabled` from the setting.
+    pub const REHEARSE: &str = "shpyrd.io/rehearse";
+    /// On an App: [`crate::dry_run::DryRun`] in JSON. Each new one is rehearsed, and not released.
+    pub const DRY_RUN: &str = "shpyrd.io/dry-run";
+    /// On an App: the UID of a held Rehearsal, `@`, and who accepts it.
+    pub const ACCEPT: &str = "shpyrd.io/accept";
     /// On an App, or on its config vars: the note of the next release.
     pub const RELEASE_NOTE: &str = "shpyrd.io/release-note";
     /// On the same: what the request changes, for the list of releases.

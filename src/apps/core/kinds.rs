@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Secret};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube_core::{ApiResource, GroupVersionKind};
 
-use crate::api::{API_VERSION, App, Build, Release, Volume};
+use crate::api::{API_VERSION, App, Build, Rehearsal, Release, Volume};
 use crate::bindings::AddonKind;
 use crate::reconcile::KINDS;
 
@@ -18,6 +18,7 @@ pub static WRITTEN: LazyLock<Vec<ApiResource>> = LazyLock::new(|| {
         ApiResource::erase::<App>(&()),
         ApiResource::erase::<Build>(&()),
         ApiResource::erase::<Release>(&()),
+        ApiResource::erase::<Rehearsal>(&()),
         ApiResource::erase::<Volume>(&()),
         ApiResource::erase::<Job>(&()),
         ApiResource::erase::<StatefulSet>(&()),

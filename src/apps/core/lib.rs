@@ -11,6 +11,8 @@
 //! | [`preview`] | which pull requests get an app, and what such an app may have |
 //! | [`fork`] | where a preview builds |
 //! | [`promotion`] | an image that comes from the live release of another app |
+//! | [`dry_run`] | a deploy that is rehearsed, and never released |
+//! | [`restore_point`] | the state of a database before a release command, and the rollback to it |
 //! | [`bindings`] | the kinds of add-ons, and the variables that they give |
 //! | [`kinds`] | the kinds that the controllers write |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
@@ -40,6 +42,7 @@ pub mod config;
 pub mod connection;
 pub mod credentials;
 mod default_images;
+pub mod dry_run;
 pub mod edge;
 pub mod foreign_files;
 pub mod fork;
@@ -54,6 +57,7 @@ pub mod quantity;
 pub mod queue;
 pub mod reconcile;
 pub mod render;
+pub mod restore_point;
 pub mod root;
 pub mod schedule;
 pub mod settings_file;

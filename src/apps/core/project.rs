@@ -49,6 +49,11 @@ pub fn release_job(app: &str, number: u32) -> String {
     format!("{app}-v{number}-release")
 }
 
+/// A Rehearsal.
+pub fn rehearsal(app: &str, number: u32) -> String {
+    format!("{app}-r{number}")
+}
+
 /// A Build, and its Job.
 pub fn build(app: &str, number: u32) -> String {
     format!("{app}-b{number}")
@@ -187,14 +192,17 @@ const WRITE: &[&str] = &["create", "update", "delete"];
 
 /// The controller's ClusterRole. It reads no Secret and no pod. It writes statuses, and the finalizers of add-ons,
 /// since a namespace that is being deleted loses its Role first. It also writes what the `shpyrd.yaml` of a source asks
-/// for, and the snapshots from which volumes are backed up, since an upgrade does not renew the Roles of projects.
+/// for, rehearsals, and the snapshots from which volumes are backed up, since an upgrade does not renew the Roles of
+/// projects.
 pub const CLUSTER: &[Rule] = role![
     (GROUP, "apps", &["get", "list", "watch", "update"]),
     (GROUP, "apps/status", &["update"]),
     (GROUP, "builds", WATCH),
     (GROUP, "releases", WATCH),
+    (GROUP, "rehearsals", &["get", "list", "watch", "create", "update", "delete"]),
+    (GROUP, "rehearsals/status", &["update"]),
     (GROUP, "volumes", &["list", "watch", "create"]),
-    (GROUP, ADDONS, &["get", "list", "watch", "create", "patch"]),
+    (GROUP, ADDONS, &["get", "list", "watch", "create", "update", "patch"]),
     (GROUP, ADDON_STATUSES, &["update"]),
     ("apps", "deployments", WATCH),
     ("apps", "statefulsets", WATCH),
@@ -304,6 +312,7 @@ pub const DEVELOPER: &[Rule] = role![
     (GROUP, "apps", &["get", "list", "watch", "update", "patch"]),
     (GROUP, "builds", &["get", "list", "watch"]),
     (GROUP, "releases", &["get", "list", "watch"]),
+    (GROUP, "rehearsals", &["get", "list", "watch"]),
     (GROUP, "volumes", &["get", "list", "watch", "create", "update", "patch", "delete"]),
     (GROUP, ADDONS, &["get", "list", "watch", "create", "update", "patch", "delete"]),
     (GROUP, "logdrains", &["get", "list", "watch", "create", "update", "patch", "delete"]),

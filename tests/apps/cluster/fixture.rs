@@ -26,6 +26,7 @@ const RBAC: &str = "rbac.authorization.k8s.io/v1";
 pub(crate) fn path(kind: &str, namespace: &str) -> String {
     let version = match kind {
         "App" | "Build" | "Release" | "Volume" | "Postgres" | "Redis" | "ObjectBucket" | "LogDrain" => API_VERSION,
+        "Rehearsal" => API_VERSION,
         "Deployment" | "StatefulSet" => "apps/v1",
         "Cluster" => "postgresql.cnpg.io/v1",
         "Job" | "CronJob" => "batch/v1",

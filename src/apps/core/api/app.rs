@@ -7,8 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AppStatus, Compatibility, ConfigVar, Connection, DURATION, EdgeSettings, HostCertificate, Process, VolumeRequest,
-    is_default,
+    AppStatus, Compatibility, ConfigVar, Connection, DURATION, EdgeSettings, HostCertificate, Process,
+    RehearsalSettings, VolumeRequest, is_default,
 };
 
 /// What a project is built from, and how it runs.
@@ -58,6 +58,9 @@ pub struct AppSpec {
     /// What a rollout may take, and what its failure does.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rollout: Rollout,
+    /// When a release is tried on copies of its databases first. A change makes no release.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rehearsal: RehearsalSettings,
     /// Further host names of `web`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub domains: Vec<String>,
@@ -227,6 +230,9 @@ pub struct Rollout {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(DURATION))]
     pub watch: Option<String>,
+    /// Whether a release command waits for a dump of each database whose log is not being stored. Default: `true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<bool>,
 }
 
 /// What a failed rollout does.
@@ -333,4 +339,7 @@ pub struct Review {
     /// After how long without requests they sleep. Default: `30m`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sleep_after: Option<String>,
+    /// The app whose scrubbed data their databases begin with, as far as an admin of that app has allowed it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_from: Option<String>,
 }

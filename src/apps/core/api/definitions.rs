@@ -4,12 +4,12 @@ use bko_workload::definition::Definition;
 use kube_core::CustomResourceExt as _;
 use serde_json::{Value, json};
 
-use super::{App, Build, LogDrain, ObjectBucket, Postgres, Redis, Release, Volume};
+use super::{App, Build, LogDrain, ObjectBucket, Postgres, Redis, Rehearsal, Release, Volume};
 
 /// All kinds.
 pub fn installed() -> Vec<Value> {
     let mut all = vec![app(), volume()];
-    for mut made in [Build::crd(), Release::crd()].map(Definition::new) {
+    for mut made in [Build::crd(), Release::crd(), Rehearsal::crd()].map(Definition::new) {
         made.rule("spec", "self == oldSelf", "the spec cannot change: deploy again");
         all.push(made);
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
 use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -145,6 +145,25 @@ pub struct ReleaseStatus {
     /// What to change or to type.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
+    /// To what each bound database can return. They are written just before the release command starts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restore_points: Vec<RestorePoint>,
+}
+
+/// The state of a database just before a release command.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+pub struct RestorePoint {
+    /// The Postgres.
+    pub database: String,
+    /// The time of that state. Absent if the database has no restore point.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<MicroTime>,
+    /// The dump that holds it. Without one, the database's log does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
+    /// Why it has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing: Option<String>,
 }
 
 /// A release in one word.

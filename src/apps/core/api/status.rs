@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ConnectionStatus, DomainStatus, Image, PreviewsStatus, ScheduleStatus, is_default};
+use super::{ConnectionStatus, DomainStatus, Image, PreviewsStatus, RehearsalPhase, ScheduleStatus, is_default};
 
 /// The state of an App.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -36,6 +36,18 @@ pub struct AppStatus {
     /// The highest number that a release has had.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest_release: Option<u32>,
+    /// The highest number that a rehearsal has had.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latest_rehearsal: Option<u32>,
+    /// The rehearsal of the last release that had one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<ReleaseRehearsal>,
+    /// The last value of the annotation `shpyrd.io/rehearse` that a release has answered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_rehearse: Option<String>,
+    /// The answer to the annotation `shpyrd.io/dry-run`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dry_run: Option<DryRunAnswer>,
     /// The last release whose release command was started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_release: Option<u32>,
@@ -125,6 +137,47 @@ pub struct RolloutFailure {
     /// The last lines of the container that failed, without the values of config vars.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_tail: Option<String>,
+    /// What to change or to type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hint: Option<String>,
+}
+
+/// The rehearsal of a release, as far as the App has seen it.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ReleaseRehearsal {
+    /// The rehearsal's number.
+    pub number: u32,
+    /// The release's.
+    pub release: u32,
+    /// The rehearsal in one word.
+    pub phase: RehearsalPhase,
+    /// Who has accepted it, if it is held.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accepted_by: Option<String>,
+}
+
+/// What has come of a request to rehearse without a deploy.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DryRunAnswer {
+    /// Names the request.
+    pub request: String,
+    /// Its last build.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub build: Option<u32>,
+    /// Its rehearsal, which tells the rest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<u32>,
+    /// Whether it has ended without one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub failed: bool,
+    /// What it waits for, or why it has failed, in one word.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reason: String,
+    /// The same for people.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub message: String,
     /// What to change or to type.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,

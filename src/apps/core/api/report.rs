@@ -1,0 +1,161 @@
+//! What a rehearsal has found: names, counts and times, and never a row. The names are the app's own text.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::is_default;
+
+/// What a rehearsal has found.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RehearsalReport {
+    /// Why it has failed or is held, the gravest first. One that has passed has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub objections: Vec<Objection>,
+    /// The release command, if there is one and it was started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migration: Option<MigrationReport>,
+    /// Each bound database.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub databases: Vec<DatabaseReport>,
+    /// The processes and the check of both releases, on the migrated copies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<CheckReport>,
+}
+
+/// One cause of a verdict.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Objection {
+    /// In one word.
+    pub reason: String,
+    /// For people.
+    pub message: String,
+    /// Whether it fails the rehearsal. Any other can be accepted.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fatal: bool,
+}
+
+/// How the release command went.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MigrationReport {
+    /// How long it ran.
+    pub millis: i64,
+    /// Absent if it was stopped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
+}
+
+/// The copy of one database.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DatabaseReport {
+    /// The add-on.
+    pub name: String,
+    /// The backup that was loaded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
+    /// When that backup was begun.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub taken_at: Option<Time>,
+    /// What the release command did to it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub findings: Option<DatabaseFindings>,
+}
+
+/// What a release command did to a database.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DatabaseFindings {
+    /// The size of the copy before it.
+    pub bytes: i64,
+    /// How long it was watched.
+    pub millis: i64,
+    /// The tables that it locked or changed. Of very many, the gravest.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tables: Vec<TableFindings>,
+    /// How many more of those there are.
+    #[serde(skip_serializing_if = "is_default")]
+    pub omitted: u32,
+    /// The last errors that the server gave it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<ServerError>,
+    /// What a session still did or waited for when it ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unfinished: Option<String>,
+}
+
+/// What a release command did to a table.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct TableFindings {
+    /// Its name before, with its schema unless that is `public`.
+    pub name: String,
+    /// Its name after, if that is another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renamed_to: Option<String>,
+    /// Absent if it is new.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rows_before: Option<i64>,
+    /// Absent if it is gone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rows_after: Option<i64>,
+    /// The longest time for which it could not be read.
+    #[serde(skip_serializing_if = "is_default")]
+    pub reads_blocked_millis: i64,
+    /// The longest time for which it could not be written.
+    #[serde(skip_serializing_if = "is_default")]
+    pub writes_blocked_millis: i64,
+    /// Whether all its rows were written anew.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rewritten: bool,
+    /// Its columns that are gone, or have another name.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub columns: Vec<ColumnFindings>,
+}
+
+/// A column that is gone, or has another name.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ColumnFindings {
+    /// Its name before.
+    pub name: String,
+    /// Its name after. Absent if it is gone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renamed_to: Option<String>,
+    /// In how many rows it was not NULL.
+    pub values: i64,
+}
+
+/// An error of PostgreSQL, without its message, which may quote values.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ServerError {
+    /// Its SQLSTATE.
+    pub code: String,
+    /// What that means.
+    pub meaning: String,
+    /// The tables, columns and indexes that it is about.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<String>,
+}
+
+/// One process of a release, or its check, on the migrated copies.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CheckReport {
+    /// Whether it is of the live release. Otherwise it is of the new one.
+    #[serde(default)]
+    pub live: bool,
+    /// The process type. Absent for `rehearsal.command`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
+    /// Whether it became healthy, or ended with code 0.
+    #[serde(default)]
+    pub passed: bool,
+    /// What it did instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}

@@ -27,7 +27,7 @@ pub const NAMES: [&str; 3] = ["shpyrd.yaml", SHARED_NAME, "shpyrd.yml"];
 /// Other platforms have a file of this name too.
 pub const SHARED_NAME: &str = "app.yaml";
 /// The fields of an App's spec that the file replaces.
-pub const COVERED: [&str; 15] = [
+pub const COVERED: [&str; 16] = [
     "build",
     "processes",
     "env",
@@ -35,6 +35,7 @@ pub const COVERED: [&str; 15] = [
     "compatibility",
     "globals",
     "rollout",
+    "rehearsal",
     "domains",
     "tls",
     "edge",

@@ -6,6 +6,7 @@ mod defaults;
 mod edge;
 mod health_host;
 mod processes;
+mod rehearsal;
 mod types;
 mod values;
 pub(crate) mod volumes;
@@ -129,6 +130,7 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     spec.connection.iter().try_for_each(connection).or_else(|fault| invalid(format!("connection.{fault}")))?;
     build(spec)?;
     reach(spec, config)?;
+    rehearsal::check(&spec.rehearsal).or_else(|fault| invalid(format!("rehearsal.{fault}")))?;
     let deadline = quantity::seconds(spec.rollout.deadline.as_ref(), DEADLINE_SECONDS);
     if quantity::seconds(spec.rollout.watch.as_ref(), 0) >= deadline.max(1) {
         return invalid(format!("rollout.watch: want less than rollout.deadline, which is {deadline}s"));

@@ -44,6 +44,7 @@ pub fn apply(settings: &AppSpec, app: &mut App) {
         compatibility,
         globals,
         rollout,
+        rehearsal: spec.rehearsal,
         domains,
         tls,
         edge,

@@ -43,12 +43,18 @@ pub(super) fn translate(reader: &mut Reader<'_>, raw: &mut Value) -> Result<(), 
     if let Some(enabled) = raw["globals"].as_bool() {
         raw["globals"] = json!({"disabled": !enabled});
     }
+    if let Some(enabled) = raw["rehearsal"].as_bool() {
+        raw["rehearsal"] = json!({"enabled": enabled});
+    }
+    if let Some(rehearsal) = raw.get_mut("rehearsal") {
+        commands(reader, &["rehearsal"], rehearsal)?;
+    }
     if let Some(Value::Array(callers)) = raw.get_mut("allow") {
         allow(reader, callers);
     }
     for (name, process) in raw.get_mut("processes").and_then(Value::as_object_mut).into_iter().flatten() {
         limits(reader, name, process)?;
-        commands(reader, name, process)?;
+        commands(reader, &["processes", name.as_str()], process)?;
     }
     Ok(())
 }
@@ -87,16 +93,16 @@ fn limits(reader: &Reader<'_>, name: &str, process: &mut Value) -> Result<(), Fa
     Ok(())
 }
 
-fn commands(reader: &mut Reader<'_>, name: &str, process: &mut Value) -> Result<(), Fault> {
+fn commands(reader: &mut Reader<'_>, parents: &[&str], process: &mut Value) -> Result<(), Fault> {
     if process["command"].is_string() && process["args"].as_array().is_some_and(|args| !args.is_empty()) {
         return Err(
-            reader.fault(&["processes", name, "args"], "put them into the line of command, or make that a list")
+            reader.fault(&[parents, &["args"]].concat(), "put them into the line of command, or make that a list")
         );
     }
     // Without a command, the program is the image's, and may be a shell.
     let (mut is_shell, mut is_script) = (process["command"].is_null(), false);
     for keys in [&["command"][..], &["args"], &["healthCheck", "command"]] {
-        let path = [&["processes", name], keys].concat();
+        let path = [parents, keys].concat();
         if keys.len() > 1 {
             (is_shell, is_script) = (false, false);
         }

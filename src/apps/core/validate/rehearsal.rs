@@ -1,0 +1,66 @@
+//! What is wrong with `spec.rehearsal`.
+
+use std::time::Duration;
+
+use bko_base::printable;
+
+use crate::api::RehearsalSettings;
+
+/// A rehearsal takes one of the few turns of the whole cluster.
+const LONGEST: Duration = Duration::from_secs(6 * 3600);
+
+/// Returns the key that is wrong, and what is wanted.
+pub(super) fn check(settings: &RehearsalSettings) -> Result<(), String> {
+    if settings.command.first().is_some_and(|program| program.trim().is_empty()) {
+        return Err("command: its first word is empty; name a program".into());
+    }
+    let times = [("timeout", &settings.timeout, 1), ("maxLock", &settings.max_lock, 0)];
+    for (key, text, least) in times {
+        let Some(text) = text else { continue };
+        if !humantime::parse_duration(text).is_ok_and(|time| (Duration::from_secs(least)..=LONGEST).contains(&time)) {
+            return Err(format!("{key}: want a time from {least}s to 6h, found \"{}\"", printable::line(text, 40)));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings_file::parse;
+
+    fn read(text: &str) -> RehearsalSettings {
+        parse("f", &format!("rehearsal: {text}")).unwrap().settings.rehearsal
+    }
+
+    #[test]
+    fn the_file_gives_limits_and_a_check() {
+        let plain = read("true");
+        assert_eq!((plain.enabled, plain.timeout_seconds(), plain.max_lock_millis()), (true, 600, 2000));
+        assert_eq!(read("false"), RehearsalSettings::default());
+        let full = read("{command: a && b, timeout: 1h30m, maxLock: 1s500ms, maxDeletedRows: 7, allowDrops: true}");
+        assert_eq!((full.timeout_seconds(), full.max_lock_millis(), full.max_deleted_rows), (5400, 1500, 7));
+        assert_eq!((&full.command, full.allow_drops, full.enabled), (&crate::command::shell("a && b"), true, false));
+        assert_eq!((check(&full), check(&read("{maxLock: 0s}"))), (Ok(()), Ok(())));
+    }
+
+    #[test]
+    fn a_mistake_is_named() {
+        for (text, want) in [
+            ("{maxlock: 1s}", "rehearsal.maxlock: unknown key; did you mean \"maxLock\"?"),
+            ("{maxLock: 2}", "rehearsal.maxLock: want a time in the units s, m and h"),
+            ("{maxDeletedRows: -1}", "rehearsal.maxDeletedRows: "),
+            ("{command: ' '}", "rehearsal.command: is empty"),
+        ] {
+            let said = parse("f", &format!("rehearsal: {text}")).err().unwrap().to_string();
+            assert!(said.contains(want), "{said}");
+        }
+        for (text, want) in [
+            ("{timeout: 0s}", "timeout: want a time from 1s to 6h, found \"0s\""),
+            ("{maxLock: 7h}", "maxLock: want a time from 0s to 6h, found \"7h\""),
+            ("{command: ['', a]}", "command: its first word is empty; name a program"),
+        ] {
+            assert_eq!(check(&read(text)), Err(want.into()));
+        }
+    }
+}

@@ -13,6 +13,7 @@ mod connection;
 mod context;
 mod default_env;
 mod desired;
+mod dry_run;
 mod environment;
 mod health_checks;
 mod identity;
@@ -23,8 +24,10 @@ mod notices;
 mod openness;
 mod pass;
 mod quota;
+mod rehearsals;
 mod releases;
 mod replicas;
+mod restore_points;
 mod restored;
 mod rollback;
 mod rollout;
@@ -49,10 +52,11 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Event, LimitRange, PersistentVolumeClaim, Pod, ResourceQuota, Secret};
 use serde_json::Value;
 
+pub use self::masking::clean_log;
 pub use self::pass::{gone, notices, plan, refused, wake};
 pub use self::route::{follow_instances, guard, has_access};
 pub use self::volumes::claim_refused;
-use crate::api::{App, Build, Git, Image, Release, Volume};
+use crate::api::{App, Build, Git, Image, Rehearsal, Release, Volume};
 use crate::bindings::{Addon, AddonKind};
 use crate::config::Config;
 use crate::connection::{Check, Repository};
@@ -190,6 +194,8 @@ pub enum Question {
     Hosts(Vec<String>),
     /// The add-ons of the namespace.
     Addons,
+    /// Its Rehearsals.
+    Rehearsals,
     /// What the cluster offers to an image of the project that needs root.
     Root,
     /// What DNS has answered so far about these hosts. They are looked up again and again while passes ask.
@@ -234,6 +240,8 @@ pub struct Answers {
     pub taken_hosts: Option<Vec<String>>,
     /// To [`Question::Addons`].
     pub addons: Option<BTreeMap<AddonKind, Vec<Addon>>>,
+    /// To [`Question::Rehearsals`].
+    pub rehearsals: Option<Vec<Rehearsal>>,
     /// To [`Question::Root`].
     pub root: Option<crate::root::Offer>,
     /// To [`Question::Dns`], by host.

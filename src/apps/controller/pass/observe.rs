@@ -116,6 +116,7 @@ impl Pass<'_> {
                     addons.insert(kind, self.get(API_VERSION, kind.plural()).await?.items()?);
                 }
             }
+            Question::Rehearsals => answers.rehearsals = Some(self.get(API_VERSION, "rehearsals").await?.items()?),
             Question::Root => answers.root = Some(root::offer(&context.requests, &self.key.namespace).await?),
             #[expect(clippy::disallowed_methods, reason = "a generated secret must not follow from anything stored")]
             Question::Random => {

@@ -1,4 +1,4 @@
-//! The annotation that ends a build or a release. It may stay for ever, since no number is used twice.
+//! The annotation that ends a build, a release or a rehearsal. It may stay for ever, since no number is used twice.
 
 use super::context::Pass;
 use crate::api::annotation;
@@ -16,4 +16,8 @@ pub(super) fn names_build(pass: &Pass<'_>, number: u32) -> bool {
 
 pub(super) fn names_release(pass: &Pass<'_>, number: u32) -> bool {
     names(pass, &format!("v{number}"))
+}
+
+pub(super) fn names_rehearsal(pass: &Pass<'_>, number: u32) -> bool {
+    names(pass, &format!("r{number}"))
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::{Observed, Plan, Question, Settings, Write};
-use crate::api::{App, AppPhase, AppStatus, Build, Release};
+use crate::api::{App, AppPhase, AppStatus, Build, RehearsalPhase, Release};
 use crate::config::Config;
 use crate::preview::Terms;
 use crate::quantity::seconds;
@@ -65,6 +65,8 @@ pub(super) struct Pass<'a> {
     pub(super) name: &'a str,
     pub(super) id: String,
     pub(super) now: Timestamp,
+    /// The same with its fraction of a second.
+    pub(super) instant: Timestamp,
     /// The App's own, by number.
     pub(super) builds: Vec<&'a Build>,
     /// The App's own, by number.
@@ -106,6 +108,7 @@ impl<'a> Pass<'a> {
         let mut releases: Vec<_> = observed.releases.iter().filter(|one| owns(&app.metadata, &one.metadata)).collect();
         builds.sort_by_key(|build| build.spec.number);
         releases.sort_by_key(|release| release.spec.number);
+        let instant = now;
         // The API server keeps whole seconds.
         let now = Timestamp::from_second(now.as_second()).unwrap_or(now);
         let (id, status, config) = (project::id(app), app.status.clone().unwrap_or_default(), &settings.config);
@@ -117,6 +120,7 @@ impl<'a> Pass<'a> {
             name,
             id,
             now,
+            instant,
             builds,
             releases,
             status,
@@ -193,6 +197,12 @@ impl<'a> Pass<'a> {
 
     pub(super) fn is_release_coming(&self) -> bool {
         self.releases.last().is_some_and(|release| release.phase().is_under_way())
+    }
+
+    /// Whether the latest release waits for a person, which can take days.
+    pub(super) fn is_release_held(&self) -> bool {
+        let latest = self.status.rehearsal.as_ref().filter(|seen| Some(seen.release) == self.status.latest_release);
+        latest.is_some_and(|seen| seen.phase == RehearsalPhase::Held && seen.accepted_by.is_none())
     }
 
     pub(super) fn secret(&self, name: &str) -> Option<&'a Secret> {

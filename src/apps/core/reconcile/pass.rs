@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::context::{Pass, State, Step, Stop};
 use super::{
-    Observed, Plan, Question, Settings, bindings, builds, connection, desired, new_volumes, releases, restored,
-    rollback, rollout, route, schedules, standby, status, support, volumes, workloads,
+    Observed, Plan, Question, Settings, bindings, builds, connection, desired, dry_run, new_volumes, rehearsals,
+    releases, restored, rollback, rollout, route, schedules, standby, status, support, volumes, workloads,
 };
 use crate::api::{App, AppPhase, RolloutFailure, label};
 use crate::connection::{Notice, Repository};
@@ -62,10 +62,12 @@ fn run(pass: &mut Pass<'_>) -> Step {
         None => desired::pursue(pass)?,
     };
     let secret = releases::keep_secrets(pass);
+    dry_run::answer(pass)?;
     builds::follow(pass)?;
     let route = route::decide(pass)?;
     let (workloads, limit) = workloads::objects(pass, route.dormancy())?;
     let course = rollout::advance(pass, &workloads, are_releases_current)?;
+    rehearsals::follow(pass)?;
     route.keep(pass);
     workloads::keep(pass, &workloads);
     schedules::follow(pass, &workloads)?;

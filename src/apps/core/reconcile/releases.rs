@@ -8,7 +8,7 @@ use serde_json::json;
 use super::cancel::CANCELLED;
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, Stop, owns};
 use super::environment::Environment;
-use super::{Write, status};
+use super::{Write, rehearsals, status};
 use crate::api::{Reason, Release, ReleasePhase, RollbackAnswer};
 use crate::validate::{Problem, RELEASE};
 
@@ -18,7 +18,8 @@ pub(super) const JOBS: u32 = 3;
 /// Records a release that the status does not know yet. That cancels the one that rolls. A controller that has read
 /// an outdated App gets no further than this.
 pub(super) fn count(pass: &mut Pass<'_>) -> Step {
-    let Some(new) = pass.releases.last().map(|release| &release.spec) else { return Ok(()) };
+    let Some(release) = pass.releases.last().copied() else { return Ok(()) };
+    let new = &release.spec;
     if Some(new.number) <= pass.status.latest_release {
         return Ok(());
     }
@@ -26,8 +27,12 @@ pub(super) fn count(pass: &mut Pass<'_>) -> Step {
     if new.reason == Reason::Rollback {
         pass.status.rollback = Some(RollbackAnswer { request: new.basis.rollback.clone(), refusal: None });
     }
-    // A release command can take long, and the cancelled release must not stay half rolled meanwhile.
-    if pass.status.rolling_since.take().is_some() && new.processes.contains_key(RELEASE) {
+    if let Some(flag) = rehearsals::answered(release) {
+        pass.status.observed_rehearse = Some(flag);
+    }
+    // A rehearsal or a release command can take long, and the cancelled release must not stay half rolled meanwhile.
+    let is_slow = new.processes.contains_key(RELEASE) || rehearsals::is_needed(release);
+    if pass.status.rolling_since.take().is_some() && is_slow {
         let live = pass.status.live_release;
         status::set_target(&mut pass.status, live);
     }

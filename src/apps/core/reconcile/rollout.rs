@@ -7,6 +7,7 @@ mod health;
 pub(crate) mod hints;
 mod instance;
 mod probe;
+mod rehearsal;
 mod room;
 
 use bko_base::condition;
@@ -23,7 +24,7 @@ use serde_json::{Value, json};
 use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, State, Step, Stop, label};
 use super::environment::Environment;
-use super::{Write, releases, status, volumes};
+use super::{Write, releases, restore_points, status, volumes};
 use crate::api::{AppPhase, READY, Release, RolloutFailure, label};
 use crate::render;
 use crate::validate::{Problem, RELEASE};
@@ -91,6 +92,9 @@ fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
     if let Some(state) = volumes::awaited(pass, &release.spec.processes, &format!("v{number}")) {
         return Ok(state);
     }
+    if let Some(state) = rehearsal::awaited(pass, release)? {
+        return Ok(state);
+    }
     if release.spec.processes.contains_key(RELEASE)
         && let Some(message) = release_command(pass, release)?
     {
@@ -123,6 +127,9 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
             let earlier = label(&other.metadata, label::RELEASE).unwrap_or_default();
             return Ok(Some(format!("v{number} waits for the release command of v{earlier} to end")));
         }
+        if let Some(waiting) = restore_points::awaited(pass, release) {
+            return Ok(Some(waiting));
+        }
         pass.write(Write::create(&render::release_job(release, pass.config)));
         return Ok(Some(format!("the release command of v{number} runs")));
     };
@@ -132,6 +139,9 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
     }
     let end = job::end(job);
     if end.is_none() && is_suspended(job) {
+        if let Some(waiting) = restore_points::record(pass, release) {
+            return Ok(Some(waiting));
+        }
         let mut resumed = json!(job);
         resumed["spec"]["suspend"] = json!(false);
         pass.write(Write::Update(resumed));

@@ -9,7 +9,10 @@ use serde_json::json;
 
 use super::context::{Pass, State};
 use super::{Write, schedules};
-use crate::api::{App, AppPhase, AppStatus, CertificateState, DOMAINS_READY, DomainStatus, MANAGER, READY, annotation};
+use crate::api::{
+    App, AppPhase, AppStatus, CertificateState, DOMAINS_READY, DomainStatus, MANAGER, READY, WAITING_FOR_ACCEPTANCE,
+    annotation,
+};
 
 const LONGEST_MESSAGE: usize = 1000;
 
@@ -81,7 +84,9 @@ pub(super) fn writes(app: &App, mut status: AppStatus, state: &State, now: Times
     if app.status.as_ref() == Some(&status) {
         return Vec::new();
     }
-    let is_warning = state.phase == AppPhase::Failed || state.reason.ends_with("Unavailable");
+    let is_warning = state.phase == AppPhase::Failed
+        || state.reason.ends_with("Unavailable")
+        || state.reason == WAITING_FOR_ACCEPTANCE;
     let is_news = before.as_ref() != Some(&state.reason) && (is_warning || state.phase == AppPhase::Running);
     let mut events = Vec::from_iter(is_news.then(|| event(app, is_warning, &state.reason, &state.message, now)));
     for domain in &status.domains {
@@ -100,7 +105,7 @@ fn has_told(old: &DomainStatus, new: &DomainStatus) -> bool {
     old.host == new.host && (old.reason == new.reason || (is_of_dns && old.reason.is_some() && old.dns == new.dns))
 }
 
-fn event(app: &App, is_warning: bool, reason: &str, message: &str, now: Timestamp) -> Write {
+pub(super) fn event(app: &App, is_warning: bool, reason: &str, message: &str, now: Timestamp) -> Write {
     Write::Event(json!(Event {
         metadata: ObjectMeta {
             generate_name: app.metadata.name.as_ref().map(|name| format!("{name}-")),

@@ -118,7 +118,8 @@ fn basis(pass: &Pass<'_>) -> String {
 
 fn is_at_rest(pass: &Pass<'_>) -> bool {
     let status = &pass.status;
-    status.target_release == status.live_release && status.rolling_since.is_none() && !pass.is_release_coming()
+    let is_coming = pass.is_release_coming() && !pass.is_release_held();
+    status.target_release == status.live_release && status.rolling_since.is_none() && !is_coming
 }
 
 /// After how long without requests the app sleeps, if it may now.

@@ -8,6 +8,8 @@ mod health_checks;
 mod hosts;
 mod previews;
 mod promotion;
+mod rehearsals;
+mod restore_points;
 mod routes;
 mod sites;
 mod sleep;
@@ -21,6 +23,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::api::{App, AppStatus};
+use crate::bindings::{Addon, AddonKind};
 use crate::edge::{self, HostRecords, Traffic, annotation};
 use crate::image::describe;
 use crate::reconcile::{Observed, Plan, Question, Settings, Write, plan};
@@ -36,6 +39,8 @@ struct World {
     version: u32,
     dns: BTreeMap<String, HostRecords>,
     taken: Vec<String>,
+    addons: BTreeMap<AddonKind, Vec<Addon>>,
+    rehearsals: Vec<Arc<Value>>,
     traffic: Traffic,
     /// A plan that asks about an image then fails the test.
     is_registry_slow: bool,
@@ -99,7 +104,11 @@ impl World {
             let answers = &mut observed.answers;
             match question {
                 Question::Pods => answers.pods = Some(Vec::new()),
-                Question::Addons => answers.addons = Some(BTreeMap::new()),
+                Question::Addons => answers.addons = Some(self.addons.clone()),
+                Question::Rehearsals => {
+                    let read = |one: &Arc<Value>| serde_json::from_value(Value::clone(one)).unwrap();
+                    answers.rehearsals = Some(self.rehearsals.iter().map(read).collect());
+                }
                 Question::Turn => answers.turn = Some(false),
                 Question::Dns(_) => answers.dns = Some(self.dns.clone()),
                 Question::Hosts(_) => answers.taken_hosts = Some(self.taken.clone()),
@@ -159,6 +168,9 @@ impl World {
     }
 
     fn list(&mut self, object: &Value) -> &mut Vec<Arc<Value>> {
+        if object["kind"] == "Rehearsal" {
+            return &mut self.rehearsals;
+        }
         let Observed { edge: view, objects, .. } = &mut self.observed;
         if object["metadata"]["namespace"] == edge::NAMESPACE { &mut view.route } else { objects }
     }

@@ -1,0 +1,167 @@
+//! Which releases are rehearsed, and the App's Rehearsals: made, counted, cancelled and pruned.
+//!
+//! The controller of add-ons carries them out. Whether a release needs one is decided once, when it is made.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube_core::ResourceExt as _;
+
+use super::context::{POLL_INTERVAL, Pass, Step, ask, owns};
+use super::{Question, Write, cancel};
+use crate::api::{
+    Binding, Reason, Rehearsal, RehearsalSettings, RehearsalSpec, Release, ReleaseRehearsal, ReleaseSpec, annotation,
+    label,
+};
+use crate::bindings::AddonKind;
+use crate::validate::RELEASE;
+use crate::{preview, project, render};
+
+/// So many stay, beside those of the releases that are kept.
+const KEPT: usize = 20;
+/// How a Release is marked that a person has asked to rehearse. A deploy's own mark goes on with `@`.
+const ASKED: &str = "true";
+/// The same for one that the App's setting covers.
+const ENABLED: &str = "enabled";
+
+fn mark(release: &Release) -> &str {
+    release.annotations().get(annotation::REHEARSE).map_or("", String::as_str)
+}
+
+fn is_asked(mark: &str) -> bool {
+    mark.split('@').next() == Some(ASKED)
+}
+
+/// Whether a release waits for a rehearsal before it changes anything.
+pub(super) fn is_needed(release: &Release) -> bool {
+    is_asked(mark(release)) || mark(release) == ENABLED
+}
+
+/// The flag of a deploy, if this release has answered it.
+pub(super) fn answered(release: &Release) -> Option<String> {
+    mark(release).contains('@').then(|| mark(release).to_owned())
+}
+
+/// Marks a new release as one that is rehearsed, or as one whose deploy has declined that.
+pub(super) fn stamp(pass: &Pass<'_>, spec: &ReleaseSpec, metadata: &mut ObjectMeta) {
+    if let Some(mark) = decide(pass, spec) {
+        metadata.annotations.get_or_insert_default().insert(annotation::REHEARSE.into(), mark.into());
+    }
+}
+
+fn decide<'a>(pass: &Pass<'a>, spec: &ReleaseSpec) -> Option<&'a str> {
+    // What a restore builds again has run on this data.
+    if pass.status.restored.is_some() {
+        return None;
+    }
+    if let Some(flag) = flag(pass, spec) {
+        return Some(flag);
+    }
+    let same_image = || pass.releases.iter().copied().rfind(|old| old.spec.image.reference == spec.image.reference);
+    let was_live = |old: &Release| {
+        Some(old.spec.number) == pass.status.live_release || old.status.iter().any(|status| status.live_at.is_some())
+    };
+    match pass.release(spec.rollback_to).or_else(same_image) {
+        Some(old) if was_live(old) && spec.rollback_to.is_some() => None,
+        // Else a config var or a restart would release what a rehearsal has stopped.
+        Some(old) if !was_live(old) && is_asked(mark(old)) => Some(ASKED),
+        _ => {
+            let has_data = spec.bindings.iter().any(|binding| holds_data(pass, binding));
+            (pass.app.spec.rehearsal.enabled && spec.processes.contains_key(RELEASE) && has_data).then_some(ENABLED)
+        }
+    }
+}
+
+/// The `--rehearse` of the last deploy, if this is the first release with a new image since.
+fn flag<'a>(pass: &Pass<'a>, spec: &ReleaseSpec) -> Option<&'a str> {
+    let flag = pass.annotation(annotation::REHEARSE);
+    let (word, deploy) = flag.split_once('@')?;
+    let is_open =
+        deploy == pass.annotation(annotation::DEPLOYED_AT) && pass.status.observed_rehearse.as_deref() != Some(flag);
+    let is_deploy = spec.reason == Reason::Deploy
+        && pass.releases.last().is_none_or(|old| old.spec.basis.image != spec.basis.image);
+    // Nobody has declined the rehearsal of a commit that came later.
+    let is_automatic = pass.builds.iter().any(|build| build.spec.automatic && Some(build.spec.number) == spec.build);
+    (is_open && is_deploy && (word == ASKED || (word == "false" && !is_automatic))).then_some(flag)
+}
+
+/// Whether it binds a database.
+pub(super) fn is_database(binding: &Binding) -> bool {
+    binding.addon_kind() == Some(AddonKind::Postgres)
+}
+
+/// The database of a preview has data to rehearse on only if it is a copy of another app's.
+fn holds_data(pass: &Pass<'_>, binding: &Binding) -> bool {
+    let all = pass.observed.answers.addons.as_ref().and_then(|all| all.get(&AddonKind::Postgres));
+    let mut named = all.into_iter().flatten().filter(|one| one.metadata.name.as_ref() == Some(&binding.name));
+    is_database(binding) && (pass.preview.is_none() || named.any(|one| preview::data::is_copy(&one.metadata)))
+}
+
+/// The App's own, by number.
+pub(super) fn all<'a>(pass: &Pass<'a>) -> Step<Vec<&'a Rehearsal>> {
+    let Some(found) = &pass.observed.answers.rehearsals else { return ask(Question::Rehearsals) };
+    let mut own = Vec::from_iter(found.iter().filter(|one| owns(&pass.app.metadata, &one.metadata)));
+    own.sort_by_key(|one| one.spec.number);
+    Ok(own)
+}
+
+/// Makes the next Rehearsal, and returns its number. As with a Release, one of two controllers fails.
+pub(super) fn create(
+    pass: &mut Pass<'_>,
+    candidate: ReleaseSpec,
+    release: Option<u32>,
+    request: Option<String>,
+    settings: RehearsalSettings,
+) -> Step<u32> {
+    let earlier = all(pass)?;
+    let is_new = |write: &&Write| matches!(write, Write::Create(object) if object["kind"] == "Rehearsal");
+    let highest = earlier.last().map(|last| last.spec.number).max(pass.status.latest_rehearsal).unwrap_or(0);
+    let number = pass.plan.writes.iter().filter(is_new).fold(highest + 1, |number, _| number + 1);
+    let live = pass.status.live_release.filter(|_| pass.preview.is_none());
+    let spec = RehearsalSpec { app: pass.name.into(), number, release, request, candidate, live, settings };
+    let metadata = render::labelled(pass.metadata(project::rehearsal(pass.name, number)), label::REHEARSAL, number);
+    pass.write(Write::create(&Rehearsal { metadata, spec, status: None }));
+    for old in earlier.into_iter().rev().skip(KEPT - 1) {
+        if old.phase().has_ended() && pass.release(old.spec.release).is_none() {
+            pass.delete(old);
+        }
+    }
+    Ok(number)
+}
+
+/// Asks a rehearsal to end. It is not deleted, since it has a Job in another namespace to clear away.
+pub(super) fn cancel(pass: &mut Pass<'_>, rehearsal: &Rehearsal) {
+    if rehearsal.phase().has_ended() || rehearsal.is_cancelled() {
+        return;
+    }
+    let mut cancelled = rehearsal.clone();
+    cancelled.annotations_mut().insert(annotation::CANCEL.into(), "true".into());
+    let write = Write::update(&cancelled);
+    if !pass.plan.writes.contains(&write) {
+        pass.write(write);
+    }
+}
+
+/// What the App's status says of the rehearsal of a release.
+pub(super) fn summary(rehearsal: &Rehearsal, release: u32) -> ReleaseRehearsal {
+    let accepted_by = rehearsal.status.as_ref().and_then(|status| Some(status.accepted.as_ref()?.by.clone()));
+    ReleaseRehearsal { number: rehearsal.spec.number, release, phase: rehearsal.phase(), accepted_by }
+}
+
+/// Counts the Rehearsals, and ends those for which nothing waits. They are read only while one is under way, or if
+/// an earlier step has read them.
+pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
+    let is_open = pass.status.rehearsal.as_ref().is_some_and(|seen| !seen.phase.has_ended());
+    if !is_open && pass.observed.answers.rehearsals.is_none() {
+        return Ok(());
+    }
+    let all = all(pass)?;
+    pass.status.latest_rehearsal = pass.status.latest_rehearsal.max(all.last().map(|last| last.spec.number));
+    pass.status.rehearsal = all.iter().rev().find_map(|one| Some(summary(one, one.spec.release?)));
+    for one in all.into_iter().filter(|one| !one.phase().has_ended()) {
+        let is_over = |number| pass.release(Some(number)).is_none_or(|release| !release.phase().is_under_way());
+        if one.spec.release.is_some_and(is_over) || cancel::names_rehearsal(pass, one.spec.number) {
+            cancel(pass, one);
+        }
+        pass.again(POLL_INTERVAL);
+    }
+    Ok(())
+}

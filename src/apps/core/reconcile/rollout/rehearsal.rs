@@ -1,0 +1,90 @@
+//! A release waits for its rehearsal, and goes on, fails or is held by the verdict.
+
+use bko_base::printable;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::failure::record;
+use crate::api::{
+    Acceptance, AppPhase, REHEARSAL_FAILED, REHEARSING, Rehearsal, RehearsalPhase, Release, ReleaseRehearsal,
+    RolloutFailure, WAITING_FOR_ACCEPTANCE, annotation,
+};
+use crate::reconcile::cancel::CANCELLED;
+use crate::reconcile::context::{Pass, State, Step, Stop};
+use crate::reconcile::{Write, rehearsals, status};
+
+const SKIP: &str = "`bko-install app deploy --rehearse=false`";
+
+/// Returns what the release waits for, unless it may go on.
+pub(super) fn awaited(pass: &mut Pass<'_>, release: &Release) -> Step<Option<State>> {
+    let number = release.spec.number;
+    let clears = |seen: &ReleaseRehearsal| {
+        seen.release == number && (seen.phase == RehearsalPhase::Passed || seen.accepted_by.is_some())
+    };
+    let has_begun = pass.status.started_release == Some(number);
+    if !rehearsals::is_needed(release) || has_begun || pass.status.rehearsal.as_ref().is_some_and(clears) {
+        return Ok(None);
+    }
+    if !release.spec.bindings.iter().any(rehearsals::is_database) {
+        let message = "it cannot be rehearsed, since no database is attached".into();
+        let hint = Some(format!("attach one, or do without a rehearsal: {SKIP}"));
+        let reason = REHEARSAL_FAILED.into();
+        return fail(pass, RolloutFailure { release: number, reason, message, hint, ..RolloutFailure::default() });
+    }
+    let Some(rehearsal) = rehearsals::all(pass)?.into_iter().rfind(|one| one.spec.release == Some(number)) else {
+        let settings = pass.app.spec.rehearsal.clone();
+        let new = rehearsals::create(pass, release.spec.clone(), Some(number), None, settings)?;
+        return Ok(Some(rehearsing(number, new, "")));
+    };
+    let seen = rehearsals::summary(rehearsal, number);
+    pass.status.latest_rehearsal = pass.status.latest_rehearsal.max(Some(seen.number));
+    pass.status.rehearsal = Some(seen.clone());
+    match seen.phase {
+        _ if clears(&seen) => Err(Stop::Commit),
+        RehearsalPhase::Failed => fail(pass, failure(rehearsal, number)),
+        RehearsalPhase::Held => Ok(Some(hold(pass, rehearsal, number))),
+        _ => Ok(Some(rehearsing(number, seen.number, rehearsal.message()))),
+    }
+}
+
+fn rehearsing(release: u32, rehearsal: u32, step: &str) -> State {
+    let colon = if step.is_empty() { "" } else { ": " };
+    State::new(AppPhase::Releasing, REHEARSING, format!("v{release} is rehearsed as r{rehearsal}{colon}{step}"))
+}
+
+fn fail<T>(pass: &mut Pass<'_>, failure: RolloutFailure) -> Step<T> {
+    record(pass.app, &mut pass.status, failure, pass.now);
+    Err(Stop::Commit)
+}
+
+fn failure(rehearsal: &Rehearsal, release: u32) -> RolloutFailure {
+    let (own, status) = (rehearsal.spec.number, rehearsal.status.clone().unwrap_or_default());
+    let (reason, message) = if rehearsal.is_cancelled() {
+        (CANCELLED, format!("its rehearsal r{own} was cancelled"))
+    } else {
+        (
+            REHEARSAL_FAILED,
+            format!("its rehearsal r{own} has failed, and production is unchanged: {}", rehearsal.message()),
+        )
+    };
+    let hint = status.hint.unwrap_or_else(|| format!("mend it and deploy again, or do without a rehearsal: {SKIP}"));
+    let (reason, log_tail, hint) = (reason.into(), status.log_tail, Some(hint));
+    RolloutFailure { release, reason, message, log_tail, hint, ..RolloutFailure::default() }
+}
+
+/// Records the acceptance of this very rehearsal, if the App has one. The release goes on once that is stored.
+fn hold(pass: &mut Pass<'_>, rehearsal: &Rehearsal, release: u32) -> State {
+    let own = rehearsal.spec.number;
+    let Some(who) = pass.annotation(annotation::ACCEPT).strip_prefix(&rehearsal.acceptance_by("")) else {
+        let back = pass.status.live_release.map(|live| format!(", and `bko-install app rollback {live}` drops it"));
+        let hint = format!("`bko-install app rehearsals accept r{own}` lets it go on{}", back.unwrap_or_default());
+        let message = format!("v{release} is held by its rehearsal r{own}: {}", rehearsal.message());
+        return State { hint: Some(hint), ..State::new(AppPhase::Pending, WAITING_FOR_ACCEPTANCE, message) };
+    };
+    let by = if who.is_empty() { "somebody".to_owned() } else { printable::line(who, 200) };
+    let message = format!("{by} has accepted r{own}, so v{release} goes on");
+    let mut accepted = rehearsal.clone();
+    accepted.status.get_or_insert_default().accepted = Some(Acceptance { by, at: Time(pass.now) });
+    pass.write(Write::status(&accepted));
+    pass.write(status::event(pass.app, false, "RehearsalAccepted", &message, pass.now));
+    State::new(AppPhase::Deploying, "Deploying", message)
+}

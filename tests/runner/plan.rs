@@ -115,10 +115,14 @@ fn one_host() -> [Tier; 2] {
     [local, released.with(&[EXECUTABLE, "docs", "tests/delivery/released"])]
 }
 
-/// The stories of one module of `apps_node`, on a node of their own.
+/// The stories of `apps_node` whose names begin so, on a node of their own.
+fn story(name: &'static str, test: &'static str) -> Tier {
+    Tier { name, environment: vec![("BKO_HALF", "serial"), ("BKO_ONLY", test)], ..tier("apps_node") }
+}
+
+/// The same for those of one module.
 fn alone(name: &'static str) -> Tier {
-    let module = name.trim_start_matches("apps_node-");
-    Tier { name, environment: vec![("BKO_HALF", "serial"), ("BKO_ONLY", module)], ..tier("apps_node") }
+    story(name, name.trim_start_matches("apps_node-"))
 }
 
 /// The soak of apps. Its main story fills two cores. The others each need an empty node, and fill one.
@@ -128,23 +132,27 @@ fn apps_soak() -> Vec<Stage> {
         ["apps_node-edge", "apps_node-calls", "apps_node-console", "apps_node-access", "apps_node-addons",
          "apps_node-drains", "apps_node-kept", "apps_node-metrics", "apps_node-doors", "apps_node-streams",
          "apps_node-sites", "apps_node-checks", "apps_node-server", "apps_node-crowd", "apps_node-idle",
-         "apps_node-pushes"],
-        ["apps_node-dumps", "apps_node-proofs", "apps_node-wayback", "apps_node-restore", "apps_node-archives",
+         "apps_node-pushes", "apps_node-restore_point"],
+        ["apps_node-dumps", "apps_node-proofs", "apps_node-wayback", "apps_node-archives",
          "apps_node-browser", "apps_node-journey", "apps_node-django", "apps_node-schedules", "apps_node-uploads",
          "apps_node-greed", "apps_node-room", "apps_node-verify", "apps_node-notify", "apps_node-previews"],
     );
-    let story = Tier { environment: vec![("BKO_HALF", "shared")], ..tier("apps_node") };
+    let main = Tier { environment: vec![("BKO_HALF", "shared")], ..tier("apps_node") };
     let mut first = Vec::from(first.map(alone));
     // It queries the metrics of every family.
     first.push(alone("apps_node-monitors").with(&[EXECUTABLE]));
-    let second = [second.map(alone).into(), lane(["apps", "apps_builder"])].concat();
-    vec![vec![vec![story]], vec![first, second], vec![lane(["api"])]]
+    first.push(story("apps_node-rehearsal-bounds", "rehearsals::bounds"));
+    let restore = vec![story("apps_node-restore", "restore::")];
+    let second = [second.map(alone).into(), restore, lane(["apps", "apps_builder"])].concat();
+    // It loads two large databases at a time, which fills two cores too.
+    let rehearsals = story("apps_node-rehearsals", "rehearsals::migrations");
+    let mut small = story("apps_node-rehearsals-small", "rehearsals::migrations");
+    small.environment.push(("BKO_MEGABYTES", "100"));
+    vec![vec![vec![main, rehearsals, small]], vec![first, second], vec![lane(["api"])]]
 }
 
 /// The stories of logs, volumes and images. Each needs an empty node, so a module with two is named by each test.
 fn backups_soak() -> Vec<Vec<Tier>> {
-    let story =
-        |name, test| Tier { name, environment: vec![("BKO_HALF", "serial"), ("BKO_ONLY", test)], ..tier("apps_node") };
     let first = [
         story("apps_node-pitr", "pitr::a_database"),
         story("apps_node-pitr-garage", "pitr::so_it_does"),

@@ -43,7 +43,9 @@ mod previews;
 mod proofs;
 mod pushes;
 mod registry;
+mod rehearsals;
 mod restore;
+mod restore_point;
 mod room;
 mod running;
 mod schedules;
@@ -136,6 +138,17 @@ fn main() -> ExitCode {
         test!(notify::a_filling_disk_is_told_once_and_so_is_its_end).limit(limit).guard().serial().only_in(Part::Soak),
         test!(pushes::every_git_deploys).limit(limit).guard().serial().only_in(Part::Soak),
         test!(previews::a_pull_request_goes_to_production).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(rehearsals::bounds::nothing_real_is_touched).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(rehearsals::migrations::harm_is_caught_and_the_rest_passes)
+            .limit(limit)
+            .guard()
+            .serial()
+            .only_in(Part::Soak),
+        test!(restore_point::code_and_data_return_to_before_a_release_command)
+            .limit(limit)
+            .guard()
+            .serial()
+            .only_in(Part::Soak),
         test!(pitr::a_database_returns_to_any_second).limit(limit).guard().serial().only_in(Part::Soak),
         test!(pitr::so_it_does_from_garage).limit(limit).guard().serial().only_in(Part::Soak),
         test!(volumes::files_objects_and_keys_come_back).limit(limit).guard().serial().only_in(Part::Soak),
@@ -218,9 +231,10 @@ async fn the_rest(world: &World, enforcer: Process) -> Result<()> {
     if Part::Soak.runs() {
         world.stage("times", times::compare(world)).await?;
     }
+    let rehearsal = rehearsals::a_loss_is_held(world).await;
     world.stage("the DaemonSet goes", registry::trust_is_taken_back(world)).await?;
     if Part::Soak.runs() {
         world.stage("an external registry", registry::an_external_one_takes_over(world)).await?;
     }
-    all([history, addons, observed, archive, world.the_whole_guide_ran()])
+    all([history, addons, observed, archive, rehearsal, world.the_whole_guide_ran()])
 }

@@ -1,0 +1,5 @@
+FROM django:5
+WORKDIR /app
+COPY . .
+ENV DJANGO_SETTINGS_MODULE=orders.settings
+USER 1000

@@ -1,0 +1,9 @@
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    dependencies = [("orders", "0001_initial")]
+    operations = [
+        migrations.AddField("order", "paid", models.BooleanField(null=True)),
+        migrations.RunSQL("SELECT pg_sleep(3600)"),
+    ]

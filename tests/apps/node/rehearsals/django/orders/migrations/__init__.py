@@ -1,0 +1,1 @@
+"""The story adds one file of `changes` at a time."""

@@ -1,0 +1,110 @@
+use bko_apps_core::api::READY;
+use bko_base::condition;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::*;
+
+fn rehearsal(phase: &str, report: Value) -> Rehearsal {
+    let mut one = Rehearsal::default();
+    (one.spec.number, one.spec.release, one.spec.live) = (2, Some(5), Some(4));
+    let ready = condition::new(READY, false, "Any", "it restores db", None, Timestamp::UNIX_EPOCH);
+    let status = json!({
+        "phase": phase, "conditions": [ready], "report": report, "logTail": "canary-of-the-log",
+        "startedAt": "2026-03-01T09:00:00Z", "endedAt": "2026-03-01T09:01:30Z",
+    });
+    one.status = serde_json::from_value(status).unwrap();
+    one
+}
+
+fn database(findings: Value) -> Value {
+    json!({"name": "db", "backup": "night", "takenAt": "2026-03-01T02:00:00Z", "findings": findings})
+}
+
+#[test]
+fn a_held_report_has_age_time_locks_rewrites_losses_and_both_releases() {
+    let tables = json!([
+        {
+            "name": "orders", "rowsBefore": 1_200_005, "rowsAfter": 1_200_005, "readsBlockedMillis": 4210,
+            "writesBlockedMillis": 12_000, "rewritten": true, "columns": [{"name": "note", "values": 1000}],
+        },
+        {"name": "carts", "rowsBefore": 40, "rowsAfter": 0, "writesBlockedMillis": 30},
+        {"name": "old", "rowsBefore": 7},
+        {"name": "a", "renamedTo": "b", "rowsBefore": 1, "rowsAfter": 1, "columns": [{"name": "x", "renamedTo": "y"}]},
+        {"name": "tags", "rowsAfter": 3},
+    ]);
+    let report = json!({
+        "objections": [{"reason": "Lock", "message": "orders was locked"}],
+        "migration": {"millis": 12_400, "exitCode": 0},
+        "databases": [database(json!({"bytes": 512 << 20, "tables": tables}))],
+        "checks": [
+            {"process": "web", "passed": true}, {"passed": true},
+            {"live": true, "process": "web", "passed": true}, {"live": true, "message": "code 1"},
+        ],
+    });
+    let want = "\
+Rehearsal r2 of v5 is held.
+  - orders was locked
+
+Data       db: 512.0 MiB, from the backup night, 7h old
+Migration  took 12s
+New        web is healthy; the check has passed
+Live       v4: web is healthy; the check has failed (code 1)
+Rollback   v4 fails on the migrated data, so it would fail during the rollout and after a rollback
+Took       1m30s
+
+TABLE   ROWS       READS BLOCKED  WRITES BLOCKED  CHANGES
+orders  1,200,005  4.2s           12s             rewritten, column note dropped with 1,000 values
+carts   40 -> 0    -              30ms
+old     7 -> 0     -              -               dropped
+a       1          -              -               renamed to b, column x renamed to y
+tags    3          -              -               new";
+    assert_eq!(text(&rehearsal("Held", report)), want);
+}
+
+#[test]
+fn a_failure_gives_the_error_and_promises_no_rollback() {
+    let error = json!({"code": "23505", "meaning": "values are not unique", "names": ["users", "users_email"]});
+    let report = json!({
+        "migration": {"millis": 80, "exitCode": 1}, "databases": [database(json!({"errors": [error]}))],
+        "checks": [{"live": true, "process": "web", "passed": true}],
+    });
+    let said = text(&rehearsal("Failed", report.clone()));
+    assert!(said.contains("\nMigration  ended with code 1 after 80ms\n"), "{said}");
+    assert!(said.contains("\nError      db: values are not unique (SQLSTATE 23505): users, users_email\n"), "{said}");
+    assert!(!said.contains("Rollback") && !said.contains("canary"), "{said}");
+    assert!(text(&rehearsal("Passed", report)).contains("\nRollback   v4 runs on the migrated data"));
+}
+
+#[test]
+fn without_findings_it_says_what_goes_on() {
+    assert_eq!(Outline::of(&rehearsal("Running", json!({}))).reasons, ["it restores db"]);
+    assert_eq!(text(&Rehearsal::default()), "Rehearsal r0 waits for its turn.");
+    assert_eq!(markdown(&Rehearsal::default()), "**Rehearsal r0 waits for its turn.**");
+}
+
+#[test]
+fn a_name_stays_text_and_a_forge_learns_of_no_person() {
+    let name = "/merge\n```\n@all <b>\u{1b}[2J";
+    let found = json!({"tables": [{"name": name, "rowsBefore": 1}]});
+    let report = json!({"objections": [{"reason": "Drop", "message": name}], "databases": [database(found)]});
+    let mut held = rehearsal("Held", report);
+    let accepted = json!({"by": "ana@example.org", "at": "2026-03-01T10:00:00Z"});
+    held.status.as_mut().unwrap().accepted = serde_json::from_value(accepted).unwrap();
+    let (plain, comment) = (text(&held), markdown(&held));
+    assert!(plain.contains("\nAccepted   by ana@example.org at 2026-03-01T10:00:00Z\n"), "{plain}");
+    assert!(!plain.contains('\u{1b}') && plain.contains("  - /merge ``` @all"), "{plain}");
+    let block = comment.strip_prefix("**Rehearsal r2 of v5 was held, and is accepted.**\n\n```text\n").unwrap();
+    let block = block.strip_suffix("\n```").unwrap();
+    assert!(block.lines().all(|line| line.is_empty() || line.starts_with(' ')), "{block}");
+    assert!(["`", "\u{1b}", "ana@", "canary"].iter().all(|part| !block.contains(part)), "{block}");
+}
+
+#[test]
+fn a_long_report_fits_a_comment_and_says_what_it_leaves_out() {
+    let tables = vec![json!({"name": "t".repeat(120), "rowsBefore": 1}); 300];
+    let both = vec![database(json!({"tables": tables, "omitted": 9})); 2];
+    let comment = markdown(&rehearsal("Held", json!({"databases": both})));
+    assert!(comment.len() < LONGEST_COMMENT + 200 && comment.ends_with("has the rest\n```"), "{comment}");
+    assert!(comment.contains("db: 9 more were locked") && comment.contains("\n db: ttt"), "{comment}");
+}

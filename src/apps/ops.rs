@@ -42,6 +42,8 @@ pub(crate) mod process;
 pub(crate) mod promote;
 pub(crate) mod push;
 pub mod quota;
+pub(crate) mod rehearsals;
+pub(crate) mod restore_points;
 pub(crate) mod rights;
 pub mod root;
 pub(crate) mod safety;

@@ -37,6 +37,7 @@ mod previews;
 mod project;
 mod promotions;
 mod pushes;
+mod rehearsals;
 mod released;
 mod revocation;
 mod secrets;
@@ -72,6 +73,7 @@ fn main() -> ExitCode {
         credentials::tests(),
         previews::tests(),
         promotions::tests(),
+        rehearsals::tests(),
         self_service::tests(),
         account::tests(),
         operator::tests(),

@@ -128,7 +128,13 @@ async fn call(row: &Row, name: &str, client: &Client, number: usize, values: &[(
     let (person, team) = if is_read { (email(NO_GRANT), "old") } else { (email(&own), own.as_str()) };
     let number = number.to_string();
     let of_the_caller = [("{n}", number.as_str()), ("{person}", &person), ("{team}", team), ("{volume}", &own)];
-    let fixed = [("{project}", PROJECT), ("{host}", "old.matrix.test"), ("{release}", "1"), ("{build}", "1")];
+    let fixed = [
+        ("{project}", PROJECT),
+        ("{host}", "old.matrix.test"),
+        ("{release}", "1"),
+        ("{build}", "1"),
+        ("{rehearsal}", "1"),
+    ];
     let absent =
         [("{token}", NO_UUID), ("{grant}", NO_UUID), ("{key}", "none"), ("{namespace}", "none"), ("{name}", "none")];
     let all = [

@@ -29,7 +29,9 @@ mod previews;
 mod projects;
 mod promotions;
 mod quota;
+mod rehearsals;
 mod resources;
+mod restore_points;
 mod schedules;
 mod settings;
 mod sockets;
@@ -70,6 +72,8 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         schedules::endpoints,
         previews::endpoints,
         promotions::endpoints,
+        rehearsals::endpoints,
+        restore_points::endpoints,
     ];
     files.into_iter().flat_map(|of_file| of_file()).collect()
 }
@@ -103,11 +107,15 @@ fn waits(call: &Call) -> Outcome<bool> {
     Ok(call.query::<Wait>()?.wait)
 }
 
-/// A parameter of the path that numbers a build or a release.
+/// A parameter of the path that numbers a build, a release or a rehearsal.
 fn number(call: &Call, name: &str) -> Outcome<u32> {
     let text = call.parameter(name);
-    let digits = if name == "release" { text.strip_prefix('v').unwrap_or(text) } else { text };
-    digits.parse().map_err(|_| crate::ops::usage(format!("{name}: want a number, such as 3")))
+    let digits = match name {
+        "release" => text.strip_prefix('v'),
+        "rehearsal" => text.strip_prefix('r'),
+        _ => None,
+    };
+    digits.unwrap_or(text).parse().map_err(|_| crate::ops::usage(format!("{name}: want a number, such as 3")))
 }
 
 #[cfg(test)]

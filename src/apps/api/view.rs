@@ -2,12 +2,14 @@
 
 mod builds;
 mod overview;
+mod rehearsals;
 mod releases;
 mod request;
 mod situation;
 
 pub(super) use self::builds::Timeline;
 pub(super) use self::overview::Overview;
+pub(super) use self::rehearsals::RehearsalView;
 pub(super) use self::releases::{ReleaseChanges, RollbackQuery, rollback_target};
 pub(super) use self::request::RequestState;
 pub(super) use self::situation::Situation;

@@ -15,7 +15,7 @@ use futures::future::maybe_done;
 use serde_json::{Value, json};
 
 pub(super) use self::live::Live;
-use super::inspect::summary;
+use super::inspect::{latest_rehearsal, rehearsal_json, summary};
 use super::session::Cli;
 use crate::api::Backend;
 use crate::ops::{Order, Outcome, Report, Submitted, failed, instant};
@@ -34,6 +34,11 @@ pub(super) struct ChangeArgs {
 }
 
 impl ChangeArgs {
+    /// For a request that makes no release.
+    pub(super) fn without_note(no_wait: bool) -> Self {
+        Self { message: None, no_wait }
+    }
+
     pub(super) async fn run(&self, cli: &Cli, order: Order) -> Outcome {
         self.submit(cli, &cli.open().await?, order, instant(), None).await
     }
@@ -82,6 +87,11 @@ impl ChangeArgs {
         (json["request"], json["seconds"]) = (json!(request), json!((seconds * 1000.0).round() / 1000.0));
         (json["ok"], json["version"]) = (json!(report.problem.is_none()), json!(version));
         (json["added"], json["removed"]) = (json!(report.types.added), json!(report.types.removed));
+        if cli.json
+            && let Some(rehearsal) = latest_rehearsal(app, &report.info.status).await
+        {
+            json["rehearsal"] = rehearsal_json(&rehearsal);
+        }
         end(cli, report, json, &format!("{text}\nTime       {seconds:.1} s"))
     }
 }

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::{AppPhase, AppStatus, Build, ConnectionStatus, ProcessStatus, ReleaseSpec};
+use bko_apps_addons_core::rehearsal_report::verdict;
+use bko_apps_core::api::{
+    AppPhase, AppStatus, Build, ConnectionStatus, ProcessStatus, Rehearsal, ReleaseSpec, WAITING_FOR_ACCEPTANCE,
+};
 use bko_apps_core::validate;
 use bko_base::table;
 use serde_json::{Value, json};
@@ -61,6 +64,9 @@ pub(super) fn image_name(release: &ReleaseSpec) -> String {
 fn state(status: &AppStatus) -> String {
     let (phase, processes) = (status.phase.unwrap_or_default(), || status.processes.values());
     let serves = processes().any(|one| one.ready > 0) && processes().all(|one| one.reason.is_none());
+    if ready(&status.conditions).0 == WAITING_FOR_ACCEPTANCE && status.live_release.is_some() && serves {
+        return "Running, last change held".into();
+    }
     if phase == AppPhase::Failed && status.live_release.is_some() && serves {
         return "Running, last change failed".into();
     }
@@ -111,6 +117,12 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
     (json, text)
 }
 
+/// That of the latest release, if it has one. An earlier Role knows no rehearsals, and that must fail no other verb.
+pub(super) async fn latest_rehearsal(app: &Backend, status: &AppStatus) -> Option<Rehearsal> {
+    let seen = status.rehearsal.as_ref().filter(|seen| Some(seen.release) == status.latest_release)?;
+    app.call("getRehearsal", &[&seen.number.to_string()]).ok()?.send().await.ok()
+}
+
 pub(super) async fn info(cli: &Cli) -> Outcome {
     let app = &cli.open().await?;
     let info = app.info().await?;
@@ -126,6 +138,16 @@ pub(super) async fn info(cli: &Cli) -> Outcome {
     warnings.iter().for_each(|warning| cli.say(&format!("warning: {warning}")));
     json["warnings"] = json!(warnings);
     json["addons"] = json!(addons);
+    if let Some(rehearsal) = latest_rehearsal(app, &info.status).await {
+        let report = format!("`bko-install app rehearsals r{}` has its report", rehearsal.spec.number);
+        text += &format!("\nRehearsal  {}; {report}", verdict(&rehearsal));
+        json["rehearsal"] = rehearsal_json(&rehearsal);
+    }
+    if let Some(hint) = info.status.hint.as_ref().filter(|_| ready(&info.status.conditions).0 == WAITING_FOR_ACCEPTANCE)
+    {
+        text += &format!("\nHint       {hint}");
+        json["hint"] = json!(hint);
+    }
     if let Some(cause) = &info.cause {
         (json["logTail"], json["hint"]) = (json!(cause.tail), json!(cause.hint));
         text = format!("{text}\n{}", cause_fields(cause));
@@ -164,6 +186,14 @@ pub(super) fn flat(spec: Value, status: Value, phase: Value, created: Value) -> 
     let fields =
         fields.filter(|(key, _)| !matches!(key.as_str(), "basis" | "envHash" | "sourceFile" | "observedGeneration"));
     fields.map(|(key, value)| (key, value.clone())).collect()
+}
+
+pub(super) fn rehearsal_json(one: &Rehearsal) -> Value {
+    let mut json = flat(json!(one.spec), json!(one.status), json!(one.phase()), json!(one.metadata.creation_timestamp));
+    let ReleaseSpec { image, build, revision, .. } = &one.spec.candidate;
+    json["candidate"] = json!({"image": image.reference, "build": build, "revision": revision});
+    json["message"] = json!(one.message());
+    json
 }
 
 fn build_json(build: &Build) -> Value {

@@ -1,12 +1,15 @@
 //! `app releases`. Shell.
 
-use bko_apps_core::api::{Binding, Release, ReleasePhase, ReleaseSpec};
+use bko_apps_addons_core::rehearsal_report;
+use bko_apps_core::api::{Binding, Rehearsal, Release, ReleasePhase, ReleaseSpec, annotation};
 use bko_apps_core::bindings::PUBLIC_VARS;
 use bko_base::table;
+use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use super::inspect::{cause_fields, fields, flat, image_name, short, version};
+use super::inspect::{cause_fields, fields, flat, image_name, rehearsal_json, short, version};
 use super::session::{Cli, age, cell};
+use crate::api::Backend;
 use crate::ops::inspect::Types;
 use crate::ops::{Cause, Outcome};
 
@@ -31,18 +34,34 @@ fn phase(release: &Release) -> String {
     }
 }
 
+/// They are asked for only if a release has the mark of one. An earlier Role knows none, and that must not fail this verb.
+async fn rehearsals(app: &Backend, releases: &[Release]) -> Outcome<Vec<Rehearsal>> {
+    if !releases.iter().any(|release| release.annotations().contains_key(annotation::REHEARSE)) {
+        return Ok(Vec::new());
+    }
+    Ok(app.call("listRehearsals", &[])?.send().await.unwrap_or_default())
+}
+
+fn rehearsal<'a>(all: &'a [Rehearsal], release: &Release) -> Option<&'a Rehearsal> {
+    all.iter().find(|one| one.spec.release == Some(release.spec.number))
+}
+
 pub(super) async fn run(cli: &Cli, number: Option<u32>) -> Outcome {
     let app = &cli.open().await?;
     if let Some(number) = number {
         let (release, types) = app.release(number).await?;
-        return show(cli, &release, &types);
+        let all = rehearsals(app, std::slice::from_ref(&release)).await?;
+        return show(cli, &release, &types, rehearsal(&all, &release));
     }
     let releases = app.releases().await?;
+    let all = rehearsals(app, &releases).await?;
     let rows = releases.iter().map(|release| {
         let spec = &release.spec;
+        let awaited = rehearsal(&all, release).filter(|_| release.phase() == ReleasePhase::Pending);
+        let awaited = awaited.map(|one| format!(" (r{}: {:?})", one.spec.number, one.phase())).unwrap_or_default();
         [
             version(Some(spec.number)),
-            format!("{:?}", release.phase()),
+            format!("{:?}{awaited}", release.phase()),
             reason(spec),
             cell(spec.build),
             short(spec.revision.as_deref()),
@@ -63,7 +82,7 @@ fn variables(release: &Release) -> Vec<String> {
     release.spec.bindings.iter().flat_map(Binding::variables).chain(public).collect()
 }
 
-fn show(cli: &Cli, release: &Release, types: &Types) -> Outcome {
+fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsal>) -> Outcome {
     let spec = &release.spec;
     let text = fields([
         ("Release", Some(version(Some(spec.number)))),
@@ -77,12 +96,18 @@ fn show(cli: &Cli, release: &Release, types: &Types) -> Outcome {
         ("Image", Some(image_name(spec))),
         ("Processes", list(&Vec::from_iter(spec.processes.keys().cloned()))),
         ("Add-ons", list(&Vec::from_iter(spec.bindings.iter().map(Binding::to_string)))),
+        ("Restore", list(&Vec::from_iter(release.restore_points().iter().map(ToString::to_string)))),
         ("Variables", list(&variables(release))),
         ("Added", list(&types.added)),
         ("Removed", list(&types.removed)),
     ]);
     let cause = Cause::of_release(release).map(|cause| cause_fields(&cause)).unwrap_or_default();
-    cli.show(&describe(release), &format!("{text}\n{cause}"))
+    let (mut json, mut text) = (describe(release), format!("{text}\n{cause}"));
+    if let Some(rehearsal) = rehearsal {
+        json["rehearsal"] = rehearsal_json(rehearsal);
+        text = format!("{}\n\n{}", text.trim_end(), rehearsal_report::text(rehearsal));
+    }
+    cli.show(&json, &text)
 }
 
 #[cfg(test)]

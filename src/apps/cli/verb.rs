@@ -7,7 +7,8 @@ use super::follow::ChangeArgs;
 use super::session::Cli;
 use super::{
     access, addons, config, connect, credentials, deploy, domains, drains, follow, init, inspect, kept, lifecycle,
-    logs, metrics, one_off, open, previews, promote, quota, releases, safety, schedules, shell, store, tunnel, volumes,
+    logs, metrics, one_off, open, previews, promote, quota, rehearsals, releases, safety, schedules, shell, store,
+    tunnel, volumes,
 };
 use crate::ops::{Order, Outcome};
 
@@ -86,6 +87,12 @@ pub(super) enum Verb {
         #[arg(value_name = "N", value_parser = release_number)]
         number: Option<u32>,
     },
+    /// List rehearsals, show the report of one, or accept one that holds a release
+    #[command(examples = [
+        "app rehearsals r2 -a shop  # What its release command locked, rewrote and removed",
+        "app rehearsals accept r2 -a shop  # Let the release go on in spite of that",
+    ])]
+    Rehearsals(rehearsals::RehearsalArgs),
     /// End the build or the release that is under way
     Cancel {
         /// Return once the request is written
@@ -96,11 +103,15 @@ pub(super) enum Verb {
     #[command(examples = [
         "app rollback -a shop  # To the release that was live before",
         "app rollback v3 -a shop  # To a certain one",
+        "app rollback --data-before v4 -a shop  # Code and data, to before the release command of v4",
     ])]
     Rollback {
         /// The release, such as 3 or v3 [default: the one that was live before]
         #[arg(value_name = "N", value_parser = release_number)]
         number: Option<u32>,
+        /// Return code and databases to just before the release command of this release
+        #[arg(long, value_name = "N", value_parser = release_number, conflicts_with = "number")]
+        data_before: Option<u32>,
         #[command(flatten)]
         change: ChangeArgs,
     },
@@ -262,7 +273,11 @@ impl Verb {
             Self::Drains(verb) => drains::run(cli, verb).await,
             Self::Releases { number } => releases::run(cli, number).await,
             Self::Cancel { no_wait } => follow::cancel(cli, no_wait).await,
-            Self::Rollback { number, change } => change.run(cli, Order::Rollback(number)).await,
+            Self::Rehearsals(args) => rehearsals::run(cli, args).await,
+            Self::Rollback { data_before: Some(number), change, .. } => {
+                super::restore_point::run(cli, number, &change).await
+            }
+            Self::Rollback { number, change, .. } => change.run(cli, Order::Rollback(number)).await,
             Self::Promote(args) => promote::run(cli, args).await,
             Self::Redeploy { rebuild, change } => change.run(cli, Order::Redeploy { rebuild }).await,
             Self::Restart(change) => change.run(cli, Order::Restart).await,

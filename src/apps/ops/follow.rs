@@ -10,10 +10,12 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bko_api::Reason;
+use bko_apps_addons_core::rehearsal_report;
 use bko_apps_core::api::{
-    AccessMode, App, AppPhase, AppStatus, CertificateState, Process, Release, Volume, annotation, label,
+    AccessMode, App, AppPhase, AppStatus, CertificateState, Process, Rehearsal, Release, Volume,
+    WAITING_FOR_ACCEPTANCE, annotation, label,
 };
-use bko_apps_core::{job, validate};
+use bko_apps_core::{job, project, validate};
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -161,7 +163,8 @@ impl Request {
                 return Ok(self.end(&status, Some(("RollbackRefused", why))).await);
             }
             self.emit_news(&app, &status).await;
-            let is_at_rest = matches!(status.phase, Some(AppPhase::Failed | AppPhase::Running));
+            let is_at_rest =
+                matches!(status.phase, Some(AppPhase::Failed | AppPhase::Running)) || reason == WAITING_FOR_ACCEPTANCE;
             let problem = match self.outcome(&app, &status).await? {
                 Some(outcome) => outcome,
                 None if is_at_rest && running.get_or_insert(heard).elapsed() > 5 * SILENCE_TIMEOUT => {
@@ -189,7 +192,9 @@ impl Request {
     async fn outcome(&self, app: &App, status: &AppStatus) -> Outcome<Option<Option<Problem>>> {
         let (reason, message) = ready(&status.conditions);
         let failure = Some(Some((reason.to_owned(), message.to_owned())));
-        Ok(match (status.phase.unwrap_or_default(), reason) {
+        // A held release ends a request as a failed one does, since nothing goes on without a person.
+        let phase = if reason == WAITING_FOR_ACCEPTANCE { AppPhase::Failed } else { status.phase.unwrap_or_default() };
+        Ok(match (phase, reason) {
             (_, "NoAccess" | "WriteRefused" | "QuotaExceeded") => failure,
             (_, "NoSource") => Some(None),
             // The failure of an earlier request is not that of a change of instances.
@@ -299,6 +304,9 @@ impl Request {
             emit(self.surprises(app, live.as_ref(), &release).await.into_iter().map(Event::Warning).collect());
             self.types = Some((number, types));
         }
+        if let Some(number) = self.progress.rehearsed(status, new) {
+            ctx.emit(report(ctx, number).await);
+        }
         emit(self.progress.releasing(status));
         if let Some(number) = new.or(status.latest_release.filter(|_| phase == AppPhase::Releasing))
             && status.started_release == Some(number)
@@ -342,6 +350,17 @@ impl Request {
             log_tail,
             ended,
         }
+    }
+}
+
+/// The report of a rehearsal. The App's status has the verdict, so a request does not fail without it.
+async fn report(ctx: &Context, number: u32) -> Event {
+    match ctx.get::<Rehearsal>(&project::rehearsal(&ctx.name, number)).await {
+        Ok(Some(rehearsal)) => Event::Notice(rehearsal_report::text(&rehearsal)),
+        Ok(None) | Err(_) => Event::Warning(format!(
+            "the report of r{number} cannot be read; a Role of an earlier version is renewed by `bko-install app create {}`",
+            ctx.name
+        )),
     }
 }
 

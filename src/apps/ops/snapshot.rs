@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use bko_apps_core::api::{App, AppPhase, AppStatus, Build, BuildPhase, Release, Volume, label};
+use bko_apps_core::api::{App, AppPhase, AppStatus, Build, BuildPhase, REHEARSING, Rehearsal, Release, Volume, label};
 use bko_apps_core::{job, validate};
 use bko_runtime::lock;
 
 use super::cause::Cause;
-use super::context::{Context, Outcome, instant};
+use super::context::{Context, Outcome, instant, ready};
 use super::instances::{self, Instance};
 use super::{logs, rights};
 
@@ -25,9 +25,10 @@ pub(crate) struct Snapshot {
     pub(crate) app: App,
     /// The App's.
     pub(crate) status: AppStatus,
-    /// The newest first, as the builds.
+    /// The newest first, as the builds and the rehearsals.
     pub(crate) releases: Vec<Release>,
     pub(crate) builds: Vec<Build>,
+    pub(crate) rehearsals: Vec<Rehearsal>,
     pub(crate) instances: Vec<Instance>,
     pub(crate) volumes: Vec<Volume>,
     /// Why the app has failed, if it has.
@@ -46,19 +47,24 @@ impl Snapshot {
         releases.sort_by_key(|release| Reverse(release.spec.number));
         builds.sort_by_key(|build| Reverse(build.spec.number));
         let status = app.status.clone().unwrap_or_default();
+        let mut rehearsals =
+            if status.latest_rehearsal.is_some() { ctx.list::<Rehearsal>("").await? } else { Vec::new() };
+        rehearsals.sort_by_key(|rehearsal| Reverse(rehearsal.spec.number));
         let cause = Cause::of_app(ctx, &status).await;
         let running = builds.iter().find(|build| build.phase() != BuildPhase::Queued && !build.phase().has_ended());
         let output = match (running, status.started_release) {
             (Some(build), _) => {
                 logs::last_lines(ctx, &format!("{}={}", label::BUILD, build.spec.number), job::CONTAINER, OUTPUT).await
             }
-            (None, Some(number)) if status.phase == Some(AppPhase::Releasing) => {
+            (None, Some(number))
+                if status.phase == Some(AppPhase::Releasing) && ready(&status.conditions).0 != REHEARSING =>
+            {
                 let labels = format!("{}={},{}={number}", label::PROCESS, validate::RELEASE, label::RELEASE);
                 logs::last_lines(ctx, &labels, validate::RELEASE, OUTPUT).await
             }
             _ => Vec::new(),
         };
-        Ok(Self { app, status, releases, builds, instances, volumes, cause, output })
+        Ok(Self { app, status, releases, builds, rehearsals, instances, volumes, cause, output })
     }
 
     pub(crate) fn release(&self, number: Option<u32>) -> Option<&Release> {
@@ -79,7 +85,8 @@ impl Snapshot {
 
     fn serves_for(&self) -> Duration {
         let is_moving = |one: &Instance| !one.has_ended && (!one.ready || one.state != "Running");
-        if self.is_under_way() || self.instances.iter().any(is_moving) { BUSY } else { AT_REST }
+        let is_rehearsing = self.rehearsals.iter().any(|one| !one.phase().has_ended());
+        if self.is_under_way() || is_rehearsing || self.instances.iter().any(is_moving) { BUSY } else { AT_REST }
     }
 }
 

@@ -10,6 +10,7 @@ use axum::http::Method;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
 use bko_api::{Call, Content, Endpoint, Need, Problem, Right, Route, problem};
+use bko_apps_core::api::WAITING_FOR_ACCEPTANCE;
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio_util::io::StreamReader;
@@ -118,6 +119,7 @@ fn ending(commands: &Commands, Report { info, .. }: &Report) -> Vec<u8> {
         (None, _) => "No release is live.".into(),
     });
     let Some(cause) = &info.cause else { return [live, commands.end(None)].concat() };
-    let why = format!("the deploy has failed: {}", cause.reason);
+    let how = if cause.reason == WAITING_FOR_ACCEPTANCE { "is held" } else { "has failed" };
+    let why = format!("the deploy {how}: {}", cause.reason);
     [error(commands, &cause.to_string(), cause.hint.as_deref()), live, commands.end(Some(&why))].concat()
 }

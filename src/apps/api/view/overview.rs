@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::builds::BuildSummary;
+use super::rehearsals::RehearsalSummary;
 use super::releases::{ReleaseSummary, command, rollback_target};
 use super::situation::Situation;
 use crate::ops::instances::Instance;
@@ -61,6 +62,8 @@ pub(in crate::api) struct Overview {
     releases: Vec<ReleaseSummary>,
     /// All that are kept, the newest first.
     builds: Vec<BuildSummary>,
+    /// All that are kept, the newest first.
+    rehearsals: Vec<RehearsalSummary>,
     /// The last lines of the build or the release command that runs.
     output: Vec<String>,
     /// What its latest release would lose or ignore: files outside of a volume, and variables of `env` that an add-on hides.
@@ -131,6 +134,7 @@ impl From<&Snapshot> for Overview {
             volumes: volumes(now),
             releases: now.releases.iter().map(|release| ReleaseSummary::of(release, now)).collect(),
             builds: now.builds.iter().map(|build| BuildSummary::of(build, now)).collect(),
+            rehearsals: now.rehearsals.iter().map(|one| RehearsalSummary::of(one, now)).collect(),
             output: now.output.clone(),
             warnings: crate::ops::unsaved::of_app(&now.app, now.release(status.latest_release)),
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::{Build, BuildPhase};
+use bko_apps_core::api::{Build, BuildPhase, RehearsalPhase};
 use bko_apps_core::validate::RELEASE;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -52,7 +52,7 @@ enum State {
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "RequestStage")]
 struct Stage {
-    /// `build`, `release`, `command`, `rollout` or `scale`.
+    /// `build`, `release`, `rehearsal`, `command`, `rollout` or `scale`.
     name: &'static str,
     state: State,
 }
@@ -87,6 +87,7 @@ fn stages(standing: &Standing, state: State, now: &Snapshot) -> Vec<Stage> {
                 .failure
                 .as_ref()
                 .is_some_and(|failure| Some(failure.release) == standing.release && failure.returned));
+    let rehearsal = status.rehearsal.as_ref().filter(|seen| Some(seen.release) == standing.release);
     let all = match (state, standing.verb) {
         (State::Superseded, _) => Vec::new(),
         (_, "scale") => vec![Some(("scale", false))],
@@ -95,6 +96,7 @@ fn stages(standing: &Standing, state: State, now: &Snapshot) -> Vec<Stage> {
         _ => vec![
             builds.then(|| ("build", own.is_some() || now.builds.iter().any(is_built))),
             Some(("release", own.is_some())),
+            rehearsal.map(|seen| ("rehearsal", seen.phase == RehearsalPhase::Passed || seen.accepted_by.is_some())),
             has_command.then_some(("command", has_rolled)),
             Some(("rollout", false)),
         ],
@@ -131,6 +133,14 @@ mod tests {
         assert_eq!(stages_of(None, None, json!({"targetRelease": 1})), want);
         let want = "build Succeeded, release Succeeded, command Succeeded, rollout Running";
         assert_eq!(stages_of(Some(2), None, json!({"targetRelease": 2})), want);
+    }
+
+    #[test]
+    fn a_rehearsal_comes_before_the_release_command() {
+        let at =
+            |phase: &str| stages_of(Some(2), None, json!({"rehearsal": {"number": 1, "release": 2, "phase": phase}}));
+        assert!(at("Running").ends_with("release Succeeded, rehearsal Running, command Waiting, rollout Waiting"));
+        assert!(at("Passed").ends_with("rehearsal Succeeded, command Running, rollout Waiting"));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! How an app is, in plain words. Pure.
 
-use bko_apps_core::api::{App, AppPhase, AppStatus, annotation};
+use bko_apps_core::api::{App, AppPhase, AppStatus, WAITING_FOR_ACCEPTANCE, annotation};
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -74,6 +74,7 @@ fn advice(reason: &str) -> Option<&'static str> {
         "AccessTooOpen" | "AccessNotChosen" => "an admin of the project chooses who may open the app, under Access",
         "AccessForbidden" => "change `access` in shpyrd.yaml, or ask an admin of the project to set it, under Access",
         "SwitchRefused" => "change `bindings` in shpyrd.yaml, or attach the other add-on in place of the present one",
+        WAITING_FOR_ACCEPTANCE => "read the report of its rehearsal, and accept it or discard the change",
         "Cancelled" => "its change is still asked for; try again, or discard it",
         _ => return None,
     })
@@ -97,6 +98,7 @@ mod tests {
         for (phase, reason, want) in [
             ("Failed", "CrashLoop", true),
             ("Pending", "SourceUnavailable", true),
+            ("Pending", WAITING_FOR_ACCEPTANCE, true),
             ("Pending", "NoSource", false),
             ("Building", "Queued", false),
             ("Sleeping", "Sleeping", false),

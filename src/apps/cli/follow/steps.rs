@@ -27,7 +27,7 @@ enum Past {
     Stage(Box<Stage>),
 }
 
-/// A build, a release command, a rollout or a wait.
+/// A build, a rehearsal, a release command, a rollout or a wait.
 struct Stage {
     kind: Kind,
     head: Step,
@@ -72,6 +72,13 @@ impl Steps {
                 if matches!(event, Event::Notice(_)) && self.stage.as_ref().is_some_and(Stage::has_all_instances) {
                     self.end(Mark::Ready, at);
                 }
+                // A report belongs below its rehearsal.
+                if let Event::Notice(report) = &event
+                    && let Some(headline) = report.lines().next().filter(|first| first.starts_with("Rehearsal r"))
+                    && self.stage.as_ref().is_some_and(|stage| stage.head.title.starts_with("Rehearsal "))
+                {
+                    self.end(if headline.ends_with(" has passed.") { Mark::Ready } else { Mark::Failed }, at);
+                }
                 self.past.push(Past::Text(event.to_string()));
             }
         }
@@ -95,6 +102,9 @@ impl Steps {
                 (Kind::Build(BuildLog::default()), format!("Build {number}"), note.trim_start_matches("is "))
             }
             ["The", "release", rest] => (Kind::Other, format!("Release {}", rest.trim_end_matches(" runs")), why),
+            [release, "is", rest] if rest.starts_with("rehearsed as ") => {
+                (Kind::Other, format!("Rehearsal {} of {release}", rest.trim_start_matches("rehearsed as ")), why)
+            }
             ["Starting", _] => (Kind::Rollout, start.into(), why),
             ["Going", "back", _] => (Kind::Return, start.into(), why),
             // A reason, as in `WaitingForAddon: the release waits for Postgres db: it starts`.

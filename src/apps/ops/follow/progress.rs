@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_apps_core::api::{AppPhase, AppStatus};
+use bko_apps_core::api::{AppPhase, AppStatus, REHEARSING, ReleaseRehearsal, WAITING_FOR_ACCEPTANCE};
 
 use crate::ops::context::ready;
 use crate::ops::event::Event;
@@ -21,6 +21,8 @@ pub(super) struct Progress {
     is_queued: bool,
     /// Whether it waits for a Git server or a registry. Nothing can be cancelled then.
     awaits_server: bool,
+    /// The rehearsal that was last seen under way, and the last one whose end was told.
+    rehearsals: (Option<u32>, Option<u32>),
     /// The last event of each topic.
     last: BTreeMap<&'static str, Event>,
     /// The most instances that were ready, by release and process type.
@@ -52,12 +54,34 @@ impl Progress {
         if !self.is_queued && (status.latest_build > self.before.0 || is_awaited) {
             self.build = status.latest_build;
         }
+        // That is the request's end, and no step.
+        if ready(&status.conditions).0 == WAITING_FOR_ACCEPTANCE {
+            return Vec::new();
+        }
         self.step(status, &[AppPhase::Pending, AppPhase::Building])
     }
 
+    /// The rehearsal whose report is due, once. `new` is the release that was made since the request.
+    pub(super) fn rehearsed(&mut self, status: &AppStatus, new: Option<u32>) -> Option<u32> {
+        let seen = status.rehearsal.as_ref()?;
+        if !seen.phase.has_ended() {
+            self.rehearsals.0 = Some(seen.number);
+            return None;
+        }
+        let was_awaited = self.rehearsals.0 == Some(seen.number) && status.latest_release == Some(seen.release);
+        let is_own = was_awaited || new == Some(seen.release);
+        (is_own && self.rehearsals.1.replace(seen.number) != Some(seen.number)).then_some(seen.number)
+    }
+
     pub(super) fn releasing(&mut self, status: &AppStatus) -> Vec<Event> {
+        let is_rehearsed = ready(&status.conditions).0 == REHEARSING;
+        // The App may learn of the verdict a moment before it acts on it.
+        let has_ended = |seen: &ReleaseRehearsal| status.latest_release == Some(seen.release) && seen.phase.has_ended();
+        if is_rehearsed && status.rehearsal.as_ref().is_some_and(has_ended) {
+            return Vec::new();
+        }
         // What holds the release command up is no step of its own.
-        let held = activity(status).filter(|_| status.phase == Some(AppPhase::Releasing));
+        let held = activity(status).filter(|_| status.phase == Some(AppPhase::Releasing) && !is_rehearsed);
         let Some((release, why)) = held.as_ref().and_then(|now| now.split_once(" waits: ")) else {
             return self.step(status, &[AppPhase::Releasing]);
         };
@@ -199,6 +223,21 @@ mod tests {
             lines.extend(events.iter().map(Event::to_string));
         }
         assert_eq!(lines, ["==> The release command of v2 runs", "    release: its node pulls the image"]);
+    }
+
+    #[test]
+    fn a_report_is_due_once_and_only_to_a_request_that_has_waited_for_it() {
+        let seen = |phase: &str, reason: &str, verdict: &str| {
+            let rest = json!({"latestRelease": 2, "rehearsal": {"number": 7, "release": 2, "phase": verdict}});
+            status(phase, reason, "v2 is rehearsed as r7: it waits: no room", rest)
+        };
+        let (runs, held) = (seen("Releasing", REHEARSING, "Running"), seen("Pending", WAITING_FOR_ACCEPTANCE, "Held"));
+        let mut progress = second_deploy();
+        assert_eq!(progress.releasing(&runs), [Event::Step("v2 is rehearsed as r7: it waits: no room".into())]);
+        assert_eq!([&runs, &held, &held].map(|now| progress.rehearsed(now, None)), [None, Some(7), None]);
+        assert_eq!([None, Some(2)].map(|new| second_deploy().rehearsed(&held, new)), [None, Some(7)]);
+        assert!(progress.building(&held).is_empty());
+        assert!(second_deploy().releasing(&seen("Releasing", REHEARSING, "Passed")).is_empty());
     }
 
     #[test]

@@ -127,3 +127,15 @@ fn calm_deploys_give_a_long_step_from_the_cache_one_line() {
     let want = format!("✓ [2/2] RUN {}…: cached 0.0 s", "x".repeat(49));
     assert_eq!(frame(&mut steps, at, 24)[1][1..], [want]);
 }
+
+#[test]
+fn a_report_stands_below_its_rehearsal_which_has_its_verdict() {
+    for (headline, has_passed) in [("Rehearsal r1 of v2 has passed.", true), ("Rehearsal r1 of v2 is held.", false)] {
+        let (mut steps, at) = after(&["==> v2 is rehearsed as r1\n==> v2 is rehearsed as r1: it restores db"]);
+        assert!(frame(&mut steps, at, 24)[1][0].contains("Rehearsal r1 of v2: it restores db"));
+        steps.take(Event::Notice(headline.into()), at);
+        let [past, block] = frame(&mut steps, at, 24);
+        assert!(past[0].ends_with(" Rehearsal r1 of v2 2.0 s") && past[1] == headline && block.is_empty(), "{past:?}");
+        assert_eq!(past[0].starts_with('✓'), has_passed);
+    }
+}

@@ -1,0 +1,47 @@
+//! The rehearsals of an app, and the acceptance of one that is held.
+
+use axum::http::Method;
+use bko_api::{Call, Endpoint};
+use bko_apps_core::api::Rehearsal;
+
+use super::{change, number, read};
+use crate::api::console::{open, snapshot};
+use crate::api::view::RehearsalView;
+use crate::ops::{Outcome, Submitted, rehearsals};
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    const ALL: &str = "/api/projects/{project}/rehearsals";
+    const ONE: &str = "/api/projects/{project}/rehearsals/{rehearsal}";
+    const REPORT: &str = "/api/projects/{project}/rehearsals/{rehearsal}/report";
+    const ACCEPT: &str = "/api/projects/{project}/rehearsals/{rehearsal}/accept";
+    let accepts = "Lets the release go on that a held rehearsal stops.";
+    vec![
+        read(ALL, "listRehearsals", "Lists the rehearsals that are kept, the newest first.").gives(answers!(list)),
+        read(ONE, "getRehearsal", "Gives one rehearsal, with its findings.").gives(answers!(get)),
+        read(REPORT, "getRehearsalReport", "Gives a rehearsal's report in words.").gives(answers!(report)),
+        change(Method::POST, ACCEPT, "acceptRehearsal", "Accept a held rehearsal", accepts)
+            .versioned()
+            .gives(answers!(accept)),
+    ]
+}
+
+async fn list(call: Call) -> Outcome<Vec<Rehearsal>> {
+    rehearsals::list(&open(&call, drop).await?).await
+}
+
+async fn get(call: Call) -> Outcome<Rehearsal> {
+    let (number, ctx) = (number(&call, "rehearsal")?, open(&call, drop).await?);
+    ctx.app().await?;
+    rehearsals::get(&ctx, number).await
+}
+
+async fn report(call: Call) -> Outcome<RehearsalView> {
+    let (number, now) = (number(&call, "rehearsal")?, snapshot(&call).await?);
+    let found = now.rehearsals.iter().find(|one| one.spec.number == number);
+    Ok(RehearsalView::of(found.ok_or_else(|| rehearsals::no_rehearsal(number))?, &now))
+}
+
+async fn accept(call: Call) -> Outcome<Submitted> {
+    let number = number(&call, "rehearsal")?;
+    rehearsals::accept(&open(&call, drop).await?, number).await
+}

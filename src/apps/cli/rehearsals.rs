@@ -1,0 +1,73 @@
+//! `app rehearsals`. Shell.
+
+use bko_apps_addons_core::rehearsal_report;
+use bko_apps_core::api::Rehearsal;
+use bko_base::{printable, table};
+use clap::{Args, Subcommand};
+
+use super::follow::ChangeArgs;
+use super::inspect::{cause_fields, rehearsal_json, version};
+use super::session::{Cli, age};
+use crate::ops::{Outcome, Submitted, instant, rehearsals, usage};
+
+#[derive(Args)]
+pub(super) struct RehearsalArgs {
+    /// The rehearsal whose report is shown, such as 2 or r2
+    #[arg(value_name = "N", value_parser = rehearsal_number)]
+    number: Option<u32>,
+    #[command(subcommand)]
+    verb: Option<RehearsalVerb>,
+}
+
+#[derive(Subcommand)]
+enum RehearsalVerb {
+    /// Let the release go on that a held rehearsal stops, and follow it
+    Accept {
+        /// The rehearsal whose report you have read, such as 2 or r2
+        #[arg(value_name = "N", value_parser = rehearsal_number)]
+        number: u32,
+        /// Return once the request is written
+        #[arg(long)]
+        no_wait: bool,
+    },
+}
+
+fn rehearsal_number(text: &str) -> Result<u32, &'static str> {
+    text.strip_prefix('r').unwrap_or(text).parse().map_err(|_| "want a rehearsal, such as 2 or r2")
+}
+
+pub(super) async fn run(cli: &Cli, args: RehearsalArgs) -> Outcome {
+    match (args.number, args.verb) {
+        (None, None) => list(cli).await,
+        (Some(number), None) => show(cli, number).await,
+        (None, Some(RehearsalVerb::Accept { number, no_wait })) => {
+            let app = &cli.open().await?;
+            let write = app.reported::<Submitted>(app.call("acceptRehearsal", &[&number.to_string()])?);
+            let written = format!("Rehearsal r{number} is accepted.");
+            ChangeArgs::without_note(no_wait).carry_out(cli, app, Box::pin(write), instant(), Some(&written)).await
+        }
+        (Some(_), Some(_)) => Err(usage("two rehearsals are named").hint("name only the one after `accept`")),
+    }
+}
+
+async fn list(cli: &Cli) -> Outcome {
+    let all: Vec<Rehearsal> = cli.open().await?.call("listRehearsals", &[])?.send().await?;
+    let rows = all.iter().map(|one| {
+        let is_accepted = one.status.as_ref().is_some_and(|status| status.accepted.is_some());
+        [
+            format!("r{}", one.spec.number),
+            format!("{:?}{}", one.phase(), if is_accepted { ", accepted" } else { "" }),
+            version(one.spec.release),
+            age(one.metadata.creation_timestamp.as_ref()),
+            printable::clip(one.message(), 100),
+        ]
+    });
+    let text = table::plain(["REHEARSAL", "PHASE", "RELEASE", "AGE", "RESULT"], rows);
+    cli.show(&all.iter().map(rehearsal_json).collect(), &text)
+}
+
+async fn show(cli: &Cli, number: u32) -> Outcome {
+    let one: Rehearsal = cli.open().await?.call("getRehearsal", &[&number.to_string()])?.send().await?;
+    let cause = rehearsals::cause(&one).map(|cause| format!("\n\n{}", cause_fields(&cause))).unwrap_or_default();
+    cli.show(&rehearsal_json(&one), &format!("{}{cause}", rehearsal_report::text(&one)))
+}

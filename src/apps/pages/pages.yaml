@@ -24,7 +24,13 @@
 
 - path: /apps/{project}/releases/{release}
   template: release.html
-  reads: {app: getAppOverview, changes: getReleaseChanges}
+  reads:
+    app: getAppOverview
+    changes: getReleaseChanges
+    report:
+      operation: getRehearsalReport
+      when: app.rehearsals|selectattr('release', 'eq', changes.to.number)|list
+      path: {rehearsal: "(app.rehearsals|selectattr('release', 'eq', changes.to.number)|first).number"}
   live: {every: 3s, until: "changes.to.phase not in ['Pending', 'Phase', 'RollingOut']"}
 
 - path: /apps/{project}/builds

@@ -14,6 +14,7 @@ import home from "./pages/home.js";
 import long from "./pages/long.js";
 import pipeline from "./pages/pipeline.js";
 import projects from "./pages/projects.js";
+import rehearsals from "./pages/rehearsals.js";
 import settings from "./pages/settings.js";
 import sources from "./pages/sources.js";
 import terminal from "./pages/terminal.js";
@@ -73,6 +74,7 @@ await tell({
     await olga.checkFirstLoad(APP);
     await visit(`${APP}/releases`, "v1", "v2");
     await visit(`${APP}/releases/2`, "API_KEY");
+    await visit(`${APP}/releases/2/restore`, "no restore point");
     await visit(`${APP}/config`, "API_KEY");
     await visit(`${APP}/audit`, email("olga"));
     await visit(`${APP}/deploy`, "Image");
@@ -161,6 +163,7 @@ await tell({
   ...home(tour),
   ...pipeline(tour),
   ...data(tour),
+  ...rehearsals(tour),
 
   async "people, teams, tokens and the audit trail"() {
     await send("/people/new", "Add the person", { email: email("linus"), name: "<i>Linus</i>" });

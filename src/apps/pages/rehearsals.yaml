@@ -1,0 +1,11 @@
+- path: /apps/{project}/rehearsals/{rehearsal}
+  template: rehearsal.html
+  reads: {report: getRehearsalReport}
+  live: {every: 3s, until: "report.phase not in ['Pending', 'Running'] and not report.canAccept"}
+
+- path: /apps/{project}/rehearsals/{rehearsal}/accept
+  template: rehearsal-accept.html
+  reads: {app: getAppOverview, report: getRehearsalReport}
+  action:
+    call: {operation: acceptRehearsal}
+    then: url('/apps', path.project, 'releases', report.release)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bko_apps_addons_core::holding::{self, Holding};
 use bko_apps_addons_core::postgres;
-use bko_apps_core::api::{AddonStatus, AppPhase, AppStatus, Postgres, READY, label};
+use bko_apps_core::api::{AddonStatus, AppPhase, AppStatus, Postgres, READY, WAITING_FOR_ACCEPTANCE, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::{preview, project};
@@ -54,6 +54,18 @@ pub(crate) fn app(App { metadata, status }: &App) -> Seen {
     let (app, _) = names(metadata).filter(|(project, name)| project == name)?;
     let sight = match (status.phase, condition::find(&status.conditions, READY)) {
         (Some(AppPhase::Running | AppPhase::Sleeping), _) => Sight::Well,
+        (_, Some(ready)) if ready.reason == WAITING_FOR_ACCEPTANCE => {
+            let number = status.rehearsal.as_ref().map_or(0, |seen| seen.number);
+            Sight::Failing(Fault {
+                kind: "rehearsal",
+                app: Some(app.into()),
+                title: format!("A release of the app {app} waits for acceptance"),
+                detail: ready.message.clone(),
+                command: format!("bko-install app rehearsals r{number} --app {app}"),
+                occurrence: format!("r{number}"),
+                may_pass: false,
+            })
+        }
         // Whoever has cancelled a deploy knows of it.
         (Some(AppPhase::Failed), Some(ready)) if ready.reason != "Cancelled" => {
             let is_rollout = status.failure.as_ref().is_some_and(|failure| failure.reason == ready.reason);
@@ -228,7 +240,8 @@ mod tests {
         let judged = |phase: &str, reason: &str, failure: Value| {
             let status = json!({
                 "phase": phase, "conditions": [condition::new(READY, false, reason, "", None, hour(0))],
-                "latestBuild": 2, "latestRelease": 3, "failure": failure, "processes": {"web": {"failing": 1}},
+                "latestBuild": 2, "latestRelease": 3, "failure": failure, "rehearsal": {"number": 4, "release": 3, "phase": "Held"},
+                "processes": {"web": {"failing": 1}},
             });
             said(app(&read(json!({"metadata": {"namespace": "app-shop", "name": "shop"}, "status": status}))))
         };
@@ -237,6 +250,8 @@ mod tests {
         assert_eq!(judged("Failed", "Crash", failure), format!("A deploy of the app shop has failed|{info}|b2v3"));
         assert_eq!(judged("Failed", "Crash", json!(null)), format!("Instances of the app shop fail|{info}|"));
         assert_eq!(judged("Failed", "Cancelled", json!(null)), "Unsure");
+        let held = "A release of the app shop waits for acceptance|bko-install app rehearsals r4 --app shop|r4";
+        assert_eq!(judged("Pending", WAITING_FOR_ACCEPTANCE, json!(null)), held);
         assert_eq!(judged("Building", "Building", json!(null)), "Unsure");
         assert_eq!(judged("Sleeping", "Sleeping", json!(null)), "Well");
     }

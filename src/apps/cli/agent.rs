@@ -18,6 +18,8 @@ pub(super) enum Agent {
     Dump(bko_apps_dumps::Args),
     /// Carry out one step of the backup or restore of a volume, a bucket or a key-value store
     Restic(bko_apps_dumps::ResticArgs),
+    /// Carry out one step of a rehearsal
+    Rehearse(bko_apps_dumps::RehearseArgs),
     /// Serve the registry, its tokens and the sources
     Registry(bko_apps_registry::RegistryArgs),
     /// Serve the metrics of apps, and the targets of Prometheus
@@ -36,6 +38,7 @@ impl Run for Agent {
             Self::Await(args) => args.run(global),
             Self::Dump(args) => exit::finish(args.run().map_err(Into::into)),
             Self::Restic(args) => exit::finish(args.run().map_err(Into::into)),
+            Self::Rehearse(args) => exit::finish(args.run().map_err(Into::into)),
             Self::Registry(args) => args.run(global),
             Self::Metrics(args) => args.run(global),
             Self::Node(args) => args.run(global),

@@ -7,8 +7,10 @@
 //! |---|---|
 //! | [`Args`] | `app-agent dump STEP` |
 //! | [`ResticArgs`] | `app-agent restic STEP`: volumes, buckets and key-value stores |
+//! | [`RehearseArgs`] | `app-agent rehearse STEP`: a scratch server that watches a release command, and the proof of isolation |
 //! | `take`, `prove`, `upload` | the steps of a backup |
 //! | `fetch`, `restore` | the steps of a restore |
+//! | `scrub` | the step between them, for a preview that begins with another app's data |
 //! | [`log`] | the steps that store the write-ahead log and its bases, and replay them |
 //! | `job`, [`location`], `scratch` | what steps share, and hand to the next; the place for backups; a scratch server |
 //! | `load`, `settings`, `verdict` | how a dump is loaded; what lies beside its rows; what has come of its proof |
@@ -29,13 +31,16 @@ mod pooler;
 mod program;
 mod promise;
 mod prove;
+mod rehearse;
 mod restic;
 mod restore;
 mod scratch;
+mod scrub;
 mod settings;
 mod take;
 mod upload;
 mod verdict;
 
 pub use args::Args;
+pub use rehearse::RehearseArgs;
 pub use restic::ResticArgs;

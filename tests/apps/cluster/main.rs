@@ -42,6 +42,7 @@ mod restic;
 mod restored;
 mod rollouts;
 mod routing;
+mod scratch;
 mod standby;
 mod state;
 mod stores;
@@ -66,6 +67,7 @@ fn main() -> ExitCode {
         dumps::tests(),
         backups::tests(),
         wal::tests(),
+        scratch::tests(),
         restic::tests(),
         holdings::tests(),
         drains::tests(),

@@ -4,6 +4,7 @@ mod access;
 mod config_vars;
 mod connection;
 mod declared;
+mod dry_run;
 mod health_checks;
 mod hosts;
 mod previews;

@@ -17,7 +17,7 @@ fn database(world: &mut World, annotations: &Value) {
 }
 
 /// v1 is live, and has a database.
-fn shop() -> World {
+pub(super) fn shop() -> World {
     let mut world = World::new("edge", json!({"bindings": [{"kind": "Postgres", "name": "db"}]}));
     database(&mut world, &json!({}));
     let data = Value::from_iter(["uri", "host", "port", "username", "password", "dbname"].map(|key| (key, "eA==")));
@@ -27,7 +27,7 @@ fn shop() -> World {
     world
 }
 
-fn annotate(world: &mut World, name: &str, value: &str) {
+pub(super) fn annotate(world: &mut World, name: &str, value: &str) {
     world.observed.app.annotations_mut().insert(name.into(), value.into());
     world.run();
 }
@@ -53,12 +53,12 @@ fn migrate(world: &mut World, digit: &str, flag: Option<bool>) {
     deploy(world, digit, flag);
 }
 
-fn rehearsal(world: &World, number: u32) -> Rehearsal {
+pub(super) fn rehearsal(world: &World, number: u32) -> Rehearsal {
     let found = world.rehearsals.iter().find(|one| one["spec"]["number"] == number).unwrap();
     serde_json::from_value(Value::clone(found)).unwrap()
 }
 
-fn end(world: &mut World, number: u32, phase: &str) {
+pub(super) fn end(world: &mut World, number: u32, phase: &str) {
     let ready = json!({
         "type": "Ready", "status": "False", "reason": phase, "message": "orders is locked",
         "lastTransitionTime": "2026-01-01T00:00:00Z",

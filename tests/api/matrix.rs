@@ -134,6 +134,7 @@ async fn call(row: &Row, name: &str, client: &Client, number: usize, values: &[(
         ("{release}", "1"),
         ("{build}", "1"),
         ("{rehearsal}", "1"),
+        ("{parent}", PROJECT),
     ];
     let absent =
         [("{token}", NO_UUID), ("{grant}", NO_UUID), ("{key}", "none"), ("{namespace}", "none"), ("{name}", "none")];

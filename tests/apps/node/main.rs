@@ -39,6 +39,7 @@ mod other;
 mod outages;
 mod pitr;
 mod policies;
+mod preview_data;
 mod previews;
 mod proofs;
 mod pushes;
@@ -145,6 +146,11 @@ fn main() -> ExitCode {
             .serial()
             .only_in(Part::Soak),
         test!(restore_point::code_and_data_return_to_before_a_release_command)
+            .limit(limit)
+            .guard()
+            .serial()
+            .only_in(Part::Soak),
+        test!(preview_data::a_preview_begins_with_scrubbed_data_and_a_fork_without)
             .limit(limit)
             .guard()
             .serial()

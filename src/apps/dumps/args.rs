@@ -8,7 +8,7 @@ use bko_base::printable;
 
 use crate::job::Job;
 use crate::log::{base, gather, proof, receive, replay, segment, ship};
-use crate::{fetch, prove, restore, take, upload};
+use crate::{fetch, prove, restore, scrub, take, upload};
 
 /// In characters. The kubelet keeps 3072 bytes of each message in a pod with four containers.
 const LONGEST_MESSAGE: usize = 700;
@@ -50,6 +50,8 @@ enum Step {
     Fetch,
     /// Replay that log in a scratch server, and dump it
     Replay,
+    /// Scrub that dump in a scratch server, and dump it again for a preview
+    Scrub,
     /// Restore it into an empty database
     Restore,
     /// Stream the database's log into the spool
@@ -91,6 +93,11 @@ impl Args {
             Step::Upload => runtime()?.block_on(upload::run(&job)).map(Some),
             Step::Fetch => runtime()?.block_on(fetch::run(&job)).map(|()| None),
             Step::Replay => replay::run(&job).map(|()| None),
+            Step::Scrub => scrub::run(&job).map(|()| None),
+            Step::Restore if job.order.scrub.is_some() => {
+                let folder = scrub::folder(&job);
+                restore::run(&Job { work: &folder, ..job }).map(Some)
+            }
             Step::Restore => restore::run(&replay::moved(&job, &replay::folder(&job))).map(Some),
             Step::Receive => receive::run(&job).map(|()| None),
             Step::Ship => runtime()?.block_on(ship::run(&job)).map(|()| None),

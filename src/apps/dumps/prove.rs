@@ -2,12 +2,13 @@
 //! settings. A proof that fails is no failure of the step, since the dump is stored all the same.
 
 use std::io;
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use jiff::Timestamp;
 
 use crate::counts::{COUNT, Counts};
+use crate::database::Database;
 use crate::job::Job;
 use crate::program::{Program, listed};
 use crate::settings::Settings;
@@ -15,8 +16,9 @@ use crate::take::Taken;
 use crate::verdict::Verdict;
 use crate::{load, scratch};
 
-/// Nothing of this server has to last. One transaction locks every table that it makes.
-const SETTINGS: [&str; 12] = [
+/// Nothing of this server has to last. One transaction locks every table that it makes. Its errors may quote rows.
+const SETTINGS: [&str; 13] = [
+    "--log_min_messages=log",
     "--listen_addresses=",
     "--fsync=off",
     "--full_page_writes=off",
@@ -33,25 +35,33 @@ const SETTINGS: [&str; 12] = [
 
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     let (taken, data) = (job.note::<Taken>()?, scratch::data(job));
-    let proof = in_a_scratch_server(job, &taken, &data);
+    let proof = in_a_new_server(job, Some(taken.at), |admin| prove(job, &taken, admin));
     // The server may have filled the disk. If no verdict can be written even so, the upload says that.
     let _ = std::fs::remove_dir_all(&data);
     let _ = Verdict::new(taken.digest, proof).write(job);
     Ok(())
 }
 
-fn in_a_scratch_server(job: &Job<'_>, taken: &Taken, data: &Path) -> anyhow::Result<Option<String>> {
+/// Gives `work` an empty scratch server, as its superuser. A proof has the time at which its backup was `taken`.
+pub(crate) fn in_a_new_server<T>(
+    job: &Job<'_>,
+    taken: Option<Timestamp>,
+    work: impl FnOnce(&Database) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let data = scratch::data(job);
     let mut init = Command::new("initdb");
     init.args(["--no-sync", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C.UTF-8"]).arg(data);
     Program::output(&mut init, io::empty()).context("cannot make the scratch server")?;
-    scratch::serve(job, Some(taken.at), Command::new("postgres").args(SETTINGS), |server| prove(job, taken, server))
+    scratch::serve(job, taken, Command::new("postgres").args(SETTINGS), |server| {
+        let admin = scratch::database(job, "postgres", "postgres", None)?;
+        admin.wait(|| !matches!(server.child.try_wait(), Ok(None))).context("the scratch server does not start")?;
+        work(&admin)
+    })
 }
 
 /// Returns what a restore will leave out.
-fn prove(job: &Job<'_>, taken: &Taken, server: &mut Program) -> anyhow::Result<Option<String>> {
-    let open = |user, name| scratch::database(job, user, name, None);
-    let (admin, database) = (open("postgres", "postgres")?, open("bko_proof", "proof")?);
-    admin.wait(|| !matches!(server.child.try_wait(), Ok(None))).context("the scratch server does not start")?;
+fn prove(job: &Job<'_>, taken: &Taken, admin: &Database) -> anyhow::Result<Option<String>> {
+    let database = scratch::database(job, "bko_proof", "proof", None)?;
     let mut prepare = admin.psql();
     prepare.arg(format!("--set=snapshot={}", taken.snapshot));
     let prepared = Program::output(&mut prepare, include_bytes!("sql/scratch.sql").as_slice());

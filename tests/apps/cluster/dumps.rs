@@ -2,6 +2,7 @@
 
 mod external;
 pub(crate) mod job;
+mod scrub;
 mod settings;
 mod unproved;
 
@@ -27,6 +28,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(a_restored_database_has_the_rows_of_the_snapshot).variant(),
         test!(a_backup_that_fails_counts_for_nothing_and_deletes_nothing).variant(),
         test!(stock_programs_open_a_dump),
+        test!(scrub::a_preview_gets_only_what_the_scrub_leaves).variant(),
         test!(settings::settings_come_back_and_one_that_cannot_is_named),
         test!(settings::a_record_without_settings_gets_those_of_its_archive).variant(),
         test!(settings::the_schema_of_a_role_is_found_by_a_role_of_another_name).only_in(Part::Soak),

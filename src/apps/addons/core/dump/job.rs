@@ -5,6 +5,7 @@
 use bko_apps_core::config::Place;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 
 use super::Proof;
 
@@ -22,6 +23,12 @@ pub const URL: &str = "url";
 pub const LOG_URL: &str = "log-url";
 /// Its file with the project's [`secret`](super::secret).
 pub const KEY: &str = "key";
+/// Its file with the SQL that scrubs the copy for a preview.
+pub const SCRUB: &str = "scrub.sql";
+/// Its key with the secret of the project that such a copy is of.
+pub const SOURCE_KEY: &str = "source-key";
+/// The folder in which the step `scrub` has that as [`KEY`].
+pub const SOURCE: &str = "source";
 /// Its file with the authority of the database's certificate, which is empty if there is none. The Secret with the URL
 /// of an external database has it under the same key.
 pub const CA: &str = "ca.crt";
@@ -59,6 +66,25 @@ pub struct Order {
     /// For the steps of the log and its bases. A restore with it and without a name may replay the log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<LogOrder>,
+    /// For a restore of another app's dump, which must pass the step `scrub`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scrub: Option<Scrub>,
+}
+
+/// What is particular to the copy for a preview.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+pub struct Scrub {
+    /// The extensions that a superuser makes in the scratch server.
+    pub extensions: Vec<String>,
+    /// Of the SQL. It tells a Job that has an earlier one.
+    pub hash: String,
+}
+
+impl Scrub {
+    /// For this SQL.
+    pub fn new(extensions: Vec<String>, sql: &str) -> Self {
+        Self { extensions, hash: hex::encode(Sha256::digest(sql)) }
+    }
 }
 
 /// What is particular to the log.

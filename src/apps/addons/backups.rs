@@ -4,8 +4,9 @@
 use bko_apps_addons_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_apps_addons_core::pass::{Plan, Write};
 use bko_apps_addons_core::postgres::{self, DATABASE, Jobs, LOG_OF, ROLE, Streamers};
-use bko_apps_core::api::Postgres;
+use bko_apps_core::api::{Postgres, RESTORED};
 use bko_apps_core::bindings::AddonKind;
+use bko_base::condition;
 use bko_runtime::queue::{Key, Queue};
 use bko_runtime::requests::Error;
 use bko_runtime::server::Server;
@@ -29,6 +30,9 @@ pub(crate) async fn plan(
     decide: impl Fn(&Jobs) -> Plan + Send,
 ) -> Result<Plan, Error> {
     let mut jobs = Jobs { key: context.settings.key.clone(), ..Jobs::default() };
+    if !database.status.as_ref().is_some_and(|status| condition::is_true(&status.addon.conditions, RESTORED)) {
+        jobs.source = crate::copies::source(context, database).await?;
+    }
     if context.settings.config.backup.url.is_empty() {
         return Ok(decide(&jobs));
     }

@@ -2,6 +2,7 @@
 
 use bko_apps_core::api::{API_VERSION, Build, annotation};
 use bko_apps_core::edge::{self, CertificateRecord};
+use bko_apps_core::preview::data::CONSENTS;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
@@ -19,6 +20,8 @@ pub(super) fn adapt(object: &mut Value) {
         Some("Build") if Build::deserialize(&*object).is_ok_and(|build| build.phase().has_ended()) => {}
         // Its status tells of pods and disks that are not there.
         _ if is_ours => remove(object, "", "status"),
+        // They may have been revoked since.
+        Some("Namespace") => remove(object, "/metadata/annotations", CONSENTS),
         // With its label it would be removed before its app asks for it again.
         Some("Secret") if object["metadata"]["namespace"] == edge::NAMESPACE => {
             remove(object, "/metadata/labels", CertificateRecord::LABEL);
@@ -116,6 +119,12 @@ mod tests {
         new["metadata"]["uid"] = "new".into();
         assert_eq!(id(&new), id(&old));
         assert_eq!(new["status"], json!({"phase": "Pending", "liveRelease": 2, "restored": {}}));
+    }
+
+    #[test]
+    fn no_consent_to_copy_data_comes_back() {
+        let namespace = json!({"kind": "Namespace", "metadata": {"annotations": {CONSENTS: "[]", "other": "kept"}}});
+        assert_eq!(adapted(namespace)["metadata"]["annotations"], json!({"other": "kept"}));
     }
 
     #[test]

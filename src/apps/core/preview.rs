@@ -5,9 +5,11 @@
 //! | `limits`, `approvals` | what the parent asks for, and the commits that its members have approved |
 //! | `plan`, `message` | which previews there are; what each pull request is told |
 //! | `making`, `variables` | what a preview is made of; its config vars |
+//! | [`data`] | who may begin with a copy of whose database |
 //! | `terms` | what its App is held to, whatever the pull request's `shpyrd.yaml` says |
 
 mod approvals;
+pub mod data;
 mod limits;
 mod making;
 mod message;

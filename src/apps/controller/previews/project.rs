@@ -3,11 +3,11 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use bko_apps_core::api::{API_VERSION, App, MANAGER};
+use bko_apps_core::api::{API_VERSION, App, MANAGER, Postgres};
 use bko_apps_core::connection::Repository;
-use bko_apps_core::preview::{Observed, Preview, Terms, Variables};
+use bko_apps_core::preview::{Observed, Preview, Terms, Variables, data};
 use bko_apps_core::reconcile::{Settings, Unavailable, Write};
-use bko_apps_core::{kinds, project};
+use bko_apps_core::{kinds, project, validate};
 use bko_runtime::requests::{Error, path};
 use bko_runtime::writer::{Failure, Writer};
 use k8s_openapi::api::core::v1::{Namespace, ResourceQuota, Secret};
@@ -156,7 +156,9 @@ impl Maker<'_> {
         }
         let home = namespaces.get_metadata(&home).await?.ok_or(Error::Overtaken)?;
         let mut namespace = self.observed.namespace(&preview.name).cloned();
-        for object in preview.objects(self.parent, &home, &addons, &self.settings.config) {
+        let mut objects = preview.objects(self.parent, &home, &addons, &self.settings.config);
+        self.ask_for_data(preview, &mut objects).await?;
+        for object in objects {
             match object["kind"].as_str().unwrap_or_default() {
                 "Namespace" if namespace.is_some() => {}
                 // If somebody else has made it meanwhile, this fails, and nothing is put into it.
@@ -172,6 +174,19 @@ impl Maker<'_> {
             }
         }
         namespace.ok_or(Error::Overtaken)
+    }
+
+    /// Lets those of its databases begin as a copy for which there is a consent. Their own passes check that again.
+    async fn ask_for_data(&self, preview: &Preview, objects: &mut [Value]) -> Result<(), Error> {
+        let Some(source) = data::source(self.parent).filter(|app| validate::name(app).is_ok()) else { return Ok(()) };
+        let (requests, name) = (&self.context.requests, project::namespace(source));
+        let namespace = requests.of::<Namespace>(None).get_metadata(&name).await?.unwrap_or_default();
+        for consent in data::given_to(self.parent, &namespace) {
+            let found = requests.of::<Postgres>(Some(&name)).get::<Postgres>(&consent.database).await?;
+            let model = found.unwrap_or_else(|| Postgres::new(&consent.database, Default::default()));
+            preview.copy(objects, &consent.into, (source, &model), &self.settings.config);
+        }
+        Ok(())
     }
 
     /// A right that names its Roles allows no POST, which has no name in its path.

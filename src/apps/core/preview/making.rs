@@ -29,7 +29,7 @@ const ALIKE: [&str; 6] = ["provider", "version", "extensions", "engine", "persis
 #[serde(rename_all = "camelCase")]
 pub(super) struct Origin {
     /// The UID of the parent's App.
-    parent: Option<String>,
+    pub(super) parent: Option<String>,
     repository: Option<String>,
     pub(super) number: u32,
     pub(super) from_fork: bool,

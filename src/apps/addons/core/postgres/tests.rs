@@ -1,5 +1,6 @@
 //! The log and the extensions of a database, planned in memory. The test plays the pods.
 
+mod copies;
 mod world;
 
 use bko_apps_core::config::Place;

@@ -8,7 +8,7 @@ use crate::api::App;
 use crate::preview::{Limits, Preview, Variables};
 use crate::root;
 
-fn preview(parent: &App, from_fork: bool) -> Preview {
+pub(super) fn preview(parent: &App, from_fork: bool) -> Preview {
     let limits = Limits::of(&parent.spec, &config()).unwrap();
     Preview { number: 7, name: "shop-pr-7".into(), from_fork, commit: None, limits }
 }

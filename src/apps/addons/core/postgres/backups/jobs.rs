@@ -1,9 +1,11 @@
 //! Gives a task its Job when it is its turn, and reads what came of it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bko_apps_core::api::{Postgres, PostgresStatus};
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::config::Config;
 use bko_base::error::{Problem, Reason};
 use bko_base::printable;
 use bko_base::quantity::Quantity;
@@ -14,6 +16,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
+use super::copy::Source;
 use super::pod::{self, Reach, Steps, Task};
 use super::schedule;
 use super::streamer::Streamers;
@@ -53,6 +56,8 @@ pub struct Jobs {
     pub key: Vec<u8>,
     /// What stores this database's log.
     pub streamers: Streamers,
+    /// For a database that waits for the copy of another app's: that one, or why it gets none.
+    pub source: Option<Result<Source, String>>,
 }
 
 /// How far a task is.
@@ -162,6 +167,7 @@ impl Jobs {
         let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": uid});
         let mut files = json!({URL: url, CA: access.ca, KEY: dump::secret(&self.key, pass.namespace, seed)});
         task.log_url.iter().for_each(|url| files[LOG_URL] = json!(url));
+        task.scrub_files.iter().for_each(|(name, text)| files[*name] = json!(text));
         pass.write(Write::Create(json!({
             "apiVersion": "v1", "kind": "Secret",
             "metadata": {"name": name, "namespace": BACKUP_NAMESPACE, "labels": labels, "ownerReferences": [owner]},
@@ -230,11 +236,8 @@ pub(super) fn task<'a>(
     let major = if is_external { database.spec.version.as_ref().or_else(newest) } else { status.version.as_ref() };
     let image = major.and_then(|major| images.get(major));
     let image = image.ok_or("the installation has no image of this version of PostgreSQL")?;
-    let scratch_image = major.and_then(|major| scratch_image(pass, major));
-    let storage = database.spec.storage.as_deref().and_then(Quantity::parse).map_or(0, Quantity::units);
-    // As with a schedule, a mistake in this field must not stop all backups.
-    let asked = database.spec.backups.as_ref().and_then(|backups| schedule::disk_gibibytes(backups).ok().flatten());
-    let room = asked.unwrap_or((2 * (storage >> 30)).max(20));
+    let scratch_image = major.and_then(|major| scratch_image(pass.config, major));
+    let room = room(database);
     let order = Order {
         disk_bytes: u64::try_from(room << 30).ok(),
         place: pass.config.backup.clone(),
@@ -244,12 +247,21 @@ pub(super) fn task<'a>(
         ..order
     };
     let access = external::access(pass, &database.spec)?;
-    Ok(Task { name, steps, order, image, scratch_image: scratch_image.unwrap_or(image), room, access, log_url: None })
+    let scratch_image = scratch_image.unwrap_or(image);
+    Ok(Task { name, steps, order, image, scratch_image, room, access, log_url: None, scrub_files: BTreeMap::new() })
+}
+
+/// What a dump of a database may take of a node's disk, in GiB.
+pub(crate) fn room(database: &Postgres) -> u128 {
+    let storage = database.spec.storage.as_deref().and_then(Quantity::parse).map_or(0, Quantity::units);
+    // As with a schedule, a mistake in this field must not stop all backups.
+    let asked = database.spec.backups.as_ref().and_then(|backups| schedule::disk_gibibytes(backups).ok().flatten());
+    asked.unwrap_or((2 * (storage >> 30)).max(20))
 }
 
 /// The image of the scratch servers of a major version.
-pub(super) fn scratch_image<'a>(pass: &Pass<'a>, major: &str) -> Option<&'a String> {
-    let addons = &pass.config.addons;
+pub(super) fn scratch_image<'a>(config: &'a Config, major: &str) -> Option<&'a String> {
+    let addons = &config.addons;
     [&addons.scratch, &addons.postgres].into_iter().filter_map(|images| images.get(major)).find(|it| !it.is_empty())
 }
 

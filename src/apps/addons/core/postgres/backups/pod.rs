@@ -1,9 +1,11 @@
 //! The pod of a backup, a restore or the log. Each step is a container that gets only the keys that it needs.
 
+use std::collections::BTreeMap;
+
 use bko_apps_core::config::Config;
 use serde_json::{Value, json};
 
-use crate::dump::job::{CA, KEY, LOG_URL, ORDER, Order, SCRATCH, SECRETS, URL, WORK};
+use crate::dump::job::{CA, KEY, LOG_URL, ORDER, Order, SCRATCH, SCRUB, SECRETS, SOURCE, SOURCE_KEY, URL, WORK};
 use crate::location;
 use crate::names::BACKUP_NAMESPACE;
 use crate::postgres::external::Access;
@@ -40,6 +42,7 @@ pub(super) const BASE: Steps = &[
     ("upload-base", Reach::Place),
 ];
 pub(super) const REPLAY: Steps = &[("fetch", Reach::Place), ("replay", Reach::Scratch), ("restore", Reach::Database)];
+pub(super) const COPY: Steps = &[("fetch", Reach::Place), ("scrub", Reach::Scratch), ("restore", Reach::Database)];
 /// These two run side by side.
 pub(super) const STREAM: Steps = &[("receive", Reach::Log), ("ship", Reach::Shipping)];
 
@@ -67,6 +70,8 @@ pub(super) struct Task<'a> {
     pub(super) access: Access,
     /// Likewise, for steps that read the log or a base.
     pub(super) log_url: Option<String>,
+    /// Likewise, for the step `scrub` alone.
+    pub(super) scrub_files: BTreeMap<&'static str, String>,
 }
 
 impl Task<'_> {
@@ -96,11 +101,16 @@ impl Task<'_> {
             let items = Vec::from_iter(keys.iter().map(|key| json!({"key": key, "path": key})));
             json!({"name": name, "secret": {"secretName": self.name, "items": items}})
         };
+        let mut keys = files("key", &[KEY]);
+        if self.order.scrub.is_some() {
+            let paths = [(KEY, KEY.to_owned()), (SCRUB, SCRUB.to_owned()), (SOURCE_KEY, format!("{SOURCE}/{KEY}"))];
+            keys["secret"]["items"] = json!(paths.map(|(key, path)| json!({"key": key, "path": path})));
+        }
         let mut volumes = vec![
             json!({"name": "work", "emptyDir": room}),
             json!({"name": "scratch", "emptyDir": room}),
             files("database", if self.log_url.is_some() { &[URL, KEY, CA, LOG_URL] } else { &[URL, KEY, CA] }),
-            files("key", &[KEY]),
+            keys,
             files("log", &[LOG_URL]),
         ];
         let mounts = || all.iter().filter_map(|step| step["volumeMounts"].as_array()).flatten();

@@ -1,6 +1,7 @@
 //! Fills a new database from a backup.
 
 use bko_apps_core::api::{Postgres, PostgresStatus, Recovery};
+use bko_apps_core::preview::data;
 use bko_base::{condition, elapsed, printable};
 use jiff::SignedDuration;
 
@@ -20,6 +21,8 @@ const RESTORED: &str = "Restored";
 const PAUSE: SignedDuration = SignedDuration::from_mins(5);
 /// The same from the failure. It is longer than `cluster restore` waits for a failure to pass.
 const SHOWN: SignedDuration = SignedDuration::from_mins(3);
+/// Between two looks at the consent and the backups of the source of a copy. Nothing watches them.
+const SOURCE_POLL: std::time::Duration = std::time::Duration::from_secs(10);
 const WITHOUT: &str = "once spec.recovery is removed, the database is used as it is, which may be empty";
 /// The reasons of a failure. The second is for a location that answers, and has nothing of that name.
 const FAILURES: [&str; 2] = ["RestoreFailed", "NoBackup"];
@@ -58,7 +61,7 @@ fn task<'a>(
     if let Some(major) = log.and_then(|log| log.version_at(time)) {
         let missing =
             || format!("the log of {from:?} is of PostgreSQL {major}, and the installation has no image of that");
-        task.scratch_image = jobs::scratch_image(pass, &major.to_string()).ok_or_else(missing)?;
+        task.scratch_image = jobs::scratch_image(pass.config, &major.to_string()).ok_or_else(missing)?;
     }
     Ok(task)
 }
@@ -111,7 +114,17 @@ pub(super) fn keep(
     let restoring = |how: &str| {
         State::new(Phase::Restoring, "Restoring", format!("it is filled from a backup of {:?}: {how}", recovery.from))
     };
-    let order = match order(recovery, pass.name) {
+    let source = jobs.source.as_ref().filter(|_| data::claimed(database).is_some());
+    let order = match source {
+        None => order(recovery, pass.name),
+        Some(Ok(source)) => Ok(Order { scrub: Some(source.scrub()), ..Order::default() }),
+        Some(Err(why)) => {
+            pass.again(SOURCE_POLL);
+            let way = format!("`bko-install app pg accept-empty {}` does without", pass.name);
+            return (State::failed("NoCopy", format!("{why}; {way}")), jobs.clear(pass.metadata, &[]));
+        }
+    };
+    let order = match order {
         Err(why) => return (State::failed("InvalidSpec", why), Vec::new()),
         Ok(_) if pass.config.backup.url.is_empty() => {
             return (State::failed("NoPlace", format!("{NO_PLACE}; {WITHOUT}")), Vec::new());
@@ -124,7 +137,15 @@ pub(super) fn keep(
     } else if !jobs::keep_seed(pass) {
         return (restoring("its Job is being made"), Vec::new());
     }
-    let task = task(pass, (database, status), &recovery.from, order.clone());
+    // SQL that was replaced may have left too much.
+    if jobs.order(pass.metadata).is_some_and(|old| old.scrub != order.scrub) {
+        return (restoring("it is tried again"), jobs.clear(pass.metadata, &[]));
+    }
+    let mut task = task(pass, (database, status), &recovery.from, order.clone());
+    if let Some(Ok(source)) = source {
+        task = task.and_then(|task| task.scrubbing(source, pass.config));
+        pass.again(SOURCE_POLL);
+    }
     match task.map_or_else(|why| jobs::failed(&why), |task| jobs.run(pass, &task, true)) {
         Outcome::Running(how) => (restoring(&how), Vec::new()),
         Outcome::Failed(problem) => {
@@ -148,6 +169,7 @@ pub(super) fn keep(
             let (name, from) = (&report.name, &recovery.from);
             let origin = match report.instant {
                 Some(instant) => format!("the log of {from:?} at {instant}"),
+                None if order.scrub.is_some() => format!("the backup {name} of {from:?}, scrubbed"),
                 None => format!("the backup {name} of {from:?}"),
             };
             let message = format!("it began from {origin}: {}", report.proof.contents());

@@ -11,7 +11,7 @@ use crate::dump::job::{Order, Report};
 use crate::dump::listing::{self, Listing, Log};
 use crate::names::BACKUP_NAMESPACE;
 use crate::pass::Write;
-use crate::postgres::{Certificate, Jobs, log_trouble, plan};
+use crate::postgres::{Certificate, Jobs, Source, log_trouble, plan};
 use crate::project::{Project, text};
 
 pub(super) const BEGIN: &str = "2026-01-01T12:00:00Z";
@@ -28,6 +28,7 @@ pub(super) struct World {
     pub(super) now: Timestamp,
     pub(super) is_preview: bool,
     pub(super) has_cnpg: bool,
+    pub(super) source: Option<Result<Source, String>>,
 }
 
 impl World {
@@ -35,7 +36,15 @@ impl World {
         let metadata = json!({"name": "db", "namespace": "app-shop", "uid": "1", "creationTimestamp": BEGIN});
         let backup = Place { url: "s3://b".into(), secret: "s3".into(), log, ..Place::default() };
         let (database, config) = (json!({"metadata": metadata, "spec": spec}), Config { backup, ..Config::default() });
-        Self { database, objects: Vec::new(), config, now: BEGIN.parse().unwrap(), is_preview: false, has_cnpg: false }
+        Self {
+            database,
+            objects: Vec::new(),
+            config,
+            now: BEGIN.parse().unwrap(),
+            is_preview: false,
+            has_cnpg: false,
+            source: None,
+        }
     }
 
     /// With a server that answers.
@@ -81,7 +90,7 @@ impl World {
     pub(super) fn jobs(&self) -> Jobs {
         let names =
             |kind| self.all::<Value>(kind, BACKUP_NAMESPACE).into_iter().map(|it| read(&it["metadata"]["name"]));
-        let mut jobs = Jobs { with_secret: names("Secret").collect(), ..Jobs::default() };
+        let mut jobs = Jobs { with_secret: names("Secret").collect(), source: self.source.clone(), ..Jobs::default() };
         (jobs.all, jobs.pods) = (self.all("Job", BACKUP_NAMESPACE), self.all("Pod", BACKUP_NAMESPACE));
         jobs.streamers.all = self.all("Deployment", BACKUP_NAMESPACE);
         jobs.streamers.role = jobs.streamers.all.is_empty().then(|| "role".into());

@@ -1,0 +1,126 @@
+//! Who may begin with a copy of whose data. The consent of the source's admin is noted on the source's namespace, which
+//! no developer can write, and carries the SQL that scrubs the copy, so that no pull request can change that.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use kube_core::ResourceExt as _;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::making::{Origin, Preview};
+use crate::api::{App, Postgres};
+use crate::config::Config;
+
+/// On the namespace of the source: its [`Consent`]s in JSON.
+pub const CONSENTS: &str = "shpyrd.io/preview-data";
+/// On a database of a preview that begins as a copy, for those who see only its metadata. It gives no right.
+const COPY_OF: &str = "shpyrd.io/copy-of";
+
+/// An admin's word that the previews of one app may begin with one database, once it is scrubbed.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+pub struct Consent {
+    /// That app.
+    pub app: String,
+    /// The UID of its App. A later app of its name has another.
+    pub uid: String,
+    /// The database that is copied.
+    pub database: String,
+    /// The database of the previews that gets the copy.
+    pub into: String,
+    /// The SQL.
+    pub scrub: String,
+    /// Whose word it is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+    /// When it was given.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at: Option<Time>,
+}
+
+/// Those on a namespace. An annotation that cannot be read allows nothing.
+pub fn consents(source: &ObjectMeta) -> Vec<Consent> {
+    let text = source.annotations.as_ref().and_then(|all| all.get(CONSENTS));
+    text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+}
+
+/// Those that hold for the previews of this parent.
+pub fn given_to(parent: &App, source: &ObjectMeta) -> Vec<Consent> {
+    let holds = |one: &Consent| Some(&one.uid) == parent.metadata.uid.as_ref() && binds(parent, &one.into);
+    consents(source).into_iter().filter(holds).collect()
+}
+
+fn binds(app: &App, database: &str) -> bool {
+    app.spec.bindings.iter().any(|binding| binding.kind == "Postgres" && binding.name == database)
+}
+
+/// The app that a parent names as the source of its previews' data.
+pub fn source(parent: &App) -> Option<&str> {
+    parent.spec.review.as_ref()?.data_from.as_deref()
+}
+
+/// The app and its database that a database claims to be a copy of, by `APP/DATABASE` in `spec.recovery.from`.
+pub fn claimed(database: &Postgres) -> Option<(&str, &str)> {
+    database.spec.recovery.as_ref()?.from.split_once('/')
+}
+
+/// Whether a database of a preview was made as a copy.
+pub fn is_copy(database: &ObjectMeta) -> bool {
+    database.annotations.as_ref().is_some_and(|all| all.contains_key(COPY_OF))
+}
+
+/// The consent by which the project with the namespace `own` may have what one of its databases has [`claimed`].
+/// `source` is the namespace of that app. Nothing that a developer can write decides.
+///
+/// # Errors
+/// There is none. The words do not tell whether the app or its database exist.
+pub fn consent(own: &ObjectMeta, (app, database): (&str, &str), source: &ObjectMeta) -> Result<Consent, String> {
+    let (parent, origin) =
+        super::parent(own).zip(Origin::of(own)).ok_or("only a preview can begin with the data of another app")?;
+    if origin.from_fork {
+        return Err("the preview of a fork gets no data".into());
+    }
+    let holds = |one: &Consent| Some(&one.uid) == origin.parent.as_ref() && one.database == database;
+    consents(source).into_iter().find(holds).ok_or_else(|| {
+        format!(
+            "the previews of {parent} may not have the database {database} of {app}: an admin of {app} allows that \
+             with `bko-install app previews data allow {parent} --database {database} --scrub FILE -a {app}`"
+        )
+    })
+}
+
+impl Preview {
+    /// Lets the database `into` among its [`objects`](Self::objects) begin as a copy of `model`, which is of the app
+    /// `source`. It gets what it needs to hold that. The database of a fork stays empty.
+    pub fn copy(&self, objects: &mut [Value], into: &str, (source, model): (&str, &Postgres), config: &Config) {
+        let is_it = |object: &&mut Value| object["kind"] == "Postgres" && object["metadata"]["name"] == into;
+        let Some(database) = objects.iter_mut().find(is_it).filter(|_| !self.from_fork) else { return };
+        let from = format!("{source}/{}", model.name_any());
+        database["metadata"]["annotations"][COPY_OF] = json!(from);
+        let spec = &mut database["spec"];
+        spec["recovery"] = json!({"from": from});
+        if let Some(storage) = &model.spec.storage {
+            spec["storage"] = json!(storage);
+        }
+        let own = spec.get("extensions").and_then(|names| BTreeSet::<String>::deserialize(names).ok());
+        let mut extensions = own.unwrap_or_default();
+        extensions.extend(model.spec.extensions.iter().cloned());
+        if !extensions.is_empty() {
+            spec["extensions"] = json!(extensions);
+        }
+        // No server reads the dump of a later one.
+        let own = spec.get("version").and_then(|version| version.as_str()?.parse::<u32>().ok());
+        if let Some(major) = own.max(dumped_by(model, config)) {
+            spec["version"] = json!(major.to_string());
+        }
+    }
+}
+
+/// The major version that dumps a database. For an external one that names none, it is the installation's newest.
+pub fn dumped_by(database: &Postgres, config: &Config) -> Option<u32> {
+    let chosen = database.status.as_ref().and_then(|status| status.version.as_ref());
+    match chosen.or(database.spec.version.as_ref()) {
+        Some(version) => version.parse().ok(),
+        None => config.addons.postgres.keys().filter_map(|major| major.parse().ok()).max(),
+    }
+}

@@ -42,6 +42,7 @@ async fn a_preview_has_the_members_of_its_parent_and_no_others(cluster: Arc<Clus
     let told = [
         roles_are_the_parents(console, ana, eve).await,
         the_sign_in_asks_for_a_role_in_the_parent(console, ana, eve).await,
+        only_an_admin_of_the_source_gives_its_data(console, ana, eve).await,
         the_verbs_work(console).await,
     ];
     console.all(told)
@@ -116,6 +117,41 @@ async fn the_sign_in_asks_for_a_role_in_the_parent(console: &Console, ana: &Clie
     eve.refused("GET /edge/auth", Value::Null, FORBIDDEN).await.map(drop)
 }
 
+async fn only_an_admin_of_the_source_gives_its_data(console: &Console, ana: &Client, eve: &Client) -> Result<()> {
+    const DATA: &str = "/api/projects/pv-staging/previews/data";
+    console.admin.send("POST /api/projects?wait=true", json!({"name": "pv-staging"})).await?;
+    console.grant("eve", "admin", "pv-staging").await?;
+    console.grant("ana", "developer", "pv-staging").await?;
+    let metadata = json!({"name": "main", "namespace": "app-pv-staging"});
+    apply(&[json!({"apiVersion": "shpyrd.io/v1alpha1", "kind": "Postgres", "metadata": metadata, "spec": {}})]).await?;
+    let bound = json!({"spec": {"bindings": [{"kind": "Postgres", "name": "db"}]}});
+    kubectl(&format!("-n app-pv-shop patch app pv-shop --type=merge -p {bound}")).await?;
+
+    let (set, from) = (format!("PATCH {PARENT}/previews"), json!({"dataFrom": "pv-staging"}));
+    mentions(&ana.refused(&set, from.clone(), REFUSED).await?, &["previews data allow pv-shop"])?;
+    let (allow, sql) = (format!("PUT {DATA}/pv-shop"), json!({"scrub": "TRUNCATE canary_of_the_scrub"}));
+    ana.refused(&allow, sql.clone(), FORBIDDEN).await?;
+    console.turns(eve, DATA, 403, 200).await?;
+    mentions(&eve.refused(&allow, sql.clone(), FORBIDDEN).await?, &["no viewer in pv-shop"])?;
+    console.grant("eve", "viewer", "pv-shop").await?;
+    console.turns(eve, PARENT, 403, 200).await?;
+    let all = eve.send(&allow, sql).await?;
+    let shown = ["app", "database", "into", "by"].map(|field| column(&all["consents"], field).concat());
+    ensure!(shown == ["pv-shop", "main", "db", email("eve").as_str()], "{all}");
+    mentions(&column(&all["consents"], "problem").concat(), &["pg backup main -a pv-staging"])?;
+    let settings = ana.send(&set, from).await?;
+    ensure!(settings["dataFrom"] == "pv-staging" && settings["dataProblem"].is_null(), "{settings}");
+    let trail = console.admin.get("/api/audit?action=allowPreviewData&outcome=ok").await?;
+    mentions(&column(&trail, "object").concat(), &["previews/data/pv-shop"])?;
+    ensure!(!format!("{trail}{all}").contains("canary"), "the SQL is shown");
+
+    eve.send(&format!("DELETE {DATA}/pv-shop"), Value::Null).await?;
+    let settings = ana.get(&format!("{PARENT}/previews")).await?;
+    mentions(&settings["dataProblem"].to_string(), &["may have no data of pv-staging"])?;
+    ensure!(ana.send(&set, json!({"dataFrom": ""})).await?["dataFrom"].is_null(), "the source stays");
+    Ok(())
+}
+
 async fn the_verbs_work(console: &Console) -> Result<()> {
     let (terminal, browser) = (Terminal("previews"), console.visitor("dana").await?);
     console.grant("dana", "admin", "pv-shop").await?;
@@ -128,6 +164,9 @@ async fn the_verbs_work(console: &Console) -> Result<()> {
         (2, "on --ttl soon", "ttl"),
         (2, "on --max 1000", "max"),
         (0, "on --max 2 --ttl 48h", "up to 2 previews"),
+        (5, "on --data-from pv-staging", "may have no data"),
+        (0, "data", "No preview may begin"),
+        (2, "data allow pv-shop --scrub /dev/null", "has no statement"),
         (2, "approve 9 --commit 0123456", "whole hash"),
         (5, &outdated, "nothing was approved"),
         (0, &approve, "is approved"),

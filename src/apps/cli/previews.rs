@@ -1,13 +1,16 @@
 //! `app previews`. Shell.
 
+mod data;
+
 use std::path::PathBuf;
 
 use bko_apps_core::api::{Access, PreviewState};
 use bko_base::table;
-use clap::builder::{PossibleValuesParser, TypedValueParser as _};
+use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser as _};
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use self::data::DataVerb;
 use super::config::{assignments, removals};
 use super::inspect::short;
 use super::session::{Cli, cell};
@@ -40,6 +43,12 @@ enum PreviewVerb {
         /// After how long without requests they sleep [default: as before, at first 30m]
         #[arg(long, value_name = "DURATION")]
         sleep_after: Option<String>,
+        /// The app whose scrubbed data new ones begin with, once its admin has allowed that [default: as before]
+        #[arg(long, value_name = "APP", value_parser = NonEmptyStringValueParser::new())]
+        data_from: Option<String>,
+        /// Let new ones begin with empty databases again
+        #[arg(long, conflicts_with = "data_from")]
+        no_data: bool,
     },
     /// Remove all previews with their data, and make no more
     Off,
@@ -56,6 +65,11 @@ enum PreviewVerb {
     Config {
         #[command(subcommand)]
         verb: Option<VarVerb>,
+    },
+    /// Say whose previews may begin with a scrubbed copy of this app's data
+    Data {
+        #[command(subcommand)]
+        verb: Option<DataVerb>,
     },
 }
 
@@ -85,8 +99,9 @@ pub(super) async fn run(cli: &Cli, args: PreviewArgs) -> Outcome {
     let set = |settings: PreviewSettings| app.call("setPreviews", &[]).map(|call| call.json(&settings));
     let (call, done) = match args.verb.unwrap_or(PreviewVerb::List) {
         PreviewVerb::List => (app.call("listPreviews", &[])?, None),
-        PreviewVerb::On { max, ttl, access, sleep_after } => {
-            (set(PreviewSettings { enabled: Some(true), max, ttl, access, sleep_after })?, None)
+        PreviewVerb::On { max, ttl, access, sleep_after, data_from, no_data } => {
+            let data_from = data_from.or(no_data.then(String::new));
+            (set(PreviewSettings { enabled: Some(true), max, ttl, access, sleep_after, data_from })?, None)
         }
         PreviewVerb::Off => {
             let done = format!("Previews of {} are off. Those that exist are removed with their data.", app.name());
@@ -97,6 +112,7 @@ pub(super) async fn run(cli: &Cli, args: PreviewArgs) -> Outcome {
             (app.call("approvePreview", &[])?.json(&PreviewApproval { number, commit }), Some(done))
         }
         PreviewVerb::Config { verb } => return configure(cli, app, verb.unwrap_or(VarVerb::List)).await,
+        PreviewVerb::Data { verb } => return data::run(cli, app, verb.unwrap_or(DataVerb::List)).await,
     };
     let all: Previews = call.send().await?;
     cli.show(&json!(all), &done.unwrap_or_else(|| text(app.name(), &all)))
@@ -135,6 +151,10 @@ fn text(name: &str, all: &Previews) -> String {
         cell(all.sleep_after.as_ref()),
         cell(all.ttl.as_ref()),
     )];
+    lines.extend(all.data_from.iter().map(|source| match &all.data_problem {
+        None => format!("New ones begin with the scrubbed data of {source}, except those of forks."),
+        Some(problem) => format!("New ones begin with empty databases, since {problem}"),
+    }));
     lines.extend(all.problem.iter().map(|problem| format!("None is made or removed at present: {problem}")));
     let row = |one: &Preview| {
         let state = match one.phase.filter(|_| one.state == PreviewState::Active) {

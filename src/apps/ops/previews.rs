@@ -2,6 +2,8 @@
 //!
 //! All of it is written in the parent's project. The controller makes and removes the previews.
 
+pub(crate) mod data;
+
 use std::sync::Arc;
 
 use bko_api::Reason;
@@ -36,6 +38,10 @@ pub(crate) struct Previews {
     pub(crate) access: Option<Access>,
     /// After how long without requests they sleep.
     pub(crate) sleep_after: Option<String>,
+    /// The app whose scrubbed data they begin with.
+    pub(crate) data_from: Option<String>,
+    /// Why new ones begin without it.
+    pub(crate) data_problem: Option<String>,
     /// Why none is made or removed at present.
     pub(crate) problem: Option<String>,
     /// The open pull requests, the newest first.
@@ -92,6 +98,9 @@ pub(crate) struct PreviewSettings {
     pub(crate) access: Option<Access>,
     /// After how long without requests they sleep, such as `30m`.
     pub(crate) sleep_after: Option<String>,
+    /// The app whose scrubbed data new ones begin with, once an admin of it has allowed that. Empty for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) data_from: Option<String>,
 }
 
 /// A commit that may be built and run.
@@ -158,6 +167,8 @@ pub(crate) fn describe(parent: &App, apps: &[Arc<App>], config: &Config) -> Prev
         ttl: limits.is_ok().then(|| ttl.unwrap_or_else(|| preview::DEFAULT_TTL.into())),
         access: limits.as_ref().ok().map(|limits| limits.access),
         sleep_after: limits.as_ref().ok().map(|limits| limits.sleep_after.clone()),
+        data_from: preview::data::source(parent).map(String::from),
+        data_problem: None,
         problem: limits.err().or(reported).filter(|_| enabled),
         previews,
         version: version::of(parent),
@@ -167,6 +178,15 @@ pub(crate) fn describe(parent: &App, apps: &[Arc<App>], config: &Config) -> Prev
 /// Changes the settings. That makes no release of the parent.
 pub(crate) async fn set(ctx: &Context, settings: &PreviewSettings) -> Outcome<App> {
     let config = ctx.config().await?;
+    if let Some(source) = settings.data_from.as_deref().filter(|source| !source.is_empty()) {
+        let parent = ctx.app().await?;
+        // A form sends it again with each other setting.
+        if preview::data::source(&parent) != Some(source)
+            && let Some(why) = data::obstacle(ctx, &parent, source).await?
+        {
+            return Err(refused(format!("dataFrom: {why}")));
+        }
+    }
     write(ctx, &[], &|app: &mut App| assign(app, settings, &config)).await
 }
 
@@ -178,6 +198,7 @@ fn assign(app: &mut App, settings: &PreviewSettings, config: &Config) -> Outcome
         ttl: settings.ttl.clone().or_else(|| was.ttl.clone()),
         access: settings.access.or(was.access),
         sleep_after: settings.sleep_after.clone().or_else(|| was.sleep_after.clone()),
+        data_from: settings.data_from.clone().or_else(|| was.data_from.clone()).filter(|source| !source.is_empty()),
         ..was
     };
     app.spec.review = Some(review).filter(|review| *review != Review::default());

@@ -5,6 +5,7 @@
     repository: getConnection
     all: listPreviews
     vars: {operation: listPreviewVars, when: all.connected}
+    data: listPreviewData
     way: getPipeline
     site: getConfig
   # Each viewer's reads ask the API server.
@@ -53,6 +54,7 @@
         ttl: form.ttl|trim if form.enabled and form.ttl else none
         sleepAfter: form.sleepAfter|trim if form.enabled and form.sleepAfter else none
         access: form.access if form.enabled else none
+        dataFrom: (form.dataFrom or '')|trim if form.enabled else none
     then: &back url('/apps', path.project, 'pipeline')
 
 # The form names the commit that it has shown, so a push meanwhile is not approved with it.
@@ -77,6 +79,25 @@
   reads: {vars: listPreviewVars}
   action:
     call: {operation: changePreviewVars, body: {unset: [query.name]}}
+    then: *back
+
+- path: /apps/{project}/previews/data/allow
+  template: preview-data-allow.html
+  reads: {data: listPreviewData}
+  action:
+    requires:
+      name the app, and give the SQL: form.parent and form.scrub
+    call:
+      operation: allowPreviewData
+      path: {parent: form.parent|trim}
+      body: {database: (form.database or '')|trim or none, into: (form.into or '')|trim or none, scrub: form.scrub}
+    then: *back
+
+- path: /apps/{project}/previews/data/{parent}/revoke
+  template: preview-data-revoke.html
+  reads: {data: listPreviewData}
+  action:
+    call: {operation: revokePreviewData}
     then: *back
 
 - path: /apps/{project}/promote

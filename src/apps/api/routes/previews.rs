@@ -1,19 +1,25 @@
 //! The previews of a project. Each of them is a project too, with all the other endpoints.
 
 use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Right, Route};
+use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
 use bko_apps_core::api::App;
+use bko_apps_core::validate;
 
 use super::{Events, change, read};
 use crate::api::console::{Console, open, signed_in};
 use crate::api::wire::{ConfigChange, Reported};
+use crate::ops::previews::data::{self, NewDataConsent, PreviewData};
 use crate::ops::previews::{self, PreviewApproval, PreviewSettings, PreviewVars, Previews};
-use crate::ops::{Context, Outcome, usage};
+use crate::ops::{Context, Outcome, because, usage};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     const ALL: &str = "/api/projects/{project}/previews";
     const APPROVALS: &str = "/api/projects/{project}/previews/approvals";
     const SECRETS: &str = "/api/projects/{project}/previews/secrets";
+    const DATA: &str = "/api/projects/{project}/previews/data";
+    const CONSENT: &str = "/api/projects/{project}/previews/data/{parent}";
+    let allows = "Lets the previews of an app begin with a scrubbed copy of a database. It needs a role in that app.";
+    let revokes = "Gives the previews of an app no further copy.";
     let sets = "Switches previews on or off, and sets their limits and their access.";
     let approves = "Lets one commit of a pull request be built and run.";
     let changes = "Sets and unsets the config vars that previews get.";
@@ -30,6 +36,13 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         change(Method::PUT, SECRETS, "changePreviewVars", "Change the config vars of previews", changes)
             .versioned()
             .takes(answers!(change_vars, body)),
+        read(DATA, "listPreviewData", "Lists whose previews may begin with the app's data.").gives(answers!(consents)),
+        Route::new(Method::PUT, CONSENT, "allowPreviewData", Need::Project(Right::Manage), allows)
+            .audited_as("Let previews begin with the app's data")
+            .takes(answers!(allow, body)),
+        Route::new(Method::DELETE, CONSENT, "revokePreviewData", Need::Project(Right::Manage), revokes)
+            .audited_as("Give previews no more of the app's data")
+            .gives(answers!(revoke)),
     ]
 }
 
@@ -39,7 +52,11 @@ async fn described(call: &Call, ctx: &Context, parent: App) -> Outcome<Previews>
         Err(_) if signed_in(call).is_none() => Vec::new(),
         other => other?,
     };
-    Ok(previews::describe(&parent, &apps, &ctx.config().await?))
+    let mut all = previews::describe(&parent, &apps, &ctx.config().await?);
+    if let Some(source) = &all.data_from {
+        all.data_problem = data::obstacle(ctx, &parent, source).await?;
+    }
+    Ok(all)
 }
 
 async fn list(call: Call) -> Outcome<Previews> {
@@ -72,4 +89,25 @@ async fn change_vars(call: Call, body: ConfigChange) -> Outcome<Reported<Preview
     let ctx = open(&call, events.sink()).await?;
     let vars = previews::change_vars(&ctx, &changes, version.as_deref()).await?;
     Ok(events.with(vars))
+}
+
+async fn consents(call: Call) -> Outcome<PreviewData> {
+    data::list(&open(&call, drop).await?).await
+}
+
+async fn allow(call: Call, body: NewDataConsent) -> Outcome<PreviewData> {
+    let parent = call.parameter("parent").to_owned();
+    validate::name(&parent).map_err(usage)?;
+    // The answers tell of that app's databases. This one does not tell whether it exists.
+    if signed_in(&call).is_some_and(|caller| !caller.may(Right::View, Some(&parent))) {
+        let failure = because(Reason::Forbidden, format!("you are no viewer in {parent}, or there is no such app"));
+        return Err(
+            failure.hint("data goes only to an app that you can see; a token that is limited to one will not do")
+        );
+    }
+    data::allow(&open(&call, drop).await?, &parent, body).await
+}
+
+async fn revoke(call: Call) -> Outcome<PreviewData> {
+    data::revoke(&open(&call, drop).await?, call.parameter("parent")).await
 }

@@ -76,6 +76,24 @@ export default (tour) => ({
     assert.equal((await console.admin(`GET /api/projects/${NAME}/previews`)).enabled, false);
   },
 
+  async "data for previews"() {
+    const { console, olga, send, visit, link } = tour();
+    const [name, own] = ["tour-copied", "/apps/tour-copied"];
+    await console.admin("POST /api/projects?wait=true", { name });
+    await console.admin(`POST /api/projects/${name}/resources`, { kind: "Postgres", name: "db" });
+    const spec = { bindings: [{ kind: "Postgres", name: "db" }] };
+    await kubernetes("PATCH", `/apis/shpyrd.io/v1alpha1/namespaces/app-${name}/apps/${name}`, { spec });
+    await visit(`${own}/pipeline`, "No preview may have it");
+    await visit(`${own}/previews/data/allow`, "Forks get no data");
+    await olga.submit("Allow it", { parent: name, scrub: "TRUNCATE mail;\nROLLBACK;" });
+    await olga.sees("line 2", "[role=alert]");
+    await olga.submit("Allow it", { scrub: "TRUNCATE mail;" });
+    mentions(await olga.text(), "has no proved backup", "by olga");
+    await olga.check();
+    await send(await link("/revoke"), "Revoke it");
+    await olga.sees("No preview may have it");
+  },
+
   async "its way to production"() {
     const { console, olga, visit } = tour();
     await console.app("tour-staging");

@@ -1,0 +1,71 @@
+//! `app previews data`. Shell.
+
+use std::path::PathBuf;
+
+use bko_base::table;
+use clap::Subcommand;
+use serde_json::json;
+
+use crate::api::Backend;
+use crate::cli::file;
+use crate::cli::session::{Cli, age, cell};
+use crate::ops::previews::data::{DataConsent, NewDataConsent, PreviewData};
+use crate::ops::{Outcome, usage};
+
+#[derive(Subcommand)]
+pub(super) enum DataVerb {
+    /// List whose previews may
+    List,
+    /// Let the previews of an app begin with a scrubbed copy of a database, or replace the SQL that scrubs it
+    Allow {
+        /// The app whose pull requests get the previews
+        #[arg(value_name = "PARENT")]
+        parent: String,
+        /// The SQL that removes what no preview may see
+        #[arg(long, value_name = "FILE")]
+        scrub: PathBuf,
+        /// The database to copy [default: the only one]
+        #[arg(long, value_name = "NAME")]
+        database: Option<String>,
+        /// The database of the previews that gets the copy [default: the one of the same name, or the only one]
+        #[arg(long, value_name = "NAME")]
+        into: Option<String>,
+    },
+    /// Give the previews of an app no further copy. Those that they have stay
+    Revoke {
+        /// That app
+        #[arg(value_name = "PARENT")]
+        parent: String,
+    },
+}
+
+pub(super) async fn run(cli: &Cli, app: &Backend, verb: DataVerb) -> Outcome {
+    let name = app.name();
+    let (call, next) = match verb {
+        DataVerb::List => (app.call("listPreviewData", &[])?, None),
+        DataVerb::Allow { parent, scrub, database, into } => {
+            let text = std::fs::File::open(&scrub).and_then(file::text);
+            let scrub = text.map_err(|error| usage(format!("cannot read {}: {error}", scrub.display())))?;
+            let next =
+                format!("New previews get it after `bko-install app previews on --data-from {name} -a {parent}`.");
+            (app.call("allowPreviewData", &[&parent])?.json(&NewDataConsent { database, into, scrub }), Some(next))
+        }
+        DataVerb::Revoke { parent } => {
+            let next = format!("Previews keep their copies. `bko-install app previews off -a {parent}` removes them.");
+            (app.call("revokePreviewData", &[&parent])?, Some(next))
+        }
+    };
+    let all: PreviewData = call.send().await?;
+    let row = |one: &DataConsent| {
+        let hash = cell(one.scrub_sha256.get(..12));
+        [one.app.clone(), one.database.clone(), one.into.clone(), hash, cell(one.by.as_ref()), age(one.at.as_ref())]
+    };
+    let mut lines = vec![if all.consents.is_empty() {
+        format!("No preview may begin with the data of {name}.")
+    } else {
+        table::plain(["PREVIEWS OF", "DATABASE", "INTO", "SCRUB", "BY", "AGE"], all.consents.iter().map(row))
+    }];
+    lines.extend(all.consents.iter().filter_map(|one| Some(format!("{}: {}", one.app, one.problem.as_ref()?))));
+    lines.extend(next);
+    cli.show(&json!(all), &lines.join("\n"))
+}

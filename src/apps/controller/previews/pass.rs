@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_apps_core::api::{App, annotation};
+use bko_apps_addons_core::rehearsal_report;
+use bko_apps_core::api::{App, Rehearsal, annotation};
 use bko_apps_core::connection::{self, Repository};
 use bko_apps_core::preview::{self, Message, Observed, Plan, Preview, Question, Request};
 use bko_apps_core::project::namespace;
@@ -126,7 +127,22 @@ impl Pass<'_> {
         }
         let (obstacles, unheard) = (reasons(&self.memory.obstacles), reasons(&self.memory.unheard));
         let told = self.memory.told.clone();
-        Ok((Observed { parent, namespaces, apps, obstacles, told, unheard, ..Observed::default() }, secrets))
+        let reports = self.reports(&apps).await?;
+        Ok((Observed { parent, namespaces, apps, obstacles, told, unheard, reports, ..Observed::default() }, secrets))
+    }
+
+    /// Those of the rehearsals that have judged the latest build of a preview.
+    async fn reports(&self, apps: &[App]) -> Result<BTreeMap<String, String>, Error> {
+        let mut reports = BTreeMap::new();
+        for (app, status) in apps.iter().filter_map(|app| Some((app, app.status.as_ref()?))) {
+            let Some(seen) = status.rehearsal.as_ref().filter(|seen| seen.phase.has_ended()) else { continue };
+            let name = bko_apps_core::project::rehearsal(&app.name_any(), seen.number);
+            let all = self.context.requests.of::<Rehearsal>(app.metadata.namespace.as_deref());
+            let found =
+                all.get::<Rehearsal>(&name).await?.filter(|one| one.spec.candidate.build == status.latest_build);
+            reports.extend(found.map(|one| (app.namespace().unwrap_or_default(), rehearsal_report::markdown(&one))));
+        }
+        Ok(reports)
     }
 
     async fn plan(&mut self, observed: &mut Observed) -> Result<Plan, Error> {

@@ -1,9 +1,10 @@
 //! What a pull request is told. Whoever can read the repository reads it, so it quotes neither a user nor a log.
+//! The report of a rehearsal has names of tables and columns, and no row.
 
 use bko_base::condition;
 
 use super::terms::Terms;
-use crate::api::{App, AppPhase, PreviewState, READY, RequestStatus};
+use crate::api::{App, AppPhase, PreviewState, READY, RehearsalPhase, RequestStatus, WAITING_FOR_ACCEPTANCE};
 use crate::config::Config;
 use crate::connection::{self, Notice, Progress};
 
@@ -24,14 +25,18 @@ pub struct Message {
 fn progress(app: &App, commit: &str) -> Option<(Progress, Option<u32>)> {
     Terms::of(app).filter(|terms| terms.commit == commit)?;
     let status = app.status.as_ref().filter(|status| status.observed_generation == app.metadata.generation)?;
-    let is_waking = condition::find(&status.conditions, READY).is_some_and(|ready| ready.reason == "Waking");
     let state = match status.phase? {
         AppPhase::Running | AppPhase::Sleeping => Progress::Success,
-        AppPhase::Deploying if is_waking => Progress::Success,
+        AppPhase::Deploying if reason(app) == Some("Waking") => Progress::Success,
         AppPhase::Failed => Progress::Failure,
         _ => Progress::Pending,
     };
     Some((state, status.latest_build))
+}
+
+/// The reason of an App's condition.
+fn reason(app: &App) -> Option<&str> {
+    Some(&condition::find(&app.status.as_ref()?.conditions, READY)?.reason)
 }
 
 impl Message {
@@ -53,11 +58,11 @@ fn comment(parent: &str, text: &str) -> String {
     format!("**Preview of `{parent}`:** {text}")
 }
 
-/// `app` is that of the request's preview, and `last` what the request was told before.
+/// `app` is that of the request's preview, `report` that of its rehearsal, and `last` what the request was told before.
 pub(super) fn of(
     parent: &str,
     request: &RequestStatus,
-    app: Option<&App>,
+    (app, report): (Option<&App>, Option<&String>),
     last: Option<&Message>,
     config: &Config,
 ) -> Message {
@@ -68,7 +73,11 @@ pub(super) fn of(
     let url = live.and_then(|status| status.url.as_deref()).filter(|url| url.starts_with("https://"));
     let earlier = url.map(|url| format!("\n\nIts last good release runs at <{url}>.")).unwrap_or_default();
     let approve = format!("`bko-install app previews approve {number} --commit {head} -a {parent}`");
-    let (state, build) = app.and_then(|app| progress(app, head)).unwrap_or((Progress::Pending, None));
+    let reached = app.and_then(|app| progress(app, head));
+    let (state, build) = reached.unwrap_or((Progress::Pending, None));
+    let is_held = reached.is_some() && app.and_then(reason) == Some(WAITING_FOR_ACCEPTANCE);
+    let seen = app.and_then(|app| app.status.as_ref()?.rehearsal.as_ref());
+    let is_stopped = report.and(seen).is_some_and(|seen| seen.phase == RehearsalPhase::Failed);
     let log = build.and_then(|build| connection::build_url(config, &name, build));
     let link = log.as_ref().map(|log| format!(" [See its build]({log}).")).unwrap_or_default();
     let notice = |state, description: &str| Notice {
@@ -83,6 +92,17 @@ pub(super) fn of(
             let place = url.map(|url| format!(" at <{url}>")).unwrap_or_default();
             (format!("{commit} is ready{place}.{link}"), Some(notice(Progress::Success, "The preview is ready")))
         }
+        (PreviewState::Active, _) if is_held => {
+            let accept = format!("bko-install app rehearsals accept r{} -a {name}", seen.map_or(0, |it| it.number));
+            (
+                format!("{commit} is held by its rehearsal. `{accept}` lets it go on.{link}{earlier}"),
+                Some(notice(Progress::Pending, "The rehearsal waits for the acceptance of a member")),
+            )
+        }
+        (PreviewState::Active, Progress::Failure) if is_stopped => (
+            format!("{commit} has failed its rehearsal. `bko-install app info -a {name}` says more.{link}{earlier}"),
+            Some(notice(Progress::Failure, "The rehearsal has failed")),
+        ),
         (PreviewState::Active, Progress::Failure) => (
             format!("{commit} has failed. `bko-install app info -a {name}` says why.{link}{earlier}"),
             Some(notice(Progress::Failure, "The preview has failed")),
@@ -112,5 +132,8 @@ pub(super) fn of(
         (PreviewState::Unchanged, _) => (format!("there is none, since {commit} changes no path of this app."), None),
         (PreviewState::Closed, _) => (REMOVED.into(), ended),
     };
-    Message { number, comment: comment(parent, &text), notice }
+    // Until a commit has its build, the latest is that of the commit before it.
+    let has_verdict = request.state == PreviewState::Active && (is_held || state != Progress::Pending);
+    let report = report.filter(|_| has_verdict).map(|report| format!("\n\n{report}")).unwrap_or_default();
+    Message { number, comment: comment(parent, &(text + &report)), notice }
 }

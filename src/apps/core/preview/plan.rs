@@ -52,6 +52,8 @@ pub struct Observed {
     pub told: BTreeMap<u32, Message>,
     /// Why it has not taken the message after that.
     pub unheard: BTreeMap<u32, String>,
+    /// The report of the rehearsal of a preview's latest build, in Markdown, by its namespace.
+    pub reports: BTreeMap<String, String>,
 }
 
 impl Observed {
@@ -320,7 +322,8 @@ impl<'a> Pass<'a> {
         requests.retain_mut(|request| {
             let app = request.app.as_ref().and_then(|name| self.observed.app(name));
             let last = self.observed.told.get(&request.number);
-            let message = request.announced.then(|| message::of(&self.name, request, app, last, config));
+            let report = app.and_then(|app| self.observed.reports.get(app.metadata.namespace.as_ref()?));
+            let message = request.announced.then(|| message::of(&self.name, request, (app, report), last, config));
             let Some(due) = message.filter(|message| last != Some(message)) else {
                 return request.state != Closed;
             };

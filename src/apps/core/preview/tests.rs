@@ -1,5 +1,6 @@
 //! Passes over the parent `shop`, whose plans are carried out in memory.
 
+mod data;
 mod making;
 
 use std::time::Duration;
@@ -132,6 +133,29 @@ impl World {
 }
 
 const NONE: [&str; 0] = [];
+
+#[test]
+fn a_comment_has_the_report_of_its_own_commit_and_no_earlier_one() {
+    let mut world = World::new(json!({}));
+    world.push(7, 'a', false);
+    world.settle();
+    world.observed.reports.insert("app-shop-pr-7".into(), "REPORT".into());
+    for (phase, reason, verdict, words, state) in [
+        ("Pending", "WaitingForAcceptance", "Held", "rehearsals accept r2 -a shop-pr-7`", Progress::Pending),
+        ("Failed", "RehearsalFailed", "Failed", "has failed its rehearsal", Progress::Failure),
+        ("Running", "Running", "Passed", "is ready", Progress::Success),
+        ("Building", "Building", "Passed", "is being deployed", Progress::Pending),
+    ] {
+        let ready = bko_base::condition::new("Ready", false, reason, "", None, at(0));
+        let rehearsal = json!({"number": 2, "release": 1, "phase": verdict});
+        let status = json!({"phase": phase, "conditions": [ready], "rehearsal": rehearsal});
+        world.observed.apps[0].status = serde_json::from_value(status).unwrap();
+        world.settle();
+        let comment = world.comment(7);
+        assert!(comment.contains(words) && comment.ends_with("\n\nREPORT") == (phase != "Building"), "{comment}");
+        assert_eq!(world.observed.told[&7].notice.as_ref().unwrap().state, state);
+    }
+}
 
 #[test]
 fn a_preview_appears_changes_and_goes_with_its_request() {

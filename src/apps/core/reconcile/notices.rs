@@ -2,9 +2,13 @@
 //!
 //! A repository may be public, so no description has a cause or a line of a log.
 
+use bko_base::condition;
+
 use super::context::Pass;
-use crate::api::{AppPhase, Build, BuildPhase, Release, ReleasePhase};
+use super::rehearsals;
+use crate::api::{AppPhase, Build, BuildPhase, READY, REHEARSAL_FAILED, RehearsalPhase, Release, ReleasePhase};
 use crate::connection::{self, Notice, Progress};
+use crate::dry_run;
 
 /// The builds whose commits are told of, from the newest.
 const TOLD: usize = 5;
@@ -13,7 +17,7 @@ const TOLD: usize = 5;
 pub(super) fn wanted(pass: &Pass<'_>) -> Vec<Notice> {
     let url = pass.app.spec.connection.as_ref().map(|connection| &connection.url);
     let mut all = Vec::<Notice>::new();
-    for (newer, build) in pass.builds.iter().rev().take(TOLD).enumerate() {
+    for (newer, build) in pass.builds.iter().rev().filter(|build| !dry_run::is_its(build)).take(TOLD).enumerate() {
         let is_of_repository = build.spec.source.git.as_ref().is_some_and(|git| Some(&git.url) == url);
         let is_news = |commit: &String| is_of_repository && all.iter().all(|notice| notice.commit != *commit);
         let number = build.spec.number;
@@ -40,8 +44,12 @@ fn fate(pass: &Pass<'_>, build: &Build, newer: usize) -> Option<(Progress, &'sta
     Some(match (build.phase(), own.last()) {
         (BuildPhase::Failed, _) => (Progress::Failure, "has failed"),
         (phase, _) if !phase.has_ended() => (Progress::Pending, "is under way"),
+        _ if own.iter().find(|release| was_live(release)).is_some_and(|first| rehearsals::is_needed(first)) => {
+            (Progress::Success, "was rehearsed, and is deployed")
+        }
         _ if own.iter().any(was_live) => (Progress::Success, "is deployed"),
-        (_, Some(release)) if release.phase().is_under_way() => (Progress::Pending, "is being released"),
+        (_, Some(release)) if release.phase().is_under_way() => (Progress::Pending, under_way(pass, release)),
+        (_, Some(release)) if has_failed_its_rehearsal(release) => (Progress::Failure, "has failed its rehearsal"),
         (_, Some(release)) if release.phase() != ReleasePhase::Superseded => {
             (Progress::Failure, "has succeeded, but its release has failed")
         }
@@ -59,4 +67,18 @@ fn fate(pass: &Pass<'_>, build: &Build, newer: usize) -> Option<(Progress, &'sta
         }
         _ => (Progress::Cancelled, "was cancelled or overtaken"),
     })
+}
+
+fn under_way(pass: &Pass<'_>, release: &Release) -> &'static str {
+    let seen = pass.status.rehearsal.as_ref().filter(|seen| seen.release == release.spec.number);
+    match seen.filter(|seen| seen.accepted_by.is_none()).map(|seen| seen.phase) {
+        Some(RehearsalPhase::Pending | RehearsalPhase::Running) => "is being rehearsed",
+        Some(RehearsalPhase::Held) => "is held by its rehearsal, until a member accepts that",
+        _ => "is being released",
+    }
+}
+
+fn has_failed_its_rehearsal(release: &Release) -> bool {
+    let ready = release.status.as_ref().and_then(|status| condition::find(&status.conditions, READY));
+    ready.is_some_and(|ready| ready.reason == REHEARSAL_FAILED)
 }

@@ -176,3 +176,29 @@ fn a_connection_tells_each_commit_what_became_of_it() {
     world.end_build("Succeeded");
     assert_eq!(world.told(), [("c".into(), Success), ("b".into(), Cancelled), ("a".into(), Success)]);
 }
+
+#[test]
+fn a_connection_tells_a_commit_the_verdict_of_its_rehearsal() {
+    let mut world = World::connected(json!({}));
+    let told = |world: &mut World, release: Value, rehearsal: &str| {
+        let own = &mut world.observed.releases[0];
+        own.status = serde_json::from_value(release).unwrap();
+        own.metadata.annotations.get_or_insert_default().insert(annotation::REHEARSE.into(), "enabled".into());
+        let status = world.observed.app.status.as_mut().unwrap();
+        status.live_release = None;
+        status.rehearsal = serde_json::from_value(json!({"number": 1, "release": 1, "phase": rehearsal})).unwrap();
+        let (_, mut all) = notices(&world.observed, &world.settings, Timestamp::UNIX_EPOCH).unwrap();
+        all.pop().map(|notice| (notice.state, notice.description)).unwrap()
+    };
+    let failed = bko_base::condition::new("Ready", false, "RehearsalFailed", "", None, Timestamp::UNIX_EPOCH);
+    for (release, rehearsal, state, words) in [
+        (json!({"phase": "Pending"}), "Running", Progress::Pending, "is being rehearsed"),
+        (json!({"phase": "Pending"}), "Held", Progress::Pending, "is held by its rehearsal"),
+        (json!({"phase": "Pending"}), "Passed", Progress::Pending, "is being released"),
+        (json!({"phase": "Failed", "conditions": [failed]}), "Failed", Progress::Failure, "has failed its rehearsal"),
+        (json!({"phase": "Live", "liveAt": "2026-01-01T00:00:00Z"}), "Passed", Progress::Success, "was rehearsed"),
+    ] {
+        let (found, description) = told(&mut world, release, rehearsal);
+        assert!(found == state && description.contains(words), "{found:?} {description}");
+    }
+}

@@ -30,7 +30,7 @@ pub struct AppStatus {
     /// Names the project's repository and cache.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub project_id: Option<String>,
-    /// The highest number that a build has had.
+    /// The number of the last build that may lead to a release. One of `app rehearse` may have a higher one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest_build: Option<u32>,
     /// The highest number that a release has had.

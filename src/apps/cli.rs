@@ -27,6 +27,7 @@ mod previews;
 mod promote;
 mod quota;
 mod rehearsals;
+mod rehearse;
 mod releases;
 mod remote;
 mod restore_point;

@@ -43,6 +43,7 @@ pub(crate) mod promote;
 pub(crate) mod push;
 pub mod quota;
 pub(crate) mod rehearsals;
+pub(crate) mod rehearse;
 pub(crate) mod restore_points;
 pub(crate) mod rights;
 pub mod root;

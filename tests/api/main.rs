@@ -38,6 +38,7 @@ mod project;
 mod promotions;
 mod pushes;
 mod rehearsals;
+mod rehearse;
 mod released;
 mod revocation;
 mod secrets;
@@ -74,6 +75,7 @@ fn main() -> ExitCode {
         previews::tests(),
         promotions::tests(),
         rehearsals::tests(),
+        rehearse::tests(),
         self_service::tests(),
         account::tests(),
         operator::tests(),

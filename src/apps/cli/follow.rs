@@ -18,6 +18,7 @@ pub(super) use self::live::Live;
 use super::inspect::{latest_rehearsal, rehearsal_json, summary};
 use super::session::Cli;
 use crate::api::Backend;
+use crate::api::wire::Cancelled;
 use crate::ops::{Order, Outcome, Report, Submitted, failed, instant};
 
 /// How long a write may still take after a signal, so that the verb can say what became of it.
@@ -156,9 +157,13 @@ fn end(cli: &Cli, Report { info, problem, log_tail, .. }: Report, mut json: Valu
 
 pub(super) async fn cancel(cli: &Cli, no_wait: bool) -> Outcome {
     let app = &cli.open().await?;
-    let (build, release) = app.cancel(!no_wait).await?;
-    let json = json!({"app": app.name(), "build": build, "release": release});
-    let names = [build.map(|number| format!("build {number}")), release.map(|number| format!("release v{number}"))];
+    let Cancelled { build, release, rehearsal } = app.cancelled(!no_wait).await?;
+    let mut json = json!({"app": app.name(), "build": build, "release": release});
+    if let Some(number) = rehearsal {
+        json["rehearsal"] = json!(number);
+    }
+    let names = [("build ", build), ("release v", release), ("rehearsal r", rehearsal)];
+    let names = names.map(|(what, number)| number.map(|number| format!("{what}{number}")));
     match Vec::from_iter(names.into_iter().flatten()).join(" and ").as_str() {
         "" => cli.show(&json, "Nothing to cancel: no build and no release is under way."),
         _ if no_wait => requested(cli, app, &json),

@@ -6,7 +6,7 @@ use bko_apps_addons_core::rehearsal_report::verdict;
 use bko_apps_core::api::{
     AppPhase, AppStatus, Build, ConnectionStatus, ProcessStatus, Rehearsal, ReleaseSpec, WAITING_FOR_ACCEPTANCE,
 };
-use bko_apps_core::validate;
+use bko_apps_core::{dry_run, validate};
 use bko_base::table;
 use serde_json::{Value, json};
 
@@ -205,7 +205,7 @@ fn build_row(build: &Build) -> [String; 7] {
     let took = status.started_at.zip(status.ended_at).map(|(from, to)| to.0.duration_since(from.0).as_secs());
     [
         build.spec.number.to_string(),
-        format!("{:?}", build.phase()),
+        format!("{:?}{}", build.phase(), if dry_run::is_its(build) { ", to rehearse" } else { "" }),
         short(build.spec.revision.as_deref()),
         format!("{}/{}", status.cached_steps, status.total_steps),
         cell(took.map(|seconds| format!("{seconds}s"))),

@@ -7,8 +7,8 @@ use super::follow::ChangeArgs;
 use super::session::Cli;
 use super::{
     access, addons, config, connect, credentials, deploy, domains, drains, follow, init, inspect, kept, lifecycle,
-    logs, metrics, one_off, open, previews, promote, quota, rehearsals, releases, safety, schedules, shell, store,
-    tunnel, volumes,
+    logs, metrics, one_off, open, previews, promote, quota, rehearsals, rehearse, releases, safety, schedules, shell,
+    store, tunnel, volumes,
 };
 use crate::ops::{Order, Outcome};
 
@@ -45,8 +45,15 @@ pub(super) enum Verb {
         "app deploy -a shop  # Build and release this folder",
         "app deploy -a shop --image registry.example.org/shop:1  # Release an image as it is",
         "app deploy -a shop --git https://git.example.org/shop.git  # Build a repository",
+        "app deploy -a shop --rehearse  # Try the release on copies of the databases first",
     ])]
     Deploy(deploy::DeployArgs),
+    /// Try what a deploy would release on copies of the app's databases, and release nothing
+    #[command(examples = [
+        "app rehearse -a shop  # Build this folder, and run its release command on a copy of the data",
+        "app rehearse -a shop --image registry.example.org/shop:2 --json  # For CI: it exits with 1 unless it passes",
+    ])]
+    Rehearse(rehearse::RehearseArgs),
     /// Deploy each push to a repository of GitHub, GitLab, Gitea or Forgejo, or show that connection
     #[command(examples = [
         "app connect https://github.com/acme/shop -a shop  # Deploy its default branch, now and at each push",
@@ -93,7 +100,7 @@ pub(super) enum Verb {
         "app rehearsals accept r2 -a shop  # Let the release go on in spite of that",
     ])]
     Rehearsals(rehearsals::RehearsalArgs),
-    /// End the build or the release that is under way
+    /// End the build, the release or the rehearsal that is under way
     Cancel {
         /// Return once the request is written
         #[arg(long)]
@@ -264,6 +271,7 @@ impl Verb {
             Self::List { kept: true } => kept::list(cli).await,
             Self::Info => inspect::info(cli).await,
             Self::Deploy(args) => deploy::run(cli, args).await,
+            Self::Rehearse(args) => rehearse::run(cli, args).await,
             Self::Connect(args) => connect::connect(cli, args).await,
             Self::Disconnect => connect::disconnect(cli).await,
             Self::Previews(args) => previews::run(cli, args).await,

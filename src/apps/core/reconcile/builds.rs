@@ -10,8 +10,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, Stop, ask};
 use super::releases::JOBS;
-use super::{Question, Unavailable, Write, environment, images, quota, rollout, standby, status, stores, support};
+use super::{
+    Question, Unavailable, Write, environment, images, quota, rollout, source_file, standby, status, stores, support,
+};
 use crate::api::{Build, BuildFailure, BuildPhase, BuildStatus, Image, Strategy};
+use crate::dry_run::{self, DryRun};
 use crate::job::{CONTAINER, REPORT_PIECES, Report};
 use crate::validate::Problem;
 use crate::{fork, image, project, render};
@@ -27,7 +30,7 @@ const OUT_OF_MEMORY: &str = "its pod ran out of memory (OOMKilled). That pod onl
 
 /// Records a build that the status does not know yet, so that its number is never used again.
 pub(super) fn count(pass: &mut Pass<'_>) -> Step {
-    let newest = pass.builds.last().map(|build| build.spec.number);
+    let newest = source_file::last_build(pass).map(|build| build.spec.number);
     if newest <= pass.status.latest_build {
         return Ok(());
     }
@@ -37,17 +40,16 @@ pub(super) fn count(pass: &mut Pass<'_>) -> Step {
 
 /// Counts the build that this pass makes, so that no status says `Building` and names the build before it.
 pub(super) fn count_new(pass: &mut Pass<'_>) {
-    let is_made = |write: &Write| matches!(write, Write::Create(object) if object["kind"] == "Build");
-    if pass.plan.writes.iter().any(is_made) {
-        pass.status.latest_build = Some(pass.status.latest_build.unwrap_or(0) + 1);
+    if let Some(build) = images::new_build(pass).filter(|build| !dry_run::is_its(build)) {
+        pass.status.latest_build = Some(build.spec.number);
     }
 }
 
 pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
     let runs = |build: &&Build| build.phase() != BuildPhase::Queued && !build.phase().has_ended();
-    let busy = pass.builds.iter().copied().find(runs).map(|build| build.spec.number);
-    for (at, build) in pass.builds.clone().into_iter().enumerate() {
-        let (newer, mut status) = (pass.builds.len() - 1 - at, build.status.clone().unwrap_or_default());
+    let mut busy = pass.builds.iter().copied().find(runs).map(|build| build.spec.number);
+    for build in pass.builds.clone() {
+        let (newer, mut status) = (newer_of_its_kind(pass, build), build.status.clone().unwrap_or_default());
         let is_cancelled = cancel::names_build(pass, build.spec.number);
         let (phase, message) = match build.phase() {
             phase if phase.has_ended() => {
@@ -57,12 +59,14 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
             _ if is_cancelled => (BuildPhase::Superseded, "it was cancelled".into()),
             BuildPhase::Queued if newer > 0 => (BuildPhase::Superseded, "a newer build came while it waited".into()),
             _ if is_overtaken(pass, build) => (BuildPhase::Superseded, "a newer deploy has ended it".into()),
+            _ if is_abandoned(pass, build) => (BuildPhase::Superseded, "its rehearsal is no longer asked for".into()),
             BuildPhase::Queued if busy.is_some() || !has_turn(pass)? => {
                 (BuildPhase::Queued, in_its_way(pass, build, busy))
             }
             BuildPhase::Queued => match startable(pass, build) {
                 Ok(()) => {
                     stores::name_last_builder(pass, build);
+                    busy = Some(build.spec.number);
                     (BuildPhase::Fetching, String::new())
                 }
                 Err(problem) => fail(&mut status, problem),
@@ -86,11 +90,23 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
     Ok(())
 }
 
-/// Whether a person has asked for something else since. A new commit lets the build end that runs, or a busy branch
+/// The builds of `app rehearse` are a kind of their own, so that they neither end nor displace those of deploys.
+fn newer_of_its_kind(pass: &Pass<'_>, build: &Build) -> usize {
+    let newer = pass.builds.iter().filter(|other| other.spec.number > build.spec.number);
+    newer.filter(|other| dry_run::is_its(other) == dry_run::is_its(build)).count()
+}
+
+/// Whether a person has deployed something else since. A new commit lets the build end that runs, or a busy branch
 /// would never be released.
 fn is_overtaken(pass: &Pass<'_>, build: &Build) -> bool {
-    let has_image = pass.app.spec.source.is_none() && pass.app.spec.image.is_some();
-    has_image || pass.builds.iter().any(|other| other.spec.number > build.spec.number && !other.spec.automatic)
+    let has_image = pass.app.spec.source.is_none() && pass.app.spec.image.is_some() && !dry_run::is_its(build);
+    let mut deploys = pass.builds.iter().filter(|other| !other.spec.automatic && !dry_run::is_its(other));
+    has_image || deploys.any(|other| other.spec.number > build.spec.number)
+}
+
+/// Whether it is a build of `app rehearse` whose request is no longer the open one.
+fn is_abandoned(pass: &Pass<'_>, build: &Build) -> bool {
+    dry_run::is_its(build) && DryRun::of(pass.app).is_none_or(|run| run.basis() != build.spec.basis)
 }
 
 fn in_its_way(pass: &Pass<'_>, build: &Build, busy: Option<u32>) -> String {

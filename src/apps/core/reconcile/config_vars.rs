@@ -18,6 +18,8 @@ use crate::validate::config_vars::names;
 /// So many names fit into a status, and so many descriptions beside them.
 const NAMED: usize = 25;
 const DESCRIBED: usize = 6;
+/// How the hint to set them ends.
+pub(super) const GOES_ON: &str = "the deploy then goes on by itself";
 
 /// Variables that the App needs, and that nothing gives it.
 pub(super) struct Missing {
@@ -70,7 +72,7 @@ fn refusal(app: &str, lacking: &BTreeMap<&str, Option<String>>) -> State {
     list.extend((lacking.len() > NAMED).then(|| format!("and {} more", lacking.len() - NAMED)));
     let message = format!("the app needs config vars that are not set: {}", list.join(", "));
     let pairs = Vec::from_iter(lacking.keys().take(NAMED).map(|name| format!("{name}=VALUE"))).join(" ");
-    let hint = format!("run `bko-install app config set {pairs} -a {app}`; the deploy then goes on by itself");
+    let hint = format!("run `bko-install app config set {pairs} -a {app}`; {GOES_ON}");
     State { hint: Some(hint), ..State::new(AppPhase::Failed, "MissingConfig", message) }
 }
 
@@ -93,11 +95,16 @@ pub(super) fn unfilled(pass: &Pass<'_>, spec: &ReleaseSpec, environment: &Enviro
     Some(State { hint: Some(hint), ..State::new(AppPhase::Failed, "MissingConfig", message) })
 }
 
+/// The names of those that are to be generated, and have no value yet.
+pub(super) fn to_generate<'a>(pass: &Pass<'a>, wanted: &Environment) -> Vec<&'a str> {
+    let needs = pass.app.spec.config.iter().filter(|(name, need)| need.generate && !is_set(pass, wanted, name));
+    needs.map(|(name, _)| name.as_str()).collect()
+}
+
 /// Ends the pass if it makes any. The write fails when somebody has changed the config vars meanwhile, so it never
 /// replaces a value.
 pub(super) fn generate(pass: &Pass<'_>, wanted: &Environment) -> Step {
-    let needs = pass.app.spec.config.iter().filter(|(name, need)| need.generate && !is_set(pass, wanted, name));
-    let new = Vec::from_iter(needs.map(|(name, _)| name.as_str()));
+    let new = to_generate(pass, wanted);
     if new.is_empty() {
         return Ok(());
     }

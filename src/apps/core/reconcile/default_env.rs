@@ -39,12 +39,16 @@ pub(super) fn basis(pass: &Pass<'_>) -> String {
 /// What a new release asks for, with the values. A container's own variables win over those of a Secret, so the names
 /// that the release's environment has are left out.
 pub(super) fn resolve(pass: &Pass<'_>, spec: &ReleaseSpec) -> DefaultEnv {
-    let DefaultEnv { compatibility, from, .. } = spec.default_env.clone();
-    if compatibility.is_none() && from.is_empty() {
+    if spec.default_env.compatibility.is_none() && spec.default_env.from.is_empty() {
         return DefaultEnv::default();
     }
     let own = Environment::find_bound(pass, &spec.env_hash, &spec.bindings);
-    let own = own.unwrap_or_else(|| Environment::wanted(pass, &environment::config_vars(pass)));
+    resolve_in(pass, spec, &own.unwrap_or_else(|| Environment::wanted(pass, &environment::config_vars(pass))))
+}
+
+/// The same, where that environment is at hand.
+pub(super) fn resolve_in(pass: &Pass<'_>, spec: &ReleaseSpec, own: &Environment) -> DefaultEnv {
+    let DefaultEnv { compatibility, from, .. } = spec.default_env.clone();
     let (mut shared, mut processes) = (Values::new(), BTreeMap::new());
     if compatibility == Some(Compatibility::Heroku) {
         let given = own.get("WEB_MEMORY").and_then(|value| str::from_utf8(value).ok()?.parse::<i128>().ok());

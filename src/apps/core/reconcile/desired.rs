@@ -15,7 +15,8 @@ use super::context::{Pass, State, Step, hash};
 use super::environment::{self, Environment, Variables};
 use super::images::{self, Answer, Origin};
 use super::{
-    Write, default_env, health_checks, identity, openness, quota, rollout, schedules, sizes, source_file, volumes,
+    Write, default_env, health_checks, identity, openness, quota, rehearsals, rollout, schedules, sizes, source_file,
+    volumes,
 };
 use crate::api::{Basis, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
 use crate::quantity::seconds;
@@ -55,7 +56,7 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
         Err(state) => return Ok(Some(state)),
     };
     basis.bindings.clone_from(&bound.basis);
-    let spec = match next(pass, basis.clone(), origin, &wanted, &bound) {
+    let spec = match composed(pass, basis.clone(), origin, &wanted, &bound).and_then(|new| fitting(pass, new)) {
         Ok(Some(spec)) => spec,
         other => return Ok(other.err().map(State::from)),
     };
@@ -141,7 +142,8 @@ pub(super) fn basis(pass: &Pass<'_>, config: &Variables, image: String) -> Basis
     }
 }
 
-fn next(
+/// The content of the next release, if it would differ from the latest.
+pub(super) fn composed(
     pass: &Pass<'_>,
     basis: Basis,
     origin: Option<Origin>,
@@ -187,9 +189,16 @@ fn next(
     } else {
         reason_of_variables(&new.basis, &old.basis)
     };
-    volumes::check(pass, &new.processes)?;
-    quota::check_release(pass, &new.processes)?;
     Ok(Some(new))
+}
+
+/// The same release, if the project has its volumes and room for it.
+fn fitting(pass: &Pass<'_>, new: Option<ReleaseSpec>) -> Result<Option<ReleaseSpec>, Problem> {
+    if let Some(new) = &new {
+        volumes::check(pass, &new.processes)?;
+        quota::check_release(pass, &new.processes)?;
+    }
+    Ok(new)
 }
 
 fn reason_of_variables(new: &Basis, old: &Basis) -> Reason {
@@ -216,7 +225,7 @@ fn past(pass: &Pass<'_>) -> Past {
 }
 
 /// The App's limits, as a release keeps them. The default watch leaves a short deadline time for the start.
-fn rollout(pass: &Pass<'_>) -> Rollout {
+pub(super) fn rollout(pass: &Pass<'_>) -> Rollout {
     let given = &pass.app.spec.rollout;
     let deadline = seconds(given.deadline.as_ref(), validate::DEADLINE_SECONDS).min(999_999);
     let watch = seconds(given.watch.as_ref(), pass.config.watch_seconds.min(deadline / 2)).min(deadline);
@@ -266,6 +275,7 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
     if !public.is_empty() {
         metadata.annotations.get_or_insert_default().insert(crate::bindings::PUBLIC_VARS.into(), public.join(","));
     }
+    rehearsals::stamp(pass, &spec, &mut metadata);
     pass.write(Write::create(&Release { metadata, spec, status: None }));
     rollout::preparing(number)
 }

@@ -62,6 +62,16 @@ pub(super) fn inspect(pass: &Pass<'_>, reference: &str, secret: Option<&String>)
     ask(Question::Image { reference: reference.to_owned(), credentials: logins })
 }
 
+/// The same of an image that a person has named.
+pub(super) fn look_up(pass: &Pass<'_>, reference: &str, secret: Option<&String>) -> Step<Result<Image, Unavailable>> {
+    // A node that has another project's image would run it without asking the registry.
+    let path = reference.strip_prefix(REGISTRY).and_then(|rest| rest.strip_prefix('/')?.split([':', '@']).next());
+    if path.is_some_and(|path| !User::Pull(pass.id.clone()).may("pull", path)) {
+        return Ok(Err(Unavailable::Missing("it belongs to another project".into())));
+    }
+    inspect(pass, reference, secret)
+}
+
 fn stored(pass: &Pass<'_>, kind: CredentialKind) -> impl Iterator<Item = Login> + use<> {
     let all = pass.secret(credentials::SECRET).map(credentials::read).unwrap_or_default();
     all.into_iter().filter(move |login| login.kind == kind)
@@ -69,7 +79,7 @@ fn stored(pass: &Pass<'_>, kind: CredentialKind) -> impl Iterator<Item = Login> 
 
 /// The Secret that the App names, or else the project's if that has a login for this image. A build names no image,
 /// since it may begin with any.
-fn pull_secret(pass: &Pass<'_>, image: Option<&str>) -> Option<String> {
+pub(super) fn pull_secret(pass: &Pass<'_>, image: Option<&str>) -> Option<String> {
     let opens = |login: Login| image.is_none_or(|image| login.server == credentials::registry_of(image));
     let own = || stored(pass, CredentialKind::Registry).any(opens).then(|| credentials::SECRET.into());
     pass.app.spec.image_pull_secret.clone().or_else(own)
@@ -108,13 +118,7 @@ fn pinned(pass: &mut Pass<'_>, reference: &str, request: String, released: &str)
     if let Some(problem) = earlier_refusal(pass.app) {
         return Ok(Answer::Failed(request, problem.into()));
     }
-    // A node that has another project's image would run it without asking the registry.
-    let path = reference.strip_prefix(REGISTRY).and_then(|rest| rest.strip_prefix('/')?.split([':', '@']).next());
-    let answer = if path.is_some_and(|path| !User::Pull(pass.id.clone()).may("pull", path)) {
-        Err(Unavailable::Missing("it belongs to another project".into()))
-    } else {
-        inspect(pass, reference, pull_secret.as_ref())?
-    };
+    let answer = look_up(pass, reference, pull_secret.as_ref())?;
     let problem = match answer.map(|found| image::check(&found, &pass.observed.architectures).map(|()| found)) {
         Ok(Ok(image)) => {
             pass.status.image = Some(Pinned { basis: request, image: promotion::completed(pass.app, image) });
@@ -174,7 +178,7 @@ fn commit(pass: &mut Pass<'_>, git: &Git, request: &str, built: Option<&str>) ->
         Some(built) => is_held(pass.app).then(|| built.to_owned()),
         // The branch may have moved on to a commit that has yet to pass its checks.
         None if follows(pass.app) && source_file::repeats_automatic_build(pass) => {
-            pass.builds.last().and_then(|last| last.spec.revision.clone())
+            source_file::last_build(pass).and_then(|last| last.spec.revision.clone())
         }
         None => None,
     };
@@ -191,7 +195,7 @@ fn commit(pass: &mut Pass<'_>, git: &Git, request: &str, built: Option<&str>) ->
 }
 
 fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) -> Step<Answer> {
-    let latest = pass.builds.last().copied().filter(|build| build.spec.basis == request);
+    let latest = source_file::last_build(pass).filter(|build| build.spec.basis == request);
     let release = pass.releases.last().filter(|_| released.starts_with(&request));
     // The revision that has answered this request, if any has.
     let known = latest.map(|build| &build.spec.revision).or(release.map(|release| &release.spec.revision));
@@ -218,7 +222,7 @@ fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) 
                 ..BuildSpec::default()
             },
         );
-        return Ok(under_way(number, BuildPhase::Queued, ""));
+        return Ok(Answer::Waiting(under_way(number, BuildPhase::Queued, "")));
     }
     let Some(build) = latest else { return Ok(Answer::Released) };
     let (number, status) = (build.spec.number, build.status.clone().unwrap_or_default());
@@ -233,36 +237,53 @@ fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) 
         return Ok(Answer::Failed(released.to_owned(), problem.into()));
     }
     Ok(match (build.phase(), status.image) {
-        (phase, _) if !phase.has_ended() => {
-            under_way(number, phase, status.conditions.first().map_or("", |ready| &ready.message))
-        }
+        (phase, _) if !phase.has_ended() => Answer::Waiting(without_image(build)),
         (BuildPhase::Succeeded, Some(image)) => Answer::Ready(
             basis,
             Box::new(Origin { image, build: Some(number), revision: build.spec.revision.clone(), pull_secret: None }),
         ),
         _ if released == basis => Answer::Released,
-        _ => {
-            let ready = status.conditions.first();
-            let (reason, why) = ready.map_or(("BuildFailed", "it has no image"), |one| (&one.reason, &one.message));
-            Answer::Failed(basis, State::new(AppPhase::Failed, reason, format!("build {number}: {why}")))
-        }
+        _ => Answer::Failed(basis, without_image(build)),
     })
 }
 
+/// Why a build has no image: it is under way, or has failed.
+pub(super) fn without_image(build: &Build) -> State {
+    let (number, ready) = (build.spec.number, build.status.as_ref().and_then(|status| status.conditions.first()));
+    if !build.phase().has_ended() {
+        return under_way(number, build.phase(), ready.map_or("", |ready| &ready.message));
+    }
+    let (reason, why) = ready.map_or(("BuildFailed", "it has no image"), |one| (&one.reason, &one.message));
+    State::new(AppPhase::Failed, reason, format!("build {number}: {why}"))
+}
+
 /// `obstacle` is what the Build says is in its way.
-fn under_way(number: u32, phase: BuildPhase, obstacle: &str) -> Answer {
+pub(super) fn under_way(number: u32, phase: BuildPhase, obstacle: &str) -> State {
     let (reason, usual) =
         if phase == BuildPhase::Queued { ("Queued", "is about to start") } else { ("Building", "runs") };
     let message =
         if obstacle.is_empty() { format!("build {number} {usual}") } else { format!("build {number}: {obstacle}") };
-    Answer::Waiting(State::new(AppPhase::Building, reason, message))
+    State::new(AppPhase::Building, reason, message)
 }
 
-fn create(pass: &mut Pass<'_>, mut spec: BuildSpec) -> u32 {
+/// The build that this pass makes, if it makes one.
+pub(super) fn new_build(pass: &Pass<'_>) -> Option<Build> {
+    pass.plan.writes.iter().find_map(|write| match write {
+        Write::Create(object) if object["kind"] == "Build" => serde_json::from_value(object.clone()).ok(),
+        _ => None,
+    })
+}
+
+/// The status counts no build of `app rehearse`, but the newest of those is always kept.
+pub(super) fn next_build(pass: &Pass<'_>) -> u32 {
+    pass.status.latest_build.max(pass.builds.last().map(|last| last.spec.number)).unwrap_or(0) + 1
+}
+
+pub(super) fn create(pass: &mut Pass<'_>, mut spec: BuildSpec) -> u32 {
     if let Some(git) = spec.source.git.as_mut().filter(|git| git_login(pass, git).is_some()) {
         git.credentials_secret = Some(credentials::SECRET.into());
     }
-    let (number, mut settings) = (pass.status.latest_build.unwrap_or(0) + 1, pass.app.spec.build.clone());
+    let (number, mut settings) = (next_build(pass), pass.app.spec.build.clone());
     if settings.arch.is_empty() {
         settings.arch = vec![pass.observed.architectures.first().map_or("amd64", String::as_str).to_owned()];
     }

@@ -48,7 +48,7 @@ fn look(pass: &mut Pass<'_>, live: &Release) -> Step<Option<State>> {
             Ok(Some(State::new(AppPhase::Pending, "RegistryUnavailable", message)))
         }
         Err(Unavailable::Missing(_)) => {
-            let build = find(pass, live.spec.build).map(|_| pass.status.latest_build.unwrap_or(0) + 1);
+            let build = find(pass, live.spec.build).map(|_| images::next_build(pass));
             pass.status.restored = Some(Restored { request: Some(images::request(pass)), build });
             pass.status.rolling_since = None;
             status::set_target(&mut pass.status, None);

@@ -7,35 +7,57 @@ use serde_json::json;
 
 use super::context::{Pass, State, Step, Stop, ask};
 use super::{Question, Write, environment};
-use crate::api::{App, AppPhase, Build, label};
+use crate::api::{App, AppPhase, Build, BuildPhase, label};
 use crate::settings_file::source::{Following, SourceFile};
-use crate::{preview, settings_file, switches, validate};
+use crate::{dry_run, preview, settings_file, switches, validate};
 
 /// The folder in which a new build is to read the file, if it is to.
 pub(super) fn folder(pass: &Pass<'_>, is_automatic: bool) -> Option<String> {
     Following::of(pass.app).filter(|following| is_automatic || !following.from_next_commit).map(|it| it.folder)
 }
 
+/// The last build that may lead to a release.
+pub(super) fn last_build<'a>(pass: &Pass<'a>) -> Option<&'a Build> {
+    pass.builds.iter().copied().rfind(|build| !dry_run::is_its(build))
+}
+
 /// Whether a new build only repeats that of a new commit, with the build settings which that commit has brought.
 pub(super) fn repeats_automatic_build(pass: &Pass<'_>) -> bool {
-    let (last, applied) = (pass.builds.last(), Following::of(pass.app).and_then(|following| following.applied));
+    let (last, applied) = (last_build(pass), Following::of(pass.app).and_then(|following| following.applied));
     let has_image = |build: &Build| build.status.as_ref().is_some_and(|status| status.image.is_some());
     last.is_some_and(|last| last.spec.automatic && applied == Some(last.spec.number) && !has_image(last))
 }
 
-/// Writes the file of the latest build into the App, once. Returns why it may not.
-pub(super) fn apply(pass: &Pass<'_>, build: &Build) -> Step<Option<State>> {
-    let number = build.spec.number;
-    let text = build.status.as_ref().filter(|_| build.phase().has_ended()).and_then(|it| it.source_file.as_deref());
-    let file = text.and_then(|text| serde_json::from_str::<SourceFile>(text).ok());
-    let following = Following::of(pass.app).filter(|following| following.applied != Some(number));
-    let Some((file, following)) = file.zip(following) else { return Ok(None) };
+fn file_of(build: &Build) -> Option<SourceFile> {
+    let status = build.status.as_ref().filter(|_| build.phase().has_ended())?;
+    serde_json::from_str(status.source_file.as_deref()?).ok()
+}
+
+/// Whether a build has ended without an image, since its file asks for other build settings.
+pub(super) fn asks_for_another(build: &Build) -> bool {
+    build.phase() == BuildPhase::Superseded
+        && file_of(build).is_some_and(|file| !file.is_built_by(&build.spec.source, &build.spec.settings))
+}
+
+/// The App with the file of a build, or why it may not have that. None if there is no such file to take.
+pub(super) fn applied(pass: &Pass<'_>, build: &Build) -> Option<Result<App, State>> {
+    let (number, file) = (build.spec.number, file_of(build)?);
+    let following = Following::of(pass.app).filter(|following| following.applied != Some(number))?;
     let folder = file.folder.clone();
     let mut app = match changed(pass, file, &following, build.spec.automatic) {
         Ok(app) => app,
-        Err(state) => return Ok(Some(State { message: format!("build {number}: {}", state.message), ..state })),
+        Err(state) => return Some(Err(State { message: format!("build {number}: {}", state.message), ..state })),
     };
     Following { folder, from_next_commit: false, applied: Some(number), ..following }.write(&mut app);
+    Some(Ok(app))
+}
+
+/// Writes the file of the latest build into the App, once. Returns why it may not.
+pub(super) fn apply(pass: &Pass<'_>, build: &Build) -> Step<Option<State>> {
+    let app = match applied(pass, build) {
+        Some(Ok(app)) => app,
+        other => return Ok(other.and_then(Result::err)),
+    };
     // The add-ons come first, since a pass that is cut after the App's write does not get here again.
     let mut writes = missing_addons(pass, &app)?;
     writes.push(Write::update(&app));

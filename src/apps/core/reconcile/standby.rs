@@ -54,7 +54,7 @@ pub(super) fn keep(pass: &mut Pass<'_>, phase: AppPhase) -> Step {
     pass.again(left.min(if is_well(pass, phase) { RECHECK_AT_REST } else { RECHECK }).unsigned_abs());
     // One that has ended or is outdated stays in the way, so that a build earns one pod and an upgrade makes none.
     let is_made = pass.observed.jobs.iter().any(|job| job.metadata.name == next);
-    let is_last = pass.status.latest_build == Some(before.spec.number);
+    let is_last = pass.status.latest_build <= Some(before.spec.number);
     if !is_made && is_last && matches!(phase, AppPhase::Running | AppPhase::Failed) {
         let mut coming = before.clone();
         coming.spec.number += 1;

@@ -14,7 +14,7 @@ use crate::credential::Source;
 /// The fields of an answer that say what was made, set or removed, and why.
 const NAMES: [&str; 9] = ["id", "name", "email", "team", "role", "project", "access", "act", "because"];
 /// The fields of a request that hold only names, numbers and switches.
-const ASKED: [&str; 15] = [
+const ASKED: [&str; 18] = [
     "image",
     "from",
     "release",
@@ -26,6 +26,9 @@ const ASKED: [&str; 15] = [
     "allowed",
     "disabled",
     "rebuild",
+    "rehearse",
+    "dataFrom",
+    "database",
     "add",
     "remove",
     "number",

@@ -171,6 +171,9 @@ pub struct Cancelled {
     pub build: Option<u32>,
     /// The number of the release.
     pub release: Option<u32>,
+    /// The number of a rehearsal without a deploy. One is ended only if there was neither of those.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<u32>,
 }
 
 /// The config vars, without their values.

@@ -1,4 +1,4 @@
-//! `app deploy`: finds the settings and the source on the user's disk. Shell.
+//! `app deploy`, and the beginning of `app rehearse`: finds the settings and the source on the user's disk. Shell.
 
 mod context;
 
@@ -24,6 +24,18 @@ use context::Context;
 
 #[derive(Args)]
 pub(super) struct DeployArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+    /// Try the release on copies of the app's databases first, or with =false skip that once [default: as
+    /// rehearsal.enabled says]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    rehearse: Option<bool>,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+#[derive(Args)]
+pub(super) struct SourceArgs {
     /// The folder with the source and shpyrd.yaml. Its last commit is deployed
     #[arg(value_name = "DIR", default_value = ".")]
     folder: PathBuf,
@@ -54,12 +66,23 @@ pub(super) struct DeployArgs {
     /// Let it give the variables of another add-on to this one, instead of being asked
     #[arg(long, value_name = "ADDON")]
     switch_to: Vec<String>,
-    #[command(flatten)]
-    change: ChangeArgs,
 }
 
 pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
-    let (start, folder) = (instant(), args.folder.as_path());
+    let start = instant();
+    let (app, deploy) = prepare(cli, &args.source, args.rehearse, false).await?;
+    args.change.submit(cli, &app, Order::Deploy(Box::new(deploy)), start, None).await
+}
+
+/// The app and the deploy, whose archive is uploaded. With `is_dry` it will not be released, so nothing is made or
+/// asked for it.
+pub(super) async fn prepare(
+    cli: &Cli,
+    args: &SourceArgs,
+    rehearse: Option<bool>,
+    is_dry: bool,
+) -> Outcome<(Backend, Deploy)> {
+    let folder = args.folder.as_path();
     if !folder.is_dir() {
         return Err(usage(format!("{} is not a folder", folder.display())));
     }
@@ -72,7 +95,7 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
         }
     };
     // Who has just mended the file on disk must learn why its fault stays.
-    let file = settings(cli, &args, committed.as_ref()).inspect_err(|_| warn_if_behind(folder))?;
+    let file = settings(cli, args, committed.as_ref()).inspect_err(|_| warn_if_behind(folder))?;
     let context = file.as_ref().filter(|_| args.image.is_none()).map(|file| Context::of(folder, file));
     let context = context.transpose()?.flatten();
     let top = context.as_ref().map_or(folder, |context| &context.folder);
@@ -83,13 +106,14 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
     if let Some(File { place, name: Some(name), .. }) = &file
         && name != app.name()
     {
-        cli.say(&format!("warning: {place} is that of \"{name}\", and replaces the settings of \"{}\"", app.name()));
-    } else if file.as_ref().is_some_and(|file| file.create && file.name.is_some()) {
+        let effect = if is_dry { "is tried on" } else { "replaces the settings of" };
+        cli.say(&format!("warning: {place} is that of \"{name}\", and {effect} \"{}\"", app.name()));
+    } else if !is_dry && file.as_ref().is_some_and(|file| file.create && file.name.is_some()) {
         super::lifecycle::create_if_missing(cli, &app).await?;
     }
 
-    let settings_from_source = args.git.is_some() && follows_file(&args, file.as_ref(), context.as_ref());
-    if args.git.is_some() {
+    let settings_from_source = args.git.is_some() && follows_file(args, file.as_ref(), context.as_ref());
+    if args.git.is_some() && !is_dry {
         cli.say(match (settings_from_source, &file) {
             (true, None) => "The settings come from the repository's shpyrd.yaml, also those of each new commit",
             (true, Some(_)) => "Each new commit brings the settings of its own shpyrd.yaml",
@@ -101,11 +125,14 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
         may_not_set_access: false,
         image: args.image.clone(),
         switch_to: args.switch_to.clone(),
-        source: args.image.is_none().then(|| source(&args, file.as_ref(), context.as_ref())),
+        source: args.image.is_none().then(|| source(args, file.as_ref(), context.as_ref())),
         settings: file.map(Settings::from),
         subject: commit.as_ref().map(|commit| commit.subject.clone()),
+        rehearse,
     };
-    super::addons::switch::ask(&app, &mut deploy).await.map_err(advise)?;
+    if !is_dry {
+        super::addons::switch::ask(&app, &mut deploy).await.map_err(advise)?;
+    }
     if uploads {
         // What would be refused is not packed.
         let checked = app.check(&deploy).await.map_err(advise)?;
@@ -115,7 +142,7 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
         let blob = Some(Blob { sha256, url: None, r#ref: commit.map(|commit| commit.hash) });
         deploy.source = deploy.source.map(|source| Source { blob, ..source });
     }
-    args.change.submit(cli, &app, Order::Deploy(Box::new(deploy)), start, None).await
+    Ok((app, deploy))
 }
 
 /// The name of the folder's settings file, committed or not.
@@ -132,7 +159,7 @@ fn advise_commit(failure: Failure, uncommitted: Option<&str>) -> Failure {
 }
 
 /// Reads the file, and tells which it was.
-fn settings(cli: &Cli, args: &DeployArgs, committed: Option<&Tree>) -> Outcome<Option<File>> {
+fn settings(cli: &Cli, args: &SourceArgs, committed: Option<&Tree>) -> Outcome<Option<File>> {
     if args.settings_from_source || args.keep_settings {
         return Ok(None);
     }
@@ -163,13 +190,13 @@ fn settings(cli: &Cli, args: &DeployArgs, committed: Option<&Tree>) -> Outcome<O
 
 /// Whether the repository's file is to count. One on the disk gives way to it only if it is the same file: it lies in
 /// a clone, at the place where a build will look for it.
-fn follows_file(args: &DeployArgs, file: Option<&File>, context: Option<&Context>) -> bool {
+fn follows_file(args: &SourceArgs, file: Option<&File>, context: Option<&Context>) -> bool {
     let is_of_repository = || archive::prefix(&args.folder).is_some_and(|way| way.is_empty() || context.is_some());
     !args.keep_settings && args.file.is_none() && (file.is_none() || is_of_repository())
 }
 
 /// All but the archive.
-fn source(args: &DeployArgs, file: Option<&File>, context: Option<&Context>) -> Source {
+fn source(args: &SourceArgs, file: Option<&File>, context: Option<&Context>) -> Source {
     let git = |url| Git { url, revision: args.revision.clone(), credentials_secret: args.git_secret.clone() };
     let git = args.git.clone().map(git);
     let (sub_path, app_path) = match (context, file) {

@@ -2,10 +2,12 @@
 
 use bko_api::Reason;
 use bko_apps_core::api::{AppPhase, Build, BuildPhase, Release, ReleasePhase, annotation};
+use bko_apps_core::dry_run;
 use kube::ResourceExt as _;
 
 use super::change::write;
 use super::context::{Context, Outcome, because, until};
+use super::rehearsals;
 
 /// Returns the numbers of the build and of the release that were under way.
 pub async fn cancel(ctx: &Context, wait: bool) -> Outcome<(Option<u32>, Option<u32>)> {
@@ -22,6 +24,18 @@ pub async fn cancel(ctx: &Context, wait: bool) -> Outcome<(Option<u32>, Option<u
     Ok((build, release))
 }
 
+/// Ends the newest rehearsal of `app rehearse` that is under way, and returns its number.
+pub(crate) async fn rehearsal(ctx: &Context, wait: bool) -> Outcome<Option<u32>> {
+    let all = rehearsals::list(ctx).await?;
+    let found = all.iter().find(|one| one.spec.release.is_none() && !one.phase().has_ended());
+    let Some(number) = found.map(|one| one.spec.number) else { return Ok(None) };
+    write(ctx, &[(annotation::CANCEL, Some(format!("r{number}")))], &|_| Ok(())).await?;
+    if wait {
+        until(|| async { Ok(rehearsals::get(ctx, number).await?.phase().has_ended().then_some(())) }).await?;
+    }
+    Ok(Some(number))
+}
+
 /// The numbers of the build and the release, once the controller has made what the last request asks for.
 async fn under_way(ctx: &Context) -> Outcome<Option<(Option<u32>, Option<u32>)>> {
     let app = ctx.app().await?;
@@ -30,10 +44,16 @@ async fn under_way(ctx: &Context) -> Outcome<Option<(Option<u32>, Option<u32>)>>
         return Ok(None);
     }
     let (builds, releases) = (ctx.list::<Build>("").await?, ctx.list::<Release>("").await?);
-    let build = builds.iter().filter(|one| !one.phase().has_ended()).map(|one| one.spec.number).max();
+    let newest = |is_dry: bool| {
+        let unended = builds.iter().filter(|one| !one.phase().has_ended() && dry_run::is_its(one) == is_dry);
+        unended.map(|one| one.spec.number).max()
+    };
+    let build = newest(false);
     let release = releases.iter().filter(|one| one.phase().is_under_way()).map(|one| one.spec.number).max();
     // Between the end of a build and its release, there is neither.
     let is_between = build.or(release).is_none() && status.phase == Some(AppPhase::Building);
+    // That of `app rehearse` is meant only while no deploy is under way.
+    let build = if build.or(release).is_none() { newest(true) } else { build };
     Ok((!is_between).then_some((build, release)))
 }
 
@@ -45,7 +65,7 @@ async fn ended(ctx: &Context, build: Option<u32>, release: Option<u32>) -> Outco
     if let Some(number) = build {
         match ctx.build(number).await?.map(|build| build.phase()) {
             Some(BuildPhase::Succeeded) => {
-                return late(format!("build {number} has succeeded"), "run this again to cancel its release");
+                return late(format!("build {number} has succeeded"), "run this again to cancel what follows it");
             }
             Some(phase) if !phase.has_ended() => return Ok(None),
             _ => {}

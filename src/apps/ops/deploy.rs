@@ -3,14 +3,14 @@
 use bko_apps_core::api::{App, AppSpec, Binding, Source, annotation};
 use bko_apps_core::config::Config;
 use bko_apps_core::settings_file::source::{Following, app_folder};
-use bko_apps_core::{settings_file, validate};
+use bko_apps_core::{dry_run, settings_file, validate};
 use bko_base::printable;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::change::Change;
-use super::context::{Context, Outcome, usage};
+use super::context::{Context, Outcome, refused, usage};
 use super::event::Event;
 use super::follow::Goal;
 use super::update::set_annotation;
@@ -34,6 +34,8 @@ pub struct Deploy {
     pub may_not_set_access: bool,
     /// What the list of releases calls it, such as the subject of a commit.
     pub subject: Option<String>,
+    /// Whether its release is rehearsed first. Default: as the app's setting says.
+    pub rehearse: Option<bool>,
 }
 
 /// The part of an App that `shpyrd.yaml` replaces.
@@ -111,6 +113,7 @@ impl Deploy {
             _ => new,
         });
         self.ask_for_file(app);
+        self.ask_for_rehearsal(app)?;
         // The build of an archive whose settings come from a file must not warn of an unread one.
         let is_from_file = self.settings.as_ref().is_some_and(|it| it.place != Settings::NO_FILE);
         let archive = app.spec.source.as_ref().and_then(|source| Some(source.blob.as_ref()?.sha256.clone()));
@@ -123,6 +126,17 @@ impl Deploy {
             let place = self.settings.as_ref().map_or(String::new(), |settings| format!("{}: ", settings.place));
             usage(format!("{place}{} ({})", problem.message, problem.reason))
         })
+    }
+
+    /// The annotation names this deploy, and so holds for no later one.
+    fn ask_for_rehearsal(&self, app: &mut App) -> Outcome {
+        if self.rehearse == Some(true) && !dry_run::has_database(&app.spec) {
+            let hint = format!("attach one with `bko-install app attach NAME -a {}`", app.name_any());
+            return Err(refused("the app has no database to rehearse on").hint(hint));
+        }
+        let deploy = app.annotations().get(annotation::DEPLOYED_AT).cloned().unwrap_or_default();
+        set_annotation(app, annotation::REHEARSE, self.rehearse.map(|is_wanted| format!("{is_wanted}@{deploy}")));
+        Ok(())
     }
 
     /// Tells the controller whether the file in the source counts, and what it may set.
@@ -146,7 +160,7 @@ impl Settings {
     /// The place of those that come from no file.
     pub(crate) const NO_FILE: &str = "settings";
     /// The fields of an App's spec that they replace.
-    pub(crate) const COVERED: [&str; 15] = settings_file::COVERED;
+    pub(crate) const COVERED: [&str; 16] = settings_file::COVERED;
 }
 
 impl From<settings_file::File> for Settings {

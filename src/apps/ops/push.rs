@@ -43,6 +43,7 @@ pub(crate) struct Push {
     pub(crate) folder: Option<String>,
     pub(crate) switch_to: Vec<String>,
     pub(crate) may_not_set_access: bool,
+    pub(crate) rehearse: bool,
 }
 
 /// None unless the live release was pushed, and its source can take another pack.
@@ -104,7 +105,8 @@ impl Push {
         let paths = if folder == known { old } else { Source { sub_path, ..Source::default() } };
         let blob = Some(Blob { sha256, url: None, r#ref: Some(self.commit) });
         let (source, switch_to) = (Some(Source { git: None, blob, ..paths }), self.switch_to);
-        (Deploy { source, switch_to, may_not_set_access: self.may_not_set_access, ..Deploy::default() }, folder)
+        let (may_not_set_access, rehearse) = (self.may_not_set_access, self.rehearse.then_some(true));
+        (Deploy { source, switch_to, may_not_set_access, rehearse, ..Deploy::default() }, folder)
     }
 }
 

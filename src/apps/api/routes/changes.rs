@@ -13,6 +13,7 @@ use crate::api::wire::{
     StoredSource, Wait, check_sha256, check_text,
 };
 use crate::ops::hidden::{self, Listing};
+use crate::ops::rehearse::RehearsalRequest;
 use crate::ops::store::streams::relayed;
 use crate::ops::store::{LARGEST_SOURCE, Sources};
 use crate::ops::{self, Checked, Context, Deploy, Order, Outcome, Settings, Submitted, because, usage};
@@ -26,6 +27,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     let post = |path, id, label, summary| change(Method::POST, path, id, label, summary).versioned();
     let checks = "Checks a deploy before its source is packed, and changes nothing.";
     let deploys = "Builds a source or takes an image, and releases it.";
+    let rehearses = "Builds and rehearses what a deploy would release, and releases nothing.";
     let sets = "Sets and unsets config vars, in one release.";
     vec![
         Route::new(Method::GET, SOURCE, "getSource", developer, "Says whether a project has uploaded an archive.")
@@ -44,6 +46,9 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         post("/api/projects/{project}/deploy", "deploy", "Deploy", deploys)
             .with_query::<DeployQuery>()
             .takes(answers!(deploy, body)),
+        post("/api/projects/{project}/rehearse", "rehearse", "Rehearse", rehearses)
+            .with_query::<DeployQuery>()
+            .takes(answers!(rehearse, body)),
         post(
             "/api/projects/{project}/redeploy",
             "redeploy",
@@ -81,26 +86,43 @@ pub(super) async fn submit(call: &Call, order: Order, note: Option<String>) -> A
     match &order {
         // `If-Match` is of the config vars, and not of the App.
         Order::Config { .. } => ctx = ctx.based_on(None),
-        Order::Deploy(deploy) => {
-            if let Some(blob) = deploy.source.as_ref().and_then(|source| source.blob.as_ref()) {
-                sources(&ctx).await?.require(&blob.sha256).await?;
-            }
-        }
+        Order::Deploy(deploy) => require_archive(&ctx, deploy).await?,
         _ => {}
     }
     Ok(events.with(order.submit(&ctx, note).await?))
+}
+
+async fn require_archive(ctx: &Context, deploy: &Deploy) -> Outcome {
+    if let Some(blob) = deploy.source.as_ref().and_then(|source| source.blob.as_ref()) {
+        sources(ctx).await?.require(&blob.sha256).await?;
+    }
+    Ok(())
 }
 
 async fn check(call: Call, body: Deployment) -> Outcome<Checked> {
     permitted(&call, body).await?.check(&open(&call, drop).await?).await
 }
 
-async fn deploy(call: Call, mut body: Deployment) -> Answer {
+async fn deploy(call: Call, body: Deployment) -> Answer {
+    let (deploy, note) = whole(&call, body).await?;
+    submit(&call, Order::Deploy(Box::new(deploy)), note).await
+}
+
+async fn rehearse(call: Call, body: Deployment) -> Outcome<RehearsalRequest> {
+    let (deploy, note) = whole(&call, body).await?;
+    check_text("note", note.as_ref())?;
+    let ctx = open(&call, drop).await?;
+    require_archive(&ctx, &deploy).await?;
+    ops::rehearse::submit(&ctx, deploy, note).await
+}
+
+/// A deploy that names what it is of, and its note.
+async fn whole(call: &Call, mut body: Deployment) -> Outcome<(Deploy, Option<String>)> {
     if body.image.as_ref().is_none_or(String::is_empty) && body.git.is_none() && body.blob.is_none() {
         return Err(usage("want one of image, git and blob"));
     }
     let note = body.note.take();
-    submit(&call, Order::Deploy(Box::new(permitted(&call, body).await?)), note).await
+    Ok((permitted(call, body).await?, note))
 }
 
 /// Who may not set the access cannot do so by a deploy. A file that only repeats it is taken, and sets nothing.
@@ -147,8 +169,10 @@ async fn config_vars(call: Call) -> Outcome<Listing> {
 
 async fn cancel(call: Call) -> Outcome<Cancelled> {
     let wait = waits(&call)?;
-    let (build, release) = ops::cancel::cancel(&open(&call, drop).await?, wait).await?;
-    Ok(Cancelled { build, release })
+    let ctx = open(&call, drop).await?;
+    let (build, release) = ops::cancel::cancel(&ctx, wait).await?;
+    let rehearsal = if build.or(release).is_none() { ops::cancel::rehearsal(&ctx, wait).await? } else { None };
+    Ok(Cancelled { build, release, rehearsal })
 }
 
 /// They are opened by the project's own token, which opens no other project's.

@@ -37,7 +37,7 @@ pub struct Deployment {
     /// The app's own folder inside of that one.
     pub app_path: Option<String>,
     /// Replaces all of `build`, `processes`, `env`, `config`, `compatibility`, `globals`, `rollout`, `domains`, `tls`,
-    /// `edge`, `volumes`, `allow` and `exposure`.
+    /// `edge`, `volumes`, `allow`, `rehearsal` and `exposure`.
     /// Without it, the `shpyrd.yaml` in the source does, and without that the app keeps them. Its other fields are
     /// `access` and `bindings`, which stay unless they are named.
     /// A change of `access` needs the right to manage the project. Bound add-ons that do not exist are made.
@@ -51,6 +51,9 @@ pub struct Deployment {
     pub settings_file: Option<String>,
     /// What the list of releases calls it, such as the subject of a commit.
     pub subject: Option<String>,
+    /// Whether the release is first rehearsed on copies of the app's databases. Default: as `rehearsal.enabled` says.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearse: Option<bool>,
     /// A note for the release.
     pub note: Option<String>,
 }
@@ -183,13 +186,26 @@ impl Deployment {
             settings: deploy.settings.as_ref().map(covered),
             settings_file: deploy.settings.as_ref().map(|settings| settings.place.clone()),
             subject: deploy.subject.as_ref().map(|subject| printable::line(subject, LONGEST_TEXT)),
+            rehearse: deploy.rehearse,
             note,
         }
     }
 
     /// One that names nothing to release stands for an archive that is still to be packed.
     pub(in crate::api) fn read(self) -> Outcome<Deploy> {
-        let Self { image, git, blob, sub_path, app_path, settings, switch_to, settings_file, subject, note: _ } = self;
+        let Self {
+            image,
+            git,
+            blob,
+            sub_path,
+            app_path,
+            settings,
+            switch_to,
+            settings_file,
+            subject,
+            rehearse,
+            note: _,
+        } = self;
         let is_source = git.is_some() || blob.is_some() || sub_path.is_some() || app_path.is_some();
         if (image.is_some() && is_source) || (git.is_some() && blob.is_some()) {
             return Err(usage("want only one of image, git and blob, and no paths for an image"));
@@ -214,7 +230,7 @@ impl Deployment {
         let place = printable::line(settings_file.as_deref().unwrap_or(Settings::NO_FILE), LONGEST_TEXT);
         let settings = settings.map(read_settings).transpose()?.map(|spec| Settings { place, spec });
         let source = image.is_none().then_some(Source { git, blob, sub_path, app_path });
-        Ok(Deploy { image, switch_to, source, settings, subject, ..Deploy::default() })
+        Ok(Deploy { image, switch_to, source, settings, subject, rehearse, ..Deploy::default() })
     }
 }
 

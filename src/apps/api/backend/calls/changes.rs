@@ -13,6 +13,7 @@ use crate::api::wire::{
     Cancelled, ConfigChange, DeployQuery, Deployment, Detachment, LONGEST_TEXT, NewBinding, Promote, Redeploy, Resize,
     Restart, Rollback, Scale, StoredSource,
 };
+use crate::ops::rehearse::RehearsalRequest;
 use crate::ops::{Checked, Deploy, Order, Outcome, Submitted};
 
 impl Backend {
@@ -63,6 +64,11 @@ impl Backend {
         self.reported(call).await
     }
 
+    /// Asks for a rehearsal of what the deploy would release, and returns the request's name.
+    pub(crate) async fn rehearse(&self, deploy: &Deploy) -> Outcome<String> {
+        Ok(self.deployment("rehearse", deploy, None)?.send::<RehearsalRequest>().await?.request)
+    }
+
     fn deployment(&self, operation: &str, deploy: &Deploy, note: Option<String>) -> Outcome<Operation> {
         let query = DeployQuery { settings_from_source: deploy.settings_from_source };
         Ok(self.call(operation, &[])?.query(&query).json(&Deployment::new(deploy, note)))
@@ -70,8 +76,13 @@ impl Backend {
 
     /// Ends the build and the release that are under way, and returns their numbers.
     pub async fn cancel(&self, wait: bool) -> Outcome<(Option<u32>, Option<u32>)> {
-        let Cancelled { build, release } = self.change("cancel", &[], wait)?.send().await?;
+        let Cancelled { build, release, .. } = self.cancelled(wait).await?;
         Ok((build, release))
+    }
+
+    /// The same, with the rehearsal of `app rehearse` that is ended if there is neither.
+    pub(crate) async fn cancelled(&self, wait: bool) -> Outcome<Cancelled> {
+        self.change("cancel", &[], wait)?.send().await
     }
 }
 

@@ -152,7 +152,16 @@ impl Commands {
                     push.folder = Some(join("", way).ok_or_else(|| wrong("leads out of the repository"))?);
                 }
                 Some(("switch-to", addon)) => push.switch_to.push(addon.into()),
-                _ => return Err(wrong("is unknown").hint("there are `-o folder=DIR` and `-o switch-to=ADDON`")),
+                None if option == "rehearse" => push.rehearse = true,
+                // The audit trail has no options of a push.
+                Some(("rehearse", _)) => {
+                    let hint = "use `-o rehearse`; only `bko-install app deploy --rehearse=false` skips a rehearsal";
+                    return Err(wrong("takes no value").hint(hint));
+                }
+                _ => {
+                    let hint = "there are `-o folder=DIR`, `-o switch-to=ADDON` and `-o rehearse`";
+                    return Err(wrong("is unknown").hint(hint));
+                }
             }
         }
         Ok(push)
@@ -207,6 +216,14 @@ mod tests {
         let push = Commands::read(&mut rest).await.unwrap().push().unwrap();
         assert_eq!(push, Push { commit: OLD.into(), is_shallow: true, folder: Some("x".into()), ..Push::default() });
         assert_eq!(rest, b"PACK");
+    }
+
+    #[tokio::test]
+    async fn a_push_can_ask_for_a_rehearsal_and_cannot_skip_one() {
+        let main = [(NEW, "heads/main")];
+        assert!(commands(&main, &["rehearse"]).await.push().unwrap().rehearse);
+        let refusal = commands(&main, &["rehearse=false"]).await.push().unwrap_err();
+        assert!(refusal.hint.unwrap().contains("app deploy --rehearse=false"));
     }
 
     #[tokio::test]

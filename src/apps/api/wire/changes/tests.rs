@@ -14,9 +14,15 @@ fn a_deploy_arrives_as_it_was_sent() {
         source: Some(Source { blob: Some(blob), app_path: Some("web".into()), ..Source::default() }),
         settings: Some(Settings { place: "shpyrd.yaml".into(), spec: serde_json::from_value(settings).unwrap() }),
         subject: Some("Mend the cart".into()),
+        rehearse: Some(false),
         ..Deploy::default()
     };
     assert_eq!(format!("{:?}", deploy(json!(Deployment::new(&sent, None))).unwrap()), format!("{sent:?}"));
+}
+
+#[test]
+fn an_earlier_console_meets_no_new_field_unless_it_is_asked_for() {
+    assert_eq!(json!(Deployment::new(&Deploy::default(), None)).get("rehearse"), None);
 }
 
 #[test]

@@ -59,7 +59,7 @@ fn refusal(outcome: Result<(), Error>) -> Result<Option<String>, Error> {
     }
 }
 
-async fn observe(context: &Context, database: &ObjectMeta, jobs: &mut Jobs) -> Result<(), Error> {
+pub(crate) async fn observe(context: &Context, database: &ObjectMeta, jobs: &mut Jobs) -> Result<(), Error> {
     let (requests, namespace) = (&context.requests, Some(BACKUP_NAMESPACE));
     // Before the pods, so that a Job that has ended is not seen with a pod that has not.
     jobs.all = requests.of::<Job>(namespace).list(DUMP_OF).await?;

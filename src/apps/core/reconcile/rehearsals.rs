@@ -6,10 +6,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube_core::ResourceExt as _;
 
 use super::context::{POLL_INTERVAL, Pass, Step, ask, owns};
-use super::{Question, Write, cancel};
+use super::{Question, Write, cancel, images};
 use crate::api::{
-    Binding, Reason, Rehearsal, RehearsalSettings, RehearsalSpec, Release, ReleaseRehearsal, ReleaseSpec, annotation,
-    label,
+    Binding, Rehearsal, RehearsalSettings, RehearsalSpec, Release, ReleaseRehearsal, ReleaseSpec, annotation, label,
 };
 use crate::bindings::AddonKind;
 use crate::validate::RELEASE;
@@ -70,14 +69,18 @@ fn decide<'a>(pass: &Pass<'a>, spec: &ReleaseSpec) -> Option<&'a str> {
     }
 }
 
-/// The `--rehearse` of the last deploy, if this is the first release with a new image since.
+/// The `--rehearse` of the last deploy, if this is the first release of its image.
 fn flag<'a>(pass: &Pass<'a>, spec: &ReleaseSpec) -> Option<&'a str> {
     let flag = pass.annotation(annotation::REHEARSE);
     let (word, deploy) = flag.split_once('@')?;
     let is_open =
         deploy == pass.annotation(annotation::DEPLOYED_AT) && pass.status.observed_rehearse.as_deref() != Some(flag);
-    let is_deploy = spec.reason == Reason::Deploy
-        && pass.releases.last().is_none_or(|old| old.spec.basis.image != spec.basis.image);
+    // While the image of a deploy has failed, a restart or a config var releases the one before it.
+    let request = images::request(pass);
+    let is_deploy = match spec.build {
+        Some(build) => spec.basis.image == format!("{request}/{build}"),
+        None => spec.basis.image == request && pass.status.image.as_ref().is_some_and(|found| found.basis == request),
+    };
     // Nobody has declined the rehearsal of a commit that came later.
     let is_automatic = pass.builds.iter().any(|build| build.spec.automatic && Some(build.spec.number) == spec.build);
     (is_open && is_deploy && (word == ASKED || (word == "false" && !is_automatic))).then_some(flag)

@@ -152,6 +152,18 @@ fn the_flag_counts_for_one_deploy() {
 }
 
 #[test]
+fn the_flag_of_a_deploy_that_has_no_image_lets_no_other_through() {
+    let mut world = shop();
+    deploy(&mut world, "2", Some(true));
+    end(&mut world, 1, "Held");
+    world.edit(json!({"image": format!("{}/apps/other/shop:1", crate::config::REGISTRY)}));
+    world.observed.app.annotations_mut().insert(annotation::REHEARSE.into(), "false@late".into());
+    annotate(&mut world, annotation::DEPLOYED_AT, "late");
+    annotate(&mut world, annotation::RESTARTED_AT, "1");
+    assert_eq!((state(&world), rehearsal(&world, 2).spec.release), (("ImageNotFound", 1), Some(3)));
+}
+
+#[test]
 fn the_setting_needs_a_release_command_and_data() {
     let mut world = with_setting();
     deploy(&mut world, "2", None);

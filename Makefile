@@ -204,7 +204,7 @@ bench: tools build
 	cargo bench --locked --profile dev --bench control_plane --bench one_host --bench installer --bench incus
 	cargo bench --locked --profile dev --bench packages --bench promotion --bench delivery --bench history --bench apps --bench zfs
 	cargo bench --locked --profile dev --bench rollouts --bench edge --bench api --bench dashboard --bench dumps --bench drains \
-		--bench streams --bench idle --bench pushes --bench database_log --bench volumes
+		--bench streams --bench idle --bench pushes --bench database_log --bench volumes --bench rehearsals
 	for part in 'zero 1000 5000 10000 --quiet 600' 'bare 1000' 'cold 1000' 'route 300'; do \
 		cargo bench --locked --profile dev --bench scale -- $$part || exit; \
 	done

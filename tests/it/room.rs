@@ -28,7 +28,13 @@ fn standby_pods_rank_below_daemons_and_those_below_apps() {
     let rendered = embedded("apps", &["warmPool.replicas=1"]).unwrap();
     let rank = |class: &str| object(&rendered, "PriorityClass", class).unwrap()["value"].as_i64().unwrap();
     let daemons = rank(daemon_pod(&rendered)["priorityClassName"].as_str().unwrap());
-    let ranks = [rank("buildkit-operator-warm-pool"), rank(&config(&rendered).standby_class), daemons, 0];
+    let ranks = [
+        rank("buildkit-operator-warm-pool"),
+        rank(&config(&rendered).standby_class),
+        daemons,
+        rank("bko-rehearsal"),
+        0,
+    ];
     assert!(ranks.is_sorted_by(|lower, higher| lower < higher), "{ranks:?}");
 }
 

@@ -9,6 +9,7 @@ mod identity;
 mod network;
 mod probe;
 mod process;
+pub mod rehearsal;
 mod standby;
 
 use std::collections::BTreeMap;
@@ -23,7 +24,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kube_core::Resource;
 pub(crate) use network::{policies, route, service};
 pub use process::one_off;
-pub(crate) use process::{Pace, autoscaler, budget, cron_job, deployment, release_job};
+pub(crate) use process::{Pace, autoscaler, budget, cron_job, deployment, instances, release_job};
 pub(crate) use standby::{standby_job, standby_order};
 
 use crate::api::{MANAGER, Resources, label};

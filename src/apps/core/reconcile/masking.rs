@@ -1,6 +1,7 @@
 //! What a program has said, made fit for a status.
 
 use bko_base::printable;
+use k8s_openapi::api::core::v1::Secret;
 
 use super::context::Pass;
 use super::environment::Environment;
@@ -10,6 +11,13 @@ use crate::api::Release;
 pub(super) fn clean(pass: &Pass<'_>, release: &Release, text: &str) -> Option<String> {
     let masker = Environment::find(pass, &release.spec.env_hash)?.masker();
     Some(plain(text, &|text| masker.text(text)))
+}
+
+/// A program's words without colours, the config vars in the Secret of its release, and one more password.
+pub fn clean_log(environment: &Secret, password: &str, text: &str) -> String {
+    let mut masker = Environment::of(environment).masker();
+    masker.hide(password);
+    plain(text, &|text| masker.text(text))
 }
 
 /// A value is hidden twice, since it may hold an escape sequence, or have one put into its middle.

@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};
 
 use super::process::PORT;
-use super::{labels, owned_by, selector};
+use super::{labels, owned_by, rehearsal, selector};
 use crate::api::{App, Exposure, Protocol, label};
 use crate::config::{Config, NAMESPACE, Routing, RoutingMode};
 use crate::validate::WEB;
@@ -60,10 +60,12 @@ fn having(key: &str) -> LabelSelector {
     LabelSelector { match_expressions: Some(vec![exists]), match_labels: None }
 }
 
-/// The servers of add-ons have policies of their own, so whom an app lets in reaches none of them.
-fn all_but_addons() -> LabelSelector {
+/// The servers of add-ons have policies of their own, so whom an app lets in reaches none of them. So have the pods of
+/// a rehearsal.
+fn app_pods() -> LabelSelector {
     let lacks = |key: &str| LabelSelectorRequirement { key: key.into(), operator: "DoesNotExist".into(), values: None };
-    LabelSelector { match_expressions: Some([label::POSTGRES, label::REDIS].map(lacks).into()), match_labels: None }
+    let others = [label::POSTGRES, label::REDIS, label::REHEARSAL];
+    LabelSelector { match_expressions: Some(others.map(lacks).into()), match_labels: None }
 }
 
 fn namespace(name: impl AsRef<str>) -> NetworkPolicyPeer {
@@ -138,7 +140,29 @@ fn to_servers(config: &Config) -> Option<NetworkPolicyEgressRule> {
         .then(|| NetworkPolicyEgressRule { to: Some(to), ports: Some(vec![tcp(80), tcp(config.edge.https_port)]) })
 }
 
-/// One for all pods, one that also lets builds reach the farm and the registry, and one for load balancers.
+/// The pods of a rehearsal reach only each other's scratch servers, which the project's restores may fill. It is there
+/// between rehearsals too, so that no such pod is ever without it.
+fn rehearsals(name: &str) -> NetworkPolicySpec {
+    let own = NetworkPolicyPeer { pod_selector: Some(having(label::REHEARSAL)), ..NetworkPolicyPeer::default() };
+    let pod_selector = Some(selector(&[("shpyrd.io/dump-of", &project::namespace(name))]));
+    let restores = NetworkPolicyPeer { pod_selector, ..namespace("bko-backup") };
+    NetworkPolicySpec {
+        pod_selector: own.pod_selector.clone(),
+        policy_types: Some(vec!["Ingress".into(), "Egress".into()]),
+        // All ports are open, so that a pod which cannot reach one knows that its egress is filtered.
+        ingress: Some(vec![
+            NetworkPolicyIngressRule { from: Some(vec![own.clone()]), ports: None },
+            NetworkPolicyIngressRule { from: Some(vec![restores]), ports: Some(vec![tcp(5432)]) },
+        ]),
+        egress: Some(vec![NetworkPolicyEgressRule {
+            to: Some(vec![own]),
+            ports: Some(rehearsal::PORTS.map(tcp).into()),
+        }]),
+    }
+}
+
+/// One for the app's pods, one that also lets builds reach the farm and the registry, one for load balancers, and one
+/// for rehearsals.
 pub(crate) fn policies(app: &App, name: &str, config: &Config) -> Vec<NetworkPolicy> {
     let to = |peers: Vec<NetworkPolicyPeer>| NetworkPolicyEgressRule { to: Some(peers), ports: None };
     let own = NetworkPolicyPeer { pod_selector: Some(LabelSelector::default()), ..NetworkPolicyPeer::default() };
@@ -153,7 +177,7 @@ pub(crate) fn policies(app: &App, name: &str, config: &Config) -> Vec<NetworkPol
         end_port: None,
     };
     let mut all = NetworkPolicySpec {
-        pod_selector: Some(all_but_addons()),
+        pod_selector: Some(app_pods()),
         policy_types: Some(vec!["Ingress".into(), "Egress".into()]),
         ingress: Some(vec![NetworkPolicyIngressRule { from: Some(from.collect()), ports: None }]),
         egress: Some(vec![
@@ -174,6 +198,7 @@ pub(crate) fn policies(app: &App, name: &str, config: &Config) -> Vec<NetworkPol
     [(name.to_owned(), all), (format!("{name}-build"), builds)]
         .into_iter()
         .chain(balancers(app, config).map(|spec| (format!("{name}-{WEB}"), spec)))
+        .chain([(rehearsal::policy(name), rehearsals(name))])
         .map(|(policy, spec)| NetworkPolicy { metadata: owned_by(app, name, policy), spec: Some(spec) })
         .collect()
 }
@@ -192,9 +217,9 @@ mod tests {
             "ingress": [{"from": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}],
         });
         assert_eq!(json!(policies(&app, "shop", &config))[2]["spec"], want);
-        assert_eq!(policies(&app, "shop", &Config::default()).len(), 2);
+        assert_eq!(policies(&app, "shop", &Config::default()).len(), 3);
         app.spec.exposure = Some(Exposure::Internal);
-        assert_eq!(policies(&app, "shop", &config).len(), 2);
+        assert_eq!(policies(&app, "shop", &config).len(), 3);
     }
 
     #[test]
@@ -205,6 +230,17 @@ mod tests {
         };
         assert_eq!(last(&config)["ports"], json!([{"port": 3900, "protocol": "TCP"}]));
         assert!(last(&Config::default()).is_null());
+    }
+
+    #[test]
+    fn only_one_policy_selects_a_rehearsal_and_it_opens_only_scratch_servers() {
+        let all = json!(policies(&App::new("shop", Default::default()), "shop", &Config::default()));
+        let left_out = json!({"key": label::REHEARSAL, "operator": "DoesNotExist"});
+        assert_eq!(all[0]["spec"]["podSelector"]["matchExpressions"][2], left_out);
+        let own = json!({"podSelector": {"matchExpressions": [{"key": label::REHEARSAL, "operator": "Exists"}]}});
+        let ports = [5432, 5433, 6379, 9000].map(|port| json!({"port": port, "protocol": "TCP"}));
+        assert_eq!(all[2]["metadata"]["name"], "shop-rehearsal");
+        assert_eq!(all[2]["spec"]["egress"], json!([{"to": [own], "ports": ports}]));
     }
 
     /// The rules of all pods beyond those for projects, DNS and the internet.

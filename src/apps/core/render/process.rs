@@ -17,10 +17,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::{await_addons, identity, labelled, labels, owned_by, probe, requirements, selector};
-use crate::api::{Autoscale, MANAGER, Process, Release, label};
+use crate::api::{App, Autoscale, MANAGER, Process, Release, label};
 use crate::config::Config;
 use crate::quantity::seconds;
-use crate::validate::{RELEASE, WEB};
+use crate::validate::{self, RELEASE, WEB};
 use crate::{command, project, schedule};
 
 /// From SIGTERM to SIGKILL, unless `stopTimeout` is set.
@@ -38,7 +38,7 @@ fn stop_seconds(process: &Process) -> i64 {
     seconds(process.stop_timeout.as_ref(), STOP_SECONDS).into()
 }
 
-fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMeta, PodSpec) {
+pub(super) fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMeta, PodSpec) {
     let (spec, number) = (&release.spec, release.spec.number.to_string());
     let platform = [
         ("PORT", process.port.map(|port| port.to_string())),
@@ -124,6 +124,14 @@ fn probe(container: &mut Container, process: &Process, start: i32) -> bool {
             every(interval.min(2), 3).map(|probe| Probe { exec: None, tcp_socket: Some(port), ..probe });
     }
     true
+}
+
+/// How many instances of a process the App asks for, unless it scales by itself.
+pub(crate) fn instances(app: &App, name: &str, process: &Process) -> i32 {
+    let settings = app.spec.processes.get(name);
+    // A type that buildpacks only offer runs once the App names it.
+    let default = process.replicas.filter(|_| settings.is_none() || validate::is_run_by_hand(name));
+    settings.and_then(|settings| settings.replicas).or(default).unwrap_or(1)
 }
 
 /// How the instances of a process are replaced.

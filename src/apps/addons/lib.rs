@@ -9,11 +9,14 @@
 //! | `postgres`, `redis`, `bucket` | what each kind adds to a pass |
 //! | `backups` | the Jobs that dump databases, and [`Metrics`] |
 //! | `holdings` | the loop that backs up and fills volumes, key-value stores and buckets |
+//! | `copies` | the database of another app that a preview may begin with |
+//! | `rehearsals` | the loop that carries out rehearsals |
 //! | `listing`, `location` | each project's list of what the backup location holds |
 
 mod backups;
 mod bucket;
 mod context;
+mod copies;
 mod holdings;
 mod listing;
 mod location;
@@ -21,6 +24,7 @@ mod observe;
 mod pass;
 mod postgres;
 mod redis;
+mod rehearsals;
 mod term;
 mod write;
 

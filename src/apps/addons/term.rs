@@ -21,7 +21,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use crate::backups::Metrics;
 use crate::context::Context;
 use crate::pass::{self, Addon};
-use crate::{holdings, listing};
+use crate::{holdings, listing, rehearsals};
 
 /// Passes of one kind at once.
 const PASSES: usize = 4;
@@ -40,6 +40,7 @@ pub async fn run(server: &Server, settings: Arc<Settings>, metrics: Metrics) {
         serve::<ObjectBucket>(&context, &buckets, &around),
         listing::keep(&context, &around.apps),
         holdings::keep(&context, &around.apps, data),
+        rehearsals::keep(&context),
         follow(server, &shared),
         follow_secrets(server, &around.secrets, &servers),
         metrics.follow(server),

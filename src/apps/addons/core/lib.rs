@@ -11,6 +11,8 @@
 //! | [`dump`] | where the dumps of a database lie, and what their Jobs are told |
 //! | [`restic`] | the same for the backups of volumes, buckets and key-value stores |
 //! | [`holding`], [`unfilled`] | the plan for those backups, and the state of an add-on that waits for one |
+//! | [`stage`], [`scratch`] | the plan for a rehearsal, and what our containers in its pods are told |
+//! | [`rehearsal_report`] | a rehearsal's report in words, for a terminal, a forge and a page |
 //! | [`location`], [`whereabouts`] | what lets a container reach the backup location; which one has the backups of a status |
 //! | `server`, `size`, `network`, `health` | a server's pod and disk, its size, who reaches it, why it does not run |
 
@@ -25,9 +27,12 @@ pub mod pass;
 pub mod postgres;
 pub mod project;
 pub mod redis;
+pub mod rehearsal_report;
 pub mod restic;
+pub mod scratch;
 mod server;
 mod size;
+pub mod stage;
 #[cfg(test)]
 mod tests;
 pub mod unfilled;

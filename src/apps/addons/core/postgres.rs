@@ -16,9 +16,9 @@ use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use jiff::Timestamp;
 
-pub(crate) use self::backups::schedule;
+pub(crate) use self::backups::{Copying, Load, schedule};
 pub use self::backups::{
-    DATABASE, Jobs, LOG, LOG_OF, ROLE, Streamers, check as check_backups, due as backup_due, has_failed,
+    DATABASE, Jobs, LOG, LOG_OF, ROLE, Source, Streamers, check as check_backups, due as backup_due, has_failed,
     has_log_failed, log_trouble, trouble as backup_trouble,
 };
 pub use self::builtin::Certificate;

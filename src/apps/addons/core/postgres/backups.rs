@@ -3,7 +3,9 @@
 //! A backup is in the status before it has a Job, and its Job goes after the status has its outcome.
 
 mod bases;
+mod copy;
 mod jobs;
+mod load;
 mod log;
 mod pod;
 mod recovery;
@@ -15,8 +17,10 @@ use bko_base::condition;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+pub use self::copy::Source;
 use self::jobs::Outcome;
 pub use self::jobs::{DATABASE, Jobs};
+pub(crate) use self::load::{Copying, Load};
 pub use self::log::{LOG, has_failed as has_log_failed, trouble as log_trouble};
 use self::schedule::{FAILED, OVERDUE, RUNNING, schedule};
 pub use self::streamer::{LOG_OF, ROLE, Streamers};

@@ -1,0 +1,75 @@
+//! Reads what the plan for a rehearsal needs. IO: the API server.
+
+use bko_apps_addons_core::stage::{Log, Observed, has_turn};
+use bko_apps_core::api::{App, Postgres, Redis, Rehearsal, RehearsalStep, Release, label};
+use bko_apps_core::config::NAMESPACE;
+use bko_runtime::requests::{Error, path};
+use bko_runtime::watches::Cache;
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::{Pod, Secret, Service};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+
+use crate::context::Context;
+use crate::{backups, copies};
+
+/// The kubelet counts the pieces of a long line as lines, and the findings of a scratch server may have fifty.
+const LOG_LINES: u32 = 100;
+const LOG_BYTES: u32 = 2 << 20;
+
+pub(super) async fn observe(context: &Context, all: &Cache<Rehearsal>, own: &Rehearsal) -> Result<Observed, Error> {
+    let (requests, namespace) = (&context.requests, own.metadata.namespace.as_deref());
+    let (mut observed, step) = (Observed::default(), own.status.as_ref().and_then(|status| status.step));
+    if step.is_none() {
+        // The cache may not know of the one that has begun last.
+        let is_likely = has_turn(own, all.all().iter().map(AsRef::as_ref));
+        observed.has_turn = is_likely && has_turn(own, &requests.of::<Rehearsal>(None).list::<Rehearsal>("").await?);
+        if !observed.has_turn {
+            return Ok(observed);
+        }
+    }
+    let selector = format!("{}={}", label::REHEARSAL, own.spec.number);
+    // Before the pods, so that a Job that has ended is not seen with a pod that has not.
+    observed.jobs = requests.of::<Job>(namespace).list(&selector).await?;
+    observed.pods = requests.of::<Pod>(namespace).list(&selector).await?;
+    observed.project.secrets = requests.of::<Secret>(namespace).list("").await?;
+    observed.loads.key.clone_from(&context.settings.key);
+    if matches!(step, Some(RehearsalStep::Restore | RehearsalStep::Clear))
+        && !context.settings.config.backup.url.is_empty()
+    {
+        match backups::observe(context, &own.metadata, &mut observed.loads).await {
+            // What is in the project can still be deleted.
+            Err(error) if error.code() == Some(403) => observed.loads.refusal = Some(error.to_string()),
+            other => other?,
+        }
+    }
+    if step == Some(RehearsalStep::Clear) {
+        return Ok(observed);
+    }
+    observed.releases = requests.of::<Release>(namespace).list("").await?;
+    observed.policies = requests.of::<NetworkPolicy>(namespace).list("").await?;
+    let warnings = path("v1", namespace.unwrap_or_default(), "events?fieldSelector=type%3DWarning");
+    observed.warnings = requests.get(&warnings).await?.items()?;
+    if step <= Some(RehearsalStep::Restore) {
+        observed.stores = requests.of::<Redis>(namespace).list("").await?;
+        observed.databases = requests.of::<Postgres>(namespace).list("").await?;
+        for database in &observed.databases {
+            let source = copies::source(context, database).await?;
+            observed.sources.extend(database.metadata.name.clone().zip(source));
+        }
+    }
+    if matches!(step, Some(RehearsalStep::Restore | RehearsalStep::Migrate)) {
+        observed.project.app = requests.of::<App>(namespace).get(&own.spec.app).await?;
+        for (namespace, labels) in [(namespace, ""), (Some(NAMESPACE), ""), (Some("kube-system"), "k8s-app=kube-dns")] {
+            let found: Vec<Service> = requests.of::<Service>(namespace).list(labels).await?;
+            observed.services.extend(found);
+        }
+    }
+    Ok(observed)
+}
+
+/// The end of a log. One that cannot be read is empty.
+pub(super) async fn log(context: &Context, namespace: &str, Log { pod, container }: &Log) -> String {
+    let rest = format!("pods/{pod}/log?container={container}&tailLines={LOG_LINES}&limitBytes={LOG_BYTES}");
+    let answer = context.requests.get(&path("v1", namespace, &rest)).await.unwrap_or_default();
+    String::from_utf8_lossy(&answer.body).into_owned()
+}

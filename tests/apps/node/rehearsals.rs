@@ -31,7 +31,7 @@ fn psql(statement: &str) -> String {
 
 /// The settings of an app in the image [`CLIENTS`], whose health check reads this column of `orders`.
 fn settings(release: &str, column: &str) -> Value {
-    let check = ["sh", "-c", &psql(&format!("SELECT {column} FROM orders LIMIT 1"))];
+    let check = ["sh", "-c", &psql(&format!("SELECT {column} FROM orders LIMIT 0"))];
     let web = json!({
         "command": "trap 'exit 0' TERM; httpd -f -p $PORT -h /etc & wait",
         "healthCheck": {"command": check, "shutdownDelay": "0s"},

@@ -57,7 +57,10 @@ impl Server {
 pub(crate) async fn nothing_real_is_touched(node: Arc<Node>) -> Result<()> {
     let world = &World::new(node).await?;
     let (s3, server) = (S3::start(world.node.tools(), ADDRESS).await?, &Server::start().await?);
-    world.stage("init with a place for backups", dumps::install(world, &s3, FLAGS)).await?;
+    tokio::try_join!(
+        world.stage("init with a place for backups", dumps::install(world, &s3, FLAGS)),
+        world.import("rclone.tar"),
+    )?;
     let shop = Shop { world, name: APP };
     shop.stage("a live release with data", begin(shop)).await?;
     let unenforced = shop.stage("no policy is enforced", is_refused(shop, server)).await;
@@ -191,7 +194,7 @@ async fn reaches_only_its_own(shop: Shop<'_>, server: &Server) -> Result<()> {
         server.address(),
         format!("{} 5432", world.address(SPACE, "db-rw").await?),
         format!("{} 5432", text(&database["status"]["podIP"])),
-        live(shop, "printf '%s %s' $REDIS_HOST $REDIS_PORT").await?.trim().to_owned(),
+        format!("{} 6379", world.address(SPACE, "cache-redis").await?),
         format!("{} 3900", world.address("bko-apps", "garage").await?),
     ];
     // The control.

@@ -58,7 +58,10 @@ impl Moves {
     }
 
     /// The release that such an annotation names, and its moves.
-    pub(crate) fn read(request: &str) -> Result<(&str, Self), String> {
+    ///
+    /// # Errors
+    /// What is wrong with the moves.
+    pub fn read(request: &str) -> Result<(&str, Self), String> {
         let mut parts = request.split('@').next().unwrap_or_default().split(',');
         let (release, mut moves) = (parts.next().unwrap_or_default(), BTreeMap::new());
         for part in parts {
@@ -78,12 +81,13 @@ impl Moves {
         Some(Binding { name: name.clone(), ..binding.clone() })
     }
 
-    pub(crate) fn apply(&self, bindings: &[Binding]) -> Vec<Binding> {
+    /// These bindings, with each database that is replaced under its new name.
+    pub fn apply(&self, bindings: &[Binding]) -> Vec<Binding> {
         bindings.iter().map(|binding| self.of(binding).unwrap_or_else(|| binding.clone())).collect()
     }
 
     /// The App's bindings, so that its next deploy stays with the databases to which those of a release are moved.
-    pub(crate) fn for_app(&self, of_app: &[Binding], of_release: &[Binding]) -> Vec<Binding> {
+    pub fn for_app(&self, of_app: &[Binding], of_release: &[Binding]) -> Vec<Binding> {
         let mut all = self.apply(of_app);
         for new in of_release.iter().filter_map(|binding| self.of(binding)) {
             match all.iter_mut().find(|binding| binding.variables() == new.variables()) {

@@ -45,7 +45,7 @@ impl DryRun {
     }
 
     /// The App as the deploy would have left it. Its identity is not the request's to say.
-    pub(crate) fn applied_to(&self, app: &App) -> App {
+    pub fn applied_to(&self, app: &App) -> App {
         let mut deployed = App { spec: AppSpec { id: app.spec.id.clone(), ..self.spec.clone() }, ..app.clone() };
         let marks = deployed.annotations_mut();
         marks.retain(|key, _| !MARKS.contains(&key.as_str()));
@@ -54,7 +54,7 @@ impl DryRun {
     }
 
     /// The `basis` of its builds and of its candidate. No request for a release has it.
-    pub(crate) fn basis(&self) -> String {
+    pub fn basis(&self) -> String {
         format!("{BASIS}{}", self.request)
     }
 }

@@ -12,7 +12,8 @@ const CONTROLLER: [&str; 12] = [
     "server",
 ];
 /// The shell of add-ons. It calls the library's decisions.
-const ADDONS: [&str; 9] = ["backups", "context", "listing", "observe", "pass", "postgres", "redis", "term", "write"];
+const ADDONS: [&str; 11] =
+    ["backups", "context", "copies", "listing", "observe", "pass", "postgres", "redis", "rehearsals", "term", "write"];
 /// What stands for its clients of Garage and of the backup location, and for the backups of volumes, which no story reaches.
 const UNREACHED: &str = "impl pass::Addon for bko_apps_core::api::ObjectBucket {
         const KIND: bko_apps_core::bindings::AddonKind = bko_apps_core::bindings::AddonKind::ObjectBucket;
@@ -59,11 +60,13 @@ fn main() -> std::io::Result<()> {
     let names = names.filter_map(|line| line.strip_prefix("mod ")?.strip_suffix(';'));
     let steps: String = names.map(|name| copy("apps/core/reconcile", name)).collect();
     let root = include_str!("../../../src/apps/core/preview.rs").lines();
-    let part = |line: &str| match line.strip_prefix("mod ").and_then(|name| name.strip_suffix(';')) {
-        Some(name) if name != "tests" => copy("apps/core/preview", name),
-        _ if line.starts_with("pub use self::") => format!("{line}\n"),
-        _ => String::new(),
-    };
+    let part =
+        |line: &str| match line.trim_start_matches("pub ").strip_prefix("mod ").and_then(|name| name.strip_suffix(';'))
+        {
+            Some(name) if name != "tests" => copy("apps/core/preview", name),
+            _ if line.starts_with("pub use self::") => format!("{line}\n"),
+            _ => String::new(),
+        };
     let preview: String = root.map(part).collect();
     let others = MODULES.map(|name| copy("apps/core", name)).concat();
     let shell = CONTROLLER.map(|name| {

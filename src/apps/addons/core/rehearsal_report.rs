@@ -193,7 +193,7 @@ fn row(prefix: &str, table: &TableFindings) -> [String; 5] {
     [format!("{prefix}{}", table.name), rows, reads, writes, changes.join(", ")].map(|cell| line(&cell))
 }
 
-fn time(millis: i64) -> String {
+pub(crate) fn time(millis: i64) -> String {
     match millis {
         ..1000 => format!("{millis}ms"),
         _ => elapsed::precise(Duration::from_millis(millis.unsigned_abs())),
@@ -201,7 +201,7 @@ fn time(millis: i64) -> String {
 }
 
 /// Such as `1,200,000`.
-fn count(number: i64) -> String {
+pub(crate) fn count(number: i64) -> String {
     match number {
         ..1000 => number.to_string(),
         _ => format!("{},{:03}", count(number / 1000), number % 1000),

@@ -25,11 +25,13 @@ impl World {
 
     /// As `run`. Returns the requests for a backup.
     fn proceed(&mut self) -> Vec<String> {
-        let mut requests = Vec::new();
+        let (mut requests, mut has_converged) = (Vec::new(), false);
         for _ in 0..60 {
             let writes = self.plan().writes;
-            if writes.is_empty() {
-                self.converge();
+            match (writes.is_empty(), std::mem::replace(&mut has_converged, writes.is_empty())) {
+                (true, true) => return requests,
+                (true, false) => self.converge(),
+                _ => {}
             }
             for write in writes {
                 if write.kind() == "Postgres" {
@@ -40,7 +42,7 @@ impl World {
                 }
             }
         }
-        requests
+        panic!("it never rests: {:?}", self.status());
     }
 
     fn end_command(&mut self, how: &str) {

@@ -141,7 +141,7 @@ impl World {
         let (Write::Create(object) | Write::Update(object) | Write::Status(object)) = &write else {
             match &write {
                 Write::Event(event) if event["type"] == "Warning" => self.warnings.push(text(&event["reason"])),
-                Write::Delete(object) => drop(self.remove(object)),
+                Write::Delete(object) => self.delete(object),
                 _ => {}
             }
             return if matches!(write, Write::Event(_)) { "Event" } else { "deletion" }.into();
@@ -166,6 +166,15 @@ impl World {
         }
         self.put(new);
         text(&object["kind"])
+    }
+
+    fn delete(&mut self, object: &Value) {
+        self.remove(object);
+        let stays =
+            |kind: &str, name: &Option<String>| object["kind"] != kind || object["metadata"]["name"] != json!(name);
+        self.observed.builds.retain(|one| stays("Build", &one.metadata.name));
+        self.observed.releases.retain(|one| stays("Release", &one.metadata.name));
+        self.observed.secrets.retain(|one| stays("Secret", &one.metadata.name));
     }
 
     fn list(&mut self, object: &Value) -> &mut Vec<Arc<Value>> {

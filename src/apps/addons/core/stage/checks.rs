@@ -7,7 +7,8 @@ use k8s_openapi::api::core::v1::Pod;
 
 use super::context::{Stage, Step, objection, start_seconds};
 use super::runs::{self, Run};
-use super::{pods, servers, tail, verdict};
+use super::{pods, servers, tail};
+use crate::rehearsal_report::time;
 
 pub(super) const RUN: &str = "the releases are started on the copies";
 /// The message of a check that was started, and has not been judged.
@@ -135,13 +136,13 @@ fn judge<'a>(stage: &Stage<'a>, check: &Check<'_>, patience: i64) -> Step<Outcom
         (Run::Ended { exit, .. }, None) if exit.exit_code == 0 => Outcome::Passed(0),
         (Run::Ended { pod, exit }, _) => unhealthy(pod, runs::ending(exit)),
         (Run::Running { pod, running_for, .. }, None) if running_for > stage.timeout() => {
-            Outcome::Failed(format!("did not end within {}", verdict::span(1000 * stage.timeout())), pod)
+            Outcome::Failed(format!("did not end within {}", time(1000 * stage.timeout())), pod)
         }
         (Run::Running { running_for, ready_for: Some(ready_for), .. }, Some(watch)) if ready_for >= watch => {
             Outcome::Passed((running_for - ready_for).max(0))
         }
         (Run::Running { pod, running_for, ready_for: None }, Some(_)) if running_for > patience => {
-            unhealthy(pod, format!("did not pass its health check within {}", verdict::span(1000 * patience)))
+            unhealthy(pod, format!("did not pass its health check within {}", time(1000 * patience)))
         }
         _ => Outcome::Open,
     })

@@ -30,14 +30,17 @@ pub(super) fn back_up(stage: &mut Stage<'_>) -> Step<Option<String>> {
     Ok(doing)
 }
 
-/// When the last image with a release command went live. An earlier dump lacks its migrations, which would be judged
-/// once more, and perhaps all rows.
+/// When a release last went live with another image or release command than the one before it. An earlier dump lacks
+/// its migrations, which would be judged once more, and perhaps all rows.
 fn last_migration(releases: &[Release]) -> Option<Timestamp> {
     let mut past =
         Vec::from_iter(releases.iter().filter_map(|one| Some((one.status.as_ref()?.live_at.as_ref()?.0, one))));
     past.retain(|(_, release)| release.spec.processes.contains_key(RELEASE));
     past.sort_by_key(|(_, release)| release.spec.number);
-    past.dedup_by(|(_, later), (_, earlier)| later.spec.image.reference == earlier.spec.image.reference);
+    past.dedup_by_key(|(_, release)| {
+        let command = release.spec.processes.get(RELEASE).map(|one| [one.command.clone(), one.args.clone()]);
+        (release.spec.image.reference.clone(), command)
+    });
     past.last().map(|(live_at, _)| *live_at)
 }
 

@@ -7,6 +7,7 @@ use bko_apps_core::render::rehearsal::command;
 use super::context::{Stage, Step, objection};
 use super::runs::{self, Run};
 use super::{pods, servers, tail, verdict};
+use crate::rehearsal_report::time;
 use crate::scratch;
 
 pub(super) const RUNS: &str = "the release command runs on the copies";
@@ -75,7 +76,7 @@ fn await_end(stage: &mut Stage<'_>) -> Step<Option<String>> {
         Some(exit) if exit.exit_code == 0 => None,
         Some(exit) => Some((FAILED, runs::ending(exit), "mend it, and deploy again; the real database is unchanged")),
         None => {
-            let how = format!("did not end within {}", verdict::span(1000 * stage.timeout()));
+            let how = format!("did not end within {}", time(1000 * stage.timeout()));
             Some((
                 "ReleaseCommandHangs",
                 how,

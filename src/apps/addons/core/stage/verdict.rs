@@ -1,26 +1,20 @@
 //! What a release command did, against the app's limits, in sentences.
 
-use std::time::Duration;
-
 use bko_apps_core::api::{DatabaseFindings, DatabaseReport, Objection, RehearsalSettings, TableFindings};
-use bko_base::{elapsed, printable};
+use bko_base::printable;
 
 use super::context::objection;
+use crate::rehearsal_report::{count, time};
 
 /// Objections to limits in one report. Its tables show the rest.
 const MOST: usize = 20;
-
-/// Such as `250ms`, `3.2s` or `10m00s`.
-pub(super) fn span(millis: i64) -> String {
-    if millis < 1000 { format!("{millis}ms") } else { elapsed::precise(Duration::from_millis(millis.unsigned_abs())) }
-}
 
 fn quoted(name: &str) -> String {
     format!("\"{}\"", printable::line(name, 130))
 }
 
-fn some(count: i64, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+fn some(number: i64, what: &str) -> String {
+    format!("{} {what}{}", count(number), if number == 1 { "" } else { "s" })
 }
 
 /// What the server knows of why a release command has failed or hung.
@@ -54,7 +48,7 @@ fn lost(limits: &RehearsalSettings, table: &TableFindings, what: &str) -> Vec<(&
             all.push(("TableDropped", format!("the table {what} is dropped with {}, {DROPS}", some(before, "row"))));
         }
         (Some(before), Some(after)) if before - after > i64::from(most) => {
-            let rows = format!("{} of its {}", before - after, some(before, "row"));
+            let rows = format!("{} of its {}", count(before - after), some(before, "row"));
             all.push(("RowsDeleted", format!("the table {what} loses {rows}, and rehearsal.maxDeletedRows is {most}")));
         }
         _ => {}
@@ -72,8 +66,8 @@ fn locked(limits: &RehearsalSettings, table: &TableFindings, what: &str) -> Opti
     let both = [("reads and writes", table.reads_blocked_millis), ("writes", table.writes_blocked_millis)];
     let (against, millis) = both.into_iter().find(|(_, millis)| *millis > most)?;
     let how = if table.rewritten { "is rewritten, and locked" } else { "is locked" };
-    let (time, most) = (span(millis), span(most));
-    Some(("LongLock", format!("the table {what} {how} against {against} for {time}, and rehearsal.maxLock is {most}")))
+    let (long, most) = (time(millis), time(most));
+    Some(("LongLock", format!("the table {what} {how} against {against} for {long}, and rehearsal.maxLock is {most}")))
 }
 
 #[cfg(test)]

@@ -45,7 +45,7 @@ async fn install<'a>(world: &'a World, s3: &S3) -> Result<Forge<'a>> {
     let keys = CREDENTIALS.map(|(name, value)| format!("--from-literal={name}={value}")).join(" ");
     let secret = format!("kubectl create namespace bko-backup; kubectl -n bko-backup create secret generic s3 {keys}");
     world.sh("", &secret).await?;
-    Forge::beside_a_platform(world, "--values backup.yaml").await
+    Forge::beside_a_platform(world, "--values backup.yaml --set apps.defaultSize=shared-m").await
 }
 
 async fn story(world: &World, forge: &Forge<'_>) -> Result<()> {

@@ -97,10 +97,11 @@ impl<'a> Server<'a> {
     async fn start(order: &'a Serve, folder: &Path, settings: &[&str]) -> anyhow::Result<Self> {
         let address = order.address.map_or("*".into(), |address| address.to_string());
         let mut command = Command::new("postgres");
-        command.arg("-D").arg(folder.join("data")).arg("-k").arg(folder);
+        // The prefix comes first, so that an error in a later setting has it.
+        command.args(ALWAYS).arg("-D").arg(folder.join("data")).arg("-k").arg(folder);
         command.args([format!("--port={}", order.port), format!("--listen_addresses={address}")]);
         command.args(order.settings.iter().map(|(name, value)| format!("--{name}={value}")));
-        command.args(ALWAYS).args(settings).env_remove(PASSWORD).kill_on_drop(true);
+        command.args(settings).env_remove(PASSWORD).kill_on_drop(true);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut child = command.spawn().context("cannot start postgres")?;
         let (heard, said) = watch::channel(Said::default());

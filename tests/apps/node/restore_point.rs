@@ -7,11 +7,12 @@ use bko_testkit::s3::S3;
 use bko_testkit::{ADDRESS, Node, eventually};
 use serde_json::json;
 
-use crate::location;
-use crate::world::{CLIENTS, World, all, mentions, text, write};
+use crate::world::{CLIENTS, World, mentions, text, write};
 use crate::writes::sql;
+use crate::{addons, location};
 
 const APP: &str = "ledger";
+const NO_BUCKETS: &str = "--set apps.buckets.enabled=false";
 const GOOD: &str = "CREATE TABLE IF NOT EXISTS entries (message text); SELECT message FROM entries";
 /// Its first transaction stays.
 const HALF: &str = "ALTER TABLE entries RENAME message TO body; DELETE FROM entries; COMMIT; SELECT 1/0";
@@ -19,7 +20,7 @@ const HALF: &str = "ALTER TABLE entries RENAME message TO body; DELETE FROM entr
 pub(crate) async fn code_and_data_return_to_before_a_release_command(node: Arc<Node>) -> Result<()> {
     let world = &World::new(node).await?;
     let s3 = S3::start(world.node.tools(), ADDRESS).await?;
-    world.stage("init", location::install(world, &s3, "--set apps.buckets.enabled=false")).await?;
+    world.stage("init", location::install(world, &s3, NO_BUCKETS)).await?;
     let told = story(world).await;
     if told.is_err() {
         eprintln!("{}", location::state(world).await);
@@ -29,10 +30,10 @@ pub(crate) async fn code_and_data_return_to_before_a_release_command(node: Arc<N
 
 async fn story(world: &World) -> Result<()> {
     world.stage("an app whose log is stored", begin(world)).await?;
-    let logged = world.stage("by the log", there_and_back(world, "db", 2, "it began from the log of")).await;
+    world.stage("by the log", there_and_back(world, "db", 2, "it began from the log of")).await?;
     world.stage("the log is switched off", without_log(world)).await?;
     let dumped = there_and_back(world, "db-before-v2", 4, "it began from the backup");
-    all([logged, world.stage("by a dump", dumped).await])
+    world.stage("by a dump", dumped).await
 }
 
 async fn deploy(world: &World, code: i32, database: &str, statements: &str) -> Result<String> {
@@ -58,7 +59,8 @@ async fn begin(world: &World) -> Result<()> {
 }
 
 async fn without_log(world: &World) -> Result<()> {
-    world.ends(0, "", &world.init_line("--set backup.log=false")).await?;
+    let small = "--set prometheus.enabled=false --set apps.drains.enabled=false --set apps.watchSeconds=0";
+    addons::install(world, &format!("--values backup.yaml {small} {NO_BUCKETS} --set backup.log=false")).await?;
     let script = format!(
         "until ! kubectl -n app-{APP} get postgres -o jsonpath='{{..conditions[*].type}}' | grep -qw Log; do sleep 1; done
         bko-install app -a {APP} pg delete db --delete-data --confirm db

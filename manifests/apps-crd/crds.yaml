@@ -420,6 +420,34 @@ spec:
                   description: "Settings by process type. `release` runs once before each rollout."
                   type: "object"
                   maxProperties: 32
+                rehearsal:
+                  description: "When a release is tried on copies of its databases first. A change makes no release."
+                  properties:
+                    allowDrops:
+                      description: "Whether tables and columns that hold data may be dropped."
+                      type: "boolean"
+                    command:
+                      description: "A check that runs in the live release and in the new one, after the release command."
+                      items:
+                        type: "string"
+                      type: "array"
+                    enabled:
+                      description: "Whether every release with a release command and a database is rehearsed, except a rollback."
+                      type: "boolean"
+                    maxDeletedRows:
+                      description: "How many rows a table may lose. Default: 0."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    maxLock:
+                      description: "How long a table that was there before may be locked against reads or writes. Default: `2s`."
+                      pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                      type: "string"
+                    timeout:
+                      description: "How long the release command may take. Default: `10m`."
+                      pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                      type: "string"
+                  type: "object"
                 review:
                   description: "Previews of pull requests. They need `connection`."
                   properties:
@@ -432,6 +460,9 @@ spec:
                       type: "string"
                     addons:
                       description: "Where their add-ons come from. Only `fresh`, the default, is supported."
+                      type: "string"
+                    dataFrom:
+                      description: "The app whose scrubbed data their databases begin with, as far as an admin of that app has allowed it."
                       type: "string"
                     enabled:
                       description: "Whether they are made."
@@ -470,6 +501,9 @@ spec:
                 rollout:
                   description: "What a rollout may take, and what its failure does."
                   properties:
+                    backup:
+                      description: "Whether a release command waits for a dump of each database whose log is not being stored. Default: `true`."
+                      type: "boolean"
                     deadline:
                       description: "Default: `10m`."
                       pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
@@ -720,6 +754,37 @@ spec:
                       - "host"
                     type: "object"
                   type: "array"
+                dryRun:
+                  description: "The answer to the annotation `shpyrd.io/dry-run`."
+                  properties:
+                    build:
+                      description: "Its last build."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    failed:
+                      description: "Whether it has ended without one."
+                      type: "boolean"
+                    hint:
+                      description: "What to change or to type."
+                      type: "string"
+                    message:
+                      description: "The same for people."
+                      type: "string"
+                    reason:
+                      description: "What it waits for, or why it has failed, in one word."
+                      type: "string"
+                    rehearsal:
+                      description: "Its rehearsal, which tells the rest."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    request:
+                      description: "Names the request."
+                      type: "string"
+                  required:
+                    - "request"
+                  type: "object"
                 epoch:
                   description: "Rises with each change of `targetRelease`. A workload is never written by a lower one."
                   format: "int64"
@@ -906,7 +971,12 @@ spec:
                     - "image"
                   type: "object"
                 latestBuild:
-                  description: "The highest number that a build has had."
+                  description: "The number of the last build that may lead to a release. One of `app rehearse` may have a higher one."
+                  format: "int64"
+                  minimum: 0
+                  type: "integer"
+                latestRehearsal:
+                  description: "The highest number that a rehearsal has had."
                   format: "int64"
                   minimum: 0
                   type: "integer"
@@ -928,6 +998,9 @@ spec:
                   description: "The generation that this status describes."
                   format: "int64"
                   type: "integer"
+                observedRehearse:
+                  description: "The last value of the annotation `shpyrd.io/rehearse` that a release has answered."
+                  type: "string"
                 observedRequest:
                   description: "The annotation `shpyrd.io/request` that it describes."
                   type: "string"
@@ -1160,6 +1233,36 @@ spec:
                 projectId:
                   description: "Names the project's repository and cache."
                   type: "string"
+                rehearsal:
+                  description: "The rehearsal of the last release that had one."
+                  properties:
+                    acceptedBy:
+                      description: "Who has accepted it, if it is held."
+                      type: "string"
+                    number:
+                      description: "The rehearsal's number."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    phase:
+                      description: "The rehearsal in one word."
+                      enum:
+                        - "Pending"
+                        - "Running"
+                        - "Passed"
+                        - "Held"
+                        - "Failed"
+                      type: "string"
+                    release:
+                      description: "The release's."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                  required:
+                    - "number"
+                    - "phase"
+                    - "release"
+                  type: "object"
                 restored:
                   description: "Present from a restore until the app may run again."
                   properties:
@@ -2315,6 +2418,9 @@ spec:
                 rollout:
                   description: "The App's limits of a rollout, with `deadline` and `watch` resolved. Without it, instances start one by one."
                   properties:
+                    backup:
+                      description: "Whether a release command waits for a dump of each database whose log is not being stored. Default: `true`."
+                      type: "boolean"
                     deadline:
                       description: "Default: `10m`."
                       pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
@@ -2434,12 +2540,867 @@ spec:
                     - "Failed"
                     - "RolledBack"
                   type: "string"
+                restorePoints:
+                  description: "To what each bound database can return. They are written just before the release command starts."
+                  items:
+                    description: "The state of a database just before a release command."
+                    properties:
+                      backup:
+                        description: "The dump that holds it. Without one, the database's log does."
+                        type: "string"
+                      database:
+                        description: "The Postgres."
+                        type: "string"
+                      missing:
+                        description: "Why it has none."
+                        type: "string"
+                      time:
+                        description: "The time of that state. Absent if the database has no restore point."
+                        format: "date-time"
+                        type: "string"
+                    required:
+                      - "database"
+                    type: "object"
+                  type: "array"
               type: "object"
               default:
                 observedGeneration: -1
           required:
             - "spec"
           title: "Release"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "rehearsals.shpyrd.io"
+spec:
+  group: "shpyrd.io"
+  names:
+    kind: "Rehearsal"
+    plural: "rehearsals"
+    singular: "rehearsal"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".status.phase"
+          name: "Phase"
+          type: "string"
+        - jsonPath: ".spec.release"
+          name: "Release"
+          type: "integer"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "One trial of a release on copies of its databases. The controller makes it, and it cannot change."
+          properties:
+            spec:
+              description: "One trial of a release on copies of its databases. The controller makes it, and it cannot change."
+              properties:
+                app:
+                  description: "Its App."
+                  type: "string"
+                candidate:
+                  description: "What is tried."
+                  properties:
+                    actor:
+                      description: "Who asked for it."
+                      type: "string"
+                    app:
+                      description: "Its App."
+                      type: "string"
+                    basis:
+                      description: "What the App said when it was made."
+                      properties:
+                        bindings:
+                          description: "The bindings, and the values of their variables."
+                          type: "string"
+                        config:
+                          description: "The config vars alone."
+                          type: "string"
+                        env:
+                          description: "The installation's variables, and `env`."
+                          type: "string"
+                        image:
+                          description: "The request for an image, and its answer."
+                          type: "string"
+                        processes:
+                          description: "The process types."
+                          type: "string"
+                        restart:
+                          description: "The annotation `shpyrd.io/restarted-at`."
+                          type: "string"
+                        rollback:
+                          description: "The annotation `shpyrd.io/rollback-to`."
+                          type: "string"
+                      required:
+                        - "config"
+                        - "env"
+                        - "image"
+                        - "processes"
+                      type: "object"
+                    bindings:
+                      description: "The add-ons whose variables that environment has."
+                      items:
+                        description: "An add-on that an app uses."
+                        properties:
+                          kind:
+                            description: "`Postgres`, `Redis` or `ObjectBucket`."
+                            type: "string"
+                          name:
+                            description: "Its name."
+                            type: "string"
+                          prefix:
+                            description: "The first word of its variables. Default: `DATABASE`, `REDIS` or `BUCKET`."
+                            type: "string"
+                        required:
+                          - "kind"
+                          - "name"
+                        type: "object"
+                      type: "array"
+                    build:
+                      description: "The build that made the image."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    defaultEnv:
+                      description: "The variables that its processes get beside that environment."
+                      properties:
+                        compatibility:
+                          description: "A platform that an app was written for."
+                          enum:
+                            - "heroku"
+                          type: "string"
+                        from:
+                          additionalProperties:
+                            type: "string"
+                          description: "Each `from` of the App's `config`."
+                          type: "object"
+                        processes:
+                          additionalProperties:
+                            additionalProperties:
+                              type: "string"
+                            type: "object"
+                          description: "What differs by process type. `run` stands for one-off commands."
+                          type: "object"
+                        shared:
+                          additionalProperties:
+                            type: "string"
+                          description: "What every process gets of those two. Kubernetes replaces `$(NAME)`, so nothing secret is here."
+                          type: "object"
+                      type: "object"
+                    envHash:
+                      description: "A keyed hash of that environment."
+                      type: "string"
+                    envSecret:
+                      description: "The Secret with its environment."
+                      type: "string"
+                    image:
+                      description: "The image, by digest."
+                      properties:
+                        architectures:
+                          description: "What it runs on."
+                          items:
+                            type: "string"
+                          type: "array"
+                        config:
+                          description: "What else it says about running it. Without this, its commands run as they stand."
+                          properties:
+                            buildpacks:
+                              description: "Whether buildpacks made it."
+                              type: "boolean"
+                            cmd:
+                              description: "Its `CMD`."
+                              items:
+                                type: "string"
+                              type: "array"
+                            defaultProcess:
+                              description: "The one that they mark as the default."
+                              type: "string"
+                            entrypoint:
+                              description: "Its `ENTRYPOINT`."
+                              items:
+                                type: "string"
+                              type: "array"
+                            exposed:
+                              description: "The TCP ports of `EXPOSE`, the lowest first."
+                              items:
+                                format: "int32"
+                                type: "integer"
+                              type: "array"
+                            gid:
+                              description: "That of its group."
+                              format: "int64"
+                              minimum: 0
+                              type: "integer"
+                            healthCheck:
+                              description: "Its `HEALTHCHECK`."
+                              properties:
+                                command:
+                                  description: "A command that exits with 0."
+                                  items:
+                                    type: "string"
+                                  type: "array"
+                                disabled:
+                                  description: "Whether there is no check."
+                                  type: "boolean"
+                                gracePeriod:
+                                  description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
+                                  pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                  type: "string"
+                                host:
+                                  type: "string"
+                                interval:
+                                  description: "Default: `10s`."
+                                  pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                  type: "string"
+                                path:
+                                  description: "An HTTP path on its port."
+                                  type: "string"
+                                shutdownDelay:
+                                  description: "How long it serves on before SIGTERM. Default: `5s`."
+                                  pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                  type: "string"
+                                tcp:
+                                  description: "Whether its port is dialled."
+                                  type: "boolean"
+                                timeout:
+                                  description: "Default: `5s`."
+                                  pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                  type: "string"
+                              type: "object"
+                            home:
+                              description: "The home of a named user, unless the image sets `HOME`."
+                              type: "string"
+                            offered:
+                              description: "The process types that buildpacks offer, and that no Procfile names."
+                              items:
+                                type: "string"
+                              type: "array"
+                            port:
+                              description: "Its `ENV PORT`."
+                              format: "int32"
+                              type: "integer"
+                            uid:
+                              description: "The number of its `USER`, if it has one that is known."
+                              format: "int64"
+                              minimum: 0
+                              type: "integer"
+                            volumes:
+                              description: "The folders of `VOLUME`, without those for temporary files."
+                              items:
+                                type: "string"
+                              type: "array"
+                          type: "object"
+                        declared:
+                          description: "How its source closes the app, if it does."
+                          properties:
+                            access:
+                              description: "Who may open an app."
+                              enum:
+                                - "public"
+                                - "authenticated"
+                                - "identified"
+                              type: "string"
+                            exposure:
+                              description: "From where an app is reached."
+                              enum:
+                                - "external"
+                                - "internal"
+                              type: "string"
+                            file:
+                              description: "Its path in the source."
+                              type: "string"
+                          required:
+                            - "file"
+                          type: "object"
+                        processes:
+                          additionalProperties:
+                            items:
+                              type: "string"
+                            type: "array"
+                          description: "Process types and their commands. An empty command is the image's own."
+                          type: "object"
+                        reference:
+                          description: "Its name and digest."
+                          type: "string"
+                        user:
+                          description: "Its `USER`."
+                          type: "string"
+                      required:
+                        - "reference"
+                      type: "object"
+                    imageDefaults:
+                      description: "Whether the image decides what the App leaves open, such as the port. A live release without it hands that on."
+                      type: "boolean"
+                    note:
+                      description: "Why."
+                      type: "string"
+                    number:
+                      description: "Its number in that App."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    processes:
+                      additionalProperties:
+                        description: "One process type."
+                        properties:
+                          args:
+                            description: "Its arguments."
+                            items:
+                              type: "string"
+                            type: "array"
+                          autoscale:
+                            description: "Replaces `replicas`."
+                            properties:
+                              cpuPercent:
+                                description: "The load to keep, of the requested CPU. Default: 80."
+                                format: "int32"
+                                minimum: 1
+                                type: "integer"
+                              max:
+                                description: "At most."
+                                format: "int32"
+                                maximum: 1000
+                                minimum: 1
+                                type: "integer"
+                              min:
+                                description: "At least."
+                                format: "int32"
+                                maximum: 1000
+                                minimum: 1
+                                type: "integer"
+                            required:
+                              - "max"
+                              - "min"
+                            type: "object"
+                          command:
+                            description: "Replaces the image's entrypoint. Default: the Procfile's line, or the image's own."
+                            items:
+                              type: "string"
+                            type: "array"
+                          healthCheck:
+                            description: "Default: for `web` the image's `HEALTHCHECK`; else TCP, for a process with a port."
+                            properties:
+                              command:
+                                description: "A command that exits with 0."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              disabled:
+                                description: "Whether there is no check."
+                                type: "boolean"
+                              gracePeriod:
+                                description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
+                                pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                type: "string"
+                              host:
+                                type: "string"
+                              interval:
+                                description: "Default: `10s`."
+                                pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                type: "string"
+                              path:
+                                description: "An HTTP path on its port."
+                                type: "string"
+                              shutdownDelay:
+                                description: "How long it serves on before SIGTERM. Default: `5s`."
+                                pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                type: "string"
+                              tcp:
+                                description: "Whether its port is dialled."
+                                type: "boolean"
+                              timeout:
+                                description: "Default: `5s`."
+                                pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                type: "string"
+                            type: "object"
+                          port:
+                            description: "The port that it listens on, given as `PORT`. Default for `web`: the image's, or 8080."
+                            format: "int32"
+                            maximum: 65535
+                            minimum: 1
+                            type: "integer"
+                          protocol:
+                            description: "What a process speaks on its port."
+                            enum:
+                              - "http"
+                              - "h2c"
+                            type: "string"
+                          replicas:
+                            description: "Its instances. Default: 1, and 0 for a type such as `console`."
+                            format: "int32"
+                            maximum: 1000
+                            minimum: 0
+                            type: "integer"
+                          resources:
+                            description: "Replaces `size`."
+                            properties:
+                              limits:
+                                additionalProperties:
+                                  x-kubernetes-int-or-string: true
+                                description: "What it may use. Default: the default size."
+                                type: "object"
+                              requests:
+                                additionalProperties:
+                                  x-kubernetes-int-or-string: true
+                                description: "What it reserves. Default: its limits."
+                                type: "object"
+                            type: "object"
+                          schedule:
+                            description: "Runs it by this cron expression instead of always."
+                            type: "string"
+                          size:
+                            description: "A size of the installation's catalog."
+                            type: "string"
+                          sleep:
+                            description: "Scales `web` to zero without requests, behind the edge."
+                            properties:
+                              after:
+                                description: "Time without requests, from `10s` to `168h`. Default: `30m`."
+                                type: "string"
+                              resuming:
+                                description: "What a browser gets while the app wakes: `wait` or `page`. Default: `wait`."
+                                type: "string"
+                            type: "object"
+                          stopTimeout:
+                            description: "How long it has from SIGTERM to SIGKILL. Default: `30s`."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                          timeZone:
+                            description: "The zone of `schedule`, such as `Europe/Paris`. Default: UTC."
+                            type: "string"
+                          timeout:
+                            description: "How long a run of `schedule` may take. Default: `1h`, but a schedule that is live without one keeps none."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                          volumes:
+                            description: "Volumes that it mounts."
+                            items:
+                              description: "A Volume in a process."
+                              properties:
+                                name:
+                                  description: "The Volume."
+                                  type: "string"
+                                path:
+                                  description: "Where it appears."
+                                  type: "string"
+                              required:
+                                - "name"
+                                - "path"
+                              type: "object"
+                            type: "array"
+                        type: "object"
+                      description: "All process types, with commands, ports and resources resolved. `replicas` is only a default."
+                      type: "object"
+                    pullSecret:
+                      description: "The Secret for an image of another registry."
+                      type: "string"
+                    reason:
+                      description: "What made it."
+                      enum:
+                        - "deploy"
+                        - "config"
+                        - "resize"
+                        - "bind"
+                        - "globals"
+                        - "rollback"
+                        - "adopt"
+                      type: "string"
+                    revision:
+                      description: "The revision of its source."
+                      type: "string"
+                    rollbackTo:
+                      description: "The release whose content it has."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    rollout:
+                      description: "The App's limits of a rollout, with `deadline` and `watch` resolved. Without it, instances start one by one."
+                      properties:
+                        backup:
+                          description: "Whether a release command waits for a dump of each database whose log is not being stored. Default: `true`."
+                          type: "boolean"
+                        deadline:
+                          description: "Default: `10m`."
+                          pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                          type: "string"
+                        onFailure:
+                          description: "What a failed rollout does."
+                          enum:
+                            - "rollback"
+                            - "hold"
+                          type: "string"
+                        watch:
+                          description: "How long a new instance must stay ready before an old one goes. Default: the installation's, which is `7s`."
+                          pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                          type: "string"
+                      type: "object"
+                    runAs:
+                      description: "As whom it runs. Default: the image's numeric user."
+                      properties:
+                        allowed:
+                          description: "Whether an administrator has allowed root, which may then own files and become another user."
+                          type: "boolean"
+                        emptyHome:
+                          description: "Whether an empty folder is mounted there."
+                          type: "boolean"
+                        gid:
+                          description: "The group. Default: the user's in the image."
+                          format: "int64"
+                          minimum: 0
+                          type: "integer"
+                        home:
+                          description: "Given as `HOME`."
+                          type: "string"
+                        uid:
+                          description: "The user. 0 is root."
+                          format: "int64"
+                          minimum: 0
+                          type: "integer"
+                        userNamespace:
+                          description: "Whether root is that of a user namespace, and not the node's."
+                          type: "boolean"
+                      required:
+                        - "uid"
+                      type: "object"
+                    subject:
+                      description: "What it changes: the subject of a commit, or the names of config vars."
+                      type: "string"
+                  required:
+                    - "app"
+                    - "basis"
+                    - "envHash"
+                    - "envSecret"
+                    - "image"
+                    - "number"
+                    - "reason"
+                  type: "object"
+                live:
+                  description: "The release that was live when it was made, and is started beside the candidate."
+                  format: "int64"
+                  minimum: 0
+                  type: "integer"
+                number:
+                  description: "Its number in that App."
+                  format: "int64"
+                  minimum: 0
+                  type: "integer"
+                release:
+                  description: "The release that waits for it. Absent for `app rehearse`."
+                  format: "int64"
+                  minimum: 0
+                  type: "integer"
+                request:
+                  description: "The request of `app rehearse` that it answers."
+                  type: "string"
+                settings:
+                  description: "The App's settings at that time."
+                  properties:
+                    allowDrops:
+                      description: "Whether tables and columns that hold data may be dropped."
+                      type: "boolean"
+                    command:
+                      description: "A check that runs in the live release and in the new one, after the release command."
+                      items:
+                        type: "string"
+                      type: "array"
+                    enabled:
+                      description: "Whether every release with a release command and a database is rehearsed, except a rollback."
+                      type: "boolean"
+                    maxDeletedRows:
+                      description: "How many rows a table may lose. Default: 0."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    maxLock:
+                      description: "How long a table that was there before may be locked against reads or writes. Default: `2s`."
+                      pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                      type: "string"
+                    timeout:
+                      description: "How long the release command may take. Default: `10m`."
+                      pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                      type: "string"
+                  type: "object"
+              required:
+                - "app"
+                - "candidate"
+                - "number"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "the spec cannot change: deploy again"
+                  rule: "self == oldSelf"
+            status:
+              description: "The state of a rehearsal."
+              properties:
+                accepted:
+                  description: "Who has let its release go on although it was held."
+                  properties:
+                    at:
+                      description: "When."
+                      format: "date-time"
+                      type: "string"
+                    by:
+                      description: "Who. It is the caller's own word: the audit log has the proof."
+                      type: "string"
+                  required:
+                    - "at"
+                    - "by"
+                  type: "object"
+                conditions:
+                  description: "`Ready`, whose reason and message say what goes on, or give the verdict."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                endedAt:
+                  description: "When it ended."
+                  format: "date-time"
+                  type: "string"
+                hint:
+                  description: "What to change or to type."
+                  type: "string"
+                logTail:
+                  description: "The last lines of the container that failed, without config vars and quoted values. No forge gets them."
+                  type: "string"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                phase:
+                  description: "A rehearsal in one word."
+                  enum:
+                    - "Pending"
+                    - "Running"
+                    - "Passed"
+                    - "Held"
+                    - "Failed"
+                  type: "string"
+                report:
+                  description: "What it has found so far. It holds no row."
+                  properties:
+                    checks:
+                      description: "The processes and the check of both releases, on the migrated copies."
+                      items:
+                        description: "One process of a release, or its check, on the migrated copies."
+                        properties:
+                          live:
+                            default: false
+                            description: "Whether it is of the live release. Otherwise it is of the new one."
+                            type: "boolean"
+                          message:
+                            description: "What it did instead."
+                            type: "string"
+                          passed:
+                            default: false
+                            description: "Whether it became healthy, or ended with code 0."
+                            type: "boolean"
+                          process:
+                            description: "The process type. Absent for `rehearsal.command`."
+                            type: "string"
+                        type: "object"
+                      type: "array"
+                    databases:
+                      description: "Each bound database."
+                      items:
+                        description: "The copy of one database."
+                        properties:
+                          backup:
+                            description: "The backup that was loaded."
+                            type: "string"
+                          findings:
+                            description: "What the release command did to it."
+                            properties:
+                              bytes:
+                                default: 0
+                                description: "The size of the copy before it."
+                                format: "int64"
+                                type: "integer"
+                              errors:
+                                description: "The last errors that the server gave it."
+                                items:
+                                  description: "An error of PostgreSQL, without its message, which may quote values."
+                                  properties:
+                                    code:
+                                      default: ""
+                                      description: "Its SQLSTATE."
+                                      type: "string"
+                                    meaning:
+                                      default: ""
+                                      description: "What that means."
+                                      type: "string"
+                                    names:
+                                      description: "The tables, columns and indexes that it is about."
+                                      items:
+                                        type: "string"
+                                      type: "array"
+                                  type: "object"
+                                type: "array"
+                              millis:
+                                default: 0
+                                description: "How long it was watched."
+                                format: "int64"
+                                type: "integer"
+                              omitted:
+                                description: "How many more of those there are."
+                                format: "int64"
+                                minimum: 0
+                                type: "integer"
+                              tables:
+                                description: "The tables that it locked or changed. Of very many, the gravest."
+                                items:
+                                  description: "What a release command did to a table."
+                                  properties:
+                                    columns:
+                                      description: "Its columns that are gone, or have another name."
+                                      items:
+                                        description: "A column that is gone, or has another name."
+                                        properties:
+                                          name:
+                                            default: ""
+                                            description: "Its name before."
+                                            type: "string"
+                                          renamedTo:
+                                            description: "Its name after. Absent if it is gone."
+                                            type: "string"
+                                          values:
+                                            default: 0
+                                            description: "In how many rows it was not NULL."
+                                            format: "int64"
+                                            type: "integer"
+                                        type: "object"
+                                      type: "array"
+                                    name:
+                                      default: ""
+                                      description: "Its name before, with its schema unless that is `public`."
+                                      type: "string"
+                                    readsBlockedMillis:
+                                      description: "The longest time for which it could not be read."
+                                      format: "int64"
+                                      type: "integer"
+                                    renamedTo:
+                                      description: "Its name after, if that is another."
+                                      type: "string"
+                                    rewritten:
+                                      description: "Whether all its rows were written anew."
+                                      type: "boolean"
+                                    rowsAfter:
+                                      description: "Absent if it is gone."
+                                      format: "int64"
+                                      type: "integer"
+                                    rowsBefore:
+                                      description: "Absent if it is new."
+                                      format: "int64"
+                                      type: "integer"
+                                    writesBlockedMillis:
+                                      description: "The longest time for which it could not be written."
+                                      format: "int64"
+                                      type: "integer"
+                                  type: "object"
+                                type: "array"
+                              unfinished:
+                                description: "What a session still did or waited for when it ended."
+                                type: "string"
+                            type: "object"
+                          name:
+                            description: "The add-on."
+                            type: "string"
+                          takenAt:
+                            description: "When that backup was begun."
+                            format: "date-time"
+                            type: "string"
+                        required:
+                          - "name"
+                        type: "object"
+                      type: "array"
+                    migration:
+                      description: "The release command, if there is one and it was started."
+                      properties:
+                        exitCode:
+                          description: "Absent if it was stopped."
+                          format: "int32"
+                          type: "integer"
+                        millis:
+                          description: "How long it ran."
+                          format: "int64"
+                          type: "integer"
+                      required:
+                        - "millis"
+                      type: "object"
+                    objections:
+                      description: "Why it has failed or is held, the gravest first. One that has passed has none."
+                      items:
+                        description: "One cause of a verdict."
+                        properties:
+                          fatal:
+                            description: "Whether it fails the rehearsal. Any other can be accepted."
+                            type: "boolean"
+                          message:
+                            description: "For people."
+                            type: "string"
+                          reason:
+                            description: "In one word."
+                            type: "string"
+                        required:
+                          - "message"
+                          - "reason"
+                        type: "object"
+                      type: "array"
+                  type: "object"
+                startedAt:
+                  description: "When it left the queue."
+                  format: "date-time"
+                  type: "string"
+                step:
+                  description: "The steps of a rehearsal, in their order."
+                  enum:
+                    - "Backup"
+                    - "Restore"
+                    - "Migrate"
+                    - "Check"
+                    - "Clear"
+                  type: "string"
+                stepSince:
+                  description: "When that step began."
+                  format: "date-time"
+                  type: "string"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "Rehearsal"
           type: "object"
       served: true
       storage: true

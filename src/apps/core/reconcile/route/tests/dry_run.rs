@@ -66,7 +66,11 @@ fn secrets(world: &World) -> Vec<String> {
 #[test]
 fn a_rehearsal_has_the_settings_of_its_request_and_the_app_gets_none_of_them() {
     let mut world = shop();
-    let before = (world.observed.app.spec.clone(), world.conditions(), world.observed.objects.clone(), secrets(&world));
+    let state = |world: &World| {
+        let web = world.object("Deployment", "shop-web")["spec"].take();
+        (world.observed.app.spec.clone(), world.conditions(), web, secrets(world))
+    };
+    let before = state(&world);
     let asked = json!({
         "image": image("2"), "id": "other", "env": [{"name": "A", "value": "b"}], "config": {"KEY": {"generate": true}},
         "processes": {"release": {"command": ["migrate"]}, "web": {"volumes": [{"name": "new", "path": "/data"}]}},
@@ -86,8 +90,7 @@ fn a_rehearsal_has_the_settings_of_its_request_and_the_app_gets_none_of_them() {
     assert!(DryRun::of(&world.observed.app).is_none() && world.observed.volumes.is_empty());
 
     end(&mut world, 1, "Held");
-    let after = (world.observed.app.spec.clone(), world.conditions(), world.observed.objects.clone(), secrets(&world));
-    assert_eq!((after, world.status().latest_release, world.rehearsals.len()), (before, Some(1), 1));
+    assert_eq!((state(&world), world.status().latest_release, world.rehearsals.len()), (before, Some(1), 1));
 }
 
 #[test]

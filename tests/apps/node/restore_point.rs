@@ -12,7 +12,6 @@ use crate::writes::sql;
 use crate::{addons, location};
 
 const APP: &str = "ledger";
-const NO_BUCKETS: &str = "--set apps.buckets.enabled=false";
 const GOOD: &str = "CREATE TABLE IF NOT EXISTS entries (message text); SELECT message FROM entries";
 /// Its first transaction stays.
 const HALF: &str = "ALTER TABLE entries RENAME message TO body; DELETE FROM entries; COMMIT; SELECT 1/0";
@@ -20,12 +19,18 @@ const HALF: &str = "ALTER TABLE entries RENAME message TO body; DELETE FROM entr
 pub(crate) async fn code_and_data_return_to_before_a_release_command(node: Arc<Node>) -> Result<()> {
     let world = &World::new(node).await?;
     let s3 = S3::start(world.node.tools(), ADDRESS).await?;
-    world.stage("init", location::install(world, &s3, NO_BUCKETS)).await?;
+    world.stage("init", location::install(world, &s3, &flags(world)?)).await?;
     let told = story(world).await;
     if told.is_err() {
         eprintln!("{}", location::state(world).await);
     }
     told
+}
+
+/// A log is replayed by the version that has written it.
+fn flags(world: &World) -> Result<String> {
+    let image = world.node.archive("postgres.tar")?.reference();
+    Ok(format!("--set apps.buckets.enabled=false --set apps.addons.images.postgres.15={image}"))
 }
 
 async fn story(world: &World) -> Result<()> {
@@ -51,7 +56,7 @@ async fn deploy(world: &World, code: i32, database: &str, statements: &str) -> R
 
 async fn begin(world: &World) -> Result<()> {
     let script = format!(
-        "bko-install app create {APP}; bko-install app -a {APP} pg create db --size small --storage 1Gi
+        "bko-install app create {APP}; bko-install app -a {APP} pg create db --version 15 --size small --storage 1Gi
         kubectl -n app-{APP} wait postgres/db --for=condition=Log --timeout=4m"
     );
     world.ends(0, "", &script).await?;
@@ -60,7 +65,7 @@ async fn begin(world: &World) -> Result<()> {
 
 async fn without_log(world: &World) -> Result<()> {
     let small = "--set prometheus.enabled=false --set apps.drains.enabled=false --set apps.watchSeconds=0";
-    addons::install(world, &format!("--values backup.yaml {small} {NO_BUCKETS} --set backup.log=false")).await?;
+    addons::install(world, &format!("--values backup.yaml {small} {} --set backup.log=false", flags(world)?)).await?;
     let script = format!(
         "until ! kubectl -n app-{APP} get postgres -o jsonpath='{{..conditions[*].type}}' | grep -qw Log; do sleep 1; done
         bko-install app -a {APP} pg delete db --delete-data --confirm db

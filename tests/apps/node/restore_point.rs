@@ -29,7 +29,7 @@ pub(crate) async fn code_and_data_return_to_before_a_release_command(node: Arc<N
 
 /// A log is replayed by the version that has written it.
 fn flags(world: &World) -> Result<String> {
-    let image = world.node.archive("postgres.tar")?.reference();
+    let image = world.node.archive("postgres.tar")?.reference().to_owned();
     Ok(format!("--set apps.buckets.enabled=false --set apps.addons.images.postgres.15={image}"))
 }
 

@@ -104,7 +104,7 @@ async fn it_is_accepted(console: &Console, project: &Project) -> Result<()> {
     mentions(&run(5, "rehearsals accept r1").await?, &["no release waits for it"])?;
     mentions(&run(1, "rehearsals accept r9").await?, &["there is no rehearsal r9"])?;
     mentions(&run(2, "rehearsals accept v4").await?, &["such as 2 or r2"])?;
-    project.release_is(4, "Pending").await?;
+    project.reaches("WaitingForAcceptance").await?;
 
     mentions(&run(0, "rehearsals accept r2").await?, &["r2 is accepted", "Starting v4"])?;
     project.live(4).await?;

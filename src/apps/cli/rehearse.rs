@@ -24,6 +24,8 @@ use crate::ops::{Cause, Event, Outcome, POLL_INTERVAL, failed, instant, rehearsa
 const SILENCE: Duration = Duration::from_secs(60);
 /// How long the console or the API server may be away.
 const PATIENCE: Duration = Duration::from_secs(300);
+/// How long the log of a build that has ended may take to end too.
+const LAST_LINES: Duration = Duration::from_secs(2);
 
 #[derive(Args)]
 pub(super) struct RehearseArgs {
@@ -113,12 +115,12 @@ impl Follower<'_> {
                 return Err(self.lost());
             }
             if let Some(answer) = answer {
-                if !answer.failed && answer.rehearsal.is_none() && answer.reason != REHEARSING {
+                if is_building(&answer) {
                     self.step(&answer.message);
                 }
                 if let Some(number) = answer.build.filter(|_| answer.build != shown && answer.reason != "Queued") {
                     shown = answer.build;
-                    self.build_log(number).await;
+                    self.build_log(number).await?;
                 }
                 match answer.rehearsal {
                     Some(number) => return self.rehearsal(number, answer.build).await,
@@ -154,13 +156,26 @@ impl Follower<'_> {
         }
     }
 
-    /// The status tells how it has ended, with or without its log.
-    async fn build_log(&self, number: u32) {
+    /// The status tells how a build has ended, also if its log cannot be read or never ends.
+    async fn build_log(&mut self, number: u32) -> Outcome {
+        let (app, emit) = (self.app, self.emit);
         let line = |line: String| -> Outcome {
-            (self.emit)(Event::Detail(colour::plain(&line)));
+            emit(Event::Detail(colour::plain(&line)));
             Ok(())
         };
-        drop(self.app.build_log(number, true, None, line).await);
+        tokio::select! {
+            _ = app.build_log(number, true, None, line) => Ok(()),
+            ended = self.until_built(number) => ended,
+        }
+    }
+
+    async fn until_built(&mut self, number: u32) -> Outcome {
+        while let Some(answer) = self.answer().await?.filter(|it| is_building(it) && it.build == Some(number)) {
+            self.step(&answer.message);
+            tokio::time::sleep(2 * POLL_INTERVAL).await;
+        }
+        tokio::time::sleep(LAST_LINES).await;
+        Ok(())
     }
 
     async fn rehearsal(&mut self, number: u32, build: Option<u32>) -> Outcome<End> {
@@ -184,6 +199,10 @@ impl Follower<'_> {
             (self.emit)(Event::Step(letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()));
         }
     }
+}
+
+fn is_building(answer: &DryRunAnswer) -> bool {
+    !answer.failed && answer.rehearsal.is_none() && answer.reason != REHEARSING
 }
 
 /// The end of a request that got no rehearsal. A build that has failed knows more than the App.

@@ -10,8 +10,8 @@ use bko_testkit::{ADDRESS, Node, eventually};
 use serde_json::json;
 
 use crate::forge::{Forge, STRANGER};
-use crate::policies;
 use crate::world::{CLIENTS, World, all, mentions, ready, text, write};
+use crate::{console, policies};
 
 const APP: &str = "shop";
 const CANARY: &str = "canary-mail-5Rz";
@@ -24,6 +24,8 @@ pub(crate) async fn a_preview_begins_with_scrubbed_data_and_a_fork_without(node:
     World::tell(node, async |world| {
         let (_enforcer, s3) = (policies::enforce(world).await?, S3::start(world.node.tools(), ADDRESS).await?);
         let forge = install(world, &s3).await?;
+        // Gitea calls its webhook.
+        console::answers(world).await?;
         let told = Box::pin(story(world, &forge)).await;
         if told.is_err() {
             let script = r#"kubectl get apps,postgres,rehearsals -A -o jsonpath='{range .items[*]}{.metadata.namespace} {.status}{"\n"}{end}'
@@ -102,10 +104,8 @@ async fn consent(world: &World) -> Result<()> {
 /// A build, a copy, a rehearsal and a rollout take longer than one wait may.
 async fn comment(forge: &Forge<'_>, number: u64, words: &[&str]) -> Result<String> {
     let mut found = forge.comment(APP, number, words).await;
-    for _ in 0..2 {
-        if found.is_err() {
-            found = forge.comment(APP, number, words).await;
-        }
+    if found.is_err() {
+        found = forge.comment(APP, number, words).await;
     }
     Ok(text(&found?["body"]).to_owned())
 }

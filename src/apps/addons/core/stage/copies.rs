@@ -83,6 +83,10 @@ pub(super) fn restore(stage: &mut Stage<'_>) -> Step<Option<String>> {
             Ok(server) => {
                 let (copying, mut pass) = stage.copying(name)?;
                 match copying.load(&mut pass, &stage.observed.loads, server.url(stage)) {
+                    // The steps of its Job are no news, but a wait or an obstacle is.
+                    Load::Running(how) if how == "its pod is starting" || how.starts_with("it is at the step") => {
+                        doing = Some(format!("the backup of {name} is restored"));
+                    }
                     Load::Running(how) => doing = Some(format!("the backup of {name} is restored: {how}")),
                     Load::Done(backup) => stage.status.report.databases.push(DatabaseReport {
                         name: name.into(),

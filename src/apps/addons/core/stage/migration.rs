@@ -10,7 +10,7 @@ use super::{pods, servers, tail, verdict};
 use crate::rehearsal_report::time;
 use crate::scratch;
 
-pub(super) const RUNS: &str = "the release command runs on the copies";
+const RUNS: &str = "the release command runs on the copies";
 const PART: &str = "command";
 const FAILED: &str = "ReleaseCommandFailed";
 

@@ -146,7 +146,7 @@ fn words(step: RehearsalStep) -> &'static str {
     match step {
         RehearsalStep::Backup => "the databases are backed up",
         RehearsalStep::Restore => "the scratch servers start",
-        RehearsalStep::Migrate => migration::RUNS,
+        RehearsalStep::Migrate => "the release command starts",
         RehearsalStep::Check => checks::RUN,
         RehearsalStep::Clear => "the copies are deleted",
     }

@@ -43,6 +43,18 @@ fn a_harmless_release_passes_once_both_releases_were_watched_and_leaves_nothing(
 }
 
 #[test]
+fn what_it_says_of_its_progress_never_goes_back() {
+    let mut world = World::new();
+    world.settle();
+    world.run("r3-postgres-db", true);
+    assert_eq!(world.rehearsal.message(), "the backup of db is restored");
+    world.run("rehearsal-", false);
+    assert_eq!(world.rehearsal.message(), "the backup of db is restored");
+    world.restore();
+    assert_eq!(world.rehearsal.message(), "the release command starts");
+}
+
+#[test]
 fn no_job_has_a_way_to_anything_real() {
     let mut world = World::checking();
     for job in world.made.iter().filter(|one| one["kind"] == "Job") {

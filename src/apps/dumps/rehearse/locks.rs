@@ -30,7 +30,7 @@ pub(super) struct Locks {
     /// Since when each transaction blocks a table. Between two transactions, those who wait get their turn.
     held: BTreeMap<(Oid, Stops, String), Duration>,
     longest: BTreeMap<(Oid, Stops), Duration>,
-    /// The first and the last sample with a session.
+    /// When the first session began and the last one ended, by the same estimate.
     sessions: Option<(Duration, Duration)>,
     last_sample: Duration,
 }
@@ -51,7 +51,7 @@ impl Locks {
         let mut seen = BTreeSet::new();
         for (relation, transaction, stops_reads) in rows {
             if relation == 0 {
-                self.sessions.get_or_insert((at, at)).1 = at;
+                self.sessions.get_or_insert((at.saturating_sub(unseen), at)).1 = at + unseen;
             }
             let Some(&(table, is_written)) = self.tables.get(&relation) else { continue };
             seen.extend(stops_reads.then(|| (table, Stops::Reads, transaction.clone())));
@@ -73,7 +73,7 @@ impl Locks {
         self.longest.get(&(table, stops)).copied().map_or(0, millis)
     }
 
-    /// From the first sight of a session to the last, in milliseconds.
+    /// From the first session to the last, in milliseconds.
     pub(super) fn span(&self) -> i64 {
         self.sessions.map_or(0, |(first, last)| millis(last.saturating_sub(first)))
     }
@@ -111,7 +111,8 @@ mod tests {
             (40, &[(1, "b", true), (0, "", false)]),
             (50, &[]),
         ]);
-        assert_eq!((locks.longest(1, Stops::Reads), locks.longest(1, Stops::Writes), locks.span()), (20, 30, 40));
+        assert_eq!((locks.longest(1, Stops::Reads), locks.longest(1, Stops::Writes), locks.span()), (20, 30, 45));
+        assert_eq!(sampled(&[(0, &[]), (10, &[(0, "", false)]), (20, &[])]).span(), 10);
         assert_eq!((locks.longest(3, Stops::Writes), locks.longest(9, Stops::Reads)), (0, 0));
     }
 

@@ -148,10 +148,12 @@ fn data(database: &DatabaseReport, status: &RehearsalStatus) -> Option<String> {
 }
 
 fn migration(ran: &MigrationReport) -> String {
+    // A pod's times are whole seconds, so a short command that was never seen at a database has none.
+    let took = if ran.millis == 0 { "less than 2s".into() } else { time(ran.millis) };
     match ran.exit_code {
-        Some(0) => format!("took {}", time(ran.millis)),
-        Some(code) => format!("ended with code {code} after {}", time(ran.millis)),
-        None => format!("was stopped after {}", time(ran.millis)),
+        Some(0) => format!("took {took}"),
+        Some(code) => format!("ended with code {code} after {took}"),
+        None => format!("was stopped after {took}"),
     }
 }
 

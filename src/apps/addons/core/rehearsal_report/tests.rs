@@ -77,6 +77,11 @@ fn a_failure_gives_the_error_and_promises_no_rollback() {
 }
 
 #[test]
+fn a_time_that_was_too_short_to_measure_is_not_given_as_zero() {
+    assert_eq!(migration(&MigrationReport { millis: 0, exit_code: Some(0) }), "took less than 2s");
+}
+
+#[test]
 fn without_findings_it_says_what_goes_on() {
     assert_eq!(Outline::of(&rehearsal("Running", json!({}))).reasons, ["it restores db"]);
     assert_eq!(text(&Rehearsal::default()), "Rehearsal r0 waits for its turn.");

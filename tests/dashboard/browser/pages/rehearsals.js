@@ -39,7 +39,8 @@ export default (tour) => ({
     await console.admin("POST /api/projects/trial/resources", { kind: "Postgres", name: "db" });
     await app.change("POST bindings", { kind: "Postgres", name: "db" });
     await foretell();
-    const { handle } = await console.admin("POST /api/projects/trial/deploy?rehearse=true", { image: await app.image("2") });
+    const deploy = { image: await app.image("2"), rehearse: true };
+    const { handle } = await console.admin("POST /api/projects/trial/deploy", deploy);
     await olga.open(`${APP}/changes/${handle}`);
     await olga.sees("It is held");
     await olga.check();

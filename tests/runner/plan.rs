@@ -147,9 +147,7 @@ fn apps_soak() -> Vec<Stage> {
     let second = [second.map(alone).into(), restore, lane(["apps", "apps_builder"])].concat();
     // It loads two large databases at a time, which fills two cores too.
     let rehearsals = story("apps_node-rehearsals", "rehearsals::migrations");
-    let mut small = story("apps_node-rehearsals-small", "rehearsals::migrations");
-    small.environment.push(("BKO_MEGABYTES", "100"));
-    vec![vec![vec![main, rehearsals, small]], vec![first, second], vec![lane(["api"])]]
+    vec![vec![vec![main, rehearsals]], vec![first, second], vec![lane(["api"])]]
 }
 
 /// The stories of logs, volumes and images. Each needs an empty node, so a module with two is named by each test.

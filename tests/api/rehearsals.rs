@@ -112,7 +112,7 @@ async fn it_is_accepted(console: &Console, project: &Project) -> Result<()> {
     mentions(&run(5, "rehearsals accept r2").await?, &["accepted already"])?;
     let trail = console.admin.get("/api/audit?action=acceptRehearsal&outcome=ok").await?;
     ensure!(column(&trail, "object").len() == 1, "{trail}");
-    mentions(&trail.to_string(), &["rehearsal=2", &email("dana")])
+    mentions(&trail.to_string(), &["rehearsals/2/accept", &email("dana")])
 }
 
 async fn other_verdicts_need_no_person(project: &Project, way: &str) -> Result<()> {

@@ -15,6 +15,7 @@ import long from "./pages/long.js";
 import pipeline from "./pages/pipeline.js";
 import projects from "./pages/projects.js";
 import rehearsals from "./pages/rehearsals.js";
+import restorePoint from "./pages/restore-point.js";
 import settings from "./pages/settings.js";
 import sources from "./pages/sources.js";
 import terminal from "./pages/terminal.js";
@@ -87,6 +88,8 @@ await tell({
       lacks(path, await olga.get(APP + path), HIDDEN);
     }
   },
+
+  ...restorePoint(tour),
 
   async "a flood of lines leaves a window"() {
     await visit(APP);

@@ -10,7 +10,7 @@ use super::{
     Observed, Plan, Question, Settings, bindings, builds, connection, desired, dry_run, new_volumes, rehearsals,
     releases, restored, rollback, rollout, route, schedules, standby, status, support, volumes, workloads,
 };
-use crate::api::{App, AppPhase, RolloutFailure, label};
+use crate::api::{App, AppPhase, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
 use crate::{edge, project, validate};
 
@@ -77,8 +77,15 @@ fn run(pass: &mut Pass<'_>) -> Step {
     releases::prune(pass)?;
     volumes::keep(pass);
     builds::count_new(pass);
-    let trouble = secret.or(limit).map(State::from);
-    let state = wish.or(trouble).unwrap_or(course);
+    // A release that is coming may end the trouble, but one that is held can wait for days.
+    let course = match secret.or(limit).map(State::from) {
+        Some(trouble) if course.reason == WAITING_FOR_ACCEPTANCE => {
+            State { message: format!("{}; {}", trouble.message, course.message), hint: course.hint, ..trouble }
+        }
+        Some(trouble) if !pass.is_release_coming() => trouble,
+        _ => course,
+    };
+    let state = wish.unwrap_or(course);
     let phase = state.phase;
     status::finish(pass, state);
     standby::keep(pass, phase)

@@ -39,10 +39,12 @@ pub(super) fn answered(release: &Release) -> Option<String> {
     mark(release).contains('@').then(|| mark(release).to_owned())
 }
 
-/// Marks a new release as one that is rehearsed, or as one whose deploy has declined that.
+/// Marks a new release as one that is rehearsed, or as one whose deploy has declined that. It also
+/// notes which deploy was the last.
 pub(super) fn stamp(pass: &Pass<'_>, spec: &ReleaseSpec, metadata: &mut ObjectMeta) {
     if let Some(mark) = decide(pass, spec) {
-        metadata.annotations.get_or_insert_default().insert(annotation::REHEARSE.into(), mark.into());
+        let marks = [(annotation::REHEARSE, mark), (annotation::DEPLOYED_AT, pass.annotation(annotation::DEPLOYED_AT))];
+        metadata.annotations.get_or_insert_default().extend(marks.map(|(name, value)| (name.into(), value.into())));
     }
 }
 
@@ -58,10 +60,19 @@ fn decide<'a>(pass: &Pass<'a>, spec: &ReleaseSpec) -> Option<&'a str> {
     let was_live = |old: &Release| {
         Some(old.spec.number) == pass.status.live_release || old.status.iter().any(|status| status.live_at.is_some())
     };
+    let is_stopped = |old: &Release| is_needed(old) && !was_live(old);
+    let is_of_last_deploy = |old: &Release| {
+        let deploy = old.annotations().get(annotation::DEPLOYED_AT);
+        deploy.is_some_and(|deploy| deploy == pass.annotation(annotation::DEPLOYED_AT))
+    };
+    let is_open = pass.releases.last().copied().is_some_and(|last| is_stopped(last) && is_of_last_deploy(last));
     match pass.release(spec.rollback_to).or_else(same_image) {
         Some(old) if was_live(old) && spec.rollback_to.is_some() => None,
-        // Else a config var or a restart would release what a rehearsal has stopped.
-        Some(old) if !was_live(old) && is_asked(mark(old)) => Some(ASKED),
+        // Else a config var or a restart would release what a rehearsal has stopped. The setting may be gone, since
+        // the commands of an earlier release drop it.
+        Some(old) if is_stopped(old) => Some(ASKED),
+        // A rebuild or a new commit brings the same migration in another image.
+        _ if is_open => Some(ASKED),
         _ => {
             let has_data = spec.bindings.iter().any(|binding| holds_data(pass, binding));
             (pass.app.spec.rehearsal.enabled && spec.processes.contains_key(RELEASE) && has_data).then_some(ENABLED)

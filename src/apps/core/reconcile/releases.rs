@@ -108,7 +108,7 @@ pub(super) fn keep_secrets(pass: &mut Pass<'_>) -> Option<Problem> {
             continue;
         }
         let Some(environment) = Environment::find(pass, &release.spec.env_hash) else {
-            lost = lost.or((number == live && coming.is_none()).then(|| lost_secret(release)));
+            lost = lost.or((number == live).then(|| lost_secret(release)));
             continue;
         };
         if let Some(other) = pass.secret(&release.spec.env_secret) {

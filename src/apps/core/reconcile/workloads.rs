@@ -39,7 +39,7 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
         let lost = |number| {
             Problem::new("ReleaseMissing", format!("somebody deleted v{number}, which runs: run `app redeploy`"))
         };
-        return Ok((objects, pass.status.target_release.filter(|_| !pass.is_release_coming()).map(lost)));
+        return Ok((objects, pass.status.target_release.map(lost)));
     };
     let over = quota::check(pass, &release.spec.processes).err();
     for (name, process) in release.spec.processes.iter().filter(|(name, _)| *name != RELEASE) {
@@ -73,7 +73,7 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
         objects.extend(scale.map(|scale| json!(render::autoscaler(metadata, scale))));
     }
     let taken = if release.spec.processes.contains_key(WEB) { route(pass, &mut objects)? } else { None };
-    Ok((objects, over.or(taken).filter(|_| !pass.is_release_coming())))
+    Ok((objects, over.or(taken)))
 }
 
 /// The metadata of a workload, with the numbers that keep a late controller from writing it.

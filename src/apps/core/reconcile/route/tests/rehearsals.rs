@@ -141,6 +141,57 @@ fn no_later_release_of_the_image_slips_past() {
 }
 
 #[test]
+fn no_other_image_slips_past_until_a_person_has_decided() {
+    for verdict in ["Running", "Held", "Failed"] {
+        let mut world = shop();
+        // As a rebuild does, it gives another image without a deploy.
+        let rebuild = |world: &mut World, digit: &str| {
+            world.edit(json!({"image": image(digit)}));
+            annotate(world, annotation::REBUILD_AT, digit);
+        };
+        deploy(&mut world, "2", Some(true));
+        end(&mut world, 1, verdict);
+        rebuild(&mut world, "3");
+        rebuild(&mut world, "4");
+        assert_eq!((state(&world), rehearsal(&world, 3).spec.release), (("Rehearsing", 1), Some(4)), "{verdict}");
+        match verdict {
+            "Running" => end(&mut world, 3, "Passed"),
+            "Held" => annotate(&mut world, annotation::ROLLBACK_TO, "1"),
+            _ => deploy(&mut world, "5", None),
+        }
+        rebuild(&mut world, "6");
+        let status = world.status();
+        assert_eq!((status.live_release, world.rehearsals.len()), (status.latest_release, 3), "{verdict}");
+    }
+}
+
+#[test]
+fn a_stopped_image_stays_stopped_without_the_setting() {
+    let mut world = with_setting();
+    migrate(&mut world, "2", None);
+    end(&mut world, 1, "Failed");
+    world.edit(json!({"rehearsal": null}));
+    annotate(&mut world, annotation::RESTARTED_AT, "1");
+    assert_eq!((state(&world), rehearsal(&world, 2).spec.release), (("Rehearsing", 1), Some(3)));
+}
+
+#[test]
+fn a_hold_hides_no_trouble_of_the_live_release() {
+    let mut world = shop();
+    deploy(&mut world, "2", Some(true));
+    world.observed.releases.remove(0);
+    world.run();
+    assert_eq!(state(&world), ("Rehearsing", 1));
+    end(&mut world, 1, "Held");
+    assert_eq!(state(&world), ("ReleaseMissing", 1));
+    assert!(world.status().conditions[0].message.contains("v2 is held by its rehearsal r1"));
+    assert!(world.status().hint.as_ref().unwrap().contains("app rehearsals accept r1"));
+    let accepted = rehearsal(&world, 1).acceptance_by("dana");
+    annotate(&mut world, annotation::ACCEPT, &accepted);
+    assert_eq!(state(&world), ("Running", 2));
+}
+
+#[test]
 fn the_flag_counts_for_one_deploy() {
     let mut world = with_setting();
     migrate(&mut world, "2", Some(false));

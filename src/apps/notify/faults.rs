@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use bko_apps_addons_core::holding::{self, Holding};
 use bko_apps_addons_core::postgres;
-use bko_apps_core::api::{AddonStatus, AppPhase, AppStatus, Postgres, READY, WAITING_FOR_ACCEPTANCE, label};
+use bko_apps_core::api::{
+    AddonStatus, AppPhase, AppStatus, Postgres, READY, RehearsalPhase, WAITING_FOR_ACCEPTANCE, label,
+};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::{preview, project};
@@ -55,16 +57,19 @@ pub(crate) fn app(App { metadata, status }: &App) -> Seen {
     let sight = match (status.phase, condition::find(&status.conditions, READY)) {
         (Some(AppPhase::Running | AppPhase::Sleeping), _) => Sight::Well,
         (_, Some(ready)) if ready.reason == WAITING_FOR_ACCEPTANCE => {
-            let number = status.rehearsal.as_ref().map_or(0, |seen| seen.number);
-            Sight::Failing(Fault {
-                kind: "rehearsal",
-                app: Some(app.into()),
-                title: format!("A release of the app {app} waits for acceptance"),
-                detail: ready.message.clone(),
-                command: format!("bko-install app rehearsals r{number} --app {app}"),
-                occurrence: format!("r{number}"),
-                may_pass: false,
-            })
+            match status.processes.iter().find(|(_, process)| process.failing > 0) {
+                Some((name, process)) => Sight::Failing(Fault {
+                    kind: "app",
+                    app: Some(app.into()),
+                    title: format!("Instances of the app {app} fail"),
+                    detail: format!("{}: instances of {name} fail", process.reason.as_deref().unwrap_or("Failed")),
+                    command: format!("bko-install app info --app {app}"),
+                    may_pass: true,
+                    ..Fault::default()
+                }),
+                None if status.processes.values().all(|process| process.ready >= process.desired) => Sight::Well,
+                None => Sight::Unsure,
+            }
         }
         // Whoever has cancelled a deploy knows of it.
         (Some(AppPhase::Failed), Some(ready)) if ready.reason != "Cancelled" => {
@@ -87,6 +92,28 @@ pub(crate) fn app(App { metadata, status }: &App) -> Seen {
         _ => Sight::Unsure,
     };
     Some((format!("app/{app}"), sight))
+}
+
+/// A held release has a key of its own, since the live one can fail and recover meanwhile.
+pub(crate) fn hold(App { metadata, status }: &App) -> Seen {
+    let (app, _) = names(metadata).filter(|(project, name)| project == name)?;
+    let seen = status.rehearsal.as_ref()?;
+    let is_over = Some(seen.release) != status.latest_release
+        || status.failure.as_ref().is_some_and(|failure| failure.release == seen.release);
+    let sight = if seen.phase == RehearsalPhase::Held && seen.accepted_by.is_none() && !is_over {
+        Sight::Failing(Fault {
+            kind: "rehearsal",
+            app: Some(app.into()),
+            title: format!("A release of the app {app} waits for acceptance"),
+            detail: condition::find(&status.conditions, READY).map(|ready| ready.message.clone()).unwrap_or_default(),
+            command: format!("bko-install app rehearsals r{} --app {app}", seen.number),
+            occurrence: format!("r{}", seen.number),
+            may_pass: false,
+        })
+    } else {
+        Sight::Well
+    };
+    Some((format!("rehearsal/{app}"), sight))
 }
 
 pub(crate) fn addon(kind: AddonKind, metadata: &ObjectMeta, status: Option<&AddonStatus>) -> Seen {
@@ -240,7 +267,7 @@ mod tests {
         let judged = |phase: &str, reason: &str, failure: Value| {
             let status = json!({
                 "phase": phase, "conditions": [condition::new(READY, false, reason, "", None, hour(0))],
-                "latestBuild": 2, "latestRelease": 3, "failure": failure, "rehearsal": {"number": 4, "release": 3, "phase": "Held"},
+                "latestBuild": 2, "latestRelease": 3, "failure": failure,
                 "processes": {"web": {"failing": 1}},
             });
             said(app(&read(json!({"metadata": {"namespace": "app-shop", "name": "shop"}, "status": status}))))
@@ -250,10 +277,28 @@ mod tests {
         assert_eq!(judged("Failed", "Crash", failure), format!("A deploy of the app shop has failed|{info}|b2v3"));
         assert_eq!(judged("Failed", "Crash", json!(null)), format!("Instances of the app shop fail|{info}|"));
         assert_eq!(judged("Failed", "Cancelled", json!(null)), "Unsure");
-        let held = "A release of the app shop waits for acceptance|bko-install app rehearsals r4 --app shop|r4";
-        assert_eq!(judged("Pending", WAITING_FOR_ACCEPTANCE, json!(null)), held);
         assert_eq!(judged("Building", "Building", json!(null)), "Unsure");
         assert_eq!(judged("Sleeping", "Sleeping", json!(null)), "Well");
+    }
+
+    #[test]
+    fn a_hold_and_the_live_release_are_judged_apart() {
+        let judged = |web: Value, latest: u32, failure: Value| {
+            let ready = condition::new(READY, false, WAITING_FOR_ACCEPTANCE, "", None, hour(0));
+            let status = json!({
+                "phase": "Pending", "conditions": [ready], "latestRelease": latest, "failure": failure,
+                "rehearsal": {"number": 4, "release": 3, "phase": "Held"}, "processes": {"web": web},
+            });
+            let one: App = read(json!({"metadata": {"namespace": "app-shop", "name": "shop"}, "status": status}));
+            [said(app(&one)), said(hold(&one))]
+        };
+        let held = "A release of the app shop waits for acceptance|bko-install app rehearsals r4 --app shop|r4";
+        let fail = "Instances of the app shop fail|bko-install app info --app shop|";
+        assert_eq!(judged(json!({"desired": 1, "failing": 1}), 3, json!(null)), [fail, held]);
+        assert_eq!(judged(json!({"desired": 1}), 3, json!(null)), ["Unsure", held]);
+        assert_eq!(judged(json!({"desired": 1, "ready": 1}), 3, json!(null)), ["Well", held]);
+        assert_eq!(judged(json!({}), 4, json!(null))[1], "Well");
+        assert_eq!(judged(json!({}), 3, json!({"release": 3, "reason": "Cancelled", "message": ""}))[1], "Well");
     }
 
     #[test]

@@ -295,7 +295,7 @@ impl World {
     }
 
     fn sights(&self, settings: &Settings, now: Timestamp) -> Sights {
-        let mut seen = Vec::from_iter(self.apps.all().iter().map(|app| faults::app(app)));
+        let mut seen = Vec::from_iter(self.apps.all().iter().flat_map(|app| [faults::app(app), faults::hold(app)]));
         for database in self.databases.all() {
             let status = database.status.as_ref().map(|status| &status.addon);
             seen.extend([

@@ -48,6 +48,8 @@ fn invalid<T>(message: impl Into<String>) -> Result<T, Problem> {
 
 /// The default of `rollout.deadline`.
 pub(crate) const DEADLINE_SECONDS: i32 = 600;
+/// After so long a release command is ended.
+pub(crate) const RELEASE_SECONDS: u32 = 1800;
 
 /// Variables that the platform sets for each process.
 const RESERVED: [&str; 6] = ["PORT", "REVISION", "SHPYRD_PROJECT", "SHPYRD_PROCESS", "SHPYRD_RELEASE", "SHPYRD_ISSUER"];

@@ -214,7 +214,10 @@ pub(crate) fn release_job(release: &Release, config: &Config) -> Job {
     let metadata = labelled(owned_by(release, app, project::release_job(app, number)), label::RELEASE, number);
     Job {
         metadata: labelled(metadata, label::PROCESS, RELEASE),
-        spec: Some(JobSpec { suspend: Some(true), ..once(release, RELEASE, Some(1800), config).1 }),
+        spec: Some(JobSpec {
+            suspend: Some(true),
+            ..once(release, RELEASE, Some(validate::RELEASE_SECONDS.into()), config).1
+        }),
         status: None,
     }
 }

@@ -4,21 +4,25 @@ use std::time::Duration;
 
 use bko_base::printable;
 
+use super::RELEASE_SECONDS;
 use crate::api::RehearsalSettings;
 
-/// A rehearsal takes one of the few turns of the whole cluster.
-const LONGEST: Duration = Duration::from_secs(6 * 3600);
+/// Seconds of `maxLock`.
+const LONGEST_LOCK: u64 = 6 * 3600;
 
 /// Returns the key that is wrong, and what is wanted.
 pub(super) fn check(settings: &RehearsalSettings) -> Result<(), String> {
     if settings.command.first().is_some_and(|program| program.trim().is_empty()) {
         return Err("command: its first word is empty; name a program".into());
     }
-    let times = [("timeout", &settings.timeout, 1), ("maxLock", &settings.max_lock, 0)];
-    for (key, text, least) in times {
+    // A command that needs longer would pass here, and be cut off on the real database.
+    let timeout = ("timeout", &settings.timeout, 1, u64::from(RELEASE_SECONDS));
+    for (key, text, least, most) in [timeout, ("maxLock", &settings.max_lock, 0, LONGEST_LOCK)] {
+        let most = Duration::from_secs(most);
         let Some(text) = text else { continue };
-        if !humantime::parse_duration(text).is_ok_and(|time| (Duration::from_secs(least)..=LONGEST).contains(&time)) {
-            return Err(format!("{key}: want a time from {least}s to 6h, found \"{}\"", printable::line(text, 40)));
+        if !humantime::parse_duration(text).is_ok_and(|time| (Duration::from_secs(least)..=most).contains(&time)) {
+            let (most, found) = (humantime::format_duration(most), printable::line(text, 40));
+            return Err(format!("{key}: want a time from {least}s to {most}, found \"{found}\""));
         }
     }
     Ok(())
@@ -38,8 +42,8 @@ mod tests {
         let plain = read("true");
         assert_eq!((plain.enabled, plain.timeout_seconds(), plain.max_lock_millis()), (true, 600, 2000));
         assert_eq!(read("false"), RehearsalSettings::default());
-        let full = read("{command: a && b, timeout: 1h30m, maxLock: 1s500ms, maxDeletedRows: 7, allowDrops: true}");
-        assert_eq!((full.timeout_seconds(), full.max_lock_millis(), full.max_deleted_rows), (5400, 1500, 7));
+        let full = read("{command: a && b, timeout: 30m, maxLock: 1s500ms, maxDeletedRows: 7, allowDrops: true}");
+        assert_eq!((full.timeout_seconds(), full.max_lock_millis(), full.max_deleted_rows), (1800, 1500, 7));
         assert_eq!((&full.command, full.allow_drops, full.enabled), (&crate::command::shell("a && b"), true, false));
         assert_eq!((check(&full), check(&read("{maxLock: 0s}"))), (Ok(()), Ok(())));
     }
@@ -56,7 +60,8 @@ mod tests {
             assert!(said.contains(want), "{said}");
         }
         for (text, want) in [
-            ("{timeout: 0s}", "timeout: want a time from 1s to 6h, found \"0s\""),
+            ("{timeout: 0s}", "timeout: want a time from 1s to 30m, found \"0s\""),
+            ("{timeout: 30m1s}", "timeout: want a time from 1s to 30m, found \"30m1s\""),
             ("{maxLock: 7h}", "maxLock: want a time from 0s to 6h, found \"7h\""),
             ("{command: ['', a]}", "command: its first word is empty; name a program"),
         ] {

@@ -5,13 +5,11 @@ use bko_apps_core::bindings::AddonKind::Postgres;
 use super::addons::shown;
 use super::follow::ChangeArgs;
 use super::session::Cli;
-use crate::api::wire::Restart;
 use crate::ops::{Outcome, instant};
 
 pub(super) async fn run(cli: &Cli, number: u32, change: &ChangeArgs) -> Outcome {
     let (start, app) = (instant(), cli.open().await?);
-    let call = app.call("rollBackData", &[&number.to_string()])?.json(&Restart { note: change.note() });
-    change.carry_out(cli, &app, Box::pin(app.reported(call)), start, None).await?;
+    change.carry_out(cli, &app, Box::pin(app.roll_back_data(number, change.note())), start, None).await?;
     // A copy may differ from what was asked for, such as after a gap in the log. The rollback stands without this.
     let all = app.addons().await.unwrap_or_default();
     let mark = format!("-before-v{number}");

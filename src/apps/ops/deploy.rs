@@ -70,6 +70,7 @@ impl Change {
 impl Deploy {
     /// Fails as the deploy would, and writes nothing.
     pub async fn check(&self, ctx: &Context) -> Outcome<Checked> {
+        super::rehearse::require_for(ctx, self).await?;
         let (mut app, config) = (ctx.app().await?, ctx.config().await.ok());
         self.apply(&mut app, config.as_ref())?;
         super::switches::require_consent(ctx, self).await?;

@@ -73,6 +73,7 @@ impl Order {
         let (ctx, mut version) = (&ctx.acting_as_caller().await, None);
         let change = match self {
             Self::Deploy(deploy) => {
+                super::rehearse::require_for(ctx, &deploy).await?;
                 let config = ctx.config().await.ok();
                 switches::require_consent(ctx, &deploy).await?;
                 deploy.provide(ctx, config.as_ref()).await?;

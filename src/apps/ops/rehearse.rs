@@ -2,14 +2,14 @@
 //!
 //! It writes one annotation. The App's spec, its version and the request that others may follow stay as they are.
 
-use bko_apps_core::api::{App, annotation};
+use bko_apps_core::api::{API_VERSION, App, annotation};
 use bko_apps_core::dry_run::DryRun;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::change::write;
-use super::context::{Context, Outcome, refused, usage, uuid};
+use super::context::{Context, Outcome, ask, refused, unless, usage, uuid};
 use super::deploy::Deploy;
 use super::switches;
 use super::update::set_annotation;
@@ -31,6 +31,7 @@ pub(crate) async fn submit(ctx: &Context, deploy: Deploy, note: Option<String>) 
     }
     let (ctx, deploy) = (&ctx.acting_as_caller().await, Deploy { rehearse: Some(true), ..deploy });
     let (config, request) = (ctx.config().await.ok(), uuid()?);
+    require_for(ctx, &deploy).await?;
     switches::require_consent(ctx, &deploy).await?;
     let edit = |app: &mut App| -> Outcome {
         if app.status.as_ref().is_some_and(|status| status.restored.is_some()) {
@@ -55,4 +56,66 @@ pub(crate) async fn submit(ctx: &Context, deploy: Deploy, note: Option<String>) 
     };
     write(ctx, &[], &edit).await?;
     Ok(RehearsalRequest { request })
+}
+
+/// Refuses a deploy that is to be rehearsed, if the cluster would release it without that.
+pub(super) async fn require_for(ctx: &Context, deploy: &Deploy) -> Outcome {
+    let is_enabled = deploy.settings.as_ref().is_some_and(|settings| settings.spec.rehearsal.enabled);
+    if deploy.rehearse.unwrap_or(is_enabled) { require(ctx, "rehearse a release").await } else { Ok(()) }
+}
+
+/// Fails if the installation is older than rehearsals and restore points. Its controller would pass over what it does
+/// not know. Everybody may ask for the kinds, unlike for the installation's settings.
+pub(super) async fn require(ctx: &Context, what: &str) -> Outcome {
+    let kinds = ask("list the kinds of apps", unless(404, ctx.client.list_api_group_resources(API_VERSION))).await?;
+    let has = |kind: &str| kinds.iter().flat_map(|all| &all.resources).any(|one| one.kind == kind);
+    if has("App") && !has("Rehearsal") {
+        let failure = refused(format!("this cluster runs an earlier release of the platform, which cannot {what}"));
+        return Err(failure.hint("upgrade the cluster with `bko-install cluster init`"));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_apps_core::settings_file;
+    use serde_json::json;
+
+    use super::*;
+    use crate::ops::{Order, restore_points};
+
+    /// A cluster that has these kinds, and answers nothing else.
+    fn cluster(kinds: &[&str]) -> Context {
+        let one = |kind: &&str| json!({"kind": kind, "name": "", "singularName": "", "namespaced": true, "verbs": []});
+        let list = json!({"groupVersion": API_VERSION, "resources": Vec::from_iter(kinds.iter().map(one))}).to_string();
+        let answer = axum::routing::get(move || std::future::ready(list.clone()));
+        let router = axum::Router::<()>::new().route(&format!("/apis/{API_VERSION}"), answer);
+        Context::new(kube::Client::new(router, ""), "shop", drop).unwrap()
+    }
+
+    fn deploy(rehearse: Option<bool>, is_enabled: bool) -> Deploy {
+        let file = settings_file::parse("f", &format!("rehearsal: {is_enabled}")).unwrap();
+        Deploy { rehearse, settings: Some(file.into()), ..Deploy::default() }
+    }
+
+    #[tokio::test]
+    async fn an_earlier_cluster_is_asked_for_no_rehearsal_and_no_restore_point() {
+        let (earlier, present) = (&cluster(&["App"]), &cluster(&["App", "Rehearsal"]));
+        let mut failures = vec![
+            Box::pin(submit(earlier, deploy(None, false), None)).await.unwrap_err(),
+            Box::pin(restore_points::roll_back(earlier, 2, None)).await.unwrap_err(),
+        ];
+        for (flag, is_enabled) in [(Some(true), false), (None, true)] {
+            require_for(present, &deploy(flag, is_enabled)).await.unwrap();
+            failures.push(Box::pin(deploy(flag, is_enabled).check(earlier)).await.unwrap_err());
+            let order = Order::Deploy(Box::new(deploy(flag, is_enabled)));
+            failures.push(Box::pin(order.submit(earlier, None)).await.unwrap_err());
+        }
+        for failure in failures {
+            assert!(failure.hint.as_ref().is_some_and(|hint| hint.starts_with("upgrade the cluster")), "{failure:?}");
+        }
+        for (flag, is_enabled) in [(Some(false), true), (None, false)] {
+            require_for(earlier, &deploy(flag, is_enabled)).await.unwrap();
+        }
+    }
 }

@@ -24,6 +24,7 @@ const NAMES: u32 = 20;
 /// Rolls back to the release that was live before this one, on copies of its databases from before its command.
 pub(crate) async fn roll_back(ctx: &Context, number: u32, note: Option<String>) -> Outcome<Submitted> {
     let ctx = &ctx.acting_as_caller().await;
+    super::rehearse::require(ctx, "return to a restore point").await?;
     version::check(ctx, &ctx.app().await?)?;
     let releases = ctx.list::<Release>("").await?;
     let ((live, points), mut moves) = (way(&releases, number)?, Moves::default());

@@ -4,6 +4,7 @@ use std::fs::File;
 
 use bko_api::LONGEST_BODY;
 use bko_api_client::Operation;
+use bko_base::error::Failure;
 use bko_base::printable;
 use futures::StreamExt as _;
 use tokio_util::io::ReaderStream;
@@ -19,7 +20,7 @@ use crate::ops::{Checked, Deploy, Order, Outcome, Submitted};
 impl Backend {
     /// Fails as the deploy would, and writes nothing.
     pub async fn check(&self, deploy: &Deploy) -> Outcome<Checked> {
-        self.deployment("checkDeploy", deploy, None)?.send().await
+        self.deployment("checkDeploy", deploy, None)?.send().await.map_err(advise_upgrade)
     }
 
     /// Whether the project has uploaded this archive.
@@ -61,12 +62,18 @@ impl Backend {
                 call("changeConfigVars")?.version(if_match).json(&ConfigChange::new(changes, note))
             }
         };
-        self.reported(call).await
+        self.reported(call).await.map_err(advise_upgrade)
+    }
+
+    /// Asks for code and data as they were before the command of this release.
+    pub(crate) async fn roll_back_data(&self, release: u32, note: Option<String>) -> Outcome<Submitted> {
+        let call = self.call("rollBackData", &[&release.to_string()])?.json(&Restart { note });
+        self.reported(call).await.map_err(advise_upgrade)
     }
 
     /// Asks for a rehearsal of what the deploy would release, and returns the request's name.
     pub(crate) async fn rehearse(&self, deploy: &Deploy) -> Outcome<String> {
-        Ok(self.deployment("rehearse", deploy, None)?.send::<RehearsalRequest>().await?.request)
+        Ok(self.deployment("rehearse", deploy, None)?.send::<RehearsalRequest>().await.map_err(advise_upgrade)?.request)
     }
 
     fn deployment(&self, operation: &str, deploy: &Deploy, note: Option<String>) -> Outcome<Operation> {
@@ -86,6 +93,16 @@ impl Backend {
     }
 }
 
+/// The words are those with which the console of an earlier release refuses what it does not know.
+fn advise_upgrade(failure: Failure) -> Failure {
+    let words = ["unknown field `rehearse`", "a deploy does not set \"rehearsal\"", "there is no such path"];
+    if failure.cause().is_some_and(|problem| words.iter().any(|words| problem.error.contains(words))) {
+        return failure
+            .hint("the console is older than this command: upgrade the cluster with `bko-install cluster init`");
+    }
+    failure
+}
+
 /// An archive at an address of its own, or config vars that fit into their Secret and, with the escapes of JSON and a
 /// note, perhaps not into a body.
 fn may_exceed_the_api(order: &Order) -> bool {
@@ -102,6 +119,19 @@ mod tests {
 
     use super::*;
     use crate::api::Connection;
+
+    #[test]
+    fn the_refusal_of_an_earlier_console_advises_an_upgrade() {
+        let hint = |said: &str| advise_upgrade(crate::ops::because(Reason::Invalid, said).hint("other")).hint.unwrap();
+        for said in [
+            "rehearse: unknown field `rehearse`, expected one of `image`, `git`",
+            "settings: a deploy does not set \"rehearsal\"",
+            "there is no such path",
+        ] {
+            assert!(hint(said).contains("upgrade the cluster"), "{said}");
+        }
+        assert_eq!(hint("there is no app \"shop\""), "other");
+    }
 
     #[tokio::test]
     async fn with_a_kubeconfig_the_limit_of_a_body_is_none_of_config_vars() {

@@ -1,5 +1,7 @@
 //! Loads a dump with `pg_restore`. The proof and a restore do that in the same way. IO: the database.
 
+pub(crate) mod roles;
+
 use std::io::{Cursor, Read};
 use std::process::Command;
 

@@ -75,6 +75,7 @@ fn fill(job: &Job<'_>, database: &Database, chosen: &Chosen) -> anyhow::Result<V
     if job.order.keeps_data && job.order.skips_errors {
         database.ask(&format!("CREATE SCHEMA IF NOT EXISTS {MARKER};"))?;
     }
+    load::roles::make(job, database).context("cannot make the roles that the dump's policies name")?;
     let loaded = match job.order.skips_errors {
         true => load::skipping_errors(job, database),
         false => load::whole(job, database).map(|()| Vec::new()),

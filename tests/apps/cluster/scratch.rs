@@ -123,7 +123,9 @@ async fn harmless_migrations_block_nothing_for_long_and_lose_nothing(cluster: Ar
 async fn harmless_migrations(mut copy: Scratch) -> Result<()> {
     let slow = "CREATE FUNCTION public.slow(text) RETURNS text IMMUTABLE LANGUAGE plpgsql \
                 AS 'BEGIN PERFORM pg_sleep(1); RETURN $1; END'";
-    copy.sql(&[slow]).await?;
+    // As the restore does for the roles of policies.
+    copy.sql(&[slow, r#"SELECT bko_make_roles('["app", "a reader"]')"#]).await?;
+    assert_eq!(copy.sql(&["SELECT rolcanlogin FROM pg_roles WHERE rolname = 'a reader'"]).await?, "f");
     let sidecar = copy.begin().await?;
     copy.sql(&[
         "ALTER TABLE users ADD born date, ADD level int NOT NULL DEFAULT 1",
@@ -131,6 +133,7 @@ async fn harmless_migrations(mut copy: Scratch) -> Result<()> {
         "CREATE INDEX CONCURRENTLY ON tags (public.slow(tag))",
         "ALTER TABLE orders ADD CONSTRAINT paid CHECK (cents > 0) NOT VALID",
         "ALTER TABLE orders VALIDATE CONSTRAINT paid",
+        "GRANT SELECT ON orders TO \"a reader\"",
         "UPDATE events SET year = 2; INSERT INTO visits VALUES ('canary')",
     ])
     .await?;

@@ -36,6 +36,7 @@ const MEANINGS: &[(&str, &str)] = &[
     ("42601", "a statement has a syntax error"),
     ("42701", "a column exists already"),
     ("42703", "a column does not exist"),
+    ("42704", "a role, a type or another object does not exist"),
     ("42804", "a column or value has another type than is needed"),
     ("42883", "a function or operator does not exist"),
     ("42P01", "a table does not exist"),

@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use tokio_postgres::{Client, Config, NoTls};
 
 use super::errors::{self, Said};
+use crate::load::roles;
 use crate::program::Program;
 
 /// Autovacuum would take locks that are not the command's. A crash ends the server, since its watcher is lost anyway.
@@ -159,6 +160,7 @@ impl Access {
             admin.batch_execute(statement).await.context("cannot make the scratch database")?;
         }
         let admin = self.connect("postgres", "app").await?;
+        admin.batch_execute(roles::MAKER).await.context("cannot make the scratch database")?;
         for name in extensions {
             let statement = format!("CREATE EXTENSION IF NOT EXISTS \"{}\" CASCADE", name.replace('"', "\"\""));
             let made = admin.batch_execute(&statement).await;

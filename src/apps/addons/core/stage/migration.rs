@@ -13,6 +13,10 @@ use crate::scratch;
 const RUNS: &str = "the release command runs on the copies";
 const PART: &str = "command";
 const FAILED: &str = "ReleaseCommandFailed";
+/// The SQLSTATE of a role that does not exist, among other things.
+const UNDEFINED: &str = "42704";
+const ROLES: &str = "a copy has only those roles that its policies name, so if the command needs another, let it check \
+                     pg_roles first, or deploy with `--rehearse=false`; the real database is unchanged";
 
 /// Returns whether the release has one.
 pub(super) fn start(stage: &mut Stage<'_>) -> Step<bool> {
@@ -53,6 +57,10 @@ pub(super) fn follow(stage: &mut Stage<'_>) -> Step<Option<String>> {
     let findings = || report.databases.iter().filter_map(|copy| copy.findings.as_ref());
     let has_hung = report.migration.as_ref().is_some_and(|run| run.exit_code.is_none());
     let cause = findings().find_map(|found| verdict::cause(found, has_hung));
+    let may_lack_role = findings().filter_map(|found| found.errors.last()).any(|error| error.code == UNDEFINED);
+    if may_lack_role && report.objections.first().is_some_and(|failure| failure.reason == FAILED) {
+        stage.status.hint = Some(ROLES.into());
+    }
     let watched = findings().map(|found| found.millis).max();
     report.migration.iter_mut().for_each(|run| run.millis = run.millis.max(watched.unwrap_or(0)));
     if let Some((failure, cause)) = report.objections.first_mut().zip(cause) {
@@ -80,7 +88,7 @@ fn await_end(stage: &mut Stage<'_>) -> Step<Option<String>> {
             Some((
                 "ReleaseCommandHangs",
                 how,
-                "if it needs longer, raise rehearsal.timeout; the real database is unchanged",
+                "if it needs longer, raise rehearsal.timeout, up to the 30m that a real one has; the real database is unchanged",
             ))
         }
     };

@@ -8,6 +8,7 @@ use bko_apps_core::api::{
     CheckReport, DatabaseReport, MigrationReport, Rehearsal, RehearsalPhase, RehearsalStatus, ServerError,
     TableFindings,
 };
+use bko_apps_core::validate::RELEASE;
 use bko_base::table::{self, Cell, Shrink};
 use bko_base::{elapsed, printable, quantity};
 
@@ -17,6 +18,8 @@ const COLUMNS: [&str; 5] = ["TABLE", "ROWS", "READS BLOCKED", "WRITES BLOCKED", 
 const LONGEST_LINE: usize = 1000;
 /// Bytes of the report in a comment. Forges take about 65,000 in all.
 const LONGEST_COMMENT: usize = 20_000;
+/// How the message of a rollback's command begins that has neither passed nor failed.
+pub(crate) const NO_RESULT: &str = "it has no result";
 
 /// A report in words.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -115,15 +118,16 @@ fn facts(rehearsal: &Rehearsal, status: &RehearsalStatus) -> Vec<(&'static str, 
             all.push(("Tables", format!("{name}: none was rewritten or seen locked, and none lost a row or a column")));
         }
     }
-    let (live, new): (Vec<_>, Vec<_>) = report.checks.iter().partition(|check| check.live);
+    let (live, new): (Vec<_>, Vec<_>) =
+        report.checks.iter().filter(|check| !is_rollback(check)).partition(|check| check.live);
     all.extend(checks(&new).map(|said| ("New", said)));
     if let (Some(number), Some(said)) = (spec.live, checks(&live)) {
         all.push(("Live", format!("v{number}: {said}")));
         // Another verdict may have cut the checks short.
         if matches!(rehearsal.phase(), RehearsalPhase::Passed | RehearsalPhase::Held) {
             let how = match live.iter().all(|check| check.passed) {
-                true => "runs on the migrated data, so it survives the rollout and can be rolled back to",
-                false => "fails on the migrated data, so it would fail during the rollout and after a rollback",
+                true => format!("runs on the migrated data, so it survives the rollout{}", way_back(rehearsal, status)),
+                false => "fails on the migrated data, so it would fail during the rollout and after a rollback".into(),
             };
             all.push(("Rollback", format!("v{number} {how}")));
         }
@@ -132,6 +136,25 @@ fn facts(rehearsal: &Rehearsal, status: &RehearsalStatus) -> Vec<(&'static str, 
     all.extend(times.map(|(from, to)| ("Took", elapsed::two_units(elapsed::between(from.0, to.0)))));
     all.extend(status.accepted.iter().map(|it| ("Accepted", format!("by {} at {:.0}", it.by, it.at.0))));
     all
+}
+
+/// Whether it is the release command of the live release, with which a rollback begins.
+pub(crate) fn is_rollback(check: &CheckReport) -> bool {
+    check.live && check.process.as_deref() == Some(RELEASE)
+}
+
+/// The end of the sentence about a live release that is well.
+fn way_back(rehearsal: &Rehearsal, status: &RehearsalStatus) -> String {
+    let Some(why) = status.report.checks.iter().find(|check| is_rollback(check)).and_then(|it| it.message.as_ref())
+    else {
+        return " and can be rolled back to".into();
+    };
+    let how = if why.starts_with(NO_RESULT) { "may" } else { "would" };
+    let release = rehearsal.spec.release.map_or("N".into(), |number| format!("v{number}"));
+    format!(
+        ", but a plain rollback {how} fail at its release command ({why}); \
+         `bko-install app rollback --data-before {release}` returns code and data"
+    )
 }
 
 /// The age is that at the start of the rehearsal, so a report always reads the same.

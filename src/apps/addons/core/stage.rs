@@ -8,6 +8,7 @@
 //! | `queue` | whose turn it is |
 //! | `context`, `steps` | what a pass has observed and decided; the order of its steps |
 //! | `copies`, `migration`, `checks` | the three steps that run something |
+//! | `rollback` | the end of the last: whether the live release's command still runs |
 //! | `servers`, `pods`, `isolation` | the scratch add-ons; the pods with the app's code; what keeps those from all else |
 //! | `runs`, `tail` | what has become of a Job; its last lines without rows |
 //! | `verdict` | findings against the app's limits |
@@ -19,6 +20,7 @@ mod isolation;
 mod migration;
 mod pods;
 mod queue;
+mod rollback;
 mod runs;
 mod servers;
 mod steps;

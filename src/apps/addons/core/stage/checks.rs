@@ -7,8 +7,8 @@ use k8s_openapi::api::core::v1::Pod;
 
 use super::context::{Stage, Step, objection, start_seconds};
 use super::runs::{self, Run};
-use super::{pods, servers, tail};
-use crate::rehearsal_report::time;
+use super::{pods, rollback, servers, tail};
+use crate::rehearsal_report::{is_rollback, time};
 
 pub(super) const RUN: &str = "the releases are started on the copies";
 /// The message of a check that was started, and has not been judged.
@@ -74,6 +74,9 @@ pub(super) fn start(stage: &mut Stage<'_>) -> Step {
 
 /// Returns what it waits for. Once the new release has failed, it waits for nothing.
 pub(super) fn follow(stage: &mut Stage<'_>) -> Step<Option<String>> {
+    if stage.status.report.checks.iter().any(is_rollback) {
+        return rollback::follow(stage);
+    }
     servers::all(stage)?;
     let is_for = |report: &CheckReport, check: &Check<'_>| {
         report.live == check.is_live && report.process.as_deref() == check.process
@@ -107,7 +110,7 @@ pub(super) fn follow(stage: &mut Stage<'_>) -> Step<Option<String>> {
         let (live, process) = (check.is_live, check.process.map(Into::into));
         stage.status.report.checks.push(CheckReport { live, process, passed: message.is_none(), message });
     }
-    Ok(None)
+    rollback::start(stage)
 }
 
 fn record(stage: &mut Stage<'_>, check: &Check<'_>, how: &str, pod: &Pod) -> Step {

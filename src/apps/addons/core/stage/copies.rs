@@ -1,6 +1,6 @@
 //! The first two steps: a dump of each database, and its restore into a scratch server.
 
-use bko_apps_core::api::{DatabaseReport, Postgres, RehearsalStep, Release, annotation};
+use bko_apps_core::api::{DatabaseReport, Postgres, RehearsalStep, Release, ReleasePhase, annotation};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::validate::RELEASE;
 use jiff::Timestamp;
@@ -30,25 +30,37 @@ pub(super) fn back_up(stage: &mut Stage<'_>) -> Step<Option<String>> {
     Ok(doing)
 }
 
-/// When a release last went live with another image or release command than the one before it. An earlier dump lacks
-/// its migrations, which would be judged once more, and perhaps all rows.
-fn last_migration(releases: &[Release]) -> Option<Timestamp> {
-    let mut past =
-        Vec::from_iter(releases.iter().filter_map(|one| Some((one.status.as_ref()?.live_at.as_ref()?.0, one))));
-    past.retain(|(_, release)| release.spec.processes.contains_key(RELEASE));
-    past.sort_by_key(|(_, release)| release.spec.number);
-    past.dedup_by_key(|(_, release)| {
-        let command = release.spec.processes.get(RELEASE).map(|one| [one.command.clone(), one.args.clone()]);
-        (release.spec.image.reference.clone(), command)
+/// Whether two releases have the same image and release command.
+pub(super) fn migrate_alike(one: &Release, other: &Release) -> bool {
+    let [first, second] = [one, other].map(|Release { spec, .. }| {
+        (&spec.image.reference, spec.processes.get(RELEASE).map(|process| (&process.command, &process.args)))
     });
-    past.last().map(|(live_at, _)| *live_at)
+    first == second
+}
+
+/// By when the last release command had ended that may have changed the data. An earlier dump lacks its migrations,
+/// which would be judged once more, or what it has left half done. Only a release that goes live records such a time,
+/// so until one has, it is the start of the rehearsal.
+fn last_migration(stage: &Stage<'_>) -> Option<Timestamp> {
+    let live_at = |release: &Release| Some(release.status.as_ref()?.live_at.as_ref()?.0);
+    let has_run = |one: &&Release| {
+        one.spec.processes.contains_key(RELEASE)
+            && (live_at(one).is_some() || !one.restore_points().is_empty() || one.phase() == ReleasePhase::RolledBack)
+    };
+    let releases = &stage.observed.releases;
+    let mut past = Vec::from_iter(releases.iter().filter(has_run));
+    past.sort_by_key(|release| release.spec.number);
+    past.dedup_by(|later, earlier| live_at(earlier).is_some() && migrate_alike(later, earlier));
+    let last = past.last()?.spec.number;
+    let since = releases.iter().filter(|release| release.spec.number >= last).filter_map(live_at).min();
+    since.or(stage.status.started_at.as_ref().map(|time| time.0))
 }
 
 /// Asks for one if there is none since the last migration. If that fails, an older one will do.
 fn has_dump(stage: &mut Stage<'_>, name: &str, database: &Postgres) -> Step<bool> {
     let (status, request) = (database.status.clone().unwrap_or_default(), format!("rehearsal {}", stage.uid()));
     let newest = status.last_good_backup.as_ref().map(|time| time.0);
-    if newest.is_some() && newest >= last_migration(&stage.observed.releases) {
+    if newest.is_some() && newest >= last_migration(stage) {
         return Ok(true);
     }
     let why = match status.backups.iter().find(|backup| backup.request.as_ref() == Some(&request)) {

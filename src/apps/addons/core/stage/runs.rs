@@ -12,6 +12,8 @@ use crate::scratch;
 const OBSTACLE_SECONDS: i64 = 60;
 /// Seconds for which it may be slow to start.
 const START_SECONDS: i64 = 600;
+/// The reason of a rehearsal whose pods could reach something real.
+pub(super) const NOT_ISOLATED: &str = "NotIsolated";
 const AGAIN: &str = "try again when there is more room, or skip the rehearsal with `--rehearse=false`";
 
 /// The one container of a Job's one pod. Times are in seconds.
@@ -31,7 +33,7 @@ pub(super) enum Run<'a> {
 
 pub(super) fn not_isolated(why: &str) -> Stop {
     let hint = "a rehearsal needs a cluster that enforces network policies; `--rehearse=false` deploys without one";
-    fail("NotIsolated", &format!("it cannot be isolated: {why}"), Some(hint))
+    fail(NOT_ISOLATED, &format!("it cannot be isolated: {why}"), Some(hint))
 }
 
 fn gave_way(why: &str) -> Stop {

@@ -8,6 +8,7 @@ use bko_apps_core::render::rehearsal::PORTS;
 use serde_json::{Value, json};
 
 use self::world::{World, read};
+use crate::rehearsal_report;
 use crate::scratch::Prove;
 
 fn names(world: &World, kind: &str) -> Vec<String> {
@@ -31,15 +32,88 @@ fn a_harmless_release_passes_once_both_releases_were_watched_and_leaves_nothing(
     world.wait(6);
     assert_eq!(world.rehearsal.phase(), Running);
     world.wait(1);
+    world.end("r3-live-release", 0);
     let want = json!({
         "migration": {"millis": 1234, "exitCode": 0},
         "databases": [{
             "name": "db", "backup": "20260101-020000", "takenAt": "2026-01-01T02:00:00Z",
             "findings": {"bytes": 0, "millis": 1234},
         }],
-        "checks": [{"live": false, "process": "web", "passed": true}, {"live": true, "process": "web", "passed": true}],
+        "checks": [
+            {"live": false, "process": "web", "passed": true}, {"live": true, "process": "web", "passed": true},
+            {"live": true, "process": "release", "passed": true},
+        ],
     });
     assert_eq!((world.rehearsal.phase(), json!(world.status().report), world.made.len()), (Passed, want, 0));
+}
+
+#[test]
+fn the_command_of_the_live_release_decides_only_what_is_said_of_a_rollback() {
+    let said = |before: &dyn Fn(&mut World), after: &dyn Fn(&mut World)| {
+        let mut world = World::checking();
+        world.rehearsal.spec.release = Some(2);
+        before(&mut world);
+        world.run("r3-new-web", true);
+        world.run("r3-live-web", true);
+        assert!(!names(&world, "Job").contains(&"r3-live-release".into()));
+        world.wait(7);
+        after(&mut world);
+        assert_eq!((world.rehearsal.phase(), world.status().log_tail, world.made.len()), (Passed, None, 0));
+        let facts = rehearsal_report::Outline::of(&world.rehearsal).facts;
+        assert!(facts.contains(&("Live", "v1: web is healthy".into())), "{facts:?}");
+        facts.into_iter().find(|(label, _)| *label == "Rollback").unwrap().1
+    };
+    let refused = said(&|_| (), &|world| {
+        let secrets = &world.get("Pod", "r3-live-release")["spec"]["containers"][0]["envFrom"];
+        assert_eq!(*secrets, json!(["env-1", "r3-live"].map(|name| json!({"secretRef": {"name": name}}))));
+        world.end("r3-live-release", 255);
+    });
+    let want = "v1 runs on the migrated data, so it survives the rollout, but a plain rollback would fail at its release \
+                command (it ended with exit code 255); `bko-install app rollback --data-before v2` returns code and data";
+    assert_eq!(refused, want);
+    let slow = said(&|_| (), &|world| world.wait(61));
+    assert!(slow.contains("may fail at its release command (it has no result after 60s)"), "{slow}");
+    let lost = said(&|_| (), &|world| {
+        world.made.retain(|one| one["metadata"]["name"] != "r3-live-release");
+        world.settle();
+    });
+    assert!(lost.contains("may fail at its release command (it has no result: the Job"), "{lost}");
+    let same =
+        said(&|world| world.observed.releases[0].spec.image = world.rehearsal.spec.candidate.image.clone(), &|_| ());
+    assert!(same.ends_with("can be rolled back to"), "{same}");
+}
+
+#[test]
+fn a_command_that_may_lack_a_role_is_told_which_roles_a_copy_has() {
+    let mut world = World::migrating();
+    world.findings = Some(json!({"errors": [{"code": "42704", "meaning": "no such role"}]}));
+    world.end("r3-command", 1);
+    has_failed(&world, "ReleaseCommandFailed", "SQLSTATE 42704");
+    assert!(world.status().hint.unwrap().starts_with("a copy has only those roles"));
+}
+
+#[test]
+fn a_dump_from_before_a_command_whose_release_never_went_live_is_too_old() {
+    // The newest dump is of 02:00. Each later release has another image than v1, unless `is_like_v1`.
+    let asks = |is_like_v1: bool, later: &[&Value]| {
+        let mut world = World::new();
+        for (number, status) in (2..).zip(later) {
+            let mut release = world.observed.releases[0].clone();
+            if !is_like_v1 {
+                release.spec.image = world.rehearsal.spec.candidate.image.clone();
+            }
+            (release.spec.number, release.status) = (number, read(status));
+            world.observed.releases.push(release);
+        }
+        world.settle();
+        !world.asked.is_empty()
+    };
+    let half = json!({"phase": "Failed", "restorePoints": [{"database": "db"}]});
+    let live = |time: &str| json!({"phase": "Live", "liveAt": format!("2026-01-01T{time}:00Z")});
+    assert!(asks(false, &[&half]) && asks(false, &[&json!({"phase": "RolledBack"})]));
+    assert!(asks(false, &[&half, &live("03:00")]));
+    assert!(!asks(false, &[&half, &live("01:30"), &live("03:00")]));
+    assert!(!asks(false, &[&json!({"phase": "Failed"})]) && !asks(true, &[&half]));
 }
 
 #[test]

@@ -56,10 +56,10 @@ struct App<'a> {
     megabytes: u64,
 }
 
-/// Whether each check of the live release, or of the new one, has passed.
+/// Whether each check of the live release, or of the new one, has passed. The release command of a rollback is none.
 fn passed(rehearsal: &Value, live: bool) -> Vec<bool> {
     let checks = items(&rehearsal["report"]["checks"]).iter().filter(|check| check["live"] == live);
-    checks.map(|check| check["passed"] == true).collect()
+    checks.filter(|check| check["process"] != "release").map(|check| check["passed"] == true).collect()
 }
 
 impl App<'_> {
@@ -188,6 +188,8 @@ impl App<'_> {
         ensure!(items(&rehearsal["report"]["objections"]).is_empty(), "{rehearsal}");
         ensure!(!printed.to_lowercase().contains("warning"), "{printed}");
         ensure!(passed(&rehearsal, true) == [true] && passed(&rehearsal, false) == [true], "{rehearsal}");
+        mentions(&printed, &["can be rolled back to"])?;
+        ensure!(items(&rehearsal["report"]["checks"]).iter().any(|check| check["process"] == "release"), "{rehearsal}");
         // The migration has run.
         let has_run = match change {
             NEW_TABLE => table(&rehearsal, "refunds")["rowsAfter"] == 0,

@@ -37,6 +37,9 @@ pub(super) fn of(stage: &Stage<'_>, release: &Release, pod: &Pod) -> Step<Option
 pub(super) fn without_rows(text: &str) -> String {
     let (mut kept, mut hidden) = (Vec::new(), String::new());
     for line in text.lines() {
+        if line.contains("PL/pgSQL function") && line.contains("at RAISE") {
+            cut_raised(&mut kept);
+        }
         let count = |sign: char| hidden.matches(sign).count();
         if count('(') > count(')') || count('"') % 2 == 1 {
             hidden.push_str(line);
@@ -49,6 +52,19 @@ pub(super) fn without_rows(text: &str) -> String {
         kept.push(start.map_or_else(|| line.to_owned(), |at| format!("{} […]", line[..at].trim_end())));
     }
     kept.join("\n")
+}
+
+/// The message of a `RAISE` may hold any value, and so may its hint. Only the line after them tells what they are.
+fn cut_raised(kept: &mut [String]) {
+    for line in kept.iter_mut().rev() {
+        let is_message = !line.starts_with("DETAIL") && !line.starts_with("HINT");
+        if let Some((kind, _)) = line.split_once(": ") {
+            *line = format!("{kind} […]");
+        }
+        if is_message {
+            break;
+        }
+    }
 }
 
 #[cfg(test)]
@@ -71,6 +87,10 @@ mod tests {
             ("ERROR:  value \"canary\" is out of range".into(), "ERROR:  value […]".into()),
             ("  detail: 'Key (é)=(canary) already exists.',".into(), "  detail […]".into()),
             ("pq: duplicate; Key (id)=(canary)".into(), "pq: duplicate; Key […]".into()),
+            (
+                "UPDATE 3\nERROR:  bad weight for canary\nHINT:  ask canary\nCONTEXT:  PL/pgSQL function f() line 1 at RAISE".into(),
+                "UPDATE 3\nERROR […]\nHINT […]\nCONTEXT […]".into(),
+            ),
             ("CONTEXT:  COPY users, line 1: canary".into(), "CONTEXT […]".into()),
             ("  File \"manage.py\", line 1 (x\nbye".into(), "  File \"manage.py\", line 1 (x\nbye".into()),
         ] {

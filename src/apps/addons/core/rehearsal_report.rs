@@ -126,7 +126,7 @@ fn facts(rehearsal: &Rehearsal, status: &RehearsalStatus) -> Vec<(&'static str, 
         // Another verdict may have cut the checks short.
         if matches!(rehearsal.phase(), RehearsalPhase::Passed | RehearsalPhase::Held) {
             let how = match live.iter().all(|check| check.passed) {
-                true => format!("runs on the migrated data, so it survives the rollout{}", way_back(rehearsal, status)),
+                true => format!("passes its checks, so it should survive the rollout{}", way_back(rehearsal, status)),
                 false => "fails on the migrated data, so it would fail during the rollout and after a rollback".into(),
             };
             all.push(("Rollback", format!("v{number} {how}")));

@@ -125,7 +125,8 @@ fn record(stage: &mut Stage<'_>, check: &Check<'_>, how: &str, pod: &Pod) -> Ste
             false,
         )
     } else {
-        stage.status.hint = Some("a rehearsal has no network, and an app can tell one by SHPYRD_REHEARSAL".into());
+        let hint = "mend the release or its migration; if it only lacks the network, let it look for SHPYRD_REHEARSAL";
+        stage.status.hint = Some(hint.into());
         objection("NewReleaseFails", &what, true)
     });
     Ok(())

@@ -82,7 +82,7 @@ fn await_end(stage: &mut Stage<'_>) -> Step<Option<String>> {
     };
     let failure = match exit {
         Some(exit) if exit.exit_code == 0 => None,
-        Some(exit) => Some((FAILED, runs::ending(exit), "mend it, and deploy again; the real database is unchanged")),
+        Some(exit) => Some((FAILED, runs::ending(exit), "mend it, and try again; the real database is unchanged")),
         None => {
             let how = format!("did not end within {}", time(1000 * stage.timeout()));
             Some((

@@ -68,7 +68,7 @@ fn the_command_of_the_live_release_decides_only_what_is_said_of_a_rollback() {
         assert_eq!(*secrets, json!(["env-1", "r3-live"].map(|name| json!({"secretRef": {"name": name}}))));
         world.end("r3-live-release", 255);
     });
-    let want = "v1 runs on the migrated data, so it survives the rollout, but a plain rollback would fail at its release \
+    let want = "v1 passes its checks, so it should survive the rollout, but a plain rollback would fail at its release \
                 command (it ended with exit code 255); `bko-install app rollback --data-before v2` returns code and data";
     assert_eq!(refused, want);
     let slow = said(&|_| (), &|world| world.wait(61));

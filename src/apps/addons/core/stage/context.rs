@@ -234,7 +234,11 @@ impl<'a> Stage<'a> {
         if self.job(part).is_some() {
             return;
         }
-        (pod["restartPolicy"], pod["terminationGracePeriodSeconds"]) = (json!("Never"), json!(5));
+        // The verdict waits for these pods to go, and only a sidecar has a last word to say.
+        let has_sidecar =
+            pod["initContainers"].as_array().into_iter().flatten().any(|one| one["restartPolicy"] == "Always");
+        (pod["restartPolicy"], pod["terminationGracePeriodSeconds"]) =
+            (json!("Never"), json!(if has_sidecar { 5 } else { 1 }));
         // Nothing listens there, so a name fails at once, and no question leaves the pod.
         (pod["dnsPolicy"], pod["dnsConfig"]) = (json!("None"), json!({"nameservers": ["127.0.0.1"]}));
         let spec = json!({"backoffLimit": 0, "template": {"metadata": {"labels": self.labels()}, "spec": pod}});

@@ -217,7 +217,8 @@ FUZZ_SECONDS = 3600
 fuzz:
 	@tests/fuzz/gateway/run.sh $(TARGET_DIR)/fuzz $(FUZZ_SECONDS)
 
-RUFF_ARGS = --no-cache --config tests/released/ruff.toml --config 'src = ["tests/released"]' tests/released tests/api tests/apps/cluster/notify
+RUFF_ARGS = --no-cache --config tests/released/ruff.toml --config 'src = ["tests/released"]' tests/released tests/api tests/apps/cluster/notify \
+	tests/apps/node/rehearsals
 
 lint:
 	cargo fmt --all --check

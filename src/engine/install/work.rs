@@ -61,7 +61,8 @@ async fn running(
     Ok(running)
 }
 
-/// A plan that prunes a family's definition removes that family. It needs the consents of an uninstall.
+/// A plan that leaves a family no definition removes that family. It needs the consents of an uninstall. One that
+/// prunes only some kinds, as a rollback to a version without them does, ends only the work of those.
 pub(super) async fn guard_removal(
     cluster: &Cluster,
     plan: &Plan,
@@ -71,7 +72,9 @@ pub(super) async fn guard_removal(
     let going = || plan.deletions.iter().map(|deletion| &deletion.id);
     for family in cluster.families().iter().filter(|family| going().any(|id| defines(id, family.group))) {
         let inventory = installed.iter().flat_map(|record| &record.inventory);
-        let installed: Vec<ObjectId> = inventory.map(|entry| entry.id.clone()).collect();
+        let is_unwanted = |id: &ObjectId| going().chain(plan.kept.iter().map(|entry| &entry.id)).any(|one| one == id);
+        let ids = inventory.map(|entry| &entry.id).filter(|id| !defines(id, family.group) || is_unwanted(id));
+        let installed: Vec<ObjectId> = ids.cloned().collect();
         refuse_if_running(cluster, &[*family], &installed, &scope.cut).await?;
         let Some(data) = family.data.filter(|data| !scope.delete.contains(data.plural)) else { continue };
         for namespace in going().filter(|id| id.kind == "Namespace") {

@@ -73,7 +73,7 @@ fn a_failure_gives_the_error_and_promises_no_rollback() {
     assert!(said.contains("\nMigration  ended with code 1 after 80ms\n"), "{said}");
     assert!(said.contains("\nError      db: values are not unique (SQLSTATE 23505): users, users_email\n"), "{said}");
     assert!(!said.contains("Rollback") && !said.contains("canary"), "{said}");
-    assert!(text(&rehearsal("Passed", report)).contains("\nRollback   v4 runs on the migrated data"));
+    assert!(text(&rehearsal("Passed", report)).contains("\nRollback   v4 passes its checks"));
 }
 
 #[test]

@@ -22,7 +22,7 @@ TIMED = TIMEFORMAT='$(1): %0R s, CPU %0U + %0S s'; time
 NODE_MODULES := $(BKO_CACHE)/dashboard/node_modules
 NODE := NODE_PATH=$(NODE_MODULES) $(BKO_CACHE)/dashboard/node
 
-PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps soak-backups ordinary-apps nodes fuzz flux helm3 kubernetes upgrade
+PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps soak-backups ordinary-apps integrations nodes fuzz flux helm3 kubernetes upgrade
 
 .PHONY: help tools build release check test test-changed test-full stale simulation demo demo-cluster demo-apps screenshot bench bench-gateway fuzz lint audit sbom format clean
 
@@ -132,6 +132,10 @@ part-ordinary-apps part-soak-apps: base-images
 base-images:
 	@$(call TIMED,base images) tests/tools/install.sh bases
 
+part-integrations: compiled
+	@$(call TIMED,integrations) tests/tools/install.sh integrations
+	@$(RUN_PART)
+
 part-nodes: compiled
 	@$(RUN_PART)
 
@@ -227,6 +231,7 @@ lint:
 	@tests/tools/install.sh lint
 	shellcheck .ci/run tests/tools/{bases,git,notices,postgres,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data}.sh src/testkit/{machine,k3s}.sh
 	shellcheck tests/released/rustdoc.sh src/farm/host/incus/*.sh src/testkit/incus.sh tests/tools/incus.sh
+	shellcheck tests/tools/integrations/*.sh
 	perl -Mwarnings=FATAL,all -c src/verify/probe.pl
 	$(BKO_CACHE)/bin/ruff format $(RUFF_ARGS) --check
 	$(BKO_CACHE)/bin/ruff check $(RUFF_ARGS)

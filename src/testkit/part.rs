@@ -19,6 +19,8 @@ pub enum Part {
     OrdinaryApps,
     /// On several nodes.
     Nodes,
+    /// With the programs that we integrate with, such as cert-manager and Keycloak.
+    Integrations,
 }
 
 impl Part {
@@ -39,6 +41,7 @@ impl Part {
             "flux" => Some(Self::Flux),
             "ordinary-apps" => Some(Self::OrdinaryApps),
             "nodes" => Some(Self::Nodes),
+            "integrations" => Some(Self::Integrations),
             other => panic!("BKO_PART is \"{other}\"; src/testkit/part.rs has the names"),
         }
     }

@@ -169,6 +169,33 @@ fn backups_soak() -> Vec<Vec<Tier>> {
     vec![first.into(), second.into()]
 }
 
+/// What installs the programs of the part `integrations`.
+const INTEGRATION_TOOLS: &[&str] = &[
+    "tests/tools/integrations",
+    "tests/tools/cert-manager",
+    "tests/tools/cloudnative-pg",
+    "tests/tools/metrics-server",
+];
+
+/// A story with each program that we integrate with. Those on a node need an empty one.
+fn integrations() -> Vec<Vec<Tier>> {
+    let first = vec![
+        story("cert-manager", "integrations::cert_manager::"),
+        story("metrics-server", "integrations::metrics_server::"),
+        story("majors", "integrations::majors::"),
+        story("syslog-ng", "integrations::syslog_ng::"),
+        Tier { name: "keycloak", ..tier("api") },
+    ];
+    let second = vec![
+        story("cloudnative-pg", "integrations::cloudnative_pg::"),
+        story("firefox", "integrations::firefox::"),
+        story("architectures", "integrations::architectures::"),
+        story("alertmanager", "integrations::alertmanager::"),
+        Tier { name: "cube", ..tier("delivery_node") },
+    ];
+    vec![first, second]
+}
+
 /// The stories on three nodes. Each gets a cluster of its own, since it leaves nodes dead.
 fn three_nodes() -> Vec<Tier> {
     const STORIES: &[(&str, &str, &str)] = &[
@@ -223,9 +250,9 @@ fn on_kubernetes(more: [Vec<Tier>; 2]) -> Vec<Stage> {
 
 /// The parts of `make test-full`.
 #[rustfmt::skip]
-pub(crate) const PARTS: [&str; 16] = [
+pub(crate) const PARTS: [&str; 17] = [
     "variants", "release", "simulation", "soak-node", "soak-host", "soak-cluster", "soak-delivery", "soak-apps",
-    "soak-backups", "ordinary-apps", "nodes", "fuzz", "flux", "helm3", "kubernetes", "upgrade",
+    "soak-backups", "ordinary-apps", "integrations", "nodes", "fuzz", "flux", "helm3", "kubernetes", "upgrade",
 ];
 
 /// The stages of one of the [`PARTS`].
@@ -240,6 +267,7 @@ pub(crate) fn part(name: &str) -> Result<Vec<Stage>> {
         // `$BKO_PREVIOUS` chooses its test.
         "upgrade" => (&[], &[EXECUTABLE, "tests/released", "tests/tools/released.sh"]),
         "flux" => (&[("BKO_PART", name)], &["tests/tools/source-controller", "tests/tools/kustomize-controller"]),
+        "integrations" => (&[("BKO_PART", name)], INTEGRATION_TOOLS),
         _ if name.starts_with("soak-") => (&[("BKO_PART", "soak"), ("BKO_REPEAT", "full")], &[]),
         _ => (&[("BKO_PART", name)], &[]),
     };
@@ -280,6 +308,7 @@ fn tiers_of(part: &str) -> Vec<Stage> {
         "soak-delivery" => vec![lane(["delivery_node"]), lane(["delivery"]), lane(["migrations", "packages"])],
         "soak-backups" => backups_soak(),
         "ordinary-apps" => vec![lane(["apps_node"])],
+        "integrations" => integrations(),
         "nodes" => vec![three_nodes()],
         "fuzz" => vec![vec![make("fuzz-briefly", &["benches/gateway", "src/farm", "tests/fuzz"])]],
         "flux" => vec![lane(["delivery_node"]), lane(["cluster"])],

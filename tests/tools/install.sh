@@ -21,6 +21,7 @@
 #   bases       stand-ins for the base images of Node, Python and nginx, and images with Django and socket.io
 #   csi         the snapshot controller, the CSI sidecars and the tests' own driver
 #   flux        two controllers of Flux
+#   integrations [NAME…]  the programs that we integrate with, each by its script in the folder integrations
 #   kubernetes  the newest Kubernetes and etcd, into a folder of that name beside bin
 #   lint, sbom, ci  the tools of `make lint`, `make sbom` and `.ci/run`
 #
@@ -594,8 +595,32 @@ made_as_root() { # MODE FILE...: runs this script in that mode, unless it has wi
     touch "$stamp"
 }
 
+# A script of the folder integrations may define `packages`, `fetch`, which installs the rest into $folder, and
+# `make_images`, which runs as root.
+integration() ( # NAME
+    folder=${bin%/bin}/integrations/$1
+    mkdir -p "$folder"
+    packages() { :; }
+    fetch() { :; }
+    # shellcheck source=/dev/null
+    . "$here/integrations/$1.sh"
+    debian_packages
+    fetch
+    ! declare -F make_images >/dev/null ||
+        made_as_root "integration-$1" "$here"/{servers.sh,"integrations/$1.sh"} "${image_lists[@]}" <(ls -A "$folder")
+)
+
 mkdir -p "$bin"
-if [ "${1:-}" = images ]; then # this script again, as root
+if [[ ${1:-} = integration-* ]]; then # this script again, as root
+    folder=${bin%/bin}/integrations/${1#integration-}
+    # shellcheck source=tests/tools/servers.sh
+    . "$here/servers.sh"
+    # shellcheck source=/dev/null
+    . "$here/integrations/${1#integration-}.sh"
+    make_images
+    exit
+fi
+if [ "${1:-}" = images ]; then # the same
     images pause busybox registry buildkit
     exit
 fi
@@ -638,6 +663,12 @@ bases)
     exit
     ;;
 csi) debian_packages; programs csi; exit ;;
+integrations)
+    shift
+    [ $# -gt 0 ] || set -- "$here"/integrations/*.sh
+    for name in "$@"; do integration "$(basename "$name" .sh)"; done
+    exit
+    ;;
 flux) programs {source,kustomize}-controller; exit ;;
 kubernetes)
     mkdir -p "${bin%/bin}/kubernetes"

@@ -24,6 +24,7 @@ mod hello;
 mod history;
 mod idle;
 mod images;
+mod integrations;
 mod internet;
 mod journey;
 mod kept;
@@ -68,7 +69,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bko_testkit::process::Process;
-use bko_testkit::{Node, Part, test};
+use bko_testkit::{Node, Part, Test, test};
 use tokio_util::sync::CancellationToken;
 
 use crate::edge::Length;
@@ -76,6 +77,7 @@ use crate::world::{World, all};
 
 fn main() -> ExitCode {
     let limit = Duration::from_secs(if Part::Soak.runs() { 2400 } else { 1200 });
+    let integration = |test: Test<Node>| test.limit(limit).guard().serial().only_in(Part::Integrations);
     bko_testkit::run(vec![
         test!(from_source_to_a_release_and_back).limit(limit).guard().also_in(Part::Soak),
         // Each needs an empty cluster, so the runner gives each of these a node of its own.
@@ -178,6 +180,14 @@ fn main() -> ExitCode {
         test!(outages::a_location_that_fails_loses_nothing_older).limit(limit).guard().serial().only_in(Part::Soak),
         test!(kills::a_killed_run_loses_nothing_older).limit(limit).guard().serial().only_in(Part::Soak),
         test!(ordinary::apps_run_unchanged_or_say_why_not).limit(Duration::from_secs(2400)).only_in(Part::OrdinaryApps),
+        integration(test!(integrations::alertmanager::an_alert_arrives_with_its_link)),
+        integration(test!(integrations::architectures::an_app_is_built_for_every_node)),
+        integration(test!(integrations::cert_manager::certificates_are_issued_and_renewed)),
+        integration(test!(integrations::cloudnative_pg::a_database_lives_with_its_operator)),
+        integration(test!(integrations::firefox::a_person_works_in_another_browser)),
+        integration(test!(integrations::majors::the_default_versions_run_and_data_moves_up)),
+        integration(test!(integrations::metrics_server::instances_follow_the_load)),
+        integration(test!(integrations::syslog_ng::every_line_arrives_in_both_framings)),
     ])
 }
 

@@ -10,10 +10,37 @@ import (
 	"os"
 
 	"k8s.io/client-go/informers"
+	core "k8s.io/client-go/informers/core/v1"
+	networking "k8s.io/client-go/informers/networking/v1"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/kube-network-policies/pkg/networkpolicy"
 )
+
+// On each event the controller would write its nftables rules again. That drops the packets that wait for a verdict,
+// and no rule of its own is needed here. So it gets the informers' caches, and none of their events.
+type quiet struct{ cache.SharedIndexInformer }
+
+func (quiet) AddEventHandler(cache.ResourceEventHandler) (cache.ResourceEventHandlerRegistration, error) {
+	return nil, nil
+}
+
+type (
+	policies struct {
+		networking.NetworkPolicyInformer
+	}
+	namespaces struct{ core.NamespaceInformer }
+	pods       struct{ core.PodInformer }
+)
+
+func (i policies) Informer() cache.SharedIndexInformer {
+	return quiet{i.NetworkPolicyInformer.Informer()}
+}
+func (i namespaces) Informer() cache.SharedIndexInformer {
+	return quiet{i.NamespaceInformer.Informer()}
+}
+func (i pods) Informer() cache.SharedIndexInformer { return quiet{i.PodInformer.Informer()} }
 
 func main() {
 	config, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))
@@ -23,8 +50,8 @@ func main() {
 	client := kubernetes.NewForConfigOrDie(config)
 	all := informers.NewSharedInformerFactory(client, 0)
 	settings := networkpolicy.Config{NodeName: os.Args[1], QueueID: 100}
-	controller, err := networkpolicy.NewController(client, all.Networking().V1().NetworkPolicies(),
-		all.Core().V1().Namespaces(), all.Core().V1().Pods(), nil, nil, nil, nil, settings)
+	controller, err := networkpolicy.NewController(client, policies{all.Networking().V1().NetworkPolicies()},
+		namespaces{all.Core().V1().Namespaces()}, pods{all.Core().V1().Pods()}, nil, nil, nil, nil, settings)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -32,6 +32,7 @@ mod restored;
 mod rollback;
 mod rollout;
 mod route;
+mod scaling;
 mod schedules;
 mod sizes;
 mod source_file;

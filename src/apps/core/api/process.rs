@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{DURATION, is_default};
 
+/// The condition of an App that says whether its processes with `autoscale` follow their load.
+pub const AUTOSCALING: &str = "Autoscaling";
+
 /// One process type.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

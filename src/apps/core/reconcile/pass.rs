@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::context::{Pass, State, Step, Stop};
 use super::{
     Observed, Plan, Question, Settings, bindings, builds, connection, desired, dry_run, new_volumes, rehearsals,
-    releases, restored, rollback, rollout, route, schedules, standby, status, support, volumes, workloads,
+    releases, restored, rollback, rollout, route, scaling, schedules, standby, status, support, volumes, workloads,
 };
 use crate::api::{App, AppPhase, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
@@ -67,6 +67,7 @@ fn run(pass: &mut Pass<'_>) -> Step {
     let route = route::decide(pass)?;
     let (workloads, limit) = workloads::objects(pass, route.dormancy())?;
     let course = rollout::advance(pass, &workloads, are_releases_current)?;
+    scaling::tell(pass);
     rehearsals::follow(pass)?;
     route.keep(pass);
     workloads::keep(pass, &workloads);

@@ -27,7 +27,7 @@ pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> R
         let need = processes
             .values()
             .map(|process| one(process, resource))
-            .fold(lasting(pass, processes, resource), i128::max);
+            .fold(lasting(pass, processes, resource, replicas::wanted), i128::max);
         let addons = of_addons(pass, resource);
         if need + addons > hard {
             let (need, hard) = (show(resource, need), show(resource, hard));
@@ -51,7 +51,7 @@ pub(super) fn check_release(pass: &Pass<'_>, processes: &BTreeMap<String, Proces
         return Ok(());
     };
     for (quota, resource, hard, _) in limits(pass) {
-        let used = lasting(pass, &live.spec.processes, resource) + of_addons(pass, resource);
+        let used = lasting(pass, &live.spec.processes, resource, replicas::wanted) + of_addons(pass, resource);
         let need = one(command, resource);
         if need > 0 && used + need > hard {
             let [need, used, hard] = [need, used, hard].map(|amount| show(resource, amount));
@@ -65,22 +65,28 @@ pub(super) fn check_release(pass: &Pass<'_>, processes: &BTreeMap<String, Proces
 }
 
 /// Whether all instances of these processes fit beside those that they replace. What is used just now does not count,
-/// so that the answer holds for the whole rollout.
+/// so that the answer holds for the whole rollout, whatever an autoscaler does meanwhile.
 pub(super) fn fits_twice(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> bool {
     let live = pass.release(pass.status.live_release).map_or(processes, |live| &live.spec.processes);
-    let need =
-        |resource| lasting(pass, processes, resource) + lasting(pass, live, resource) + of_addons(pass, resource);
-    limits(pass).into_iter().all(|(_, resource, hard, _)| need(resource) <= hard)
+    limits(pass).into_iter().all(|(_, resource, hard, _)| {
+        let both = [processes, live].map(|each| lasting(pass, each, resource, replicas::most));
+        both.iter().sum::<i128>() + of_addons(pass, resource) <= hard
+    })
 }
 
 fn one(process: &Process, resource: &str) -> i128 {
     process.resources.as_ref().and_then(|all| all.amount(resource)).unwrap_or(0)
 }
 
-/// What the processes take that run all the time.
-fn lasting(pass: &Pass<'_>, processes: &BTreeMap<String, Process>, resource: &str) -> i128 {
+/// What the processes take that run all the time, with so many instances.
+fn lasting(
+    pass: &Pass<'_>,
+    processes: &BTreeMap<String, Process>,
+    resource: &str,
+    count: fn(&Pass<'_>, &str, &Process) -> i32,
+) -> i128 {
     let lasting = processes.iter().filter(|(name, process)| *name != RELEASE && process.schedule.is_none());
-    lasting.map(|(name, process)| one(process, resource) * i128::from(replicas::wanted(pass, name, process))).sum()
+    lasting.map(|(name, process)| one(process, resource) * i128::from(count(pass, name, process))).sum()
 }
 
 /// Whether the pod of a build fits beside what runs.

@@ -15,3 +15,8 @@ pub(super) fn wanted(pass: &Pass<'_>, name: &str, process: &Process) -> i32 {
     let wanted = autoscale(pass, name, process).map_or(fixed, |scale| scale.min);
     if volumes::is_single(pass, process) { wanted.min(1) } else { wanted }
 }
+
+/// With autoscaling, the most.
+pub(super) fn most(pass: &Pass<'_>, name: &str, process: &Process) -> i32 {
+    autoscale(pass, name, process).map_or_else(|| wanted(pass, name, process), |scale| scale.max)
+}

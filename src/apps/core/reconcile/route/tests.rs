@@ -12,6 +12,7 @@ mod promotion;
 mod rehearsals;
 mod restore_points;
 mod routes;
+mod scaling;
 mod sites;
 mod sleep;
 mod source_file;

@@ -167,13 +167,22 @@ async fn with_cloudnative_pg(project: &Project) -> Result<()> {
         ("/bootstrap/initdb/localeCType", json!("C.UTF-8")),
         ("/inheritedMetadata/labels", json!({label::POSTGRES: "db"})),
         ("/postgresql/parameters/shared_buffers", json!("128MB")),
+        ("/postgresql/parameters/wal_keep_size", json!("512MB")),
+        ("/smartShutdownTimeout", json!(5)),
         ("/storage/size", json!("5Gi")),
     ] {
         ensure!(made["spec"].pointer(pointer) == Some(&want), "{pointer}: {made}");
     }
-    let time = "2026-01-01T00:00:00Z";
-    let ready = json!({"type": "Ready", "status": "True", "reason": "Up", "message": "", "lastTransitionTime": time});
-    project.patch("Cluster", "db/status", json!({"status": {"readyInstances": 2, "conditions": [ready]}})).await?;
+    let confined = json!({
+        "runAsNonRoot": true, "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
+        "seccompProfile": {"type": "RuntimeDefault"},
+    });
+    let pod = json!({"spec": {"containers": [{"name": "postgres", "image": "postgres", "securityContext": confined}]}});
+    eventually("the primary is made", async || project.put("Pod", "db-1", pod.clone()).await).await?;
+    let labels = json!({label::POSTGRES: "db", "cnpg.io/instanceRole": "primary"});
+    project.patch("Pod", "db-1", json!({"metadata": {"labels": labels}})).await?;
+    let ready = json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}});
+    project.patch("Pod", "db-1/status", ready).await?;
     ensure!(is_ready(project, "Postgres", "db").await?["status"]["provider"] == "cnpg");
 
     let hibernation = "/metadata/annotations/cnpg.io~1hibernation";

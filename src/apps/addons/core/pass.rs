@@ -259,11 +259,23 @@ impl<'a> Pass<'a> {
     /// # Errors
     /// The name is taken by somebody else's.
     pub fn keep_secret(&mut self, name: String, type_: &str, keys: &[(&str, &str)]) -> Result<bool, State> {
+        self.keep_marked_secret(name, type_, keys, None)
+    }
+
+    /// The same, with a further label that is `true`.
+    pub(crate) fn keep_marked_secret(
+        &mut self,
+        name: String,
+        type_: &str,
+        keys: &[(&str, &str)],
+        mark: Option<&str>,
+    ) -> Result<bool, State> {
         let live = self.own_secret(&name)?;
         let new = || Secret { metadata: self.kept(name), type_: Some(type_.into()), ..Secret::default() };
         let mut secret = live.cloned().unwrap_or_else(new);
         let data = keys.iter().map(|(key, text)| ((*key).to_owned(), ByteString(text.as_bytes().into())));
         secret.data.get_or_insert_default().extend(data);
+        secret.metadata.labels.get_or_insert_default().extend(mark.map(|mark| (mark.to_owned(), "true".to_owned())));
         match live {
             Some(live) if *live == secret => return Ok(true),
             Some(_) => self.write(Write::Update(json!(secret))),

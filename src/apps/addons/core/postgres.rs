@@ -73,7 +73,7 @@ fn serve(
         Provider::External => external::credentials(pass, &database.spec)?,
         _ => Credentials::of_own_server(pass)?,
     };
-    credentials.keep(pass)?;
+    credentials.keep(pass, (provider == Provider::Cnpg).then_some(cnpg::RELOAD))?;
     status.addon.endpoint = Some(credentials.endpoint());
     status.addon.credentials_secret = Some(names::postgres_secret(pass.name));
     let Some(wanted) = wanted else { return Ok(external::state()) };

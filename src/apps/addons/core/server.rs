@@ -187,7 +187,7 @@ fn is_ready(set: &Value) -> bool {
 }
 
 /// A disk that cannot grow stops neither the server nor its backups. Returns what the status is to add.
-fn grow(pass: &mut Pass<'_>, claim: &Value, storage: i128) -> String {
+pub(crate) fn grow(pass: &mut Pass<'_>, claim: &Value, storage: i128) -> String {
     let amount = |value: &Value| value["storage"].as_str().and_then(millis);
     let asked = amount(&claim["spec"]["resources"]["requests"]).unwrap_or(storage);
     let has = amount(&claim["status"]["capacity"]).unwrap_or(asked);

@@ -1,24 +1,32 @@
 //! A database that CloudNativePG runs. Its Cluster owns the disks, so the Cluster is the data: it has no owner.
 
+mod disks;
+mod state;
+
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::label;
-use bko_apps_core::quantity::{millis, show};
+use bko_apps_core::api::{annotation, label};
+use bko_apps_core::project::{CONSOLE_ROLE, FORWARDER, ROLE};
 use serde_json::{Value, json};
 
 use super::credentials::{OWNER, PORT, dumpers};
 use super::extensions;
 use super::spec::{VERSION, parameters};
-use crate::pass::{Pass, Phase, State, WHILE_UNWATCHED, Write};
-use crate::size::Wanted;
+use crate::pass::{Pass, Phase, State, WHILE_UNWATCHED, Write, taken};
+use crate::size::{MI, Wanted};
 use crate::{health, names, network};
 
+/// The operator notices a new password only in a Secret with this label.
+pub(super) const RELOAD: &str = "cnpg.io/reload";
+const API_VERSION: &str = "postgresql.cnpg.io/v1";
 /// With `on`, the operator stops the pods and keeps the disks.
 const HIBERNATION: &str = "cnpg.io/hibernation";
 /// Where the operator asks an instance for its state.
 const STATUS_PORT: u16 = 8000;
 /// The statements that a superuser runs in the app's new database.
 const AFTER_INIT: &str = "postInitApplicationSQL";
+/// Without a setting of `pg_stat_statements`, the operator does not load that extension, and drops it.
+const TRACK: &str = "pg_stat_statements.track";
 
 pub(super) fn keep(
     pass: &mut Pass<'_>,
@@ -31,17 +39,11 @@ pub(super) fn keep(
     if live.is_some_and(|live| !live["metadata"]["deletionTimestamp"].is_null()) {
         return Ok(State::new(Phase::Pending, "Starting", "the earlier Cluster of its name is being deleted"));
     }
-    for suffix in ["r", "ro"].into_iter().filter(|_| live.is_none()) {
-        network::check_service(pass, &format!("{name}-{suffix}"))?;
+    if live.is_none() {
+        check_names(pass)?;
     }
     keep_policy(pass)?;
-    let has = live.and_then(|live| millis(live["spec"]["storage"]["size"].as_str()?));
-    let class = match live {
-        Some(live) => live["spec"]["storage"]["storageClass"].as_str(),
-        None => Some(pass.config.addons.storage_class.as_str()).filter(|class| !class.is_empty()),
-    };
-    let mut storage = json!({"size": show("storage", wanted.storage.max(has).unwrap_or_default())});
-    class.into_iter().for_each(|class| storage["storageClass"] = json!(class));
+    let disks = disks::keep(pass, live, wanted.storage.unwrap_or_default(), instances)?;
     let inherited = json!({"labels": {label::POSTGRES: name}});
     let mut initdb = json!({
         "database": OWNER,
@@ -60,6 +62,9 @@ pub(super) fn keep(
     if !statements.is_empty() {
         initdb[AFTER_INIT] = json!(statements);
     }
+    // For so long a server that is to stop waits for the idle connections of a pool, and takes no new ones. The
+    // operator's default is 180, and any other value is somebody's choice.
+    let patience = live.and_then(|live| live["spec"]["smartShutdownTimeout"].as_u64()).filter(|it| *it != 180);
     let spec = json!({
         "instances": instances,
         "imageName": wanted.image,
@@ -68,37 +73,43 @@ pub(super) fn keep(
         // A budget for one instance would keep its node from ever being drained.
         "enablePDB": instances > 1,
         "bootstrap": {"initdb": initdb},
-        "postgresql": {"parameters": BTreeMap::from(parameters(wanted))},
+        "postgresql": {"parameters": settings(wanted, disks.granted, live, extensions)},
         "resources": wanted.resources(),
-        "storage": storage,
+        "smartShutdownTimeout": patience.unwrap_or(5),
+        "storage": disks.storage,
     });
     let mut metadata = json!(pass.kept(name.into()));
     metadata["annotations"] = json!({VERSION: version, HIBERNATION: "off"});
-    let cluster = json!({"apiVersion": "postgresql.cnpg.io/v1", "kind": "Cluster", "metadata": metadata, "spec": spec});
-    let is_current = pass.keep(cluster)?;
-    let state = live.filter(|_| is_current).map_or_else(health::starting, |live| state(pass, live, version, instances));
+    let cluster = json!({"apiVersion": API_VERSION, "kind": "Cluster", "metadata": metadata, "spec": spec});
+    pass.keep(cluster)?;
+    let state = live.map_or_else(health::starting, |live| state::of(pass, live, wanted, version, instances));
+    let state = State { message: state.message + &disks.remark, ..state };
     Ok(late.filter(|_| state.phase == Phase::Ready).map_or(state, |late| extensions::too_late(name, late)))
 }
 
-fn state(pass: &Pass<'_>, cluster: &Value, version: &str, instances: usize) -> State {
-    let status = &cluster["status"];
-    let holds = |type_: &str| {
-        let mut conditions = status["conditions"].as_array().into_iter().flatten();
-        conditions.any(|condition| condition["type"] == type_ && condition["status"] == "True")
-    };
-    let ready = status["readyInstances"].as_u64().unwrap_or(0);
-    if holds("Ready") && !holds(HIBERNATION) && ready > 0 {
-        let servers = format!("CloudNativePG runs {ready} of {instances} servers of PostgreSQL {version}");
-        let message = format!("{servers}; we archive no WAL, so it can return to a dump, and not to any point in time");
-        return State::new(Phase::Ready, "Ready", message);
+/// The operator takes over the Role and the ServiceAccount of a Cluster's name, and makes two more Services.
+fn check_names(pass: &Pass<'_>) -> Result<(), State> {
+    let name = pass.name;
+    if [ROLE, CONSOLE_ROLE, FORWARDER, "bko-developer"].contains(&name) {
+        return Err(taken("Role", name));
+    } else if name == "default" {
+        return Err(taken("ServiceAccount", name));
     }
-    let found = health::why(pass, cluster);
-    if found != health::starting() {
-        return found;
+    ["r", "ro"].iter().try_for_each(|suffix| network::check_service(pass, &format!("{name}-{suffix}")))
+}
+
+/// Those of the log follow the disk that there is, and not one that may be refused.
+fn settings(wanted: &Wanted, disk: i128, live: Option<&Value>, extensions: &[String]) -> Value {
+    let real = Wanted { image: String::new(), storage: Some(disk), ..*wanted };
+    let mut settings = json!(BTreeMap::from(parameters(&real)));
+    // The operator would keep 512MB on any disk.
+    settings["wal_keep_size"] = json!(format!("{}MB", (disk / MI / 8).min(512)));
+    // A Cluster that runs without the setting would be restarted for it.
+    let track = live.map_or_else(|| json!("top"), |live| live["spec"]["postgresql"]["parameters"][TRACK].clone());
+    if extensions.iter().any(|name| name == extensions::STATEMENTS) && !track.is_null() {
+        settings[TRACK] = track;
     }
-    let words = Vec::from_iter(["phase", "phaseReason"].iter().filter_map(|field| status[field].as_str())).join(": ");
-    let words = if words.is_empty() { "nothing yet; does its operator run?" } else { &words };
-    State::new(Phase::Pending, "Starting", format!("CloudNativePG says {words}"))
+    settings
 }
 
 /// Instances talk to each other, to their operator and to the API server, whose address no policy can name.
@@ -123,12 +134,22 @@ fn keep_policy(pass: &mut Pass<'_>) -> Result<(), State> {
 pub(super) fn remove(pass: &mut Pass<'_>, deletes_data: bool) {
     let Ok(Some(live)) = pass.own("Cluster", pass.name) else { return };
     if deletes_data {
-        pass.delete("Cluster", pass.name);
-    } else if live["metadata"]["annotations"][HIBERNATION] != "on" {
+        return pass.delete("Cluster", pass.name);
+    }
+    // The operator stops no server that it cannot reach, so the policy must not go with the add-on.
+    let policy = pass.own("NetworkPolicy", &pass.kind.server(pass.name)).ok().flatten();
+    let owner =
+        json!({"apiVersion": API_VERSION, "kind": "Cluster", "name": pass.name, "uid": live["metadata"]["uid"]});
+    if let Some(policy) = policy.filter(|policy| policy["metadata"]["ownerReferences"][0] != owner) {
+        let mut kept = policy.clone();
+        kept["metadata"]["ownerReferences"] = json!([owner]);
+        pass.write(Write::Update(kept));
+    }
+    if live["metadata"]["annotations"][HIBERNATION] != "on" {
         let mut asleep = live.clone();
         asleep["metadata"]["annotations"][HIBERNATION] = json!("on");
         // So that a later database of this name writes it again, which wakes it.
-        asleep["metadata"]["annotations"][bko_apps_core::api::annotation::HASH] = json!("");
+        asleep["metadata"]["annotations"][annotation::HASH] = json!("");
         pass.write(Write::Update(asleep));
     }
 }

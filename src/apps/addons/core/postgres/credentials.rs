@@ -35,7 +35,8 @@ impl Credentials {
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     }
 
-    pub(super) fn keep(&self, pass: &mut Pass<'_>) -> Result<(), State> {
+    /// `mark` is a label for its Secret.
+    pub(super) fn keep(&self, pass: &mut Pass<'_>, mark: Option<&str>) -> Result<(), State> {
         let port = self.port.to_string();
         let keys: [(&str, &str); 6] = [
             ("username", &self.username),
@@ -45,7 +46,7 @@ impl Credentials {
             ("dbname", &self.dbname),
             ("uri", &self.uri),
         ];
-        pass.keep_secret(names::postgres_secret(pass.name), "kubernetes.io/basic-auth", &keys).map(drop)
+        pass.keep_marked_secret(names::postgres_secret(pass.name), "kubernetes.io/basic-auth", &keys, mark).map(drop)
     }
 }
 

@@ -11,7 +11,7 @@ pub(super) const SCRIPT: &str = include_str!("extensions.sh");
 const MOST: usize = 32;
 const REASON: &str = "NoExtension";
 /// It counts nothing unless the server loads it as it starts. Every build of PostgreSQL's own extensions has it.
-const STATEMENTS: &str = "pg_stat_statements";
+pub(super) const STATEMENTS: &str = "pg_stat_statements";
 
 /// Whether these are names of extensions. Their few characters are safe in a shell and in SQL.
 pub(super) fn check(names: &[String]) -> Result<(), String> {

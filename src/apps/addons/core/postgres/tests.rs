@@ -1,5 +1,6 @@
 //! The log and the extensions of a database, planned in memory. The test plays the pods.
 
+mod cnpg;
 mod copies;
 mod world;
 
@@ -314,19 +315,4 @@ fn a_missing_extension_is_told_and_stops_no_backup() {
     assert!(world.server()["spec"]["initContainers"].is_null());
     world.database["spec"]["extensions"] = json!(["vector\"; DROP"]);
     world.says("Ready", "InvalidSpec", "extensions: want up to 63 small letters");
-}
-
-#[test]
-fn cloudnative_pg_makes_extensions_only_in_a_new_database_and_has_no_log() {
-    let mut world = World::new(json!({"extensions": ["vector"]}), true);
-    world.has_cnpg = true;
-    world.says("Log", "NotSupported", "cnpg");
-    let before = world.one("Cluster")["spec"].clone();
-    let made = &before["bootstrap"]["initdb"]["postInitApplicationSQL"];
-    assert_eq!(*made, json!(["CREATE EXTENSION IF NOT EXISTS \"vector\" CASCADE"]));
-    world.one("Cluster")["status"] = json!({"readyInstances": 1, "conditions": [{"type": "Ready", "status": "True"}]});
-    world.says("Ready", "Ready", "");
-    world.database["spec"]["extensions"] = json!(["vector", "postgis"]);
-    world.says("Ready", "NoExtension", "--as NEW --extension postgis");
-    assert_eq!(world.one("Cluster")["spec"], before);
 }

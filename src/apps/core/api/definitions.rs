@@ -152,10 +152,10 @@ fn drain() -> Definition {
     // No type of a definition allows a string and an object. The forwarder checks the field.
     let description = drain.at("spec.headersFrom")["description"].take();
     *drain.at("spec.headersFrom") = json!({"description": description, "x-kubernetes-preserve-unknown-fields": true});
-    let (is_https, has_no_user) = ("self.url.startsWith('https:')", "!self.url.matches('^[^/]*//[^/?#]*@')");
+    let has_no_user = "!self.url.matches('^[^/]*//[^/?#]*@')";
     drain.rule("spec", has_no_user, "url has no user or password: put a header Authorization into headersFrom");
-    let fits = format!("!has(self.format) || (self.format != 'syslog') == {is_https}");
-    drain.rule("spec", &fits, "format is json or loki for https://, and syslog for syslog://");
+    let fits = "!has(self.format) || self.format.startsWith('syslog') == self.url.startsWith('syslog')";
+    drain.rule("spec", fits, "format is json, loki or betterstack for HTTP, and syslog or syslog-lines for syslog");
     drain
 }
 

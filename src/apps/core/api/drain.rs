@@ -14,14 +14,14 @@ use serde_json::Value;
 #[kube(printcolumn = r#"{"name":"Phase","type":"string","jsonPath":".status.phase"}"#)]
 #[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
 pub struct LogDrainSpec {
-    /// The receiver: `https://`, `syslog://` or `syslog+tls://`.
-    #[schemars(pattern(r"^(https|syslog|syslog\+tls)://"))]
+    /// The receiver: `https://`, `syslog://`, `syslog+tls://`, or `http://` in an allowed network.
+    #[schemars(pattern(r"^(https?|syslog|syslog\+tls)://"))]
     pub url: String,
-    /// `json` or `loki` for HTTPS, and `syslog` for the others. Default: `json` or `syslog`.
+    /// `json` (the default), `loki` or `betterstack` for HTTP; `syslog` (the default) or `syslog-lines` for syslog.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(pattern("^(json|syslog|loki)$"))]
+    #[schemars(pattern("^(json|loki|betterstack|syslog|syslog-lines)$"))]
     pub format: Option<String>,
-    /// A Secret whose keys are the names of HTTP headers: `NAME` or `{name: NAME}`.
+    /// A Secret whose keys are the names of headers: `NAME` or `{name: NAME}`. Syslog has only `Structured-Data`.
     #[serde(default, deserialize_with = "secret_name", skip_serializing_if = "Option::is_none")]
     pub headers_from: Option<String>,
     /// Process types whose logs are sent. Default: all.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use bko_apps_core::validate::RELEASE;
+use bko_apps_drains::target::Format;
 use bko_base::table;
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -12,6 +13,10 @@ use super::file;
 use super::session::{Cli, age};
 use crate::ops::drains::{Drain, NewDrain, SWITCH_ON};
 use crate::ops::{Event, Outcome, usage};
+
+/// No sender can tell that a receiver of syslog misreads it.
+const FRAMING: &str = "Note: each message begins with its length. A receiver that splits at line breaks loses them \
+    without a sign, and needs --format syslog-lines. Check that the first lines arrive.";
 
 #[derive(Subcommand)]
 pub(super) enum DrainVerb {
@@ -28,15 +33,15 @@ pub(super) enum DrainVerb {
 
 #[derive(Args)]
 pub(super) struct AddArgs {
-    /// https://HOST/PATH, syslog://HOST:PORT or syslog+tls://HOST:PORT; - reads it from standard input
+    /// https://HOST/PATH, syslog://HOST:PORT, syslog+tls://HOST:PORT, or http:// in an allowed network; - reads it from standard input
     url: String,
     /// Its name [default: the host, with hyphens]
     #[arg(long)]
     name: Option<String>,
-    /// What the receiver gets [default: json for https, else syslog]
-    #[arg(long, value_parser = ["json", "loki", "syslog"])]
+    /// What the receiver gets [default: json for HTTP, else syslog]
+    #[arg(long, value_parser = Format::ALL.map(Format::name))]
     format: Option<String>,
-    /// An HTTP header; may be repeated
+    /// An HTTP header, or Structured-Data for syslog; may be repeated
     #[arg(long = "header", value_name = "NAME: VALUE")]
     headers: Vec<String>,
     /// A file with one such header a line, for those that are secret; - is standard input
@@ -61,8 +66,11 @@ pub(super) async fn run(cli: &Cli, verb: DrainVerb) -> Outcome {
         }
         DrainVerb::Add(args) => {
             let (wait, new) = (!args.no_wait, args.drain()?);
-            let app = cli.open().await?;
+            let (app, is_chosen) = (cli.open().await?, new.format.is_some());
             let drain = app.add_drain(new, wait).await?;
+            if !is_chosen && drain.format == Format::Syslog.name() {
+                cli.say(FRAMING);
+            }
             // The drain is there, so a failure to read the app is none of this verb.
             if !drain.processes.is_empty()
                 && let Some(live) = app.info().await.ok().and_then(|info| info.live)

@@ -34,7 +34,7 @@ pub(crate) struct Batch {
 impl Batch {
     pub(crate) fn new(format: Format) -> Self {
         // A batch of syslog costs a connection.
-        let most_records = if format == Format::Syslog { 10_000 } else { 500 };
+        let most_records = if format.is_syslog() { 10_000 } else { 500 };
         Self {
             most_records,
             most_bytes: format.most_bytes(),

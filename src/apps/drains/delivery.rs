@@ -35,21 +35,29 @@ impl<'a> Delivery<'a> {
         let mut batch = Batch::new(self.drain.format);
         loop {
             self.drain.buffer.exchange(&mut batch).await;
-            self.deliver(&mut batch).await;
-            let lines = batch.count().saturating_sub(batch.gaps.len());
+            let announced = batch.gaps.len();
+            let left_out = self.deliver(&mut batch).await;
+            let lines = batch.count().saturating_sub(announced + left_out);
             lock(&self.drain.ledger).commit(&mut batch, lines, self.drain.clock.now());
         }
     }
 
     /// What the receiver refuses for good, or cuts off again and again, is halved until the lines at fault are alone.
-    async fn deliver(&mut self, batch: &mut Batch) {
-        let (mut left, mut cuts) = (Vec::from_iter(batch.parts().into_iter().rev()), 0);
+    /// Returns how many records are left out.
+    async fn deliver(&mut self, batch: &mut Batch) -> usize {
+        let (mut left, mut cuts, mut left_out) = (Vec::from_iter(batch.parts().into_iter().rev()), 0, 0);
         while let Some(range) = left.pop() {
             let records = batch.records(&range);
             let Err(trouble) = self.send(records).await else {
                 self.recover();
                 continue;
             };
+            // Halving would store the others again at each step.
+            if let Some(refused) = trouble.refused_part {
+                left_out += refused.min(range.len());
+                batch.gaps.push(self.insist(format!("records are left out: {trouble}")).await);
+                continue;
+            }
             cuts += u32::from(trouble.is_cut_off);
             let is_refused = trouble.reason == Trouble::LINES_REFUSED;
             let is_suspect = is_refused || (trouble.is_cut_off && cuts >= CUTS && self.probe().await.is_ok());
@@ -65,6 +73,7 @@ impl<'a> Delivery<'a> {
             };
             match gap {
                 Ok(gap) => {
+                    left_out += usize::from(gap.is_some());
                     batch.gaps.extend(gap);
                     self.recover();
                 }
@@ -74,6 +83,7 @@ impl<'a> Delivery<'a> {
                 }
             }
         }
+        left_out
     }
 
     /// Returns the gap that replaces a record which is always cut off, or none if the receiver has taken it after all.
@@ -90,7 +100,12 @@ impl<'a> Delivery<'a> {
             self.probe().await?;
             self.probe().await?;
         }
-        let gap = self.replace(record.len(), cut).await?;
+        let gap = self.replace(record.len(), cut).await.map_err(|mut trouble| {
+            if let Some(other) = self.drain.format.other_framing().filter(|_| trouble.is_cut_off) {
+                trouble.message = format!("{trouble}; it takes no line, so it may want the format {}", other.name());
+            }
+            trouble
+        })?;
         // The gap may have been the first record after an outage.
         Ok((!self.is_taken(record).await?).then_some(gap))
     }
@@ -113,9 +128,23 @@ impl<'a> Delivery<'a> {
 
     /// Announces a gap in the place of a line. If that is refused too, the line was not at fault, and so it stays.
     async fn replace(&mut self, bytes: usize, refusal: &Trouble) -> Result<String, Trouble> {
-        let (gap, mut record) = (format!("a record of {bytes} bytes is left out: {refusal}"), Vec::new());
+        let gap = format!("a record of {bytes} bytes is left out: {refusal}");
+        self.announce(&gap).await.map(|()| gap)
+    }
+
+    /// Announces a gap, however long that takes.
+    async fn insist(&mut self, gap: String) -> String {
+        while let Err(trouble) = self.announce(&gap).await {
+            self.pause(trouble).await;
+        }
+        self.recover();
+        gap
+    }
+
+    async fn announce(&mut self, gap: &str) -> Result<(), Trouble> {
+        let mut record = Vec::new();
         self.drain.encoder(&Origin::forwarder(), true).write(&mut record, self.drain.clock.now(), gap.as_bytes(), drop);
-        self.send(&record).await.map(|()| gap)
+        self.send(&record).await
     }
 
     async fn send(&mut self, records: &[u8]) -> Result<(), Trouble> {

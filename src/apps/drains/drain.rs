@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use crate::absence::Absence;
 use crate::buffer::Buffer;
 use crate::delivery::Delivery;
+use crate::frames::LONGEST_DATA;
 use crate::guard::Guard;
 use crate::ledger::{Ledger, Part, Trouble};
 use crate::metrics::Metrics;
@@ -91,6 +92,7 @@ impl Forwarder {
         let drain = Arc::new(Drain {
             project: project.into(),
             format: target.format,
+            reserved: if target.format.is_syslog() && object.spec.headers_from.is_some() { LONGEST_DATA } else { 0 },
             since: object.creation_timestamp().map(|time| time.0).unwrap_or_default(),
             clock: self.server.clock.clone(),
             api: Api::namespaced(client.clone(), &namespace),

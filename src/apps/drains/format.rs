@@ -26,16 +26,38 @@ pub enum Format {
     Loki,
     /// RFC 5424, with the octet counting of RFC 6587.
     Syslog,
+    /// RFC 5424, with a line break after each message.
+    SyslogLines,
+    /// JSON, with the names that Better Stack has for the time and the text.
+    BetterStack,
 }
 
 impl Format {
+    /// The default of each scheme comes first.
+    pub const ALL: [Self; 5] = [Self::Json, Self::Loki, Self::BetterStack, Self::Syslog, Self::SyslogLines];
+
     /// As a drain names it.
     pub fn name(self) -> &'static str {
         match self {
             Self::Json => "json",
             Self::Loki => "loki",
             Self::Syslog => "syslog",
+            Self::SyslogLines => "syslog-lines",
+            Self::BetterStack => "betterstack",
         }
+    }
+
+    /// The other format of syslog. Those of HTTP have none.
+    pub(crate) fn other_framing(self) -> Option<Self> {
+        match self {
+            Self::Syslog => Some(Self::SyslogLines),
+            Self::SyslogLines => Some(Self::Syslog),
+            Self::Json | Self::Loki | Self::BetterStack => None,
+        }
+    }
+
+    pub(crate) fn is_syslog(self) -> bool {
+        matches!(self, Self::Syslog | Self::SyslogLines)
     }
 
     /// The type and the body of a request with these records.
@@ -43,24 +65,24 @@ impl Format {
         let streams = records.strip_suffix(b",").unwrap_or(records);
         match self {
             Self::Loki => ("application/json", [STREAMS[0], streams, STREAMS[1]].concat()),
-            Self::Json | Self::Syslog => ("application/x-ndjson", records.to_vec()),
+            _ => ("application/x-ndjson", records.to_vec()),
         }
     }
 
     /// How many bytes of records may be sent at once.
     pub(crate) fn most_bytes(self) -> usize {
-        if self == Self::Syslog { usize::MAX } else { LONGEST_BODY - STREAMS[0].len() - STREAMS[1].len() }
+        if self.is_syslog() { usize::MAX } else { LONGEST_BODY - STREAMS[0].len() - STREAMS[1].len() }
     }
 
     fn longest_record(self) -> usize {
-        if self == Self::Syslog { LONGEST_FRAME } else { LONGEST_OBJECT }
+        if self.is_syslog() { LONGEST_FRAME } else { LONGEST_OBJECT }
     }
 
     /// The bytes that a character takes in a record, at most.
     fn width(self, character: char) -> usize {
         match character {
-            '"' | '\\' if self != Self::Syslog => 2,
-            ..' ' if self != Self::Syslog => r"\u0000".len(),
+            '"' | '\\' if !self.is_syslog() => 2,
+            ..' ' if !self.is_syslog() => r"\u0000".len(),
             _ => character.len_utf8(),
         }
     }
@@ -71,6 +93,7 @@ pub(crate) struct Encoder {
     format: Format,
     priority: u8,
     shared: String,
+    longest: usize,
 }
 
 impl Encoder {
@@ -82,26 +105,38 @@ impl Encoder {
             fields["gap"] = if format == Format::Loki { json!("true") } else { json!(true) };
         }
         let shared = match format {
-            Format::Json => {
+            Format::Json | Format::BetterStack => {
                 fields["pod"] = json!(pod);
                 fields.to_string().trim_matches(['{', '}']).to_owned()
             }
             // A label for the pod would make new streams with each release.
-            Format::Loki => fields.to_string(),
+            Format::Loki => {
+                fields["service_name"] = json!(project);
+                fields.to_string()
+            }
             // Names and labels of Kubernetes have no spaces.
-            Format::Syslog => format!("{pod} {project} {instance} {} -", if is_gap { "gap" } else { "-" }),
+            Format::Syslog | Format::SyslogLines => format!("{pod} {project} {instance} {} -", if is_gap { "gap" } else { "-" }),
         };
         // The facility is `user`, and the severity `warning` or `info`.
-        Self { format, priority: if is_gap { 12 } else { 14 }, shared }
+        Self { format, priority: if is_gap { 12 } else { 14 }, shared, longest: format.longest_record() }
+    }
+
+    /// Leaves so many bytes of each record to what is added when it is sent.
+    pub(crate) fn leaving(self, bytes: usize) -> Self {
+        Self { longest: self.longest.saturating_sub(bytes), ..self }
     }
 
     /// Appends a line, and tells `ended` where each of its records ends. It has several if one would be too long.
     /// What is not UTF-8 becomes U+FFFD.
     pub(crate) fn write(&self, out: &mut Vec<u8>, time: Timestamp, text: &[u8], mut ended: impl FnMut(usize)) {
-        let (text, start) = (String::from_utf8_lossy(text), out.len());
+        let (mut text, start) = (String::from_utf8_lossy(text), out.len());
+        // Receivers end a message at these, syslog-ng also at NUL. What followed could pass for another's message.
+        if self.format == Format::SyslogLines && text.contains(['\0', '\n', '\r']) {
+            text = text.replace('\0', "␀").replace('\n', "␊").replace('\r', "␍").into();
+        }
         // A vector takes all.
         let _ = self.record(out, time, &text);
-        if out.len() - start <= self.format.longest_record() {
+        if out.len() - start <= self.longest {
             return ended(out.len());
         }
         out.truncate(start);
@@ -119,7 +154,7 @@ impl Encoder {
         let mut envelope = Vec::new();
         let _ = self.record(&mut envelope, time, "");
         // The count of a full frame has up to two digits more than that of an empty one.
-        self.format.longest_record().saturating_sub(envelope.len() + 2)
+        self.longest.saturating_sub(envelope.len() + 2)
     }
 
     /// The length of the first characters of a text that fit into `room`. There is at least one.
@@ -133,10 +168,11 @@ impl Encoder {
     }
 
     fn record(&self, out: &mut Vec<u8>, time: Timestamp, text: &str) -> io::Result<()> {
-        let Self { format, priority, shared } = self;
+        let Self { format, priority, shared, .. } = self;
         match format {
-            Format::Json => {
-                write!(out, r#"{{"timestamp":"{time:.9}",{shared},"msg":"#)?;
+            Format::Json | Format::BetterStack => {
+                let (when, what) = if *format == Format::Json { ("timestamp", "msg") } else { ("dt", "message") };
+                write!(out, r#"{{"{when}":"{time:.9}",{shared},"{what}":"#)?;
                 serde_json::to_writer(&mut *out, text)?;
                 out.write_all(b"}\n")
             }
@@ -145,7 +181,8 @@ impl Encoder {
                 serde_json::to_writer(&mut *out, text)?;
                 out.write_all(b"]]},")
             }
-            Format::Syslog => {
+            // Both wait with their count, by which `frames` tells them apart.
+            Format::Syslog | Format::SyslogLines => {
                 let start = out.len();
                 write!(out, "<{priority}>1 {time:.6} {shared} {text}")?;
                 let end = out.len();
@@ -231,8 +268,11 @@ mod tests {
             "pod": "shop-web-a", "msg": text,
         });
         assert_eq!(serde_json::from_slice::<Value>(&body).unwrap(), want);
+        let (_, body) = Format::BetterStack.body(&records(Format::BetterStack, false, &[text.as_bytes()]));
+        let body: Value = serde_json::from_slice(&body).unwrap();
+        assert_eq!([&body["dt"], &body["message"], &body["pod"]], [&want["timestamp"], &want["msg"], &want["pod"]]);
         let (_, body) = Format::Loki.body(&records(Format::Loki, true, &[text.as_bytes(); 2]));
-        let labels = json!({"project": "shop", "process": "web", "instance": "web.1", "gap": "true"});
+        let labels = json!({"service_name": "shop", "project": "shop", "process": "web", "instance": "web.1", "gap": "true"});
         let stream = json!({"stream": labels, "values": [["1000000005", text]]});
         assert_eq!(serde_json::from_slice::<Value>(&body).unwrap(), json!({"streams": [stream, stream]}));
     }

@@ -31,21 +31,25 @@ impl Guard {
         self.allowed.contains(address) || (ranges::is_public(address) && !is_in_cluster)
     }
 
-    /// Those of a host's addresses that may be dialled; at least one.
-    fn choose(&self, host: &str, mut found: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, Trouble> {
+    /// Those of a host's addresses that may be dialled; at least one. `http://` stays within the allowed networks.
+    fn choose(&self, host: &str, mut found: Vec<SocketAddr>, is_http: bool) -> Result<Vec<SocketAddr>, Trouble> {
         let first = found.first().map(|first| format!(" ({})", first.ip())).unwrap_or_default();
-        found.retain(|address| self.permits(address.ip()));
+        found.retain(|address| if is_http { self.allowed.contains(address.ip()) } else { self.permits(address.ip()) });
         if found.is_empty() {
             let cure = "an administrator can allow its network with the value apps.drains.allowedNetworks";
-            let message = format!("{host} has a private or in-cluster address{first}; {cure}");
+            let message = if is_http {
+                format!("http:// is only for allowed networks, and {host}{first} is in none; use https://, or {cure}")
+            } else {
+                format!("{host} has a private or in-cluster address{first}; {cure}")
+            };
             return Err(Trouble::new(Trouble::ADDRESS_REFUSED, message));
         }
         Ok(found)
     }
 
-    pub(crate) async fn resolve(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Trouble> {
+    pub(crate) async fn resolve(&self, host: &str, port: u16, is_http: bool) -> Result<Vec<SocketAddr>, Trouble> {
         let unknown = |error| Trouble::new("Unreachable", format!("cannot resolve {host}: {error}"));
-        self.choose(host, tokio::net::lookup_host((host, port)).await.map_err(unknown)?.collect())
+        self.choose(host, tokio::net::lookup_host((host, port)).await.map_err(unknown)?.collect(), is_http)
     }
 }
 
@@ -81,7 +85,14 @@ mod tests {
     #[test]
     fn a_private_address_beside_a_public_one_is_not_dialled() {
         let [private, public] = ["10.0.0.1:443", "93.184.216.34:443"].map(|address| address.parse().unwrap());
-        assert_eq!(guard("").choose("a.example", vec![private, public]), Ok(vec![public]));
-        assert!(guard("").choose("a.example", vec![private]).unwrap_err().message.contains("allowedNetworks"));
+        assert_eq!(guard("").choose("a.example", vec![private, public], false), Ok(vec![public]));
+        assert!(guard("").choose("a.example", vec![private], false).unwrap_err().message.contains("allowedNetworks"));
+    }
+
+    #[test]
+    fn plain_http_stays_within_the_allowed_networks() {
+        let [private, public] = ["10.0.0.1:80", "93.184.216.34:80"].map(|address| address.parse().unwrap());
+        assert_eq!(guard("10.0.0.0/8").choose("a.example", vec![public, private], true), Ok(vec![private]));
+        assert!(guard("").choose("a.example", vec![public, private], true).unwrap_err().message.contains("https://"));
     }
 }

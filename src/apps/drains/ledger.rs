@@ -21,6 +21,8 @@ pub(crate) struct Trouble {
     pub(crate) message: String,
     /// The receiver took the connection and ended it early. It may be going down, or object to a record.
     pub(crate) is_cut_off: bool,
+    /// The receiver has refused so many records, which it does not name, and taken the others.
+    pub(crate) refused_part: Option<usize>,
 }
 
 impl Trouble {
@@ -29,7 +31,7 @@ impl Trouble {
     pub(crate) const LINES_REFUSED: &str = "LinesRefused";
 
     pub(crate) fn new(reason: &'static str, message: impl Display) -> Self {
-        Self { reason, message: printable::line(&message.to_string(), 500), is_cut_off: false }
+        Self { reason, message: printable::line(&message.to_string(), 500), is_cut_off: false, refused_part: None }
     }
 }
 

@@ -13,8 +13,8 @@
 //! | `args`, `server`, `drain` | flags, a term as leader, and the tasks of one drain |
 //! | `reader`, `containers`, `cursor` | one pod's log: its requests, which container is next, and which lines are new |
 //! | `absence` | a time in which no forwarder ran |
-//! | `format`, `buffer` | lines as a receiver wants them, and where they wait |
-//! | `delivery`, `receiver`, `syslog` | what becomes of a batch, and the connections |
+//! | `format`, `frames`, `buffer` | lines as a receiver wants them, and where they wait |
+//! | `delivery`, `receiver`, `syslog`, `verdict` | what becomes of a batch, the connections, and what an answer means |
 //! | [`target`], `guard` | what a drain may name, and which addresses may be dialled |
 //! | `ledger`, `position`, `metrics` | what a receiver has taken |
 
@@ -26,6 +26,7 @@ mod cursor;
 mod delivery;
 mod drain;
 mod format;
+mod frames;
 mod guard;
 mod ledger;
 mod metrics;
@@ -35,5 +36,6 @@ mod receiver;
 mod server;
 mod syslog;
 pub mod target;
+mod verdict;
 
 pub use args::ForwarderArgs;

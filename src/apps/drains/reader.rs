@@ -31,6 +31,8 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from
 pub(crate) struct Drain {
     pub(crate) project: String,
     pub(crate) format: Format,
+    /// The bytes of each record that are kept free for structured data.
+    pub(crate) reserved: usize,
     /// When it was made. Earlier lines are not sent.
     pub(crate) since: Timestamp,
     pub(crate) clock: Clock,
@@ -44,7 +46,7 @@ pub(crate) struct Drain {
 
 impl Drain {
     pub(crate) fn encoder(&self, origin: &Origin, is_gap: bool) -> Encoder {
-        Encoder::new(self.format, &self.project, origin, is_gap)
+        Encoder::new(self.format, &self.project, origin, is_gap).leaving(self.reserved)
     }
 
     pub(crate) fn announce(&self, batch: &mut Batch, origin: &Origin, gap: String) {

@@ -2,13 +2,14 @@
 #![expect(clippy::disallowed_methods, reason = "shell: headers age by the monotonic clock")]
 
 use std::error::Error;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bko_runtime::http_client::{self, Proxy, USER_AGENT, causes};
 use bko_runtime::requests::Collection;
+use http::HeaderMap;
 use http::header::CONTENT_TYPE;
-use http::{HeaderMap, StatusCode};
 use k8s_openapi::api::core::v1::Secret;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use rustls::ClientConfig;
@@ -17,11 +18,12 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 
-use crate::format::Format;
+use crate::frames::{STRUCTURED_DATA, frames};
 use crate::guard::Guard;
 use crate::ledger::Trouble;
 use crate::syslog;
-use crate::target::{self, Target};
+use crate::target::Target;
+use crate::verdict::judge;
 
 /// For one batch, from the name's resolution to the receipt.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,12 +39,15 @@ pub(crate) struct Receiver {
     headers: Option<(HeaderMap, Instant)>,
 }
 
-struct Guarded(Arc<Guard>);
+struct Guarded {
+    guard: Arc<Guard>,
+    is_http: bool,
+}
 
 impl Resolve for Guarded {
     fn resolve(&self, name: Name) -> Resolving {
-        let guard = self.0.clone();
-        Box::pin(async move { Ok(Box::new(guard.resolve(name.as_str(), 0).await?.into_iter()) as Addrs) })
+        let (guard, is_http) = (self.guard.clone(), self.is_http);
+        Box::pin(async move { Ok(Box::new(guard.resolve(name.as_str(), 0, is_http).await?.into_iter()) as Addrs) })
     }
 }
 
@@ -55,37 +60,44 @@ impl Receiver {
     ) -> Result<Self, Trouble> {
         // A proxy would resolve the name by itself, and a redirect could lead anywhere.
         let http = http_client::builder(ClientConfig::clone(&tls), Proxy::Never).user_agent(USER_AGENT);
-        let http = http.dns_resolver(Arc::new(Guarded(guard.clone()))).build().map_err(|error| broken(&error))?;
+        let resolver = Guarded { guard: guard.clone(), is_http: target.is_http() };
+        let http = http.dns_resolver(Arc::new(resolver)).build().map_err(|error| broken(&error))?;
         Ok(Self { target, guard, tls, http, secret, headers: None })
     }
 
     /// Finds what is wrong before there is a line to send. It makes no connection.
     pub(crate) async fn check(&mut self) -> Result<(), Trouble> {
-        self.guard.resolve(&self.target.host, self.target.port).await?;
+        self.addresses().await?;
         self.headers().await.map(drop)
+    }
+
+    async fn addresses(&self) -> Result<Vec<SocketAddr>, Trouble> {
+        self.guard.resolve(&self.target.host, self.target.port, self.target.is_http()).await
     }
 
     /// Returns once the receiver has taken these records.
     pub(crate) async fn send(&mut self, records: &[u8]) -> Result<(), Trouble> {
         let unclosed = "; a receiver of syslog shows that by closing the connection after the last byte";
-        let (sent, advice) = match self.target.format {
-            Format::Syslog => (timeout(TIMEOUT, self.stream(records)).await, unclosed),
-            Format::Json | Format::Loki => (timeout(TIMEOUT, self.post(records)).await, ""),
+        let (sent, advice) = if self.target.format.is_syslog() {
+            (timeout(TIMEOUT, self.stream(records)).await, unclosed)
+        } else {
+            (timeout(TIMEOUT, self.post(records)).await, "")
         };
         let seconds = TIMEOUT.as_secs();
         sent.map_err(|_| Trouble::new("Timeout", format!("the receiver has not taken a batch in {seconds} s{advice}")))?
     }
 
-    async fn stream(&self, frames: &[u8]) -> Result<(), Trouble> {
-        let Target { url, host, port, .. } = &self.target;
-        let addresses = self.guard.resolve(host, *port).await?;
+    async fn stream(&mut self, records: &[u8]) -> Result<(), Trouble> {
+        let (headers, addresses) = (self.headers().await?, self.addresses().await?);
+        let Target { url, host, format, .. } = &self.target;
+        let frames = frames(*format, records, headers.get(STRUCTURED_DATA).map(http::HeaderValue::as_bytes));
         let stream = TcpStream::connect(addresses.as_slice()).await.map_err(|error| broken(&error))?;
         let sent = if url.scheme() == "syslog" {
-            syslog::send(stream, frames).await
+            syslog::send(stream, &frames).await
         } else {
             let name = ServerName::try_from(host.clone()).map_err(|error| broken(&error))?;
             let stream = TlsConnector::from(self.tls.clone()).connect(name, stream).await;
-            syslog::send(stream.map_err(|error| broken(&error))?, frames).await
+            syslog::send(stream.map_err(|error| broken(&error))?, &frames).await
         };
         sent.map_err(|error| cut_off(&error))
     }
@@ -93,7 +105,7 @@ impl Receiver {
     async fn post(&mut self, records: &[u8]) -> Result<(), Trouble> {
         // The client asks its resolver only about names.
         if self.target.url.domain().is_none() {
-            self.guard.resolve(&self.target.host, self.target.port).await?;
+            self.addresses().await?;
         }
         let (content_type, body) = self.target.format.body(records);
         let request = self.http.post(self.target.url.clone()).header(CONTENT_TYPE, content_type);
@@ -103,8 +115,8 @@ impl Receiver {
             if error.is_connect() || !error.is_request() { broken(&error) } else { cut_off(&error) }
         })?;
         // The connection serves again only once its answer has been read.
-        let _ = timeout(Duration::from_secs(1), http_client::read_bounded(&mut answer, 16 << 10)).await;
-        judge(answer.status()).inspect_err(|trouble| {
+        let said = timeout(Duration::from_secs(1), http_client::read_bounded(&mut answer, 16 << 10)).await;
+        judge(answer.status(), &said.ok().and_then(Result::ok).unwrap_or_default()).inspect_err(|trouble| {
             self.headers.take_if(|_| trouble.reason != Trouble::LINES_REFUSED);
         })
     }
@@ -117,21 +129,11 @@ impl Receiver {
         let wrong = |why: String| Trouble::new("BadHeaders", format!("Secret {name} of headersFrom: {why}"));
         let secret = secrets.get::<Secret>(name).await.map_err(|error| wrong(error.to_string()))?;
         let data = secret.ok_or_else(|| wrong("it does not exist".into()))?.data.unwrap_or_default();
-        let headers = target::headers(data.iter().map(|(name, value)| (name.as_str(), &*value.0))).map_err(wrong)?;
+        let pairs = data.iter().map(|(name, value)| (name.as_str(), &*value.0));
+        let headers = self.target.headers(pairs).map_err(wrong)?;
         self.headers = Some((headers.clone(), Instant::now()));
         Ok(headers)
     }
-}
-
-fn judge(status: StatusCode) -> Result<(), Trouble> {
-    let (reason, advice) = match status.as_u16() {
-        200..=299 => return Ok(()),
-        300..=399 => ("Redirected", "; no redirect is followed, so name the final URL"),
-        400 | 413 | 422 => (Trouble::LINES_REFUSED, ""),
-        401 | 403 => ("Unauthorized", "; check the drain's headers"),
-        _ => ("ReceiverError", ""),
-    };
-    Err(Trouble::new(reason, format!("the receiver answers {status}{advice}")))
 }
 
 fn cut_off(error: &(dyn Error + 'static)) -> Trouble {

@@ -11,6 +11,7 @@ use percent_encoding::percent_decode_str;
 use url::Url;
 
 pub use crate::format::Format;
+use crate::frames::{LONGEST_DATA, STRUCTURED_DATA, is_structured_data};
 
 /// The most drains of one project.
 pub const MOST_DRAINS: usize = 8;
@@ -35,14 +36,13 @@ impl Target {
         if !url.username().is_empty() || url.password().is_some() {
             return Err("url: want no user or password; put a header Authorization into the Secret".into());
         }
-        let format = match (url.scheme() == "https", spec.format.as_deref()) {
-            (true, None | Some("json")) => Format::Json,
-            (true, Some("loki")) => Format::Loki,
-            (false, None | Some("syslog")) => Format::Syslog,
-            _ => return Err("format: want json or loki for https://, and syslog for syslog://".into()),
-        };
-        if format == Format::Syslog && (spec.headers_from.is_some() || url.path().len() > 1 || url.query().is_some()) {
-            return Err("url: syslog has no path, no query and no headers".into());
+        let is_syslog = url.scheme().starts_with("syslog");
+        let is_named = |format: &Format| spec.format.as_deref().is_none_or(|name| name == format.name());
+        let format = Format::ALL.into_iter().filter(|format| format.is_syslog() == is_syslog).find(is_named);
+        let format =
+            format.ok_or("format: want json, loki or betterstack for HTTP, and syslog or syslog-lines for syslog")?;
+        if is_syslog && (url.path().len() > 1 || url.query().is_some()) {
+            return Err("url: syslog has no path and no query".into());
         }
         if !spec.headers_from.as_deref().is_none_or(dns::is_name) {
             return Err("headersFrom: want the name of a Secret, as NAME or as {name: NAME}".into());
@@ -51,13 +51,32 @@ impl Target {
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']).to_owned();
         Ok(Self { url, host, port, format })
     }
+
+    /// Checks [`headers`] for this receiver.
+    pub fn headers<'a>(&self, pairs: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> Result<HeaderMap, String> {
+        let all = headers(pairs)?;
+        let data = all.get(STRUCTURED_DATA);
+        if self.format.is_syslog() && all.len() > usize::from(data.is_some()) {
+            return Err(format!("headers: syslog has no headers but {STRUCTURED_DATA}, and no user or password"));
+        }
+        if self.format.is_syslog() && data.is_some_and(|data| !is_structured_data(data.as_bytes())) {
+            let form = r#"[ID NAME="VALUE"], with \ before each ", \ and ] of a value"#;
+            return Err(format!("header {STRUCTURED_DATA}: want up to {LONGEST_DATA} bytes of {form}"));
+        }
+        Ok(all)
+    }
+
+    /// Whether it is HTTP without TLS.
+    pub(crate) fn is_http(&self) -> bool {
+        self.url.scheme() == "http"
+    }
 }
 
 fn parse(text: &str) -> Result<Url, String> {
     let is_plain = text.len() <= LONGEST_URL && !text.contains(|c: char| c.is_whitespace() || c.is_control());
-    let has_scheme = ["https://", "syslog://", "syslog+tls://"].iter().any(|scheme| text.starts_with(scheme));
+    let has_scheme = ["https://", "http://", "syslog://", "syslog+tls://"].iter().any(|scheme| text.starts_with(scheme));
     let url = Url::parse(text).ok().filter(|url| is_plain && has_scheme && url.has_host() && url.port() != Some(0));
-    let wanted = "https://HOST/PATH, syslog://HOST:PORT or syslog+tls://HOST:PORT";
+    let wanted = "https://HOST/PATH, http://HOST/PATH, syslog://HOST:PORT or syslog+tls://HOST:PORT";
     url.ok_or_else(|| format!("url: want {wanted}, without spaces and in at most {LONGEST_URL} bytes"))
 }
 
@@ -118,11 +137,23 @@ mod tests {
         assert_eq!(of("syslog://a.example", None), Ok(("a.example".into(), 514, Format::Syslog)));
         assert_eq!(of("syslog+tls://a.example/", None), Ok(("a.example".into(), 6514, Format::Syslog)));
         assert!(of("https://a.example", Some("syslog")).is_err() && of("syslog://a.example", Some("json")).is_err());
+        assert_eq!(of("http://a.example", Some("betterstack")), Ok(("a.example".into(), 80, Format::BetterStack)));
+        assert_eq!(of("syslog://a", Some("syslog-lines")), Ok(("a".into(), 514, Format::SyslogLines)));
+    }
+
+    #[test]
+    fn the_only_header_of_syslog_is_its_structured_data() {
+        let target = Target::of(&LogDrainSpec { url: "syslog://a".into(), ..LogDrainSpec::default() }).unwrap();
+        assert_eq!(target.headers([("structured-data", &b"[a@1]\n"[..])]).unwrap()[STRUCTURED_DATA], "[a@1]");
+        for name in ["Structured-Data", "Authorization"] {
+            let error = target.headers([(name, &b"canary"[..])]).unwrap_err();
+            assert!(error.contains("Structured-Data") && !error.contains("canary"), "{error}");
+        }
     }
 
     #[test]
     fn no_part_of_a_credential_is_repeated() {
-        for url in ["http://a/canary", "https://u:canary@a", "syslog://a/canary", "https://a/can ary", "canary", ""] {
+        for url in ["ftp://a/canary", "https://u:canary@a", "syslog://a/canary", "https://a/can ary", "canary", ""] {
             assert!(!of(url, None).unwrap_err().contains("canary") && !shown(url).contains("canary"), "{url}");
         }
         assert_eq!(shown("https://u:canary@a.example:8443/canary?key=canary"), "https://a.example:8443/…");

@@ -30,13 +30,14 @@ const MOST_PROCESSES: usize = 32;
 #[derive(Default, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewDrain {
-    /// `https://…`, `syslog://HOST:PORT` or `syslog+tls://HOST:PORT`. A user and a password become a header.
+    /// `https://…`, `syslog://HOST:PORT`, `syslog+tls://HOST:PORT`, or `http://…` in an allowed network.
+    /// A user and a password become a header.
     pub url: String,
     /// Default: the host, with hyphens.
     pub name: Option<String>,
-    /// `json` or `loki` for HTTPS.
+    /// `json` (the default), `loki` or `betterstack` for HTTP; `syslog` (the default) or `syslog-lines` for syslog.
     pub format: Option<String>,
-    /// HTTP headers. They are kept in a Secret, and never shown.
+    /// HTTP headers, or `Structured-Data` for syslog. They are kept in a Secret, and never shown.
     #[serde(default)]
     pub headers: BTreeMap<String, String>,
     /// Process types whose logs are sent. Default: all.
@@ -52,7 +53,7 @@ pub struct Drain {
     pub name: String,
     /// The receiver, without path and query.
     pub url: String,
-    /// `json`, `loki` or `syslog`.
+    /// `json`, `loki`, `betterstack`, `syslog` or `syslog-lines`.
     pub format: String,
     /// Process types whose logs are sent; none means all.
     pub processes: Vec<String>,
@@ -175,12 +176,13 @@ impl NewDrain {
         }
         let (url, basic) = target::without_user(&url)?;
         let headers = Vec::from_iter(headers.into_iter().chain(basic.map(|basic| ("Authorization".into(), basic))));
-        target::headers(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())))?;
         if processes.len() > MOST_PROCESSES || !processes.iter().all(|process| dns::is_label(process)) {
             return Err(format!("processes: want up to {MOST_PROCESSES} process types, such as web"));
         }
         let mut spec = LogDrainSpec { url, format, headers_from: None, processes };
-        let host = Target::of(&spec)?.host.to_lowercase();
+        let target = Target::of(&spec)?;
+        target.headers(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())))?;
+        let host = target.host.to_lowercase();
         let name = name.unwrap_or_else(|| {
             let plain = host.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' });
             String::from_iter(plain.take(LONGEST_NAME)).trim_matches('-').into()
@@ -189,8 +191,6 @@ impl NewDrain {
             return Err(format!("name: want up to {LONGEST_NAME} small letters, digits and inner hyphens"));
         }
         spec.headers_from = (!headers.is_empty()).then(|| format!("drain-{name}-{suffix}"));
-        // Syslog has no headers.
-        Target::of(&spec)?;
         Ok((LogDrain::new(&name, spec), headers.into_iter().collect()))
     }
 }

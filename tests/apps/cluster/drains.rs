@@ -1,6 +1,8 @@
 //! Log drains: the real forwarder, played logs, and real receivers.
 
 mod cuts;
+mod hosted;
+mod syslog_ng;
 mod world;
 
 use std::sync::Arc;
@@ -32,6 +34,13 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(an_address_that_is_not_allowed_is_not_dialled).guard(),
         test!(a_project_of_an_earlier_release_is_told_what_to_run),
         test!(a_killed_forwarder_loses_nothing_and_announces_what_the_node_has_lost).variant().serial(),
+        test!(syslog_ng::every_line_arrives_in_both_framings).only_in(Part::Integrations),
+        test!(syslog_ng::a_token_arrives_as_structured_data_and_nowhere_else).only_in(Part::Integrations),
+        test!(syslog_ng::a_framing_that_it_refuses_is_named_and_loses_nothing).only_in(Part::Integrations),
+        test!(syslog_ng::a_line_beyond_a_lowered_limit_blocks_no_other).only_in(Part::Integrations),
+        test!(hosted::each_recipe_brings_a_line_with_its_own_time).only_in(Part::Integrations),
+        test!(hosted::lines_wait_while_loki_blocks_them).only_in(Part::Integrations),
+        test!(hosted::what_axiom_fails_is_a_gap_and_the_rest_is_stored_once).only_in(Part::Integrations),
     ]
 }
 
@@ -68,7 +77,7 @@ async fn every_format_gets_each_line_as_one_message(cluster: Arc<Cluster>) -> Re
         let streams = loki.records()?.into_iter().filter_map(|push| push["streams"].as_array().cloned()).flatten();
         Ok(streams.map(|stream| json!({"labels": stream["stream"], "msg": stream["values"][0][1]})).collect())
     };
-    let labels = json!({"project": project.name, "process": "web", "instance": "web.1"});
+    let labels = json!({"service_name": project.name, "project": project.name, "process": "web", "instance": "web.1"});
     ensure!(gets(entries, &wanted).await?.iter().all(|entry| entry["labels"] == labels));
 
     let status = project.status("tls", |status| status.sent == 11).await?;

@@ -20,6 +20,9 @@ use tokio::sync::OnceCell;
 use crate::fixture::{Platform, path};
 
 const ADMIN: &str = "127.0.0.1:23900";
+pub(super) const MANUAL: &str = "docs/apps/drains.md";
+/// What a recipe of the manual gets for its token.
+pub(super) const TOKEN: &str = "canary-of-a-recipe";
 
 pub(super) struct World {
     pub(super) platform: &'static Platform,
@@ -84,6 +87,21 @@ impl Project {
     pub(super) async fn drain(&self, name: &str, spec: Value) -> Result<()> {
         let drain = LogDrain::new(name, serde_json::from_value(spec)?);
         Ok(self.drains.create(&PostParams::default(), &drain).await.map(drop)?)
+    }
+
+    /// Runs the manual's command that adds the drain of this name, and returns what it prints.
+    pub(super) async fn add_as_in_the_manual(&self, name: &str, host: &str) -> Result<String> {
+        let (platform, metadata) = (self.world.platform, json!({"name": self.name, "namespace": self.namespace}));
+        let app = json!({"apiVersion": "shpyrd.io/v1alpha1", "kind": "App", "metadata": metadata, "spec": {}});
+        platform.put(&app).await?;
+        platform.publish_config().await?;
+        let manual = std::fs::read_to_string(MANUAL)?.replace("\\\n", "");
+        let recipe = manual.lines().find(|line| line.contains("://$HOST") && line.contains(&format!("--name {name} ")));
+        let script = format!("bko-install() {{ \"$0\" \"$@\" --app {}; }}; {}", self.name, recipe.context("no recipe")?);
+        let mut command = Command::new("bash");
+        command.args(["-euc", &script]).arg(executable()?).env("KUBECONFIG", KUBECONFIG);
+        command.envs([("HOST", host), ("TOKEN", TOKEN), ("DATASET", "logs")]);
+        process::combined_output(command).await
     }
 
     /// A drain of JSON to a receiver of its own.

@@ -63,6 +63,7 @@ impl Renderer {
         environment.add_filter("seconds", seconds);
         environment.add_filter("tojson", to_json);
         environment.add_filter("sha256", sha256);
+        environment.add_filter("base64", to_base64);
         environment.add_function("fail", fail);
         Self { environment, context: Jinja::from(Serde(values.tree())) }
     }
@@ -177,6 +178,12 @@ fn to_json(value: Jinja) -> Result<String, Error> {
 fn sha256(text: &str) -> String {
     use sha2::{Digest, Sha256};
     hex::encode(Sha256::digest(text))
+}
+
+/// `{{ x|base64 }}`: a field that Kubernetes holds as bytes.
+fn to_base64(text: &str) -> String {
+    use base64::Engine as _;
+    base64::engine::general_purpose::STANDARD.encode(text)
 }
 
 /// `{{ fail('…') }}`: values that do not go together.

@@ -226,6 +226,9 @@ fn hint(error: &RequestError) -> Option<String> {
              profile without them"
                 .into()
         }
+        RequestError::NotServed { object } if object.group == "cert-manager.io" => {
+            "install cert-manager first, or leave out the value that asks for it".into()
+        }
         RequestError::NotServed { .. } => "install what defines this kind first, or choose a profile without it".into(),
         RequestError::Malformed { .. } => {
             "this version of the API server does not know the field: upgrade the cluster, or correct the profile or \

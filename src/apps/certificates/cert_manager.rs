@@ -2,10 +2,12 @@
 //!
 //! It writes to a Secret that no Ingress names, so Traefik gets only what has passed the check.
 
+mod progress;
+
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bko_apps_core::edge::{self, CertManager, CertificateRecord};
-use bko_base::printable;
 use bko_runtime::requests::{Collection, Error};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
@@ -22,7 +24,9 @@ use crate::store::{self, CERTIFICATE, KEY, Store};
 /// Ends the name of the Secret that cert-manager fills for a request.
 pub(crate) const ISSUED: &str = "-issued";
 const API: &str = "/apis/cert-manager.io/v1";
-const LONGEST_MESSAGE: usize = 500;
+const FINALIZERS: [&str; 2] = ["acme.cert-manager.io/finalizer", "finalizer.acme.cert-manager.io"];
+/// The shortest and the longest pause between two looks at an open order. No watch tells how it goes.
+const PAUSE: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(60));
 
 pub(crate) fn resource() -> ApiResource {
     ApiResource::from_gvk(&GroupVersionKind::gvk("cert-manager.io", "v1", "Certificate"))
@@ -41,18 +45,32 @@ pub(crate) async fn is_served(store: &Store) -> Result<bool, Error> {
     Ok(listed["resources"].as_array().into_iter().flatten().any(|resource| resource["name"] == "certificates"))
 }
 
+fn challenges(store: &Store) -> Collection {
+    store.requests.at(format!("/apis/acme.cert-manager.io/v1/namespaces/{}/challenges", edge::NAMESPACE))
+}
+
+async fn open_challenges(store: &Store) -> Result<Vec<Value>, Error> {
+    match challenges(store).list("").await {
+        Err(error) if error.code() == Some(404) => Ok(Vec::new()),
+        listed => listed,
+    }
+}
+
 /// Tells the consoles the answers to its open HTTP-01 challenges. Port 80 leads to them and never to its solver, so
-/// the class that an issuer gives the solver's Ingress does not matter.
+/// the class that an issuer gives the solver's Ingress does not matter. Lets go of those that are stuck.
 pub(crate) async fn announce_challenges(store: &Store) -> Result<(), Error> {
-    let path = format!("/apis/acme.cert-manager.io/v1/namespaces/{}/challenges", edge::NAMESPACE);
-    let challenges: Vec<Value> = match store.requests.get(&path).await {
-        Err(error) if error.code() == Some(404) => Vec::new(),
-        answer => answer?.items()?,
-    };
-    let specs = challenges.iter().map(|challenge| &challenge["spec"]).filter(|spec| spec["type"] == "HTTP-01");
+    let open = open_challenges(store).await?;
+    let specs = open.iter().map(|challenge| &challenge["spec"]).filter(|spec| spec["type"] == "HTTP-01");
     let answers = BTreeMap::from_iter(specs.filter_map(|spec| Some((spec["token"].as_str()?, spec["key"].as_str()?))));
     let text = (!answers.is_empty()).then(|| json!(answers).to_string());
-    store.announce("challenges", text.as_deref()).await
+    store.announce("challenges", text.as_deref()).await?;
+    for mut stuck in open.into_iter().filter(progress::is_stuck) {
+        if let Some(finalizers) = stuck["metadata"]["finalizers"].as_array_mut() {
+            finalizers.retain(|name| !FINALIZERS.iter().any(|own| name == own));
+        }
+        challenges(store).update(stuck["metadata"]["name"].as_str().unwrap_or_default(), &stuck).await?;
+    }
+    Ok(())
 }
 
 pub(crate) async fn offer(store: &Store, issuer: &CertManager, ask: &Ask, now: Timestamp) -> Result<Offer, Error> {
@@ -60,8 +78,8 @@ pub(crate) async fn offer(store: &Store, issuer: &CertManager, ask: &Ask, now: T
     if issuer.name.is_empty() {
         return unusable("the installation names no issuer of cert-manager", "set edge.certificates.certManager.name");
     }
-    let note = match declare(store, issuer, ask).await {
-        Ok(certificate) => note(&certificate),
+    let certificate = match declare(store, issuer, ask).await {
+        Ok(certificate) => certificate,
         Err(error) if error.code() == Some(404) => {
             return unusable("the cluster does not serve cert-manager's Certificates", "install cert-manager");
         }
@@ -71,6 +89,12 @@ pub(crate) async fn offer(store: &Store, issuer: &CertManager, ask: &Ask, now: T
         }
         Err(error) => return Err(error),
     };
+    let (mut note, at_work) = (progress::note(&certificate), progress::at_work(&certificate, now));
+    if let Some(lasted) = at_work {
+        let requests = store.requests.at(format!("{API}/namespaces/{}/certificaterequests", edge::NAMESPACE));
+        let request = requests.get::<Value>(&progress::request_name(&certificate)).await?.unwrap_or_default();
+        note = progress::obstacle(&ask.request.host, &open_challenges(store).await?, &request, lasted).unwrap_or(note);
+    }
     let name = format!("{}{ISSUED}", ask.request.name);
     let mut secret = store.secrets.get::<Secret>(&name).await?;
     // cert-manager gives it no owner, so it would outlive the edge and keep its namespace.
@@ -91,6 +115,8 @@ pub(crate) async fn offer(store: &Store, issuer: &CertManager, ask: &Ask, now: T
     if matches!((&note, &offer.note), (Note::Failed(_), _) | (Note::Waiting(_), Note::Fine | Note::Waiting(_))) {
         offer.note = note;
     }
+    let next_look = at_work.and_then(|lasted| now.checked_add((lasted / 8).clamp(PAUSE.0, PAUSE.1)).ok());
+    offer.until = offer.until.into_iter().chain(next_look).min();
     Ok(offer)
 }
 
@@ -113,49 +139,5 @@ async fn declare(store: &Store, issuer: &CertManager, ask: &Ask) -> Result<Dynam
         Some(found) if found == new => Ok(found),
         Some(_) => all.update(name, &new).await?.decode(),
         None => all.create(&new).await?.decode(),
-    }
-}
-
-/// What a Certificate's conditions say. A failed renewal leaves it `Ready`, and shows only in `Issuing`.
-fn note(certificate: &DynamicObject) -> Note {
-    let conditions = certificate.data["status"]["conditions"].as_array().into_iter().flatten();
-    let is_current = |it: &&Value| {
-        it["observedGeneration"].as_i64().is_none_or(|seen| Some(seen) >= certificate.metadata.generation)
-    };
-    let find = |kind: &str| conditions.clone().filter(is_current).find(|condition| condition["type"] == kind);
-    let words = |condition: &Value| {
-        let text = |field: &str| condition[field].as_str().unwrap_or_default();
-        printable::line(&format!("cert-manager says {}: {}", text("reason"), text("message")), LONGEST_MESSAGE)
-    };
-    match (find("Ready"), find("Issuing")) {
-        (_, Some(issuing)) if issuing["status"] == "False" => {
-            let name = certificate.metadata.name.as_deref().unwrap_or_default();
-            let hint = format!("see `kubectl -n {} describe certificate {name}`", edge::NAMESPACE);
-            Note::Failed(Failure::new(Reason::Refused, words(issuing), hint))
-        }
-        (Some(ready), _) if ready["status"] == "True" => Note::Fine,
-        (Some(ready), _) => Note::Waiting(words(ready)),
-        (None, _) => Note::Waiting("cert-manager has not seen the request yet".into()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn note_of(conditions: &[(&str, &str, i64)]) -> Note {
-        let condition = |(kind, status, seen): &(&str, &str, i64)| json!({"type": kind, "status": status, "observedGeneration": seen, "reason": "Why", "message": kind});
-        let status = json!({"conditions": Vec::from_iter(conditions.iter().map(condition))});
-        note(&serde_json::from_value(json!({"metadata": {"name": "a", "generation": 2}, "status": status})).unwrap())
-    }
-
-    #[test]
-    fn the_conditions_of_the_present_generation_are_mirrored() {
-        assert_eq!(note_of(&[("Ready", "True", 2)]), Note::Fine);
-        assert_eq!(note_of(&[("Ready", "True", 1), ("Issuing", "False", 1)]), note_of(&[]));
-        let issuing = note_of(&[("Ready", "False", 2), ("Issuing", "True", 2)]);
-        assert_eq!(issuing, Note::Waiting("cert-manager says Why: Ready".into()));
-        let renewal = note_of(&[("Ready", "True", 2), ("Issuing", "False", 2)]);
-        assert!(matches!(renewal, Note::Failed(it) if it.message.starts_with("cert-manager says Why: Issuing")));
     }
 }

@@ -44,6 +44,8 @@ pub enum Reason {
     RateLimited,
     /// The API server has not stored what was sent.
     WriteFailed,
+    /// cert-manager does not get on with its order.
+    Stalled,
 }
 
 /// What is wrong with a certificate, or with the way to one. It holds nothing secret.

@@ -47,5 +47,6 @@ pub const RIGHTS: &[Rule] = &[
     ("", "secrets", ALL),
     ("", "configmaps", ALL),
     ("cert-manager.io", "certificates", ALL),
-    ("acme.cert-manager.io", "challenges", &["list"]),
+    ("cert-manager.io", "certificaterequests", &["get"]),
+    ("acme.cert-manager.io", "challenges", &["list", "update"]),
 ];

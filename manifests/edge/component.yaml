@@ -118,6 +118,11 @@ values:
     optional: true
     default: ""
     description: Secret of bko-apps with tls.crt and tls.key for *.DOMAIN; yours to make and to renew
+  edge.certificates.dns01:
+    type: map
+    format: dns01
+    default: {}
+    description: DNS-01 solver of cert-manager, by which the ACME authority signs *.DOMAIN; the Secrets that it names are in cert-manager's namespace
   edge.certificates.acme.directory:
     type: string
     format: https-url

@@ -18,6 +18,7 @@ const SERVICE: &str = "Service bko-apps-edge/bko-edge";
 const DOMAIN: &str = "apps.routing.domain=apps.example.org";
 const EMAIL: &str = "edge.certificates.acme.email=ops@example.org";
 const ISSUER: &str = "edge.certificates.certManager.name=corp";
+const SOLVER: &str = "edge.certificates.dns01={cloudflare: {apiTokenSecretRef: {name: dns}}}";
 
 /// One of Traefik's two files.
 fn file(rendered: &Rendered, name: &str) -> Value {
@@ -216,6 +217,8 @@ fn installer_and_controller_agree_on_issuer_and_wildcard() {
         (&[EMAIL, "edge.certificates.issuer=platform"], Issuer::Platform, true, Source::Platform),
         (&[ISSUER], Issuer::CertManager, false, Source::CertManager),
         (&[ISSUER, EMAIL, "edge.certificates.certManager.wildcard=true"], Issuer::Acme, true, Source::CertManager),
+        (&[EMAIL, SOLVER], Issuer::Acme, true, Source::CertManager),
+        (&["edge.certificates.acme.acceptTerms=true", SOLVER], Issuer::Acme, true, Source::CertManager),
         (&[EMAIL, "edge.certificates.wildcardSecret=star"], Issuer::Acme, true, secret),
     ] {
         let rendered = apps(&[&[DOMAIN], set].concat());
@@ -227,6 +230,29 @@ fn installer_and_controller_agree_on_issuer_and_wildcard() {
         let want = CertificateRequest { host: format!("{label}.apps.example.org"), name: name.into(), source };
         assert_eq!(serde_json::from_str::<Vec<CertificateRequest>>(asked).unwrap(), [want], "{set:?}");
         assert_eq!(marker["spec"]["tls"], json!([{"secretName": name}]));
+    }
+}
+
+#[test]
+fn a_solver_gets_an_issuer_for_each_directory() {
+    let made = |directory: &str| {
+        let rendered = apps(&[DOMAIN, EMAIL, SOLVER, &format!("edge.certificates.acme.directory={directory}")]);
+        let name = configuration(&rendered).unwrap().edge.cert_manager.name;
+        let acme = &body(&rendered, &format!("ClusterIssuer {name}"))["spec"]["acme"];
+        let dns01 = json!({"cloudflare": {"apiTokenSecretRef": {"name": "dns"}}});
+        assert_eq!(acme["solvers"][0], json!({"selector": {"dnsNames": ["*.apps.example.org"]}, "dns01": dns01}));
+        assert_eq!(acme["server"], directory);
+        name
+    };
+    assert_ne!(made("https://staging.example.org/dir"), made("https://ca.example.org/dir"));
+    for (set, fix) in [
+        (&[DOMAIN, EMAIL, SOLVER, ISSUER][..], "leave out edge.certificates.certManager.name"),
+        (&[DOMAIN, SOLVER], "set edge.certificates.acme.email"),
+        (&[SOLVER], "set apps.routing.domain"),
+        (&[DOMAIN, EMAIL, SOLVER, "edge.certificates.wildcardSecret=a"], "wildcardSecret or edge.certificates.dns01"),
+    ] {
+        let said = embedded("apps", set).unwrap_err().to_string();
+        assert!(said.contains(fix), "{set:?}: {said}");
     }
 }
 

@@ -83,6 +83,10 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
             [apps(name), provider].concat()
         }
         _ if ["apps.", "console.", "notify."].iter().any(|group| name.starts_with(group)) => apps(name),
+        "edge.certificates.dns01" => {
+            let account = ("edge.certificates.acme.acceptTerms", json!(true));
+            [apps(name), vec![("apps.routing.domain", json!("apps.example.org")), account]].concat()
+        }
         "edge.hostPorts" => [apps(name), vec![("edge.replicas", json!(1))]].concat(),
         "edge.publicAddress" => [context("edge.hostPorts"), vec![("edge.hostPorts", json!(true))]].concat(),
         _ if name.starts_with("edge.") => [apps(name), edge()].concat(),
@@ -144,6 +148,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("backup.recipients", ..) => json!(["age1sk9szvz0p7tt95e7fsm3pv6p28tn4d78a4n2l898dtmj22fzsawq4wgjre"]),
         (_, _, Some("resolver")) => json!(["192.0.2.53"]),
         (_, _, Some("email")) => json!("ops@example.org"),
+        (_, _, Some("dns01")) => json!({"route53": {}}),
         (_, _, Some("kind")) => json!("Issuer"),
         (_, _, Some("address")) => json!("10.43.0.50"),
         (_, _, Some("reserved-address")) => json!("192.0.2.1"),

@@ -5,12 +5,14 @@
 mod addons;
 pub mod address;
 mod builds;
+mod certificates;
 mod derived;
 mod edge;
 mod farm;
 pub mod host_ports;
 mod probe;
 pub mod pull;
+mod wildcard;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -50,7 +52,9 @@ static FOLDERS: [Folder; 12] = [
 /// Apps, from source to a running release.
 pub const FAMILY: Family = Family {
     needs: &["farm"],
-    brings: |values| [farm::brings(values), host_ports::brings(values), builds::brings(values)].concat(),
+    brings: |values| {
+        [farm::brings(values), host_ports::brings(values), wildcard::brings(values), builds::brings(values)].concat()
+    },
     derivations: derived::DERIVATIONS,
     formats: &[
         Format::text("address", "an address such as 10.96.0.50", |text| Ok(text.parse::<IpAddr>().is_ok())),
@@ -61,6 +65,7 @@ pub const FAMILY: Family = Family {
         edge::HTTPS_URL,
         edge::EMAIL,
         edge::KIND,
+        wildcard::SOLVER,
     ],
     validate: |rendered| configuration(rendered).map(drop),
     requirements,
@@ -97,12 +102,13 @@ pub fn configuration(rendered: &Rendered) -> Result<Config, Faults> {
     text.unwrap_or("{}").parse().map_err(|fault| Faults(vec![Fault::of("values", format!("apps.{fault}"))]))
 }
 
-/// Checks the nodes' pulls from the bundled registry, and the add-ons.
+/// Checks the nodes' pulls from the bundled registry, the edge's own certificates, and the add-ons.
 ///
 /// # Errors
 /// When the API server cannot be asked.
 pub async fn health(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, RequestError> {
     let mut findings = probe::health(cluster, rendered).await?;
+    findings.extend(certificates::health(cluster, rendered).await?);
     findings.extend(addons::health(cluster).await?);
     Ok(findings)
 }

@@ -51,6 +51,10 @@ pub(super) fn next_steps(config: &Config, service: Option<&Value>) -> NextSteps 
         let directory = &config.edge.acme.directory;
         lines.push(("signer", format!("{directory}, whose terms edge.certificates.acme.acceptTerms accepts")));
     }
+    if config.edge.wildcard && !config.edge.cert_manager.name.is_empty() {
+        let how = format!("`bko-install cluster check` says whether *.{domain} has its certificate, and why not");
+        lines.push(("signer", how));
+    }
     if config.edge.issuer == Issuer::Platform {
         lines.push((
             "trust",

@@ -1,0 +1,93 @@
+//! The wildcard by DNS-01: the solver that the values name, and the issuer that follows from it. Pure.
+
+use bko_base::printable;
+use bko_base::value::{Format, Rule};
+use bko_core::profile::Values;
+use serde_json::{Map, Value};
+use sha2::{Digest as _, Sha256};
+
+pub(super) const SOLVER: Format = Format { name: "dns01", rule: Rule::Map(solver) };
+
+const NAME: &str = "edge.certificates.certManager.name";
+/// How the names of fields end that hold a credential itself.
+const CREDENTIALS: [&str; 8] =
+    ["secret", "secretref", "token", "password", "apikey", "secretaccesskey", "privatekey", "credentials"];
+
+/// Names the issuer that `manifests/edge/issuer.yaml.j2` makes. cert-manager orders again only if the issuer's name
+/// changes, so each directory has its own.
+pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
+    let text = |name: &str| values.get(name).and_then(Value::as_str).unwrap_or_default();
+    let solver = values.get("edge.certificates.dns01").and_then(Value::as_object);
+    if solver.is_none_or(Map::is_empty) || !text(NAME).is_empty() {
+        return Vec::new();
+    }
+    let directory = Sha256::digest(text("edge.certificates.acme.directory"));
+    vec![
+        (NAME, format!("bko-edge-{}", hex::encode(&directory[..4])).into()),
+        ("edge.certificates.certManager.kind", "ClusterIssuer".into()),
+        ("edge.certificates.certManager.group", "cert-manager.io".into()),
+        ("edge.certificates.certManager.wildcard", true.into()),
+    ]
+}
+
+/// The fields of a provider are cert-manager's to judge. No error shows a value.
+fn solver(fields: &Map<String, Value>) -> Result<(), String> {
+    if let Some(field) = credential(fields) {
+        return Err(format!(
+            "\"{}\" has a credential as text, and values are recorded: put it into a Secret in cert-manager's \
+             namespace, and name that in the provider's field that ends in SecretRef, as {{name: SECRET, key: KEY}}",
+            printable::line(&field, 200)
+        ));
+    }
+    let providers = Vec::from_iter(fields.iter().filter(|(name, _)| *name != "cnameStrategy"));
+    if fields.is_empty() || matches!(providers[..], [(_, settings)] if settings.is_object()) {
+        return Ok(());
+    }
+    let names = Vec::from_iter(fields.keys());
+    Err(format!(
+        "want one provider with its settings, such as {{rfc2136: {{nameserver: …}}}}, found the keys {names:?}"
+    ))
+}
+
+/// The path of the first.
+fn credential(fields: &Map<String, Value>) -> Option<String> {
+    fields.iter().find_map(|(name, value)| match value {
+        Value::Object(inner) => credential(inner).map(|path| format!("{name}.{path}")),
+        Value::Array(items) => {
+            items.iter().filter_map(Value::as_object).find_map(credential).map(|path| format!("{name}.{path}"))
+        }
+        Value::String(_) => {
+            let word = name.replace(['_', '-'], "").to_ascii_lowercase();
+            CREDENTIALS.iter().any(|end| word.ends_with(end)).then(|| name.clone())
+        }
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_solver_has_one_provider_and_only_names_its_secrets() {
+        let named = json!({"name": "dns", "key": "secret"});
+        for (given, want) in [
+            (json!({}), ""),
+            (json!({"cnameStrategy": "Follow", "rfc2136": {"tsigKeyName": "a", "tsigSecretSecretRef": named}}), ""),
+            (json!({"route53": {}}), ""),
+            (json!({"webhook": {"config": {"secretName": "dns", "secretKey": "api-key"}}}), ""),
+            (json!({"cloudflare": {"apiToken": "hunter2"}}), "\"cloudflare.apiToken\" has a credential"),
+            (json!({"rfc2136": {"tsigSecretSecretRef": "hunter2"}}), "\"rfc2136.tsigSecretSecretRef\" has a"),
+            (json!({"webhook": {"config": {"zones": [{"api_key": "hunter2"}]}}}), "\"webhook.config.zones.api_key\""),
+            (json!({"cloudflare": "hunter2"}), "want one provider"),
+            (json!({"cnameStrategy": "Follow"}), "want one provider"),
+            (json!({"route53": {}, "cloudDNS": {}}), "want one provider"),
+        ] {
+            let said = solver(given.as_object().unwrap()).err().unwrap_or_default();
+            assert!(said.starts_with(want) && said.is_empty() == want.is_empty(), "{given}: {said}");
+            assert!(!said.contains("hunter2"), "{said}");
+        }
+    }
+}

@@ -102,6 +102,8 @@ pub struct Observed {
     pub limit_ranges: Vec<Arc<LimitRange>>,
     /// The architectures of the cluster's nodes, the most frequent first. Empty without nodes.
     pub architectures: Vec<String>,
+    /// Those of them that have a node without a taint that keeps pods away.
+    pub open_architectures: Vec<String>,
     /// Its part of the edge. Empty in another routing mode.
     pub edge: EdgeView,
     /// Why its forge has not taken the status of its newest commit.

@@ -26,7 +26,7 @@ use self::progress::Progress;
 use super::cause::Cause;
 use super::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, because, instant, ready, unanswered};
 use super::event::Event;
-use super::inspect::{Info, Types};
+use super::inspect::{Info, Types, scaling_warning};
 use super::{hidden, switches, unsaved};
 
 /// How long a deploy waits for the first certificate of the app's own host.
@@ -322,6 +322,8 @@ impl Request {
         let mut warnings = unsaved::warnings(&new.spec);
         if self.goal.is_deploy() {
             warnings.extend(hidden::warnings(&self.ctx, app, &new.spec.bindings).await);
+            let scales = app.spec.processes.values().any(|process| process.autoscale.is_some());
+            warnings.extend(app.status.as_ref().filter(|_| scales).and_then(scaling_warning));
         } else if let Some(known) = live.map(|live| unsaved::warnings(&live.spec)) {
             warnings.retain(|warning| !known.contains(warning));
         }

@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 
 use bko_api::Reason;
-use bko_apps_core::api::{App, AppStatus, Build, Release};
+use bko_apps_core::api::{AUTOSCALING, App, AppStatus, Build, Release};
+use bko_base::condition;
 use bko_engine::cli::exit::Failure;
 use kube::api::ListParams;
 use kube::{Api, Client};
@@ -25,6 +26,11 @@ pub struct Info {
     pub cause: Option<Cause>,
     /// Whether its hosts show the maintenance page.
     pub maintenance: bool,
+}
+
+/// Why a process with `autoscale` does not follow its load.
+pub(crate) fn scaling_warning(status: &AppStatus) -> Option<String> {
+    condition::find(&status.conditions, AUTOSCALING).filter(|one| one.status == "False").map(|one| one.message.clone())
 }
 
 /// How the process types of a release differ from those of an earlier one.

@@ -13,6 +13,7 @@ use super::builds::BuildSummary;
 use super::rehearsals::RehearsalSummary;
 use super::releases::{ReleaseSummary, command, rollback_target};
 use super::situation::Situation;
+use crate::ops::inspect::scaling_warning;
 use crate::ops::instances::Instance;
 use crate::ops::snapshot::Snapshot;
 use crate::ops::{Cause, ready, version};
@@ -66,7 +67,8 @@ pub(in crate::api) struct Overview {
     rehearsals: Vec<RehearsalSummary>,
     /// The last lines of the build or the release command that runs.
     output: Vec<String>,
-    /// What its latest release would lose or ignore: files outside of a volume, and variables of `env` that an add-on hides.
+    /// What its latest release would lose or ignore: files outside of a volume, variables of `env` that an add-on hides,
+    /// and an `autoscale` that has no effect.
     warnings: Vec<String>,
 }
 
@@ -109,6 +111,8 @@ impl From<&Snapshot> for Overview {
         let latest = now.release(status.latest_release).filter(|_| status.latest_release != status.live_release);
         let is_of_release =
             |cause: &Cause| status.latest_release.is_some_and(|n| cause.message.starts_with(&format!("v{n}:")));
+        let mut warnings = crate::ops::unsaved::of_app(&now.app, now.release(status.latest_release));
+        warnings.extend(scaling_warning(status));
         Self {
             version: version::of(&now.app),
             phase: status.phase.unwrap_or_default(),
@@ -136,7 +140,7 @@ impl From<&Snapshot> for Overview {
             builds: now.builds.iter().map(|build| BuildSummary::of(build, now)).collect(),
             rehearsals: now.rehearsals.iter().map(|one| RehearsalSummary::of(one, now)).collect(),
             output: now.output.clone(),
-            warnings: crate::ops::unsaved::of_app(&now.app, now.release(status.latest_release)),
+            warnings,
         }
     }
 }
@@ -215,6 +219,15 @@ mod tests {
         };
         assert_eq!(after(2, "v2: web exits with 1"), (false, false, Some(1)));
         assert_eq!(after(1, "build 2: RUN make"), (true, true, Some(1)));
+    }
+
+    #[test]
+    fn it_warns_of_an_autoscaler_that_cannot_work_and_not_of_one_that_begins() {
+        for (status, want) in [("False", json!(["why"])), ("Unknown", json!([])), ("True", json!([]))] {
+            let at = "2026-01-01T00:00:00Z";
+            let one = json!({"type": "Autoscaling", "status": status, "reason": "R", "message": "why", "lastTransitionTime": at});
+            assert_eq!(json!(Overview::from(&snapshot(json!({"status": {"conditions": [one]}}))).warnings), want);
+        }
     }
 
     #[test]

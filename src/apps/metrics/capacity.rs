@@ -47,13 +47,23 @@ fn amounts(cpu: Option<i128>, memory: Option<i128>) -> CpuAndMemory {
     CpuAndMemory { cpu_millis: cpu.map(|it| it as f64), memory_bytes: memory.map(|it| (it / 1000) as f64) }
 }
 
-/// `cpu` has millicores and `memory` bytes, each by `node`.
+/// What a node uses, by its kubelet or else by its exporter, which is known by the node's name or address.
+fn used(node: &Node, series: &Series) -> Option<f64> {
+    let name = node.name_any();
+    let is_at = |instance: &str| {
+        let host = instance.rsplit_once(':').map_or(instance, |(host, _)| host).trim_matches(['[', ']']);
+        let mut addresses = node.status.iter().flat_map(|status| status.addresses.iter().flatten());
+        host == name || addresses.any(|one| one.address == host)
+    };
+    let of_kubelet = series.iter().find(|(labels, _)| label(labels, "node") == name);
+    let (_, samples) = of_kubelet.or_else(|| series.iter().find(|(labels, _)| is_at(label(labels, "instance"))))?;
+    samples.values().next().map(|it| it.round())
+}
+
+/// `cpu` has millicores and `memory` bytes, each by `node` or `instance`.
 pub(crate) fn figures(nodes: &[Node], requested: &Requested, cpu: &Series, memory: &Series) -> Capacity {
     let one = |node: &Node| {
         let (name, status) = (node.name_any(), node.status.clone().unwrap_or_default());
-        let used = |series: &Series| {
-            series.iter().find(|(labels, _)| label(labels, "node") == name)?.1.values().next().map(|it| it.round())
-        };
         let (cores, bytes) = requested.0.get(&name).copied().unwrap_or_default();
         let room = NodeRoom {
             allocatable: amounts(
@@ -61,7 +71,7 @@ pub(crate) fn figures(nodes: &[Node], requested: &Requested, cpu: &Series, memor
                 millis(status.allocatable.as_ref(), "memory"),
             ),
             requested: amounts(Some(cores), Some(bytes)),
-            used: CpuAndMemory { cpu_millis: used(cpu), memory_bytes: used(memory) },
+            used: CpuAndMemory { cpu_millis: used(node, cpu), memory_bytes: used(node, memory) },
         };
         let is_ready = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
         let is_cordoned = node.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true));
@@ -84,6 +94,27 @@ mod tests {
 
     use super::*;
     use crate::series::tests::series;
+
+    #[test]
+    fn an_exporter_stands_in_for_the_kubelet_of_the_node_at_its_address() {
+        let found = series(&[
+            ("instance=10.0.0.1:9100", &[(0, 1.0)]),
+            ("instance=[fd00::2]:9100", &[(0, 2.0)]),
+            ("instance=named", &[(0, 3.0)]),
+            ("node=measured", &[(0, 4.0)]),
+        ]);
+        for (name, address, want) in [
+            ("a", "10.0.0.1", Some(1.0)),
+            ("b", "fd00::2", Some(2.0)),
+            ("named", "10.0.0.3", Some(3.0)),
+            ("measured", "10.0.0.1", Some(4.0)),
+            ("c", "10.0.0.10", None),
+        ] {
+            let status = json!({"addresses": [{"type": "InternalIP", "address": address}]});
+            let node = from_value(json!({"metadata": {"name": name}, "status": status})).unwrap();
+            assert_eq!(used(&node, &found), want, "{name}");
+        }
+    }
 
     #[test]
     fn requests_add_up_as_for_the_scheduler_and_a_silent_node_leaves_the_total_open() {

@@ -70,12 +70,17 @@ pub(crate) async fn of_disks(prometheus: &Prometheus, app: &str, now: i64) -> Re
     try_join!(each("used"), each("capacity"))
 }
 
-/// The millicores and the bytes that each node uses. cAdvisor has them as those of the root cgroup.
+/// The millicores and the bytes that each node uses: a kubelet's by `node`, and a node exporter's by `instance`.
+/// cAdvisor has them as those of the root cgroup, which kube-prometheus-stack drops.
 pub(crate) async fn of_nodes(prometheus: &Prometheus, now: i64) -> Result<(Series, Series)> {
-    let each = |function: &str, name: &str| {
-        let query =
-            format!("max by (node) ({function}(node_{name}[2m]) or {function}(container_{name}{{id=\"/\"}}[2m]))");
-        prometheus.at(query, now)
+    let each = |function: &str, name: &str, exported: &str| {
+        let own = format!("{function}(node_{name}[2m]) or {function}(container_{name}{{id=\"/\"}}[2m])");
+        prometheus.at(format!("max by (node) ({own}) or max by (instance) ({exported})"), now)
     };
-    try_join!(each("1000 * rate", "cpu_usage_seconds_total"), each("last_over_time", "memory_working_set_bytes"))
+    let busy = "1000 * sum without (cpu, mode) (rate(node_cpu_seconds_total{mode!~\"idle|iowait|steal\"}[2m]))";
+    let taken = "last_over_time(node_memory_MemTotal_bytes[2m]) - last_over_time(node_memory_MemAvailable_bytes[2m])";
+    try_join!(
+        each("1000 * rate", "cpu_usage_seconds_total", busy),
+        each("last_over_time", "memory_working_set_bytes", taken),
+    )
 }

@@ -25,7 +25,7 @@ values:
   monitors.runbookUrl:
     type: string
     default: docs/operate/troubleshooting.md
-    description: Where your people read the troubleshooting page; each alert links to its heading there
+    description: Where your people read the troubleshooting page; each alert links to its heading there, or by default to the console if that has an address
   monitors.disabledAlerts:
     type: list
     items: string

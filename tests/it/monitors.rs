@@ -57,7 +57,8 @@ fn dashboards(rendered: &Rendered) -> Vec<Value> {
 
 #[test]
 fn promtool_sees_every_alert_fire_and_stay_quiet() {
-    let (rendered, folder) = (everything(&["monitors.backupAgeHours=1"]), tempfile::tempdir().unwrap());
+    let rendered = everything(&["monitors.backupAgeHours=1", "monitors.runbookUrl=trouble.md"]);
+    let folder = tempfile::tempdir().unwrap();
     let rules = text(&body(&rendered, OWN_RULES)["data"]["bko-install.yaml"]);
     assert_eq!(serde_json::from_str::<Value>(rules).unwrap(), body(&rendered, RULE)["spec"]);
     let cases = include_str!("monitors/alerts.yaml");
@@ -92,6 +93,19 @@ fn each_alert_links_to_its_entry_which_names_a_command_that_exists() {
             parser.try_get_matches_from_mut(command.to_lowercase().split(' ')).unwrap();
         }
     }
+}
+
+#[test]
+fn by_default_an_alert_links_to_the_console_if_that_has_an_address() {
+    let link = |rendered: Rendered| text(&alerts(&rendered).next().unwrap()["annotations"]["runbook_url"]).to_owned();
+    for (value, origin) in [
+        ("apps.routing.domain=apps.example.org", "https://shpyrd.apps.example.org"),
+        ("edge.httpsPort=8443", "https://shpyrd.apps.localhost:8443"),
+        ("console.url=https://console.example.org", "https://console.example.org"),
+    ] {
+        assert_eq!(link(everything(&[value])), format!("{origin}/ui/alerts/RoutesFailing"));
+    }
+    assert_eq!(link(embedded("default", &[OPERATOR]).unwrap()), "docs/operate/troubleshooting.md#routesfailing");
 }
 
 /// Other tests hold the pages to the servers of the farm and of delivery.

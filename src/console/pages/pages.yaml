@@ -23,6 +23,10 @@
     it: getInstallation
   live: {every: 10s}
 
+# Where the alerts of the monitors lead. troubleshooting.txt is a link to that page of the manual.
+- path: /alerts/{alert}
+  template: alert.html
+
 - path: /backups
   template: backups.html
   nav: {group: Platform, label: Backups, icon: download, order: 45}

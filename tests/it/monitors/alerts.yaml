@@ -15,7 +15,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: 'More than a tenth of the builds get no daemon. Run: bko-install ps --all'
-              runbook_url: docs/operate/troubleshooting.md#routesfailing
+              runbook_url: trouble.md#routesfailing
       - {alertname: RoutesFailing, eval_time: 70m}
   - name: a busy farm may have a few errors
     interval: 1m
@@ -37,7 +37,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: 'Daemons keep waiting for their turn to start, now 3. Run: bko-install ps'
-              runbook_url: docs/operate/troubleshooting.md#daemonsqueued
+              runbook_url: trouble.md#daemonsqueued
       - {alertname: DaemonsQueued, eval_time: 30m}
   - name: DaemonFailed outlasts a change of pods
     interval: 1m
@@ -52,7 +52,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: 'The daemon of a project cannot start. Run: bko-install ps --all'
-              runbook_url: docs/operate/troubleshooting.md#daemonfailed
+              runbook_url: trouble.md#daemonfailed
       - {alertname: DaemonFailed, eval_time: 20m}
   - name: CacheNearlyFull spares a cache at its usual size, and other programs' metrics
     interval: 1m
@@ -70,7 +70,7 @@ tests:
           - exp_labels: {severity: warning, pod: p1-0}
             exp_annotations:
               summary: 'The cache of p1-0 stays 92% full. Run: bko-install ps --all'
-              runbook_url: docs/operate/troubleshooting.md#cachenearlyfull
+              runbook_url: trouble.md#cachenearlyfull
       - {alertname: CacheNearlyFull, eval_time: 50m}
   - name: FarmHasNoLeader spares a handover
     interval: 1m
@@ -86,7 +86,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: 'No daemon starts or stops. Run: bko-install cluster status'
-              runbook_url: docs/operate/troubleshooting.md#farmhasnoleader
+              runbook_url: trouble.md#farmhasnoleader
       - {alertname: FarmHasNoLeader, eval_time: 32m}
   - name: DeliveryHasNoLeader spares a handover
     interval: 1m
@@ -102,7 +102,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: 'No package is rolled out. Run: bko-install cluster status'
-              runbook_url: docs/operate/troubleshooting.md#deliveryhasnoleader
+              runbook_url: trouble.md#deliveryhasnoleader
       - {alertname: DeliveryHasNoLeader, eval_time: 32m}
   - name: AppsHaveNoLeader spares a handover
     interval: 1m
@@ -118,7 +118,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: 'No app is built, rolled out or backed up. Run: bko-install cluster status'
-              runbook_url: docs/operate/troubleshooting.md#appshavenoleader
+              runbook_url: trouble.md#appshavenoleader
       - {alertname: AppsHaveNoLeader, eval_time: 32m}
   - name: FarmCertificateEnding outlasts a change of pods
     interval: 1m
@@ -133,7 +133,7 @@ tests:
           - exp_labels: {severity: warning, certificate: daemon}
             exp_annotations:
               summary: 'The certificate "daemon" ends within 14 days. Run: bko-install certs list'
-              runbook_url: docs/operate/troubleshooting.md#farmcertificateending
+              runbook_url: trouble.md#farmcertificateending
       - {alertname: FarmCertificateEnding, eval_time: 75m}
   - name: AppCertificateEnding outlasts a change of pods
     interval: 1m
@@ -148,7 +148,7 @@ tests:
           - exp_labels: {severity: warning, issuer: acme}
             exp_annotations:
               summary: 'A certificate of the issuer "acme" ends within 14 days. Run: kubectl describe configmaps -n bko-apps-edge -l shpyrd.io/certificate'
-              runbook_url: docs/operate/troubleshooting.md#appcertificateending
+              runbook_url: trouble.md#appcertificateending
       - {alertname: AppCertificateEnding, eval_time: 75m}
   - name: PackageFailed outlasts a change of pods
     interval: 1m
@@ -163,7 +163,7 @@ tests:
           - exp_labels: {severity: warning, namespace: dk-c0}
             exp_annotations:
               summary: 'A package has failed. Run: bko-install pkg status -n dk-c0'
-              runbook_url: docs/operate/troubleshooting.md#packagefailed
+              runbook_url: trouble.md#packagefailed
       - {alertname: PackageFailed, eval_time: 25m}
   - name: PackageWaits outlasts a change of pods
     interval: 1m
@@ -178,7 +178,7 @@ tests:
           - exp_labels: {severity: warning, namespace: dk-c0}
             exp_annotations:
               summary: 'A package does not start. Run: bko-install pkg status -n dk-c0'
-              runbook_url: docs/operate/troubleshooting.md#packagewaits
+              runbook_url: trouble.md#packagewaits
       - {alertname: PackageWaits, eval_time: 45m}
   - name: PackageMissedItsStart outlasts a change of pods
     interval: 1m
@@ -193,7 +193,7 @@ tests:
           - exp_labels: {severity: warning, namespace: dk-c0, deployment: totals}
             exp_annotations:
               summary: 'totals did not start on schedule. Run: bko-install pkg status -n dk-c0'
-              runbook_url: docs/operate/troubleshooting.md#packagemisseditsstart
+              runbook_url: trouble.md#packagemisseditsstart
       - {alertname: PackageMissedItsStart, eval_time: 15m}
   - name: StoreNotReady outlasts a change of pods
     interval: 1m
@@ -208,7 +208,7 @@ tests:
           - exp_labels: {severity: warning, namespace: dk-c0, store: warehouse}
             exp_annotations:
               summary: 'A store is not ready. Run: kubectl describe store warehouse -n dk-c0'
-              runbook_url: docs/operate/troubleshooting.md#storenotready
+              runbook_url: trouble.md#storenotready
       - {alertname: StoreNotReady, eval_time: 25m}
   - name: CellNotReady outlasts a change of pods
     interval: 1m
@@ -223,7 +223,7 @@ tests:
           - exp_labels: {severity: warning, cell: c0}
             exp_annotations:
               summary: 'A cell is not ready. Run: bko-install cell show c0'
-              runbook_url: docs/operate/troubleshooting.md#cellnotready
+              runbook_url: trouble.md#cellnotready
       - {alertname: CellNotReady, eval_time: 25m}
   - name: MigrationWaits outlasts a change of state
     interval: 1m
@@ -239,7 +239,7 @@ tests:
           - exp_labels: {severity: warning, namespace: dk-c0}
             exp_annotations:
               summary: 'A migration is stuck. Run: bko-install migrate status -n dk-c0'
-              runbook_url: docs/operate/troubleshooting.md#migrationwaits
+              runbook_url: trouble.md#migrationwaits
       - {alertname: MigrationWaits, eval_time: 40m}
   - name: PackageIsStale spares a package without a schedule
     interval: 1m
@@ -255,7 +255,7 @@ tests:
           - exp_labels: {severity: warning, namespace: dk-c0, deployment: totals}
             exp_annotations:
               summary: 'A scheduled package has no recent good run. Run: bko-install pkg logs totals -n dk-c0'
-              runbook_url: docs/operate/troubleshooting.md#packageisstale
+              runbook_url: trouble.md#packageisstale
       - {alertname: PackageIsStale, eval_time: 25m}
   - name: DeliveryCannotWrite spares one error
     interval: 1m
@@ -269,7 +269,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: 'The API server refuses the requests of delivery. Run: bko-install cluster status'
-              runbook_url: docs/operate/troubleshooting.md#deliverycannotwrite
+              runbook_url: trouble.md#deliverycannotwrite
       - {alertname: DeliveryCannotWrite, eval_time: 55m}
   - name: SignatureRefused tells of the first one
     interval: 1m
@@ -284,7 +284,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: 'A package has a signature that its cell does not trust. Run: bko-install pkg status'
-              runbook_url: docs/operate/troubleshooting.md#signaturerefused
+              runbook_url: trouble.md#signaturerefused
       - {alertname: SignatureRefused, eval_time: 25m}
   - name: LineageIsLost tells of the first one
     interval: 1m
@@ -299,7 +299,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: 'Events do not reach the OpenLineage server. Run: kubectl logs deployment/bko-delivery -n bko-delivery'
-              runbook_url: docs/operate/troubleshooting.md#lineageislost
+              runbook_url: trouble.md#lineageislost
       - {alertname: LineageIsLost, eval_time: 25m}
   - name: RegistryNearlyFull ends with a collection
     interval: 1m
@@ -314,7 +314,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: 'The registry has 10% of its volume left. Run: bko-install app registry collect'
-              runbook_url: docs/operate/troubleshooting.md#registrynearlyfull
+              runbook_url: trouble.md#registrynearlyfull
       - {alertname: RegistryNearlyFull, eval_time: 30m}
   - name: ScheduledRunFailed outlasts a change of pods
     interval: 1m
@@ -329,7 +329,7 @@ tests:
           - exp_labels: {severity: warning, namespace: app-shop, process: report}
             exp_annotations:
               summary: 'The last scheduled run of report has failed. Run: bko-install app schedules --app shop'
-              runbook_url: docs/operate/troubleshooting.md#scheduledrunfailed
+              runbook_url: trouble.md#scheduledrunfailed
       - {alertname: ScheduledRunFailed, eval_time: 30m}
   - name: ScheduledRunsSkipped outlasts a change of pods
     interval: 1m
@@ -344,7 +344,7 @@ tests:
           - exp_labels: {severity: warning, namespace: app-shop, process: report}
             exp_annotations:
               summary: 'The schedule of report skips runs. Run: bko-install app schedules --app shop'
-              runbook_url: docs/operate/troubleshooting.md#scheduledrunsskipped
+              runbook_url: trouble.md#scheduledrunsskipped
       - {alertname: ScheduledRunsSkipped, eval_time: 30m}
   - name: DrainFailing outlasts a change of pods
     interval: 1m
@@ -359,7 +359,7 @@ tests:
           - exp_labels: {severity: warning, namespace: app-shop, name: loki}
             exp_annotations:
               summary: 'The drain loki is failing. Run: bko-install app drains list --app shop'
-              runbook_url: docs/operate/troubleshooting.md#drainfailing
+              runbook_url: trouble.md#drainfailing
       - {alertname: DrainFailing, eval_time: 30m}
   - name: DatabaseBackupFailed names the project where labels are not honoured
     interval: 1m
@@ -374,7 +374,7 @@ tests:
           - exp_labels: {severity: warning, namespace: bko-apps, exported_namespace: app-shop, name: db}
             exp_annotations:
               summary: 'The backups of a database fail. Run: bko-install app pg backups db --app shop'
-              runbook_url: docs/operate/troubleshooting.md#databasebackupfailed
+              runbook_url: trouble.md#databasebackupfailed
       - {alertname: DatabaseBackupFailed, eval_time: 75m}
   - name: DatabaseBackupIsOld needs no earlier success
     interval: 1m
@@ -388,7 +388,7 @@ tests:
           - exp_labels: {severity: critical, namespace: app-shop, name: db}
             exp_annotations:
               summary: 'A good backup of a database is 12h 20m 0s overdue. Run: bko-install app pg backups db --app shop'
-              runbook_url: docs/operate/troubleshooting.md#databasebackupisold
+              runbook_url: trouble.md#databasebackupisold
       - {alertname: DatabaseBackupIsOld, eval_time: 31m}
   - name: DatabaseLogFailing spares a short outage
     interval: 1m
@@ -402,7 +402,7 @@ tests:
           - exp_labels: {severity: warning, namespace: app-shop, name: db}
             exp_annotations:
               summary: 'The log of a database is not backed up. Run: bko-install app pg info db --app shop'
-              runbook_url: docs/operate/troubleshooting.md#databaselogfailing
+              runbook_url: trouble.md#databaselogfailing
       - {alertname: DatabaseLogFailing, eval_time: 45m}
   - name: DataBackupFailed tells a volume from a bucket of its name
     interval: 1m
@@ -417,7 +417,7 @@ tests:
           - exp_labels: {severity: warning, namespace: app-shop, kind: Volume, name: files}
             exp_annotations:
               summary: 'The backups of Volume files fail. Run: bko-install app backups --app shop'
-              runbook_url: docs/operate/troubleshooting.md#databackupfailed
+              runbook_url: trouble.md#databackupfailed
   - name: DataBackupIsOld ends with a good backup
     interval: 1m
     input_series:
@@ -429,7 +429,7 @@ tests:
           - exp_labels: {severity: critical, namespace: app-shop, kind: Redis, name: queue}
             exp_annotations:
               summary: 'A good backup of Redis queue is 12h 20m 0s overdue. Run: bko-install app backups --app shop'
-              runbook_url: docs/operate/troubleshooting.md#databackupisold
+              runbook_url: trouble.md#databackupisold
       - {alertname: DataBackupIsOld, eval_time: 31m}
   - name: DiskNearlyFull is silent on the claims of others
     interval: 1m
@@ -446,7 +446,7 @@ tests:
           - exp_labels: {severity: warning, namespace: app-shop, persistentvolumeclaim: postgres-db}
             exp_annotations:
               summary: 'A disk is 90% full. Run: kubectl describe persistentvolumeclaim postgres-db -n app-shop'
-              runbook_url: docs/operate/troubleshooting.md#disknearlyfull
+              runbook_url: trouble.md#disknearlyfull
       - {alertname: DiskNearlyFull, eval_time: 42m}
   - name: BackupFailed outlasts a change of pods
     interval: 1m
@@ -461,7 +461,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: 'The last archive of the cluster has failed. Run: bko-install cluster backup'
-              runbook_url: docs/operate/troubleshooting.md#backupfailed
+              runbook_url: trouble.md#backupfailed
       - {alertname: BackupFailed, eval_time: 20m}
   - name: BackupIsOld fires for the time 0, with monitors.backupAgeHours=1
     interval: 1m
@@ -476,7 +476,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: 'The cluster has no recent good archive. Run: bko-install cluster backup'
-              runbook_url: docs/operate/troubleshooting.md#backupisold
+              runbook_url: trouble.md#backupisold
       - {alertname: BackupIsOld, eval_time: 125m}
   - name: an installation without a schedule has no old backup
     interval: 1m
@@ -502,9 +502,9 @@ tests:
           - exp_labels: {severity: critical, job: bko-console}
             exp_annotations:
               summary: 'No pod of bko-console answers. Run: bko-install cluster status'
-              runbook_url: docs/operate/troubleshooting.md#serverisdown
+              runbook_url: trouble.md#serverisdown
           - exp_labels: {severity: critical, job: bko-drains}
             exp_annotations:
               summary: 'No pod of bko-drains answers. Run: bko-install cluster status'
-              runbook_url: docs/operate/troubleshooting.md#serverisdown
+              runbook_url: trouble.md#serverisdown
       - {alertname: ServerIsDown, eval_time: 36m}

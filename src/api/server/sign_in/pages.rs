@@ -15,6 +15,7 @@ const STYLE: &str = include_str!("pages/page.css");
 const MESSAGE: &str = include_str!("pages/message.html");
 pub(super) const SIGN_IN: &str = include_str!("pages/sign_in.html");
 pub(super) const SIGN_OUT: &str = include_str!("pages/sign_out.html");
+pub(super) const SIGNED_OUT: &str = include_str!("pages/signed_out.html");
 pub(super) const CODE: &str = include_str!("pages/code.html");
 pub(super) const CONFIRM: &str = include_str!("pages/confirm.html");
 
@@ -146,7 +147,7 @@ mod tests {
             text, link => text, label => text, provider => text, passwords => true, query => text, next => text,
             email => text, app => text, host => text, code => text, client => text, source => text, own_source => "other",
         };
-        for template in [MESSAGE, SIGN_IN, SIGN_OUT, CODE, CONFIRM] {
+        for template in [MESSAGE, SIGN_IN, SIGN_OUT, SIGNED_OUT, CODE, CONFIRM] {
             let page = Page::new("Title", template, values.clone()).with(&Problem::new(Reason::Invalid, text));
             let html = page.html().unwrap();
             assert!(html.contains("&gt;&lt;b&gt;") && !html.contains("<b>") && !html.contains("&lt;p"), "{html}");

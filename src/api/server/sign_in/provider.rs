@@ -59,6 +59,7 @@ struct Discovery {
     token_endpoint: String,
     jwks_uri: String,
     userinfo_endpoint: Option<String>,
+    end_session_endpoint: Option<String>,
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
@@ -136,6 +137,11 @@ impl Provider {
         claims::identity(token, userinfo.as_ref(), groups_claim)
     }
 
+    /// The page that ends a browser's session at the provider, if that answers and has one.
+    pub(super) async fn sign_out_page(&self) -> Option<Url> {
+        sign_out_page(&self.discover().await.ok()?, &self.settings.client_id)
+    }
+
     async fn keys(&self, discovery: &Discovery) -> Outcome<KeySet> {
         let keys = fetch("keys", self.http.get(https(&discovery.jwks_uri)?)).await?;
         KeySet::parse(&keys).map_err(|error| unusable("keys", error))
@@ -203,6 +209,13 @@ fn discovery(issuer: &Issuer, body: &[u8]) -> Outcome<Discovery> {
     Ok(found)
 }
 
+/// It names no way back, since a provider refuses one that is not registered.
+fn sign_out_page(discovery: &Discovery, client: &str) -> Option<Url> {
+    let mut url = https(discovery.end_session_endpoint.as_ref()?).ok()?;
+    url.query_pairs_mut().append_pair("client_id", client);
+    Some(url)
+}
+
 /// What a sign-in needs, and what the settings add.
 fn scope(configured: &[String]) -> String {
     let mut scopes = if configured.is_empty() { vec!["profile"] } else { Vec::new() };
@@ -250,6 +263,19 @@ mod tests {
         assert!(https(&found.authorization_endpoint).is_ok() && https(&found.token_endpoint).is_err());
         let other = discovery(&"https://id.test/realm".parse().unwrap(), body).unwrap_err();
         assert!(other.error.ends_with(r#"it is of the issuer "https://id.test/""#), "{other}");
+    }
+
+    #[test]
+    fn only_a_page_with_https_is_offered_to_sign_out_at_the_provider() {
+        let page = |endpoint: Option<&str>| {
+            let document = serde_json::json!({
+                "issuer": "", "authorization_endpoint": "", "token_endpoint": "", "jwks_uri": "",
+                "end_session_endpoint": endpoint,
+            });
+            sign_out_page(&serde_json::from_value(document).unwrap(), "a&b").map(String::from)
+        };
+        assert_eq!(page(Some("https://id.test/out?p=1")).unwrap(), "https://id.test/out?p=1&client_id=a%26b");
+        assert_eq!([None, Some("http://id.test/out"), Some("javascript:0")].map(page), [None, None, None]);
     }
 
     #[test]

@@ -62,8 +62,20 @@ pub(super) async fn sign_out_form(visit: Visit) -> Outcome<Response> {
     let admin = visit.console.callers.admin_session(&visit.headers)?.map(|_| Caller::admin());
     Ok(match visit.person().await?.or(admin) {
         Some(person) => Page::new("Sign out", pages::SIGN_OUT, context! { email => person.actor() }).into_response(),
-        None => Page::message("Signed out", "You are not signed in.", ("/auth/signin", "Sign in")).into_response(),
+        None => signed_out(&visit).await.into_response(),
     })
+}
+
+/// While the provider's own session lasts, its button signs the same person in again without a question.
+async fn signed_out(visit: &Visit) -> Page {
+    let values = match &visit.console.sign_in.provider {
+        Some(provider) => {
+            let link = provider.sign_out_page().await.map(String::from);
+            context! { provider => provider.issuer.host(), link }
+        }
+        None => context! {},
+    };
+    Page::new("Signed out", pages::SIGNED_OUT, values)
 }
 
 pub(super) async fn sign_out(visit: Visit) -> Outcome<Response> {

@@ -26,9 +26,10 @@ const ALWAYS: [(HeaderName, &str); 3] = [
     (header::REFERRER_POLICY, "same-origin"),
 ];
 
+/// A page carries an empty icon. Without one, Firefox asks for `/favicon.ico`, and reports that as a violation.
 static POLICY: LazyLock<String> = LazyLock::new(|| {
     let hash = base64::engine::general_purpose::STANDARD.encode(Sha256::digest(STYLE));
-    format!("default-src 'none'; style-src 'sha256-{hash}'; base-uri 'none'; frame-ancestors 'none'")
+    format!("default-src 'none'; style-src 'sha256-{hash}'; img-src data:; base-uri 'none'; frame-ancestors 'none'")
 });
 
 pub(super) struct Page {
@@ -153,6 +154,11 @@ mod tests {
             assert!(html.contains("&gt;&lt;b&gt;") && !html.contains("<b>") && !html.contains("&lt;p"), "{html}");
             assert!(html.contains(&format!("<style>{STYLE}</style>")), "{html}");
         }
+    }
+
+    #[test]
+    fn the_policy_allows_the_icon() {
+        assert!(FRAME.contains(r#"<link rel="icon" href="data:,">"#) && POLICY.contains("; img-src data:;"));
     }
 
     #[test]

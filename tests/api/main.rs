@@ -25,6 +25,7 @@ mod generated;
 mod inspection;
 mod installation;
 mod kept;
+mod keycloak;
 mod limits;
 mod links;
 mod matrix;
@@ -62,6 +63,7 @@ fn main() -> ExitCode {
         connection::tests(),
         outages::tests(),
         sign_in::tests(),
+        keycloak::tests(),
         apps::tests(),
         data::tests(),
         delivery::tests(),

@@ -1,4 +1,4 @@
-//! A new person gets from a private repository of Gitea to a rollback, with nothing but Chromium.
+//! A new person gets from a private repository of Gitea to a rollback, with nothing but a browser.
 
 use std::sync::Arc;
 
@@ -25,10 +25,11 @@ echo "note: $(test -n "$DATABASE_URL" && psql "$DATABASE_URL" -Atc 'SELECT body 
 const MIGRATION: &str = "CREATE TABLE notes (body text);\nINSERT INTO notes VALUES ('migrated');\n";
 
 pub(crate) async fn a_new_person_needs_only_a_browser(node: Arc<Node>) -> Result<()> {
-    World::tell(node, story).await
+    World::tell(node, async |world| story(world, "chromium").await).await
 }
 
-async fn story(world: &World) -> Result<()> {
+/// It installs the platform too.
+pub(crate) async fn story(world: &World, browser: &str) -> Result<()> {
     let ip = ADDRESS.parse()?;
     let gitea = async { tokio::task::spawn_blocking(move || Gitea::start_on(ip)).await? };
     let (gitea, ()) = tokio::try_join!(gitea, install(world))?;
@@ -42,7 +43,7 @@ async fn story(world: &World) -> Result<()> {
     let host = format!("{APP}.{DOMAIN}");
     let hosts = json!({URL.trim_start_matches("https://"): load_balancer::ADDRESS, &host: load_balancer::ADDRESS});
     let given = json!({
-        "url": URL, "hosts": hosts, "email": EMAIL, "password": PASSWORD,
+        "browser": browser, "url": URL, "hosts": hosts, "email": EMAIL, "password": PASSWORD,
         "app": APP, "appUrl": format!("https://{host}"), "repository": repository, "token": token,
     });
     world.stage("the journey", Story::new("journey", &given)?.tell()).await

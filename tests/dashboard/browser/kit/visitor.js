@@ -8,6 +8,7 @@ import { DEADLINE, endings, eventually, faults, given } from "./story.js";
 
 const require = createRequire(import.meta.url);
 const AXE = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
+const IS_FIREFOX = given.browser === "firefox";
 const WIDE = { width: 1280, height: 800 };
 /** Nothing may overflow the narrowest screen. Screenshots are of a usual phone. */
 const [NARROW, PHONE] = [{ width: 320, height: 640 }, { width: 375, height: 667 }];
@@ -19,16 +20,39 @@ export const checked = new Set();
 
 let browser;
 
-/** Starts a Chromium that reaches only loopback and the hosts that the test has given. */
+/** Starts Chromium, or Firefox if the test has asked for that. */
 export async function launch() {
+  const launched = await (IS_FIREFOX ? firefox() : chromium());
+  endings.push(() => launched.close());
+  return launched;
+}
+
+/** It reaches only the one address that the test's hosts have. */
+function firefox() {
+  const firefoxUserPrefs = {
+    "network.dns.forceResolve": Object.values(given.hosts)[0],
+    // Playwright's profile switches the rest of the background network off.
+    "network.captive-portal-service.enabled": false,
+    "network.trr.mode": 5,
+    "network.proxy.type": 0,
+    "dom.push.connection.enabled": false,
+    // Cookies are partitioned, as they are for people.
+    "network.cookie.cookieBehavior": 5,
+  };
+  // This channel drives a stock Firefox, by WebDriver BiDi.
+  const stock = { channel: "moz-firefox", executablePath: "/usr/bin/firefox-esr" };
+  const playwright = require(`${process.env.BKO_CACHE}/firefox/node_modules/playwright-core`);
+  return playwright.firefox.launch({ ...stock, firefoxUserPrefs, timeout: DEADLINE });
+}
+
+/** It reaches only loopback and the hosts that the test has given. */
+function chromium() {
   // Playwright's own flags switch the background network off. With these, only the test's own names lead anywhere.
   const own = Object.entries(given.hosts ?? {}).map(([name, address]) => `MAP ${name} ${address}`);
   const rules = [...own, "MAP * ~NOTFOUND", "EXCLUDE 127.0.*"].join(", ");
   const args = [`--host-resolver-rules=${rules}`, "--no-proxy-server", "--disable-gpu"];
   const executablePath = "/usr/bin/chromium-headless-shell";
-  const launched = await require("playwright-core").chromium.launch({ executablePath, args, timeout: DEADLINE });
-  endings.push(() => launched.close());
-  return launched;
+  return require("playwright-core").chromium.launch({ executablePath, args, timeout: DEADLINE });
 }
 
 /** Notes what a server's log says of faults in templates. */
@@ -41,13 +65,13 @@ export class Visitor {
   /** Documents that were loaded. A live update loads none. */
   loads = 0;
 
-  /** One with cookies and a cache of its own. `options` are those of Playwright's contexts. */
-  static async of(origin, options = {}) {
+  /** One with cookies and a cache of its own. `options` are those of Playwright's contexts, and `others` further origins. */
+  static async of(origin, options = {}, others = []) {
     browser ??= await launch();
     const context = await browser.newContext({ viewport: WIDE, reducedMotion: "reduce", ...options });
     context.setDefaultTimeout(DEADLINE);
     context.on("request", (request) => {
-      if (new URL(request.url()).origin !== origin) faults.add(`another host is asked: ${request.url()}`);
+      if (![origin, ...others].includes(new URL(request.url()).origin)) faults.add(`another host is asked: ${request.url()}`);
     });
     context.on("response", (answer) => {
       const isAsset = ["script", "stylesheet", "image"].includes(answer.request().resourceType());
@@ -160,7 +184,7 @@ export class Visitor {
     await this.navigates(() => this.page.locator("main").getByRole("button", { name: button }).first().click());
   }
 
-  /** Notes what is wrong with the page in either theme or width. */
+  /** Notes what is wrong with the page in either theme or width. Firefox cannot be told a theme, and stays light. */
   async check() {
     const { page } = this;
     await page.evaluate(`window.axe || (() => { ${AXE} })(), 0`);

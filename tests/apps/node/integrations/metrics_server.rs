@@ -113,6 +113,10 @@ async fn metrics_server(world: &World) -> Result<Process> {
 
 async fn rests(world: &World, browser: &Browser) -> Result<()> {
     has_reason(world, "Measured").await?;
+    let path = format!("/apis/autoscaling/v2/namespaces/app-{APP}/horizontalpodautoscalers/{APP}-web");
+    let measured = &world.get(&path).await?["status"]["currentMetrics"][0]["resource"];
+    let is_of_cpu = measured["name"] == "cpu" && measured["current"]["averageUtilization"].is_u64();
+    ensure!(is_of_cpu, "the autoscaler does not measure CPU: {measured}");
     for shown in shown(world, browser).await? {
         ensure!(!shown.contains(WARNING), "{shown}");
     }

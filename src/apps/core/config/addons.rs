@@ -29,6 +29,14 @@ pub struct Addons {
     pub wait_architectures: Vec<String>,
 }
 
+impl Addons {
+    /// The `nodeSelector` of a pod that runs our own image, if that lacks an architecture.
+    pub fn own_nodes(&self) -> Option<BTreeMap<String, String>> {
+        let [only] = self.wait_architectures.as_slice() else { return None };
+        Some([("kubernetes.io/arch".to_owned(), only.clone())].into())
+    }
+}
+
 impl Default for Addons {
     fn default() -> Self {
         let images = &*crate::default_images::DEFAULT_IMAGES;

@@ -148,6 +148,7 @@ pub(crate) fn build_job(build: &Build, id: &str, config: &Config) -> Job {
     let pod = PodSpec {
         init_containers: Some(vec![install]),
         containers: vec![main],
+        node_selector: config.addons.own_nodes(),
         service_account_name: Some(project::build_account(id)),
         automount_service_account_token: Some(false),
         enable_service_links: Some(false),
@@ -166,4 +167,21 @@ pub(crate) fn build_job(build: &Build, id: &str, config: &Config) -> Job {
     let template = ObjectMeta { labels: metadata.labels.clone(), ..ObjectMeta::default() };
     let limits = Limits { deadline_seconds: Some(build_timeout(build).into()), ..Limits::default() };
     Job { metadata, spec: Some(bko_workload::job::spec(template, pod, &limits)), status: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::BuildSpec;
+
+    #[test]
+    fn the_pod_goes_only_to_nodes_that_can_run_our_image() {
+        let build = Build { metadata: ObjectMeta::default(), spec: BuildSpec::default(), status: None };
+        for (ours, want) in [(&["arm64"][..], json!("arm64")), (&["amd64", "arm64"], json!(null)), (&[], json!(null))] {
+            let mut config = Config::default();
+            config.addons.wait_architectures = ours.iter().map(|&arch| arch.into()).collect();
+            let job = json!(build_job(&build, "id", &config));
+            assert_eq!(job["spec"]["template"]["spec"]["nodeSelector"]["kubernetes.io/arch"], want);
+        }
+    }
 }

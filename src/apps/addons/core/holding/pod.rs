@@ -181,7 +181,7 @@ fn pod(pass: &Pass<'_>, secret: &str, first: &[Value], last: &Value) -> Value {
     let pull_secrets = pass.config.backup.pull_secrets.iter().map(|name| json!({"name": name}));
     // The file of a store is as large as its memory allows.
     let room = if pass.holding.kind == Kind::Redis { json!({}) } else { json!({"sizeLimit": "20Gi"}) };
-    json!({
+    let mut pod = json!({
         "restartPolicy": "Never",
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
@@ -197,7 +197,11 @@ fn pod(pass: &Pass<'_>, secret: &str, first: &[Value], last: &Value) -> Value {
             {"name": "scratch", "emptyDir": room},
             {"name": "secrets", "secret": {"secretName": secret}},
         ],
-    })
+    });
+    if let Some(nodes) = pass.config.addons.own_nodes() {
+        pod["nodeSelector"] = json!(nodes);
+    }
+    pod
 }
 
 fn add_volume(pod: &mut Value, volume: Value) {

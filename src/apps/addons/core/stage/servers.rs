@@ -184,8 +184,8 @@ fn database<'a>(stage: &Stage<'a>, name: &'a str, pod: &mut Value, env: &mut Vec
     let room = json!({"sizeLimit": format!("{}Gi", twin.room)});
     pod["volumes"] = json!([{"name": "scratch", "emptyDir": room}, {"name": "agent", "emptyDir": {}}]);
     pod["initContainers"] = json!([install]);
-    if let [only] = stage.config.addons.wait_architectures.as_slice() {
-        pod["nodeSelector"] = json!({"kubernetes.io/arch": only});
+    if let Some(nodes) = stage.config.addons.own_nodes() {
+        pod["nodeSelector"] = json!(nodes);
     }
     Ok(server)
 }

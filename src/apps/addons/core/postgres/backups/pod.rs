@@ -78,6 +78,9 @@ impl Task<'_> {
     pub(super) fn job(&self, labels: &Value, config: &Config) -> Value {
         let mut pod = self.pod(1, config);
         pod["restartPolicy"] = json!("Never");
+        if let Some(nodes) = config.addons.own_nodes() {
+            pod["nodeSelector"] = json!(nodes);
+        }
         json!({
             "apiVersion": "batch/v1", "kind": "Job",
             "metadata": {"name": self.name, "namespace": BACKUP_NAMESPACE, "labels": labels},

@@ -75,7 +75,8 @@ async fn read(client: &Client, reference: &Reference, nodes: &[String]) -> Resul
     if architectures.is_empty() {
         architectures.push(architecture(&config).ok_or_else(|| unusable("is no image for Linux"))?);
     }
-    let mut image = image::describe(repository.at(&named.descriptor.digest).to_string(), &config, architectures);
+    let pinned = repository.at(&named.descriptor.digest).to_string();
+    let mut image = image::describe(pinned, &config, used(architectures, nodes));
     if json!(image.config).to_string().len() > LARGEST_SETTINGS {
         return Err(unusable("has an ENTRYPOINT, CMD and HEALTHCHECK of more than 16 KiB: move them into a script"));
     }
@@ -86,6 +87,13 @@ async fn read(client: &Client, reference: &Reference, nodes: &[String]) -> Resul
         }
     }
     Ok((image, config))
+}
+
+/// Those of an image's architectures that its pods are to use. Only a single one keeps them from any node, so where the
+/// image lacks that of some nodes, it is the first of `nodes` that the image has.
+fn used(architectures: Vec<String>, nodes: &[String]) -> Vec<String> {
+    let (had, lacked): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| architectures.contains(node));
+    had.first().filter(|_| !lacked.is_empty()).map_or(architectures, |first| vec![(*first).clone()])
 }
 
 /// That of a platform or a configuration, if it is for Linux.
@@ -102,5 +110,25 @@ pub(crate) fn classify(error: Error) -> Unavailable {
         Unavailable::Away(error.to_string())
     } else {
         Unavailable::Missing(error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pods_go_to_no_node_whose_architecture_the_image_lacks() {
+        let list = |names: &str| Vec::from_iter(names.split_whitespace().map(str::to_owned));
+        for (image, nodes, want) in [
+            ("amd64 arm64", "", "amd64 arm64"),
+            ("amd64 arm64", "amd64", "amd64 arm64"),
+            ("amd64 arm64", "arm64 amd64", "amd64 arm64"),
+            ("386 amd64", "arm64 amd64", "amd64"),
+            ("amd64 arm64", "s390x arm64 amd64", "arm64"),
+            ("386 amd64", "arm64", "386 amd64"),
+        ] {
+            assert_eq!(used(list(image), &list(nodes)), list(want), "{image} on {nodes}");
+        }
     }
 }

@@ -11,6 +11,7 @@ mod order;
 mod project;
 mod stores;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -22,7 +23,7 @@ use sha2::{Digest as _, Sha256};
 use crate::farm::{Farm, option};
 use crate::report::{failure, json, refused};
 use crate::tree::Tree;
-use crate::{push, run};
+use crate::{push, recipe};
 use facts::Facts;
 use stores::Stores;
 
@@ -31,12 +32,14 @@ const PLATFORM_API: &str = "0.12";
 const LAUNCHER: &str = "/cnb/lifecycle/launcher";
 const DETECTOR: &str = "/cnb/lifecycle/detector";
 
-/// The words that build the image, without those that push it.
+/// The words that build the image, without those that push it. `stored` has the stores that a build of this Job has
+/// left, before and afterwards.
 pub(crate) async fn prepare(
     farm: &mut Farm<'_>,
     builder: &str,
     tree: &Tree,
     secrets: &[OsString],
+    stored: &mut Option<BTreeMap<String, String>>,
     report: &mut Report,
 ) -> Result<Vec<OsString>, BuildFailure> {
     if !is_image(builder) {
@@ -54,7 +57,7 @@ pub(crate) async fn prepare(
             farm.write(&format!("{folder}/Dockerfile.dockerignore"), &rules)?;
         }
     }
-    let stores = Stores::offer(farm, builder)?;
+    let mut stores = Stores::offer(farm, builder, stored.take())?;
     let secrets = &[secrets, &stores.secrets].concat()[..];
     let stage = build_stage(builder, &farm.order.settings.secrets, &stores.mounts, chooser.is_some());
     let out = farm.path("facts");
@@ -82,12 +85,13 @@ pub(crate) async fn prepare(
         facts.labels.iter().map(|(key, value)| option("--label", format!("{key}={value}"))).collect();
     labels.push(option("--label=io.buildpacks.build.metadata", json(&facts.metadata)));
     labels.extend(stores.label(farm, &facts)?);
+    *stored = Some(stores.texts);
     if facts.processes.is_empty() {
-        report.procfile = run::procfile(farm, tree)?;
+        report.procfile = recipe::procfile(farm, tree)?;
         launch_procfile(report)?;
     } else {
         // Its commands are not used. Its names say which of the buildpacks' process types are meant to run.
-        report.procfile = run::unused_procfile(farm, tree);
+        report.procfile = recipe::unused_procfile(farm, tree);
     }
     farm.write("plan/finish.sh", include_str!("buildpacks/finish.sh"))?;
     for (name, text) in &facts.kept {

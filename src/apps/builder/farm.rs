@@ -82,6 +82,12 @@ pub(crate) struct Farm<'a> {
     pub(crate) args: &'a BuildArgs,
     pub(crate) order: &'a Order,
     pub(crate) log: &'a mut Log,
+    /// The architecture of the daemon that builds.
+    pub(crate) arch: Option<&'a str>,
+    /// The name to push, with a tag.
+    pub(crate) image: String,
+    /// The work folder, or that of one architecture in it.
+    folder: PathBuf,
     /// Whether the steps are the platform's own, and not shown.
     pub(crate) quiet: bool,
     /// What was said while waiting for a daemon.
@@ -94,19 +100,33 @@ impl<'a> Farm<'a> {
     pub(crate) fn open(args: &'a BuildArgs, order: &'a Order, log: &'a mut Log) -> Result<Self, BuildFailure> {
         let stops = Stops::listen().map_err(|error| broken("listen for signals", &error))?;
         log.hide_secrets_of(order);
-        let farm = Self { args, order, log, quiet: false, notices: BTreeSet::new(), stops };
+        let arch = order.settings.arch.first().map(String::as_str);
+        let (image, folder) = (order.image.clone(), args.work_dir.clone());
+        let farm = Self { args, order, log, arch, image, folder, quiet: false, notices: BTreeSet::new(), stops };
+        farm.furnish().map(|()| farm)
+    }
+
+    /// Goes on with one of several architectures, which has its own daemon, tag and folder.
+    pub(crate) fn turn_to(&mut self, arch: &'a str) -> Result<(), BuildFailure> {
+        (self.arch, self.image) = (Some(arch), format!("{}-{arch}", self.order.image));
+        self.folder = self.args.work_dir.join(arch);
+        self.notices.clear();
+        self.furnish()
+    }
+
+    fn furnish(&self) -> Result<(), BuildFailure> {
+        let args = self.args;
         let pull = args.pull_dir.join(".dockerconfigjson");
         let pull = if pull.exists() { read(&pull)? } else { "{}".into() };
         let config = docker_config(&pull, &read(&args.credentials_dir.join(".dockerconfigjson"))?)?;
-        farm.write("docker/config.json", &config)?;
-        farm.write("trust/ca.pem", &read(&args.credentials_dir.join("ca.pem"))?)?;
-        std::fs::create_dir_all(farm.path("tmp")).map_err(|error| broken("write to the work folder", &error))?;
-        Ok(farm)
+        self.write("docker/config.json", &config)?;
+        self.write("trust/ca.pem", &read(&args.credentials_dir.join("ca.pem"))?)?;
+        std::fs::create_dir_all(self.path("tmp")).map_err(|error| broken("write to the work folder", &error))
     }
 
     /// A path in the work folder.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.args.work_dir.join(name)
+        self.folder.join(name)
     }
 
     /// Writes a file there.
@@ -166,7 +186,9 @@ impl<'a> Farm<'a> {
         self.write(RESULT_FILE, "")?;
         let mut child = self.command().and_then(|mut command| command.args(words).spawn()).map_err(failed)?;
         let stderr = child.stderr.take().ok_or_else(|| failed(io::ErrorKind::BrokenPipe.into()))?;
-        let (mut lines, mut progress, mut stop) = (BufReader::new(stderr).split(b'\n'), Progress::default(), None);
+        let (mut lines, mut stop) = (BufReader::new(stderr).split(b'\n'), None);
+        let mut progress =
+            self.arch.filter(|_| self.order.settings.arch.len() > 1).map(Progress::of).unwrap_or_default();
         loop {
             tokio::select! {
                 // The client then ends the builder and releases the daemon.
@@ -208,7 +230,8 @@ impl<'a> Farm<'a> {
             option("--ca", self.path("trust/ca.pem")),
             option("--id-token-file", &self.args.token_file),
         ]);
-        command.args(self.order.settings.arch.first().map(|arch| option("--arch", arch)));
+        // With `--platform`, BuildKit would write that into the image, whatever its base is for.
+        command.args(self.arch.map(|arch| option("--arch", arch)));
         command.env("HOME", self.path("tmp")).env("TMPDIR", self.path("tmp")).env("DOCKER_CONFIG", self.path("docker"));
         // buildctl fetches the registry's tokens itself.
         command.env("SSL_CERT_DIR", format!("{}:/etc/ssl/certs", self.path("trust").display()));

@@ -10,6 +10,7 @@
 //! | `packs`, `pushed` | a source that came by `git push`; its files |
 //! | `declared` | how open its `shpyrd.yaml` lets the app be |
 //! | `choose`, `buildpacks` | the strategy; Dockerfiles that run buildpacks |
+//! | `recipe`, `index`, `registry` | the image of one architecture; that of several; the Job's own requests for them |
 //! | `push`, `user` | the build that pushes; a user for an image that names none |
 //! | `standby` | the wait for an order, in a pod that was started ahead of its build |
 //! | `farm`, `progress`, `verdict` | one build as a child; its output; why it failed |
@@ -24,12 +25,15 @@ mod declared;
 mod download;
 mod farm;
 mod git;
+mod index;
 mod lfs;
 mod log;
 mod packs;
 mod progress;
 mod push;
 mod pushed;
+mod recipe;
+mod registry;
 mod report;
 mod run;
 mod source_file;

@@ -128,6 +128,8 @@ pub(crate) struct Progress {
     pub(crate) error: String,
     /// The line of the Dockerfile that the builder has marked.
     pub(crate) line: Option<u32>,
+    /// What the name of each step begins with.
+    prefix: String,
     indexes: HashMap<String, usize>,
     /// The inputs of every vertex that was named, whether it has begun or not.
     inputs: HashMap<String, Vec<String>>,
@@ -136,6 +138,11 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
+    /// Of a build for one of several architectures, whose steps would else have the names of the others'.
+    pub(crate) fn of(arch: &str) -> Self {
+        Self { prefix: format!("{arch} "), ..Self::default() }
+    }
+
     /// Reads one line, and returns what to show.
     pub(crate) fn read(&mut self, line: &str) -> Vec<String> {
         let Some(status) = line.starts_with('{').then(|| serde_json::from_str::<Status>(line).ok()).flatten() else {
@@ -146,7 +153,7 @@ impl Progress {
         }
         if !self.error.is_empty() {
             // The client has lost its daemon and begins again.
-            *self = Self::default();
+            *self = Self { prefix: std::mem::take(&mut self.prefix), ..Self::default() };
         }
         let mut lines = Vec::new();
         status.vertexes.iter().for_each(|update| self.begin(update, &mut lines));
@@ -192,12 +199,9 @@ impl Progress {
         if update.started.is_some() && !update.name.starts_with("[auth]") && !self.indexes.contains_key(&update.digest)
         {
             self.indexes.insert(update.digest.clone(), self.vertexes.len());
-            self.vertexes.push(Vertex {
-                name: update.name.clone(),
-                digest: update.digest.clone(),
-                ..Vertex::default()
-            });
-            lines.push(format!("#{} {}", self.vertexes.len(), update.name));
+            let name = format!("{}{}", if job::is_step(&update.name) { self.prefix.as_str() } else { "" }, update.name);
+            lines.push(format!("#{} {name}", self.vertexes.len() + 1));
+            self.vertexes.push(Vertex { name, digest: update.digest.clone(), ..Vertex::default() });
         }
     }
 
@@ -330,6 +334,15 @@ pub(crate) mod tests {
         let starts = Vec::from_iter(progress.steps().iter().map(|step| step.start.unwrap()));
         assert!(starts[0] == 0 && starts[2] >= starts[1] + 552, "{starts:?}");
         assert!(!progress.exports());
+    }
+
+    #[test]
+    fn steps_name_their_architecture_also_in_a_second_run() {
+        let mut progress = Progress::of("arm64");
+        let shown = Vec::from_iter([FAILED_STEP, FAILED_PUSH].concat().lines().flat_map(|line| progress.read(line)));
+        assert!(shown.iter().any(|line| line.starts_with("#5 arm64 [2/3] RUN ")), "{shown:?}");
+        assert_eq!(progress.steps().iter().filter(|step| step.name.starts_with("arm64 [")).count(), 2);
+        assert!(progress.exports());
     }
 
     #[test]

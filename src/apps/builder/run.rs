@@ -1,25 +1,24 @@
 //! A build from its order to its report: fetch, choose, build, push. IO: all of the Job's.
 #![expect(clippy::disallowed_methods, reason = "writes the report")]
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::io::{BufReader, Read as _};
+use std::io::BufReader;
 use std::path::Path;
 
 use anyhow::Context as _;
 use bko_apps_core::api::{Blob, BuildFailure, BuildPhase};
 use bko_apps_core::job::{FileUse, Order, Report};
-use bko_apps_core::{image, procfile, validate};
+use bko_apps_core::validate;
 use bko_engine::cli::exit::{Code, Failure};
 
 use crate::choose::{Choice, choose};
 use crate::download::{Download, Missed};
 use crate::farm::{Farm, Outage, option, read};
 use crate::log::Log;
-use crate::push::push;
+use crate::recipe::Recipe;
 use crate::report::{self, broken, failure};
 use crate::tree::{self, Tree};
-use crate::{BuildArgs, buildpacks, declared, git, lfs, pushed, source_file, unpack, user};
+use crate::{BuildArgs, declared, git, index, lfs, pushed, source_file, unpack};
 
 /// Builds, and writes the report whatever came of it.
 pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
@@ -66,52 +65,14 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
         farm.log.say(&format!("warning: build.buildpacks has no effect on a Dockerfile or a frontend; {cure}"));
     }
     farm.log.phase = BuildPhase::Building;
-    let own = |file| {
-        let variables = order.variables().map(|(name, value)| option("--build-arg", format!("{name}={value}")));
-        let stage = order.settings.target.iter().map(|target| option("--stage", target));
-        secrets.iter().cloned().chain(variables).chain(stage).chain([option("--file", file), tree.context().into()])
-    };
-    let words: Vec<_> = match &choice {
-        Choice::Dockerfile(file) => {
-            let declares = start_of(file)?.contains(image::PROCESSES);
-            report.procfile = if declares { unused_procfile(&farm, &tree) } else { procfile(&farm, &tree)? };
-            own(file).collect()
-        }
-        Choice::Frontend { image, file } => {
-            report.procfile = procfile(&farm, &tree)?;
-            farm.log.say(&format!("with the frontend {image}"));
-            // The frontend for Dockerfiles hands the whole build over, without parsing the file.
-            own(file).chain([option("--build-arg=BUILDKIT_SYNTAX", image)]).collect()
-        }
-        Choice::Buildpacks { builder } => buildpacks::prepare(&mut farm, builder, &tree, &secrets, report).await?,
-    };
-    let pushed = push(&mut farm, &order.image, &words, report).await;
-    let digest = if matches!(choice, Choice::Buildpacks { .. }) { pushed.map_err(buildpacks::explain) } else { pushed };
-    report.digest = Some(user::give(&mut farm, digest?).await?);
+    let mut recipe = Recipe { choice, tree, secrets, stores: None };
+    report.digest = Some(match order.settings.arch.len() {
+        0 | 1 => recipe.build(&mut farm, report).await?,
+        _ => index::build(&mut farm, &mut recipe, report).await?,
+    });
     let (cached, total) = (report.cached_steps, report.total_steps);
     farm.log.say(&format!("pushed the image; {cached} of {total} steps came from the cache"));
     Ok(())
-}
-
-/// A file of the source may be larger than the Job's memory.
-fn start_of(path: &Path) -> Result<String, BuildFailure> {
-    let mut bytes = Vec::new();
-    let read = std::fs::File::open(path).and_then(|file| file.take(1 << 20).read_to_end(&mut bytes));
-    read.map_err(|error| broken("read the Dockerfile", &error))?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
-}
-
-/// The process types of the app's Procfile, if it has one.
-pub(crate) fn procfile(farm: &Farm<'_>, tree: &Tree) -> Result<BTreeMap<String, String>, BuildFailure> {
-    let bytes = tree.bytes(&tree.own("Procfile"))?.unwrap_or_default();
-    let procfile = procfile::parse(&bytes).map_err(report::refused)?;
-    procfile.warnings.iter().for_each(|warning| farm.log.say(&format!("warning: {warning}")));
-    Ok(procfile.processes)
-}
-
-/// The same where the image declares its own, so that a mistake is only a warning.
-pub(crate) fn unused_procfile(farm: &Farm<'_>, tree: &Tree) -> BTreeMap<String, String> {
-    procfile(farm, tree).inspect_err(|fault| farm.log.say(&format!("warning: {}", fault.cause))).unwrap_or_default()
 }
 
 /// The flags that offer the config vars of `build.secrets` as secrets.

@@ -6,32 +6,26 @@
 mod layers;
 
 use std::ffi::OsString;
-use std::time::Duration;
 
 use bko_apps_core::api::BuildFailure;
-use bko_apps_core::config::REGISTRY;
 use bko_apps_core::job::Report;
-use bko_registry::{Client, Credentials, Reference, Settings};
-use serde_json::Value;
 
-use crate::farm::{Farm, Outage, option, read};
+use crate::farm::{Farm, option};
 use crate::push::push;
+use crate::registry::{self, is_bundled};
 use crate::report::{broken, failure};
 use crate::tree::{Tree, make_folders, set_mode};
 use layers::Owner;
 
-const TIMEOUT: Duration = Duration::from_secs(20);
-const LARGEST_CONFIG: u64 = 4 << 20;
-
 /// The digest of the image that is to run: this one, or one that is made of it.
 pub(crate) async fn give(farm: &mut Farm<'_>, digest: String) -> Result<String, BuildFailure> {
-    let (order, root) = (farm.order, farm.order.settings.root);
+    let root = farm.order.settings.root;
     if root == Some(true) {
         return Ok(digest);
     }
-    let image = format!("{}@{digest}", order.image.rsplit_once(':').map_or(&*order.image, |(name, _)| name));
-    let owner = match config(farm, &image).await {
-        Ok(config) => Owner::of(&config["config"], root),
+    let image = registry::pinned(farm, &digest);
+    let owner = match registry::image(farm, &image).await {
+        Ok((_, config)) => Owner::of(&config["config"], root),
         // Only the daemon has to reach an external registry, and an image with a user needs nothing from here.
         Err(unread) if unread.reason == "RegistryUnavailable" && root.is_none() && !is_bundled(&image) => {
             farm.log.say(&format!("warning: the image keeps the user that it has: {}", unread.cause));
@@ -57,41 +51,6 @@ pub(crate) async fn give(farm: &mut Farm<'_>, digest: String) -> Result<String, 
     })
 }
 
-fn is_bundled(image: &str) -> bool {
-    image.split('/').next() == Some(REGISTRY)
-}
-
-async fn config(farm: &mut Farm<'_>, image: &str) -> Result<Value, BuildFailure> {
-    let settings = Settings { authorities: read(&farm.path("trust/ca.pem"))?.into_bytes(), ..Settings::default() };
-    let credentials = Credentials::from_pull_secret(read(&farm.path("docker/config.json"))?.as_bytes());
-    let client = Client::new(settings, credentials.unwrap_or_default())
-        .map_err(|error| failure("JobFailed", error.to_string()))?;
-    let (arch, mut outage) = (farm.order.settings.arch.first(), Outage::default());
-    loop {
-        let why = match farm.unless_stopped(tokio::time::timeout(TIMEOUT, fetch(&client, image, arch))).await? {
-            Ok(Ok(config)) => return Ok(config),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => "the registry gave no answer in time".into(),
-        };
-        let unread = failure("RegistryUnavailable", format!("cannot read the image that was pushed: {why}"));
-        if !is_bundled(image) {
-            return Err(unread);
-        }
-        farm.wait_out(&mut outage, unread).await?;
-    }
-}
-
-async fn fetch(client: &Client, image: &str, arch: Option<&String>) -> anyhow::Result<Value> {
-    let reference: Reference = image.parse()?;
-    let mut manifest = client.manifest(&reference).await?.manifest;
-    if let Some(entry) = arch.and_then(|arch| manifest.image_for(arch)) {
-        let entry = reference.repository.at(&entry.digest);
-        manifest = client.manifest(&entry).await?.manifest;
-    }
-    let config = manifest.config.ok_or_else(|| anyhow::anyhow!("it has no configuration"))?;
-    Ok(serde_json::from_slice(&client.blob(&reference.repository, &config, LARGEST_CONFIG).await?)?)
-}
-
 async fn add(farm: &mut Farm<'_>, image: &str, owner: &Owner) -> Result<String, BuildFailure> {
     let accounts = accounts(farm, image).await?.map(|[passwd, group]| owner.accounts(&passwd, &group));
     let unwritten = |error| broken("write to the work folder", &error);
@@ -101,7 +60,7 @@ async fn add(farm: &mut Farm<'_>, image: &str, owner: &Owner) -> Result<String, 
     make_folders(&farm.path("user/empty")).map_err(unwritten)?;
     let file = farm.write("user/Dockerfile", &owner.dockerfile(image, accounts.is_some()))?;
     // Some registries let no tag move.
-    let name = format!("{}-user", farm.order.image);
+    let name = format!("{}-user", farm.image);
     push(farm, &name, &[file.with_file_name("").into()], &mut Report::default()).await
 }
 

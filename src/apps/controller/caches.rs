@@ -17,7 +17,8 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-const ARCHITECTURE: &str = "kubernetes.io/arch";
+use crate::nodes::Machine;
+
 /// Watched only behind the edge: those of routes, and those that have the labels of our Services.
 const SLICES: (&str, &str, &str) = ("discovery.k8s.io/v1", "EndpointSlice", "endpointslices");
 
@@ -100,7 +101,7 @@ pub(crate) struct Caches {
     pub(crate) builds: Cache<Ticket>,
     pub(crate) releases: Cache<Metadata>,
     pub(crate) jobs: Cache<Metadata>,
-    pub(crate) nodes: Cache<Metadata>,
+    pub(crate) nodes: Cache<Machine>,
     pub(crate) volumes: Cache<Volume>,
     pub(crate) claims: Cache<PersistentVolumeClaim>,
     pub(crate) quotas: Cache<ResourceQuota>,
@@ -133,10 +134,6 @@ pub(crate) fn app_of(namespace: &str) -> Option<Key> {
     Some(Key::new(namespace, namespace.strip_prefix(&project::namespace(""))?))
 }
 
-pub(crate) fn architecture(node: &Metadata) -> Option<&String> {
-    node.metadata.labels.as_ref()?.get(ARCHITECTURE)
-}
-
 /// Whether the metadata of a cached object, or null, is from before a write. A deletion names a UID and no version.
 fn is_replaced(cached: &Value, sent: &Value) -> bool {
     if sent["resourceVersion"].is_null() && !sent["uid"].is_null() {
@@ -158,7 +155,7 @@ impl Caches {
             builds: Cache::new(Source { trim, ..Source::of::<Build>() }),
             releases: trigger(Source::of::<Release>()),
             jobs: trigger(Source { labels: Some(ours()), ..Source::of::<Job>() }),
-            nodes: Cache::new(Source { trim, metadata_only: true, ..Source::of::<Node>() }),
+            nodes: Cache::new(Source { trim, ..Source::of::<Node>() }),
             volumes: Cache::new(Source::of::<Volume>()),
             claims: Cache::new(Source::of::<PersistentVolumeClaim>()),
             quotas: Cache::new(Source::of::<ResourceQuota>()),
@@ -211,17 +208,6 @@ impl Caches {
         let metadata = &sent["metadata"];
         let cached = cache.get(metadata["namespace"].as_str()?, metadata["name"].as_str()?);
         Some(is_replaced(cached.as_deref().map_or(&Value::Null, |it| &it["metadata"]), metadata))
-    }
-
-    /// Those of the nodes, the most frequent first.
-    pub(crate) fn architectures(&self) -> Vec<String> {
-        let mut counts = BTreeMap::<String, usize>::new();
-        for name in self.nodes.all().iter().filter_map(|node| architecture(node)) {
-            *counts.entry(name.clone()).or_default() += 1;
-        }
-        let mut names: Vec<_> = counts.keys().cloned().collect();
-        names.sort_by_key(|name| std::cmp::Reverse(counts[name]));
-        names
     }
 }
 

@@ -12,15 +12,16 @@ use bko_runtime::lock;
 use bko_runtime::queue::{Key, Queue};
 use bko_runtime::requests::Requests;
 use bko_runtime::server::Server;
-use bko_runtime::watches::{self, Cache, Metadata};
+use bko_runtime::watches::{self, Cache};
 use k8s_openapi::api::core::v1::Secret;
 use kube::core::{ApiResource, ObjectMeta};
 
-use crate::caches::{Caches, Outline, Ticket, app_of, architecture};
+use crate::caches::{Caches, Outline, Ticket, app_of};
 use crate::edge::Edge;
 use crate::environment::Environment;
 use crate::hosts::Hosts;
 use crate::metrics::Metrics;
+use crate::nodes::{Architectures, Machine};
 use crate::notices::Notices;
 use crate::projects::Projects;
 use crate::readings::Readings;
@@ -42,7 +43,7 @@ pub(crate) struct Context {
     /// The apps whose previews may need a pass.
     pub(crate) previews: Queue,
     pub(crate) notices: Notices,
-    pub(crate) architectures: Mutex<Vec<String>>,
+    pub(crate) architectures: Mutex<Architectures>,
 }
 
 impl Context {
@@ -91,7 +92,7 @@ impl Context {
         for (.., cache) in &caches.owned {
             self.within(cache, |object| object["metadata"]["namespace"].as_str());
         }
-        *lock(&self.architectures) = caches.architectures();
+        *lock(&self.architectures) = Architectures::of(&caches.nodes.all());
         for app in caches.apps.all() {
             self.metrics.schedules.show(&Key::of(&app.metadata).namespace, None, app.processes());
         }
@@ -171,11 +172,11 @@ impl Context {
         }
     }
 
-    fn node_changed(&self, old: Option<&Metadata>, new: Option<&Metadata>) {
-        if old.and_then(architecture) != new.and_then(architecture) {
-            let now = self.caches.architectures();
+    fn node_changed(&self, old: Option<&Machine>, new: Option<&Machine>) {
+        if old != new {
+            let now = Architectures::of(&self.caches.nodes.all());
             let before = std::mem::replace(&mut *lock(&self.architectures), now.clone());
-            if before != now {
+            if before.all != now.all {
                 self.queue_all();
             }
         }

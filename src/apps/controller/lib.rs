@@ -27,6 +27,7 @@ mod hosts;
 mod images;
 mod layers;
 mod metrics;
+mod nodes;
 mod notices;
 mod parting;
 mod pass;

@@ -44,7 +44,7 @@ pub struct Order {
     pub source: Source,
     /// The commit of a Git source, or the `ref` of an archive.
     pub revision: Option<String>,
-    /// How. `arch` has one item.
+    /// How. `arch` is resolved.
     pub settings: BuildSettings,
     /// The installation's builder for buildpacks.
     pub default_builder: Option<String>,

@@ -26,6 +26,9 @@ use crate::edge::CONSOLE_LABEL;
 use crate::project::{self, LONGEST_NAME, LONGEST_PROCESS};
 use crate::{bindings, quantity};
 
+/// What the farm builds for.
+pub(crate) const ARCHITECTURES: [&str; 2] = ["amd64", "arm64"];
+
 /// Why something cannot go on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
@@ -181,8 +184,8 @@ fn build(spec: &AppSpec) -> Result<(), Problem> {
     if quantity::seconds(build.timeout.as_ref(), 0) > 7200 {
         return invalid("build.timeout: want at most 2h");
     }
-    if build.arch.len() > 1 || build.arch.iter().any(|arch| !matches!(arch.as_str(), "amd64" | "arm64")) {
-        return invalid("build.arch: want [amd64] or [arm64]; one image for both is not supported yet");
+    if ARCHITECTURES.iter().filter(|known| build.arch.iter().any(|arch| arch == *known)).count() < build.arch.len() {
+        return invalid("build.arch: want [amd64], [arm64] or [amd64, arm64]");
     }
     let is_pinned = build.builder.as_ref().is_some_and(|image| image.parse::<bko_workload::pod::Image>().is_ok());
     if build.strategy == Some(Strategy::Frontend) && !is_pinned {
@@ -247,6 +250,9 @@ mod tests {
                 "InvalidVariable: env: A has more than 128",
             ),
             (json!({"build": {"env": [{"name": "A", "value": "x".repeat(125_000)}]}}), "InvalidSpec: build.env: want"),
+            (json!({"build": {"arch": ["arm64", "arm64"]}}), "InvalidSpec: build.arch: want"),
+            (json!({"build": {"arch": ["amd64", "s390x"]}}), "InvalidSpec: build.arch: want"),
+            (json!({"build": {"arch": ["arm64", "amd64"]}, "access": "authenticated"}), "Unsupported: access"),
             (json!({"rollout": {"watch": "10m"}}), "InvalidSpec: rollout.watch: want less"),
             (json!({"access": "authenticated"}), "Unsupported: access"),
             (json!({"review": {"enabled": true}}), "Unsupported: review needs a connected repository"),

@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
+mod architectures;
 mod buildpacks;
 mod chosen;
 #[expect(dead_code, reason = "one daemon is enough here")]

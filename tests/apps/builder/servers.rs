@@ -37,6 +37,8 @@ pub(crate) struct Scene {
     pub(crate) starting: u32,
     /// The user that the Git server wants, if not the usual one.
     pub(crate) git_user: Option<&'static str>,
+    /// The daemon for arm64, if that is another. Images are then published for both architectures.
+    pub(crate) arm64: Option<SocketAddr>,
     pub(crate) routed: u32,
     pub(crate) completed: u32,
     /// Empty for none.
@@ -89,7 +91,7 @@ fn has(headers: &HeaderMap, name: &str, value: &str) -> bool {
     headers.get(name).is_some_and(|given| given == value)
 }
 
-async fn route(State(servers): Shared, headers: HeaderMap) -> Response {
+async fn route(State(servers): Shared, headers: HeaderMap, request: String) -> Response {
     let mut scene = servers.state();
     if !headers.values().any(|value| value.as_bytes().ends_with(IDENTITY.as_bytes())) {
         return StatusCode::UNAUTHORIZED.into_response();
@@ -101,7 +103,8 @@ async fn route(State(servers): Shared, headers: HeaderMap) -> Response {
     scene.routed += 1;
     scene.outage = scene.outages.pop_front();
     let (cert, key) = daemon().authority.issue(&["client"], ClientAuth);
-    let address = if scene.starting > 0 { servers.deaf.local_addr().unwrap() } else { daemon().address };
+    let address = scene.arm64.filter(|_| request.contains("arm64")).unwrap_or(daemon().address);
+    let address = if scene.starting > 0 { servers.deaf.local_addr().unwrap() } else { address };
     scene.starting = scene.starting.saturating_sub(1);
     let endpoint = format!("tcp://{address}");
     Json(json!({"key": "p1", "buildId": "b1", "endpoint": endpoint, "clientCert": cert, "clientKey": key}))

@@ -172,7 +172,8 @@ impl World {
     /// Pushes an image that anybody may pull, and returns its name with its digest.
     pub(crate) async fn publish(&self, name: &str, dockerfile: &str) -> String {
         let name = format!("{}/{name}", registry());
-        self.buildctl(dockerfile, &format!("type=image,name={name},push=true,compression-level=0")).await;
+        let both = self.servers.state().arm64.map_or("", |_| " --opt=platform=linux/amd64,linux/arm64");
+        self.buildctl(dockerfile, &format!("type=image,name={name},push=true,compression-level=0{both}")).await;
         let built: Value = serde_json::from_slice(&std::fs::read(self.path("built.json")).unwrap()).unwrap();
         format!("{name}@{}", built["containerimage.digest"].as_str().unwrap())
     }

@@ -67,7 +67,7 @@ pub(crate) struct Daemon {
 const WATCH: &str = r#"
 state=$1 buildkitd=$2
 exec 3<&0
-"$buildkitd" --root "$state/root" --addr tcp://127.0.0.1:0 --config "$state/none.toml" \
+"$buildkitd" --root "$state/root" --addr tcp://127.0.0.1:0 --config "$state/buildkitd.toml" \
     --tlscacert "$state/ca.pem" --tlscert "$state/cert.pem" --tlskey "$state/key.pem" \
     --oci-worker-snapshotter=native --containerd-worker=false --oci-worker-net=host 3<&- </dev/null &
 pid=$!
@@ -83,21 +83,22 @@ static DAEMON: OnceLock<Daemon> = OnceLock::new();
 
 /// The daemon, started by the first who asks.
 pub(crate) fn daemon() -> &'static Daemon {
-    DAEMON.get_or_init(|| start(Authority::new()))
+    DAEMON.get_or_init(|| start(Authority::new(), ""))
 }
 
 /// Another of the same farm.
 pub(crate) fn second() -> &'static Daemon {
     static SECOND: OnceLock<Daemon> = OnceLock::new();
-    SECOND.get_or_init(|| start(daemon().authority.clone()))
+    SECOND.get_or_init(|| start(daemon().authority.clone(), ""))
 }
 
-fn start(authority: Authority) -> Daemon {
+/// Starts one with this `buildkitd.toml`.
+pub(crate) fn start(authority: Authority, config: &str) -> Daemon {
     let names = [&format!("*.{DOMAIN}"), "localhost", "127.0.0.1"];
     let (cert, key) = authority.issue(&names, ExtendedKeyUsagePurpose::ServerAuth);
     let state = tempfile::Builder::new().prefix("bko-buildkitd-").tempdir().unwrap().keep();
     for (name, text) in
-        [("ca.pem", authority.pem()), ("cert.pem", cert), ("key.pem", key), ("none.toml", String::new())]
+        [("ca.pem", authority.pem()), ("cert.pem", cert), ("key.pem", key), ("buildkitd.toml", config.into())]
     {
         std::fs::write(state.join(name), text).unwrap();
     }

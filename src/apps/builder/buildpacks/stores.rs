@@ -18,7 +18,7 @@ const SHORTEST_KEY: usize = 16;
 
 /// By the name of each buildpack's folder. A buildpack that has removed its store has an empty text.
 pub(super) struct Stores {
-    texts: BTreeMap<String, String>,
+    pub(super) texts: BTreeMap<String, String>,
     /// The options of the step that runs the buildpacks. `build.sh` knows their targets.
     pub(super) mounts: String,
     /// The flags that offer the stores as secrets, so that no command line and no Dockerfile has them.
@@ -26,8 +26,16 @@ pub(super) struct Stores {
 }
 
 impl Stores {
-    pub(super) fn offer(farm: &mut Farm<'_>, builder: &str) -> Result<Self, BuildFailure> {
-        let texts = mounted(farm, KEY)?.map(|text| parse(&text)).transpose()?.unwrap_or_default();
+    /// Offers the project's stores, unless there are `newer` ones.
+    pub(super) fn offer(
+        farm: &mut Farm<'_>,
+        builder: &str,
+        newer: Option<BTreeMap<String, String>>,
+    ) -> Result<Self, BuildFailure> {
+        let texts = match newer {
+            Some(texts) => texts,
+            None => mounted(farm, KEY)?.map(|text| parse(&text)).transpose()?.unwrap_or_default(),
+        };
         let mut mounts = if texts.is_empty() { other_caches(farm, builder)? } else { String::new() };
         let mut secrets = Vec::new();
         for (number, (buildpack, text)) in texts.iter().enumerate() {
@@ -40,7 +48,7 @@ impl Stores {
     }
 
     /// The flag that labels the image with the stores after this build. Those of buildpacks that did not run stay.
-    pub(super) fn label(mut self, farm: &mut Farm<'_>, facts: &Facts) -> Result<Option<OsString>, BuildFailure> {
+    pub(super) fn label(&mut self, farm: &mut Farm<'_>, facts: &Facts) -> Result<Option<OsString>, BuildFailure> {
         for (buildpack, text) in &facts.stores {
             if !text.is_empty() || self.texts.contains_key(buildpack) {
                 hide(farm, text);

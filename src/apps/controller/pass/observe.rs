@@ -52,7 +52,8 @@ impl Pass<'_> {
         observed.claims = caches.claims.list(namespace);
         observed.quotas = caches.quotas.list(namespace);
         observed.limit_ranges = caches.limit_ranges.list(namespace);
-        observed.architectures.clone_from(&lock(&self.context.architectures));
+        let architectures = lock(&self.context.architectures).clone();
+        (observed.architectures, observed.open_architectures) = (architectures.all, architectures.open);
         if self.context.has_edge() {
             observed.edge = self.context.edge.view(self.key, caches.route(self.key));
         }

@@ -165,7 +165,7 @@ pub struct BuildSettings {
     /// Config vars that the build may mount as secrets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<String>,
-    /// The architecture to build for. Default: that of most nodes.
+    /// The architectures to build for, as one image. Default: those of the nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub arch: Vec<String>,
     /// How long a build may take. Default: `30m`.

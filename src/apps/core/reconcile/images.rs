@@ -3,13 +3,13 @@
 use serde_json::json;
 
 use super::context::{Pass, State, Step, Stop, ask, hash};
-use super::{Question, Unavailable, Write, connection, openness, source_file, support};
+use super::{Observed, Question, Unavailable, Write, connection, openness, source_file, support};
 use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
-use crate::config::REGISTRY;
+use crate::config::{Config, REGISTRY};
 use crate::connection::{follows, is_held};
 use crate::credentials::{self, CredentialKind, Login};
 use crate::project::{self, User};
-use crate::validate::Problem;
+use crate::validate::{ARCHITECTURES, Problem};
 use crate::{image, promotion, render};
 
 /// Before an image that is missing or unusable is looked at again, in seconds.
@@ -279,13 +279,22 @@ pub(super) fn next_build(pass: &Pass<'_>) -> u32 {
     pass.status.latest_build.max(pass.builds.last().map(|last| last.spec.number)).unwrap_or(0) + 1
 }
 
+/// What a build is for unless its App says otherwise: each architecture on whose nodes a daemon can start, else that of
+/// most nodes. A daemon's pod has our own image too.
+pub(super) fn architectures(observed: &Observed, config: &Config) -> Vec<String> {
+    let ours = &config.addons.wait_architectures;
+    let is_built = |arch: &&String| ARCHITECTURES.contains(&arch.as_str()) && (ours.is_empty() || ours.contains(arch));
+    let open = Vec::from_iter(observed.open_architectures.iter().filter(is_built).cloned());
+    if open.is_empty() { vec![observed.architectures.first().map_or("amd64", String::as_str).to_owned()] } else { open }
+}
+
 pub(super) fn create(pass: &mut Pass<'_>, mut spec: BuildSpec) -> u32 {
     if let Some(git) = spec.source.git.as_mut().filter(|git| git_login(pass, git).is_some()) {
         git.credentials_secret = Some(credentials::SECRET.into());
     }
     let (number, mut settings) = (next_build(pass), pass.app.spec.build.clone());
     if settings.arch.is_empty() {
-        settings.arch = vec![pass.observed.architectures.first().map_or("amd64", String::as_str).to_owned()];
+        settings.arch = architectures(pass.observed, pass.config);
     }
     let mut metadata = render::labelled(pass.metadata(project::build(pass.name, number)), label::BUILD, number);
     if let Some(blob) = spec.source.blob.as_ref().filter(|it| it.sha256 == pass.annotation(annotation::SETTINGS_OF)) {
@@ -302,6 +311,26 @@ pub(super) fn create(pass: &mut Pass<'_>, mut spec: BuildSpec) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_build_is_for_each_architecture_on_which_a_daemon_can_start() {
+        let list = |names: &str| Vec::from_iter(names.split_whitespace().map(str::to_owned));
+        for (nodes, open, ours, want) in [
+            ("", "", "", "amd64"),
+            ("arm64", "arm64", "arm64", "arm64"),
+            ("arm64", "", "amd64 arm64", "arm64"),
+            ("arm64 amd64", "arm64 amd64", "amd64 arm64", "arm64 amd64"),
+            ("arm64 amd64", "amd64", "amd64 arm64", "amd64"),
+            ("arm64 amd64", "arm64 amd64", "amd64", "amd64"),
+            ("s390x amd64 arm64", "s390x amd64 arm64", "", "amd64 arm64"),
+        ] {
+            let observed =
+                Observed { architectures: list(nodes), open_architectures: list(open), ..Observed::default() };
+            let mut config = Config::default();
+            config.addons.wait_architectures = list(ours);
+            assert_eq!(architectures(&observed, &config), list(want), "{nodes}; {open}; {ours}");
+        }
+    }
 
     #[test]
     fn an_image_that_an_earlier_version_refused_waits_for_a_request() {

@@ -29,7 +29,7 @@ pub(super) fn read(services: &[&Service<'_>], folder: &Folder<'_>, dotenv: &Dote
         build.get("dockerfile_inline").leave("write it into a Dockerfile");
         build.get("secrets").leave("set each as a config var, and name it in `build.secrets`");
         build.get("ssh").leave("a build has no SSH agent; use a token in `build.secrets`");
-        build.get("platforms").leave("name one in `build.arch`, if it is not that of the nodes");
+        build.get("platforms").leave("name them in `build.arch`, if they are not those of the nodes");
     }
 }
 

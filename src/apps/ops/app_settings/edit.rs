@@ -47,7 +47,7 @@ struct BuildChange {
     target: String,
     /// Config vars that the build may mount as secrets, up to 100.
     secrets: Vec<String>,
-    /// `amd64` or `arm64`.
+    /// `amd64`, `arm64` or `amd64,arm64`. Default: those of the nodes.
     arch: String,
     /// How long a build may take, up to `2h`.
     timeout: String,
@@ -134,6 +134,12 @@ impl BuildChange {
     fn replacing(&self, old: &BuildSettings) -> Result<BuildSettings, String> {
         let buildpacks = self.buildpacks.as_ref().unwrap_or(&old.buildpacks);
         bko_apps_core::buildpacks::check(buildpacks).map_err(|fault| format!("build.buildpacks: {fault}"))?;
+        let arch = text("build.arch", &self.arch)?;
+        let mut arch = Vec::from_iter(arch.iter().flat_map(|all| all.split(',')).map(|one| one.trim().to_owned()));
+        // Another order is no reason to build again.
+        if arch.iter().rev().eq(&old.arch) {
+            arch.reverse();
+        }
         Ok(BuildSettings {
             strategy: choice(old.strategy, self.strategy),
             env: old.env.clone(),
@@ -142,7 +148,7 @@ impl BuildChange {
             dockerfile: text("build.dockerfile", &self.dockerfile)?,
             target: text("build.target", &self.target)?,
             secrets: names("build.secrets", &self.secrets)?,
-            arch: Vec::from_iter(text("build.arch", &self.arch)?),
+            arch,
             timeout: duration("build.timeout", &self.timeout)?,
             root: self.root,
         })
@@ -227,6 +233,13 @@ mod tests {
         assert_eq!(after(&old, json!({"build": build, "allow": ["b", "a", "b"]})).unwrap(), want);
         let defaults = json!({"build": {"strategy": "auto"}, "rollout": {"onFailure": "rollback"}, "allow": []});
         assert_eq!(after(&want, defaults).unwrap(), json!({"build": {"env": env}}));
+    }
+
+    #[test]
+    fn two_architectures_are_named_with_a_comma_and_keep_their_order() {
+        let (change, old) = (json!({"build": {"arch": "amd64,arm64"}}), json!({"build": {"arch": ["arm64", "amd64"]}}));
+        assert_eq!(after(&json!({}), change.clone()).unwrap(), json!({"build": {"arch": ["amd64", "arm64"]}}));
+        assert_eq!(after(&old, change).unwrap(), old);
     }
 
     #[test]

@@ -20,6 +20,10 @@ values:
     max: 86400
     default: 900
     description: Seconds after a build of an app for which a pod stands by for its next one; 0 means none
+  apps.builds.allArchitectures:
+    type: bool
+    default: true
+    description: Whether an app without build.arch is built for every architecture of the nodes, and not only for that of most
   apps.builds.giveWay:
     type: bool
     default: true
@@ -250,6 +254,7 @@ values:
     description: Time between two measurements of the disks, while there is a receiver
 earlierDefaults:
   apps.addons.waitSeconds: 0
+  apps.builds.allArchitectures: false
   apps.builds.daemonRule: false
   apps.builds.giveWay: false
   apps.routing.mode: none

@@ -56,6 +56,8 @@ pub struct Config {
     pub builder: String,
     /// Builds at once in the cluster.
     pub max_builds: usize,
+    /// Whether an App that names no architecture is built for all of the nodes', and not only for that of most.
+    pub all_architectures: bool,
     /// How long a pod stands by for an app's next build; 0 for not at all.
     pub standby_seconds: u32,
     /// The PriorityClass of such a pod; empty for none.
@@ -228,6 +230,7 @@ impl Default for Config {
             ca_bundle: String::new(),
             builder: crate::default_images::DEFAULT_IMAGES.builder.clone(),
             max_builds: 8,
+            all_architectures: false,
             standby_seconds: 900,
             standby_class: String::new(),
             git_poll_seconds: 300,

@@ -279,13 +279,20 @@ pub(super) fn next_build(pass: &Pass<'_>) -> u32 {
     pass.status.latest_build.max(pass.builds.last().map(|last| last.spec.number)).unwrap_or(0) + 1
 }
 
-/// What a build is for unless its App says otherwise: each architecture on whose nodes a daemon can start, else that of
-/// most nodes. A daemon's pod has our own image too.
-pub(super) fn architectures(observed: &Observed, config: &Config) -> Vec<String> {
+/// Those on whose nodes a daemon can start. Its pod has our own image too.
+pub(super) fn open_architectures(observed: &Observed, config: &Config) -> Vec<String> {
     let ours = &config.addons.wait_architectures;
     let is_built = |arch: &&String| ARCHITECTURES.contains(&arch.as_str()) && (ours.is_empty() || ours.contains(arch));
-    let open = Vec::from_iter(observed.open_architectures.iter().filter(is_built).cloned());
-    if open.is_empty() { vec![observed.architectures.first().map_or("amd64", String::as_str).to_owned()] } else { open }
+    observed.open_architectures.iter().filter(is_built).cloned().collect()
+}
+
+/// What a build is for unless its App says otherwise: all of those, else that of most nodes.
+pub(super) fn architectures(observed: &Observed, config: &Config) -> Vec<String> {
+    let open = open_architectures(observed, config);
+    if config.all_architectures && !open.is_empty() {
+        return open;
+    }
+    vec![observed.architectures.first().map_or("amd64", String::as_str).to_owned()]
 }
 
 pub(super) fn create(pass: &mut Pass<'_>, mut spec: BuildSpec) -> u32 {
@@ -328,6 +335,11 @@ mod tests {
                 Observed { architectures: list(nodes), open_architectures: list(open), ..Observed::default() };
             let mut config = Config::default();
             config.addons.wait_architectures = list(ours);
+            assert_eq!(
+                architectures(&observed, &config),
+                [nodes.split(' ').find(|it| !it.is_empty()).unwrap_or("amd64")]
+            );
+            config.all_architectures = true;
             assert_eq!(architectures(&observed, &config), list(want), "{nodes}; {open}; {ours}");
         }
     }

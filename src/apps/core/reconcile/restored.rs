@@ -105,11 +105,11 @@ fn create(pass: &mut Pass<'_>, number: u32, old: &Build) {
     let mut spec = BuildSpec { number, basis: job::RESTORED.into(), automatic: true, ..old.spec.clone() };
     let nodes = &pass.observed.architectures;
     // A build for nodes that this cluster lacks would never get its daemon.
-    let usual = images::architectures(pass.observed, pass.config);
-    let possible = if spec.settings.arch.len() > 1 { &usual } else { nodes };
+    let open = images::open_architectures(pass.observed, pass.config);
+    let possible = if spec.settings.arch.len() > 1 { &open } else { nodes };
     spec.settings.arch.retain(|arch| nodes.is_empty() || possible.contains(arch));
     if spec.settings.arch.is_empty() {
-        spec.settings.arch = usual;
+        spec.settings.arch = images::architectures(pass.observed, pass.config);
     }
     let metadata = render::labelled(pass.metadata(project::build(pass.name, number)), label::BUILD, number);
     pass.write(Write::create(&Build { metadata, spec, status: None }));

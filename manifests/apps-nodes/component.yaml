@@ -15,3 +15,7 @@ values:
     format: node-folder
     default: /etc/containers
     description: Folder of the nodes with CRI-O's configuration of registries; empty writes nothing for CRI-O
+  apps.nodes.hostsEntry:
+    type: bool
+    default: false
+    description: Whether each node's /etc/hosts gets a line for the registry, which CRI-O needs; a first init switches it on if a node runs CRI-O

@@ -118,7 +118,7 @@ fn only_the_registry_mounts_a_private_key_whoever_makes_the_certificates() {
 
 #[test]
 fn the_executable_understands_every_command_line() {
-    for set in [&[][..], &EXTERNAL, &["apps.nodes.crioPath="]] {
+    for set in [&[][..], &EXTERNAL, &["apps.nodes.crioPath=", "apps.nodes.hostsEntry=true"]] {
         let rendered = apps(set);
         let pods = rendered
             .objects
@@ -326,6 +326,7 @@ fn only_a_refusal_by_the_registry_shows_that_a_node_reaches_it() {
     assert_eq!(verdicts, [CheckStatus::Ok, CheckStatus::Fail, CheckStatus::Fail]);
     let untold = findings[1].to_string();
     assert!(untold.contains("nodes n3, n4") && untold.contains("config_path"), "{untold}");
+    assert!(untold.contains("CRI-O needs apps.nodes.hostsEntry=true"), "{untold}");
 }
 
 #[test]

@@ -75,6 +75,21 @@ fn the_folders_are_read_only_where_all_nodes_agree() {
 }
 
 #[test]
+fn the_hosts_of_the_nodes_are_touched_only_where_one_runs_crio() {
+    let entry = |runtimes: [&str; 2]| {
+        let nodes = runtimes.map(|it| json!({"status": {"nodeInfo": {"containerRuntimeVersion": it}}}));
+        read("apps.nodes.hostsEntry", &cluster(K3S, &[(NODES, &nodes)]))
+    };
+    assert_eq!(entry(["containerd://2.1.4", "cri-o://1.34.0"]), Some(true.into()));
+    assert_eq!(entry(["containerd://2.1.4"; 2]), None);
+    let mounts = |set: &[&str]| {
+        let rendered = apps(set);
+        format!("{:?}", find(&rendered, "DaemonSet bko-apps-nodes/bko-apps-nodes").unwrap()).contains("/etc/hosts")
+    };
+    assert_eq!((mounts(&[]), mounts(&["apps.nodes.hostsEntry=true"])), (false, true));
+}
+
+#[test]
 fn the_registry_gets_a_free_address_and_keeps_its_own() {
     let held = |namespace: &str, name: &str, address: &str| service(namespace, name, json!({"clusterIPs": [address]}));
     let cases: [(&[&str], Value, &str); 7] = [

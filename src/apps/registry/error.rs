@@ -22,6 +22,10 @@ pub(crate) enum Error {
     ReadAuthority(PathBuf),
     #[error("\"{}\" was written by somebody else and stays as it is; remove it to let this agent write it", .0.display())]
     ReplaceFile(PathBuf),
+    #[error("a line of somebody else's in the node's /etc/hosts leads {name} to {found:?}; remove that line")]
+    ReplaceLine { name: &'static str, found: String },
+    #[error("the node's /etc/hosts was replaced by another file, which this container sees after its restart")]
+    FollowHosts,
 }
 
 impl Error {

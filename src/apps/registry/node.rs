@@ -1,10 +1,12 @@
 //! `bko-install app-agent node`: tells a node's container runtime where the registry is and whom to trust for it.
 //!
-//! Nodes have no cluster DNS, so containerd is given the address of the registry's Service.
+//! Nodes have no cluster DNS, so containerd is given the address of the registry's Service, and CRI-O a line in
+//! `/etc/hosts`.
 //! In: [`NodeArgs`]. Out: files of containerd and CRI-O, for as long as it runs. IO: files, a listener, signals.
 #![expect(clippy::disallowed_methods, reason = "shell: follows the authority's file")]
 
 mod files;
+mod hosts;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -48,6 +50,9 @@ pub struct NodeArgs {
     /// The node's /etc/containers, for CRI-O
     #[arg(long, value_name = "DIR")]
     crio_dir: Option<PathBuf>,
+    /// The node's /etc/hosts, for CRI-O
+    #[arg(long, value_name = "FILE")]
+    hosts_file: Option<PathBuf>,
     /// Address of /metrics, /healthz and /readyz
     #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(8081))]
     metrics_addr: ListenAddress,
@@ -74,15 +79,17 @@ impl NodeArgs {
             // First, so that the handlers are there before any file is.
             biased;
             ended = shutdown::on_signal(shutdown, readiness.clone(), Duration::ZERO) => ended.context("listen for signals")?,
-            () = self.follow(&mut owned, &readiness) => {}
+            // The files stay for the next container.
+            () = self.follow(&mut owned, &readiness) => return Err(Error::FollowHosts.into()),
         }
-        Ok(owned.remove_all_but(&[])?)
+        Ok(owned.remove_all_but(&[]).and(self.name(None))?)
     }
 
+    /// Ends when the node's `/etc/hosts` is out of its reach.
     async fn follow(&self, owned: &mut Owned, readiness: &Readiness) {
         let mut before = None;
-        loop {
-            let outcome = self.write(owned).map_err(Error::line);
+        while !self.hosts_file.as_deref().is_some_and(hosts::is_replaced) {
+            let outcome = self.write(owned).and(self.name(Some(self.address))).map_err(Error::line);
             readiness.set("files", outcome.is_ok());
             match &outcome {
                 _ if before.as_ref() == Some(&outcome) => {}
@@ -92,6 +99,11 @@ impl NodeArgs {
             before = Some(outcome);
             tokio::time::sleep(EVERY).await;
         }
+    }
+
+    /// CRI-O's own way to lead a name to an address, `registries.conf`, withholds a pod's pull secret from that address.
+    fn name(&self, address: Option<IpAddr>) -> Result<(), Error> {
+        self.hosts_file.as_deref().map_or(Ok(()), |path| hosts::keep(path, address))
     }
 
     fn write(&self, owned: &mut Owned) -> Result<(), Error> {
@@ -117,7 +129,6 @@ impl NodeArgs {
         let containerd = self.containerd_dir.as_ref().map(|root| root.join(REGISTRY));
         let containerd =
             containerd.map(|own| vec![(own.join(AUTHORITY), authority.into()), (own.join("hosts.toml"), hosts)]);
-        // CRI-O withholds a pod's pull secret from an address that a name is mapped to. Its node must know the name.
         let crio = self
             .crio_dir
             .as_ref()

@@ -14,6 +14,7 @@ use crate::support::{certify, signal, until};
 
 const HOSTS: &str = "node/containerd/registry.bko-apps.svc:5000/hosts.toml";
 const CRIO: &str = "node/crio/certs.d/registry.bko-apps.svc:5000/ca.crt";
+const NAMES: &str = "node/hosts";
 
 struct Agent(Child);
 
@@ -27,6 +28,7 @@ impl Agent {
         {
             command.arg(flag).arg(node.folder().join(name));
         }
+        command.arg("--hosts-file").arg(node.folder().join(NAMES));
         command.arg(format!("--metrics-addr={}", node.address()));
         Self(command.stderr(fs::File::create(node.folder().join("output")).unwrap()).spawn().unwrap())
     }
@@ -49,6 +51,7 @@ fn node() -> Service {
     let node = Service::reserve(Ipv4Addr::LOCALHOST).unwrap();
     certify(node.folder());
     node.write("node/containerd/docker.io/hosts.toml", "theirs").unwrap();
+    node.write(NAMES, "127.0.0.1 localhost\n").unwrap();
     fs::create_dir_all(node.folder().join("node/crio/registries.conf.d")).unwrap();
     node
 }
@@ -83,6 +86,8 @@ async fn files_are_written_kept_current_and_taken_away_with_those_of_a_killed_ag
     assert_eq!(hosts["server"].as_str(), Some("https://[fd00::8]:5000"));
     // containerd 1.6 cannot read a table with brackets in its name, or a file without this one.
     assert_eq!(hosts["host"].as_table().map(toml::Table::len), Some(0));
+    let names = Vec::from_iter(read(NAMES).lines().filter_map(|line| line.split(" #").next()).map(str::to_owned));
+    assert_eq!(names, ["127.0.0.1 localhost", "fd00::8 registry.bko-apps.svc"]);
 
     certify(node.folder());
     fs::remove_file(node.folder().join(HOSTS)).unwrap();

@@ -26,6 +26,9 @@ pub(super) const DERIVATIONS: &[Derivation] = &[
     Derivation::new(CONTAINERD_PATH, &[NODES], |_, observed| folder(observed).map(|(_, folder)| folder.into())),
     // These nodes have no CRI-O, and Talos lets nobody make its folder.
     Derivation::new("apps.nodes.crioPath", &[NODES], |_, observed| folder(observed).map(|_| "".into())),
+    Derivation::new("apps.nodes.hostsEntry", &[NODES], |_, observed| {
+        observed.items(NODES).iter().any(runs_crio).then_some(true.into())
+    }),
     Derivation::new(CLUSTER_IP, &[address::RANGES, address::SERVICES], |values, observed| {
         let (_, declared) = values.iter().find(|(name, _)| *name == CLUSTER_IP)?;
         let free = address::choose(declared.spec.default.as_str()?.parse().ok()?, observed)?;
@@ -36,6 +39,10 @@ pub(super) const DERIVATIONS: &[Derivation] = &[
     super::builds::MEMORY,
     super::builds::ADDRESSES,
 ];
+
+fn runs_crio(node: &Value) -> bool {
+    node["status"]["nodeInfo"]["containerRuntimeVersion"].as_str().is_some_and(|it| it.starts_with("cri-o://"))
+}
 
 /// The folder of the nodes' distribution, if all that run Linux have the same.
 fn folder(observed: &Observed) -> Option<(Distribution, String)> {

@@ -99,8 +99,9 @@ pub fn findings(nodes: &BTreeMap<String, (Outcome, String)>) -> Vec<Finding> {
             Outcome::Reached => PULL.ok(format!("{REGISTRY} answers the pulls of {names}")),
             Outcome::Untold => PULL.fail(
                 format!("{names} cannot find or believe {REGISTRY}: {why}"),
-                "containerd's `config_path` must name the folder of apps.nodes.containerdPath, and the DaemonSet \
-                 must run there: `kubectl -n bko-apps-nodes get pods -o wide`",
+                "containerd's `config_path` must name the folder of apps.nodes.containerdPath, CRI-O needs \
+                 apps.nodes.hostsEntry=true, and the DaemonSet must be ready there: \
+                 `kubectl -n bko-apps-nodes get pods -o wide`",
             ),
             Outcome::Failed => PULL.fail(
                 format!("{names} cannot pull from {REGISTRY}: {why}"),

@@ -8,7 +8,7 @@
 //! | `backup`, `staging`, `proof`, `retention` | `back-up`: what is let into a repository, whether it comes back, what may go |
 //! | `restore` | `serve` and `load`, and which backup they take |
 //! | `project` | the steps in a pod of the project |
-//! | `bucket`, `objects`, `store` | an app's bucket; its objects as a tar; `take` |
+//! | `bucket`, `objects`, `store`, `replica` | an app's bucket; its objects as a tar; `take` |
 //! | `job`, `program`, `rclone` | what steps share; restic and rclone as child processes |
 
 mod backup;
@@ -19,6 +19,7 @@ mod program;
 mod project;
 mod proof;
 mod rclone;
+mod replica;
 mod restore;
 mod retention;
 mod staging;

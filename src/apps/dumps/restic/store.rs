@@ -1,10 +1,9 @@
-//! The keys of a server of Valkey or Redis as one file, which that server's own programs fetch and check.
+//! The keys of a server of Valkey or Redis as one file, which that server's own program checks.
 
 use std::fs::File;
 use std::io::Write;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
 use bko_apps_addons_core::restic::job::ACCESS;
@@ -12,23 +11,22 @@ use bko_apps_addons_core::restic::{Contents, Kind};
 use bko_base::printable;
 
 use super::job::Job;
+use super::replica::Replica;
 
 /// How many keys the file has. It is written last.
 const COUNT: &str = "keys";
-/// A network policy may take a moment to know a new pod.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) fn take(job: &Job<'_>) -> anyhow::Result<()> {
-    let (engine, file, begun) = (&job.order.engine, job.scratch.join(Kind::Redis.entry()), Instant::now());
-    let (host, port) = job.order.address.rsplit_once(':').context("the order names no server")?;
-    let mut fetch = Command::new(format!("{engine}-cli"));
-    fetch.args(["-h", host, "-p", port, "--rdb"]).arg(&file).env("REDISCLI_AUTH", job.secret(ACCESS)?);
-    while let Err(error) = output(&mut fetch) {
-        if !error.to_string().contains("Could not connect") || begun.elapsed() > PATIENCE {
-            return Err(error.context("cannot copy the keys"));
+    let (engine, file, password) = (&job.order.engine, job.scratch.join(Kind::Redis.entry()), job.secret(ACCESS)?);
+    let fetch = || {
+        let open = || Replica::open(&job.order.address, &password);
+        match open()?.copy_to(&file) {
+            // Older versions read the first format too, but it cannot hold what Valkey 9 has added: fields that expire.
+            Err(_) if engine == "valkey" => open()?.of_any_version()?.copy_to(&file),
+            outcome => outcome,
         }
-        std::thread::sleep(Duration::from_secs(1));
-    }
+    };
+    fetch().context("cannot copy the keys")?;
     // Under this name the server reads each key, one at a time, and compares the checksum.
     let mut check = Command::new(format!("{engine}-server"));
     let said = output(check.arg0(format!("{engine}-check-rdb")).arg(&file)).context("the copy cannot be loaded")?;

@@ -111,9 +111,9 @@ pub(super) async fn a_store_comes_back_from_a_folder(cluster: Arc<Cluster>) -> R
     let mut job = job(&cluster, &s3, Kind::Redis, "queue").await?;
     shell(&job.root, &format!("install -d -o {TRUSTED} place; touch place/BKO-BACKUP")).await?;
     (job.order.place.url, job.access) = (job.root.join("place").display().to_string(), "hush-of-valkey".into());
-    let (source, port, ask) = server(&job, &cluster).await?;
+    let (source, port, first) = server(&job, &cluster).await?;
     job.order.address = format!("127.0.0.1:{port}");
-    shell(&job.root, &format!("{ask} rpush jobs a b; {ask} set lease x ex 9000; {ask} -n 3 set other y")).await?;
+    shell(&job.root, &format!("{first} rpush jobs a b; {first} set lease x ex 9000; {first} -n 3 set other y")).await?;
     let report = job.back_up(NAME).await?;
     ensure!(report.contents.count == 3 && report.unproved.is_none(), "{report:?}");
     let stock = by_the_manual(&job, &s3, "> dump.rdb").await?;
@@ -127,7 +127,12 @@ pub(super) async fn a_store_comes_back_from_a_folder(cluster: Arc<Cluster>) -> R
     restored.kill()?;
     fails(copy.restore().await, &["has data already"])?;
 
+    // Only the format of Valkey 9 can hold a field that expires.
+    shell(&job.root, &format!("{first} hsetex session ex 9000 fields 1 user 7")).await?;
+    let report = job.back_up("20260302-020000").await?;
+    ensure!(report.contents.count == 4 && report.unproved.is_none(), "{report:?}");
+
     job.access = "wrong".into();
-    fails(job.back_up("20260302-020000").await, &["cannot copy the keys", "AUTH failed"])?;
+    fails(job.back_up("20260303-020000").await, &["cannot copy the keys", "AUTH failed"])?;
     source.kill()
 }

@@ -32,8 +32,6 @@ pub(super) enum DataVerb {
         #[command(flatten)]
         wait: WaitArgs,
     },
-    /// Make a new one of a backup
-    Restore(RestoreArgs),
 }
 
 #[derive(Args)]
@@ -113,7 +111,6 @@ impl DataVerb {
         match self {
             Self::Backups { name } => backups(cli, kind, &name).await,
             Self::Backup { name, wait } => back_up(cli, kind, &name, &wait).await,
-            Self::Restore(args) => args.run(cli, kind).await,
         }
     }
 }
@@ -146,9 +143,20 @@ async fn back_up(cli: &Cli, kind: DataKind, name: &str, wait: &WaitArgs) -> Outc
 }
 
 impl RestoreArgs {
-    async fn run(self, cli: &Cli, kind: DataKind) -> Outcome {
+    pub(super) async fn run(self, cli: &Cli, kind: DataKind) -> Outcome {
+        self.run_on(cli, kind, None, None).await
+    }
+
+    /// The same on another server of a key-value store.
+    pub(super) async fn run_on(
+        self,
+        cli: &Cli,
+        kind: DataKind,
+        engine: Option<String>,
+        version: Option<String>,
+    ) -> Outcome {
         let (Self { name, new, to, backup, storage, wait }, app) = (self, cli.open().await?);
-        let restore = Restore { name: new.clone(), to, backup, storage };
+        let restore = Restore { name: new.clone(), to, backup, storage, engine, version };
         let made: Data = app.call("restoreData", &[kind.name(), &name])?.json(&restore).send().await?;
         if wait.no_wait {
             return cli.show(&json!(made), "Requested. `bko-install app backups` shows when it is restored.");

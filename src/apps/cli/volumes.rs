@@ -7,7 +7,7 @@ use clap::Subcommand;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use super::data::{AcceptArgs, BackupFlags, DataVerb, FetchArgs};
+use super::data::{AcceptArgs, BackupFlags, DataVerb, FetchArgs, RestoreArgs};
 use super::session::{Cli, age, cell};
 use crate::ops::data::Data;
 use crate::ops::data_kind::DataKind;
@@ -55,6 +55,8 @@ pub(super) enum VolumeVerb {
     },
     #[command(flatten)]
     Data(DataVerb),
+    /// Make a new one of a backup
+    Restore(RestoreArgs),
     /// Write one file of a backup to a file of your machine
     Fetch(FetchArgs),
     /// Let a volume whose restore has failed begin without its files, so that its app starts
@@ -90,6 +92,7 @@ pub(super) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome {
             cli.show(&json!(data), &format!("Changed the backups of volume {name}."))
         }
         VolumeVerb::Data(verb) => verb.run(cli, DataKind::Volume).await,
+        VolumeVerb::Restore(args) => args.run(cli, DataKind::Volume).await,
         VolumeVerb::Fetch(args) => args.run(cli, DataKind::Volume).await,
         VolumeVerb::AcceptEmpty(args) => args.run(cli, DataKind::Volume).await,
         VolumeVerb::Delete { name } => {

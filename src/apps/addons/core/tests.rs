@@ -340,7 +340,9 @@ fn a_pod_that_does_not_run_is_explained() {
     };
     let log = "STATEMENT: select 'private'\nerror: the data is of PostgreSQL 16\nhint: name an image";
     let crash = waits("CrashLoopBackOff", json!({"exitCode": 1, "message": log}));
+    let newer = json!({"exitCode": 1, "message": "1:M # Bad file format reading the append only file"});
     for (status, start, part) in [
+        (waits("CrashLoopBackOff", newer), "Failed Crashing", "repair nothing"),
         (waits("ImagePullBackOff", json!(null)), "Failed ImagePullFailed", "cannot pull r/pg:17"),
         (crash, "Failed Crashing", "--previous`: error: the data is of PostgreSQL 16; hint: name an image"),
         (waits("CrashLoopBackOff", json!({"exitCode": 137, "reason": "OOMKilled"})), "Failed OutOfMemory", "larger"),

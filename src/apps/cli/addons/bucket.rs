@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
 
 use super::{SharedVerb, WaitArgs, wanted};
-use crate::cli::data::{BackupFlags, DataVerb, FetchArgs};
+use crate::cli::data::{BackupFlags, DataVerb, FetchArgs, RestoreArgs};
 use crate::cli::session::Cli;
 use crate::ops::Outcome;
 use crate::ops::addons::spec::Wanted;
@@ -19,6 +19,8 @@ pub(in crate::cli) enum BucketVerb {
     Update(Settings),
     #[command(flatten)]
     Data(DataVerb),
+    /// Make a new one of a backup
+    Restore(RestoreArgs),
     /// Write one object of a backup to a file
     Fetch(FetchArgs),
     #[command(flatten)]
@@ -76,6 +78,7 @@ impl BucketVerb {
             Self::Create(it) => it.wait.create(cli, ObjectBucket, &it.name, it.wanted()).await,
             Self::Update(it) => it.wait.update(cli, ObjectBucket, &it.name, it.wanted()).await,
             Self::Data(verb) => verb.run(cli, ObjectBucket.into()).await,
+            Self::Restore(args) => args.run(cli, ObjectBucket.into()).await,
             Self::Fetch(args) => args.run(cli, ObjectBucket.into()).await,
             Self::Shared(verb) => verb.run(cli, ObjectBucket).await,
         }

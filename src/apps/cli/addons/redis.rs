@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, wanted};
-use crate::cli::data::{BackupFlags, DataVerb};
+use crate::cli::data::{BackupFlags, DataVerb, RestoreArgs};
 use crate::cli::session::Cli;
 use crate::ops::Outcome;
 
@@ -26,12 +26,31 @@ pub(in crate::cli) enum RedisVerb {
         #[arg(long)]
         persistent: bool,
     },
-    /// Change its size or its backups, or let its disk grow
-    Update(Settings),
+    /// Change its size, its version or its backups, or let its disk grow
+    #[command(disable_version_flag = true)]
+    Update {
+        #[command(flatten)]
+        settings: Settings,
+        /// Its major version. An older one may not read what a newer one has stored
+        #[arg(long, value_name = "N")]
+        version: Option<String>,
+    },
     /// Run valkey-cli or redis-cli in its pod, and exit with that code
     Cli(ClientArgs),
     #[command(flatten)]
     Data(DataVerb),
+    /// Make a new one of a backup
+    #[command(disable_version_flag = true)]
+    Restore {
+        #[command(flatten)]
+        args: RestoreArgs,
+        /// The new one's server [default: as the old one's, or valkey if that was deleted]
+        #[arg(long, value_parser = ["valkey", "redis"])]
+        engine: Option<String>,
+        /// Its major version [default: as the old one's, or the installation's]
+        #[arg(long, value_name = "N")]
+        version: Option<String>,
+    },
     #[command(flatten)]
     Shared(SharedVerb),
 }
@@ -59,12 +78,14 @@ impl RedisVerb {
                 });
                 wait.create(cli, Redis, &server.name, wanted(spec)).await
             }
-            Self::Update(Settings { server, storage, backups, wait }) => {
-                let spec = json!({"size": server.size, "storage": storage, "backups": backups.field()});
+            Self::Update { settings: Settings { server, storage, backups, wait }, version } => {
+                let spec =
+                    json!({"version": version, "size": server.size, "storage": storage, "backups": backups.field()});
                 wait.update(cli, Redis, &server.name, wanted(spec)).await
             }
             Self::Cli(args) => return args.run(cli, Redis).await,
             Self::Data(verb) => verb.run(cli, Redis.into()).await,
+            Self::Restore { args, engine, version } => args.run_on(cli, Redis.into(), engine, version).await,
             Self::Shared(verb) => verb.run(cli, Redis).await,
         }
         .map(|()| 0)

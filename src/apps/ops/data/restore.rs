@@ -35,6 +35,12 @@ pub(crate) struct Restore {
     pub(crate) backup: Option<String>,
     /// The size of its disk. A volume that was deleted needs it.
     pub(crate) storage: Option<String>,
+    /// Of a key-value store: `valkey` or `redis`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) engine: Option<String>,
+    /// Of a key-value store: its major version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) version: Option<String>,
 }
 
 /// Refuses what cannot be the name of a backup.
@@ -48,12 +54,15 @@ pub(super) fn check_backup(kind: DataKind, backup: Option<&str>) -> Outcome {
 
 /// `from` may have been deleted.
 pub(crate) async fn restore(ctx: &Context, kind: DataKind, from: &str, restore: Restore) -> Outcome<Data> {
-    let Restore { name, to, backup, storage } = restore;
+    let Restore { name, to, backup, storage, engine, version } = restore;
     if !dns::is_label(from) {
         return Err(super::absent(kind, from));
     }
     if to.is_some() && backup.is_some() {
         return Err(usage("want a time or a backup, not both"));
+    }
+    if kind != DataKind::Redis && (engine.is_some() || version.is_some()) {
+        return Err(usage("engine and version: only a key-value store has them"));
     }
     check_backup(kind, backup.as_deref())?;
     let time = to.map(|text| text.parse::<Timestamp>()).transpose();
@@ -70,7 +79,7 @@ pub(crate) async fn restore(ctx: &Context, kind: DataKind, from: &str, restore: 
     require_backup(ctx, (kind, from), old.as_ref(), (backup.as_deref(), time)).await?;
     let old = old.and_then(|old| old.data["spec"].as_object().cloned()).unwrap_or_default();
     let recovery = DataRecovery { from: from.into(), backup, target_time: time.map(|time| time.to_string()) };
-    let spec = copied(kind, old, storage, &recovery)?;
+    let spec = copied(kind, on_server(old, engine, version), storage, &recovery)?;
     if let Some(addon) = kind.addon() {
         spec::create(ctx, addon, &name, Wanted { spec, ..Wanted::default() }).await?;
     } else {
@@ -104,6 +113,17 @@ fn fits(one: &DatabaseBackup, name: Option<&str>, not_after: Option<Timestamp>) 
         Some(name) => one.name == name && [PROVED, UNPROVED].contains(&one.phase.as_str()),
         None => one.phase == PROVED && not_after.is_none_or(|time| dump::begun(&one.name) <= Some(time)),
     }
+}
+
+/// The old version is that of the old engine, so another engine does not get it.
+fn on_server(mut spec: Map<String, Value>, engine: Option<String>, version: Option<String>) -> Map<String, Value> {
+    let old = spec.get("engine").and_then(Value::as_str).unwrap_or("valkey");
+    if engine.as_deref().is_some_and(|engine| engine != old) {
+        spec.remove("version");
+    }
+    let named = [("engine", engine), ("version", version)];
+    spec.extend(named.into_iter().filter_map(|(field, value)| Some((field.to_owned(), Value::String(value?)))));
+    spec
 }
 
 fn copied(
@@ -151,6 +171,18 @@ mod tests {
         let refused =
             [(DataKind::Volume, None), (DataKind::Volume, Some("much")), (DataKind::ObjectBucket, Some("1Gi"))];
         assert!(refused.into_iter().all(|(kind, storage)| copy(kind, json!({}), storage).is_none()));
+    }
+
+    #[test]
+    fn a_store_is_restored_on_the_server_that_is_named() {
+        let on = |engine: Option<&str>, version: Option<&str>| {
+            let old = json!({"version": "9"}).as_object().cloned().unwrap();
+            Value::Object(on_server(old, engine.map(Into::into), version.map(Into::into)))
+        };
+        assert_eq!(on(None, None), json!({"version": "9"}));
+        assert_eq!(on(Some("valkey"), None), json!({"engine": "valkey", "version": "9"}));
+        assert_eq!(on(Some("redis"), None), json!({"engine": "redis"}));
+        assert_eq!(on(Some("redis"), Some("8")), json!({"engine": "redis", "version": "8"}));
     }
 
     #[test]

@@ -162,9 +162,15 @@ impl Shop<'_> {
 
 /// The one case for an installation that has had no place for backups: a `DELETE` is held.
 pub(crate) async fn a_loss_is_held(world: &World) -> Result<()> {
-    let (shop, s3) = (Shop { world, name: "rehearsed" }, S3::start(world.node.tools(), ADDRESS).await?);
-    shop.stage("init with a place for backups", dumps::install(world, &s3, "")).await?;
+    let s3 = S3::start(world.node.tools(), ADDRESS).await?;
+    world.stage("rehearsed: init with a place for backups", dumps::install(world, &s3, "")).await?;
     let enforcer = policies::enforce(world).await?;
+    a_delete_is_held(world).await.and(policies::end(world, enforcer).await)
+}
+
+/// The same where there is such a place, and network policies are enforced.
+pub(crate) async fn a_delete_is_held(world: &World) -> Result<()> {
+    let shop = Shop { world, name: "rehearsed" };
     let held = shop.stage("a DELETE is held", async {
         shop.create("shared-m").await?;
         shop.configure(settings(&psql(TABLE), "note"))?;
@@ -178,5 +184,5 @@ pub(crate) async fn a_loss_is_held(world: &World) -> Result<()> {
         ensure!(orders["rowsBefore"] == 100 && orders["rowsAfter"] == 0, "{rehearsal}");
         shop.is_unchanged(&before).await
     });
-    held.await.and(policies::end(world, enforcer).await)
+    held.await
 }

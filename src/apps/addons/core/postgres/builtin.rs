@@ -1,6 +1,6 @@
 //! One stock PostgreSQL server in the project.
 
-use bko_apps_core::quantity::show;
+use bko_apps_core::quantity::{millis, show};
 use serde_json::json;
 
 use super::credentials::{Credentials, OWNER, PORT, dumpers};
@@ -31,6 +31,20 @@ pub(super) fn tls_secret(name: &str) -> String {
     format!("{name}-postgres-tls")
 }
 
+/// The log gets more room only once the claim has it. A server that already runs with it is not restarted.
+fn settings(pass: &Pass<'_>, wanted: &Wanted) -> [(&'static str, String); 5] {
+    let asked = parameters(wanted);
+    let live = pass.project.object("StatefulSet", &pass.kind.server(pass.name));
+    let live =
+        live.map(|live| live["spec"]["template"]["spec"]["containers"][0]["env"].to_string()).unwrap_or_default();
+    if asked.iter().all(|(name, value)| live.contains(&format!("{name}={value}"))) {
+        return asked;
+    }
+    let claim = pass.project.object("PersistentVolumeClaim", &pass.kind.claim(pass.name));
+    let granted = claim.and_then(|claim| millis(claim["spec"]["resources"]["requests"]["storage"].as_str()?));
+    parameters(&Wanted { image: String::new(), storage: granted.into_iter().chain(wanted.storage).min(), ..*wanted })
+}
+
 pub(super) fn keep(
     pass: &mut Pass<'_>,
     wanted: &Wanted,
@@ -44,7 +58,7 @@ pub(super) fn keep(
     }
     // Parallel queries share their work there, and a container has only 64 MB of it by itself.
     let shared = json!({"medium": "Memory", "sizeLimit": show("memory", wanted.limits.memory / 2000 * 1000)});
-    let settings = parameters(wanted).into_iter().chain(extensions::preloaded(extensions));
+    let settings = settings(pass, wanted).into_iter().chain(extensions::preloaded(extensions));
     let settings = Vec::from_iter(settings.map(|(name, value)| format!("-c {name}={value}"))).join(" ");
     let (prepare, run) = START.split_at(START.find(PREPARED).unwrap_or(0));
     let log = replication::is_on(pass).then(|| replication::keep(pass, wanted)).transpose()?;

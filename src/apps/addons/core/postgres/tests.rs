@@ -316,3 +316,18 @@ fn a_missing_extension_is_told_and_stops_no_backup() {
     world.database["spec"]["extensions"] = json!(["vector\"; DROP"]);
     world.says("Ready", "InvalidSpec", "extensions: want up to 63 small letters");
 }
+
+#[test]
+fn the_log_gets_no_room_that_the_claim_lacks_and_a_server_that_has_it_runs_on() {
+    let mut world = World::running(json!({"storage": "1Gi"}), false);
+    let small = world.server();
+    world.database["spec"]["storage"] = json!("20Gi");
+    assert_eq!(world.server(), small);
+    let ask = |world: &mut World, size: &str| {
+        world.one("PersistentVolumeClaim")["spec"]["resources"]["requests"]["storage"] = json!(size);
+        world.server()
+    };
+    let large = ask(&mut world, "20Gi");
+    assert!(large.to_string().contains("max_wal_size=1GB"), "{large}");
+    assert_eq!(ask(&mut world, "1Gi"), large);
+}

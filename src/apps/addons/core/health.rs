@@ -102,6 +102,9 @@ fn of_container(pass: &Pass<'_>, pod: &str, container: &ContainerStatus) -> Opti
     let log = ended.message.as_deref().unwrap_or_default();
     let cure = if log.contains("No space left on device") {
         "raise its storage".into()
+    } else if ["Can't handle RDB format", "Bad file format reading"].iter().any(|words| log.contains(words)) {
+        let update = format!("`bko-install app redis update {} --version N`", pass.name);
+        format!("if another server wrote its file, repair nothing: run {update}, or make it anew with that engine")
     } else {
         format!("see `kubectl logs -n {} {pod} --previous`", pass.namespace)
     };

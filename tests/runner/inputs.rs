@@ -38,7 +38,7 @@ pub(crate) fn of(target: &str) -> Vec<&'static str> {
         "story" => &[&["tests/story"], &APPS_WORLD],
         "nodes" => &[&["tests/nodes", "docs/operate/nodes.md", "tests/tools/csi"], &APPS_WORLD],
         "sandbox" => &[&["tests/sandbox", "tests/runner/processes.rs"]],
-        "api" => &[&["tests/api", EXECUTABLE, "tests/apps/cluster", "tests/apps/imports", BROWSER, RELEASED]],
+        "api" => &[&["tests/api", EXECUTABLE, "tests/apps/cluster", "tests/apps/imports", BROWSER, RELEASED], &["docs/console/sign-in.md"]],
 
         "cluster" => &[&["tests/farm/cluster", EXECUTABLE, "tests/farm/local/clock.c"]],
         "node" => &[&[
@@ -66,11 +66,12 @@ pub(crate) fn of(target: &str) -> Vec<&'static str> {
 
         "apps" => &[&[
             "tests/apps/cluster", "tests/apps/imports", FARM, "tests/apps/node/same", RELEASED, "docs/apps/install.md",
-            "docs/apps/write-ahead-log.md", "docs/apps/volume-repositories.md",
+            "docs/apps/write-ahead-log.md", "docs/apps/volume-repositories.md", "docs/apps/drains.md",
         ], &CONSOLE],
         "apps_node" => &[&APPS_WORLD, &CONSOLE, &[
             FARM, BROWSER, "tests/tools/bases.sh", "docs/apps/api.md", "docs/apps/install.md", "docs/apps/registry.md",
             "tests/tools/django", "tests/tools/socketio", "tests/apps/cluster/calm/screen.rs", RELEASED,
+            "docs/operate/troubleshooting.md", "docs/apps/addons.md",
         ]],
         "apps_builder" => &[&["tests/apps/builder", FARM, "tests/it/build/daemon.rs"]],
         "apps_registry" => &[&["tests/apps/registry", RELEASED]],

@@ -183,7 +183,7 @@ fn integrations() -> Vec<Vec<Tier>> {
         story("cert-manager", "integrations::cert_manager::"),
         story("metrics-server", "integrations::metrics_server::"),
         story("majors", "integrations::majors::"),
-        story("syslog-ng", "integrations::syslog_ng::"),
+        Tier { name: "drains", ..tier("apps") },
         Tier { name: "keycloak", ..tier("api") },
     ];
     let second = vec![

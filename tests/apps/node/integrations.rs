@@ -7,4 +7,3 @@ pub(crate) mod cloudnative_pg;
 pub(crate) mod firefox;
 pub(crate) mod majors;
 pub(crate) mod metrics_server;
-pub(crate) mod syslog_ng;

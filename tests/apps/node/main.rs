@@ -187,7 +187,6 @@ fn main() -> ExitCode {
         integration(test!(integrations::firefox::a_person_works_in_another_browser)),
         integration(test!(integrations::majors::the_default_versions_run_and_data_moves_up)),
         integration(test!(integrations::metrics_server::instances_follow_the_load)),
-        integration(test!(integrations::syslog_ng::every_line_arrives_in_both_framings)),
     ])
 }
 

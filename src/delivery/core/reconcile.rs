@@ -10,6 +10,7 @@
 //! | [`migrations`] | the objects of its migrations, which the workload waits for |
 //! | [`build`], [`shape`] | the desired objects, and what the spec adds to their pods |
 //! | [`once`], [`scheduled`], [`streaming`], [`semantic`] | the next step of each kind of workload |
+//! | [`mount`] | how a semantic model gets into the pods of its followers |
 //! | [`obstacle`] | why a pod does not start |
 //! | [`prune`], [`withdrawn`] | what goes, and what a rollback stops |
 //! | [`history`], [`status`], [`events`] | what is reported |
@@ -18,6 +19,7 @@ pub mod build;
 pub mod events;
 pub mod history;
 pub mod migrations;
+pub mod mount;
 pub mod observed;
 pub mod obstacle;
 pub mod once;

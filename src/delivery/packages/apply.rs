@@ -5,7 +5,7 @@ use bko_base::write::Write as Request;
 use bko_delivery_core::api::{PackageDeployment, label, reason};
 use bko_delivery_core::reconcile::observed::{labelled, name, namespace};
 use bko_delivery_core::reconcile::plan::{Object, Write};
-use bko_delivery_core::reconcile::semantic::ANNOUNCEMENT;
+use bko_delivery_core::reconcile::semantic::{self, ANNOUNCEMENT};
 use bko_delivery_core::reconcile::verdict::Verdict;
 use bko_runtime::queue::Key;
 use bko_runtime::requests::{Collection, Error};
@@ -14,7 +14,7 @@ use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::CronJob;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Controller, resource};
 
@@ -76,6 +76,12 @@ impl Controller {
             Write::Announce(_, revision) => {
                 let fields = json!({"spec": {"template": {"metadata": {"annotations": {ANNOUNCEMENT: revision}}}}});
                 objects.patch(metadata, None, fields).await.map(drop)
+            }
+            Write::Mount(_, mount) => {
+                let mut cube: Value = objects.get(name(metadata)).await?.ok_or(Error::Overtaken)?;
+                cube["metadata"]["resourceVersion"] = metadata.resource_version.clone().into();
+                semantic::hand_over(&mut cube, mount);
+                objects.update(name(metadata), &cube).await.map(drop)
             }
             Write::Delete(..) => writer.send(&Request::delete_of(&kinds[0], metadata)).await.map(drop),
         }

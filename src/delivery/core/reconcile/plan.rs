@@ -9,6 +9,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Serialize;
 
+use super::mount::Mount;
 use super::verdict::{State, Verdict};
 use crate::api::PackageDeploymentStatus;
 use crate::migrations::{Engine, Step};
@@ -61,6 +62,8 @@ pub enum Write {
     Reschedule(Box<CronJob>, Timestamp),
     /// Tells the pods of a user's Deployment the name of the current semantic ConfigMap.
     Announce(Box<ObjectMeta>, String),
+    /// The same, and changes the volume by which they read it.
+    Mount(Box<ObjectMeta>, Box<Mount>),
     /// Deletes an object, and then what it owns.
     Delete(Kind, Box<ObjectMeta>),
 }
@@ -73,6 +76,7 @@ impl Write {
             Self::Update(object) => ("update", object),
             Self::Reschedule(cron_job, _) => return ("reschedule", Kind::CronJob, &cron_job.metadata),
             Self::Announce(metadata, _) => return ("patch", Kind::Deployment, metadata),
+            Self::Mount(metadata, _) => return ("update", Kind::Deployment, metadata),
             Self::Delete(kind, metadata) => return ("delete", *kind, metadata),
         };
         match object {

@@ -1,16 +1,19 @@
-//! A semantic package: one immutable ConfigMap per digest, announced to the Deployments that follow it.
+//! A semantic package: one immutable ConfigMap per digest, announced to or mounted in the Deployments that follow it.
 
 use std::collections::BTreeMap;
 
+use bko_workload::deployment::{self, Rollout};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::ConfigMap;
+use serde_json::Value;
 
 use super::build::{Desired, hash, json};
 use super::history;
+use super::mount::{self, Mount};
 use super::observed::{annotated, name, uid};
 use super::plan::{Object, Plan, Write};
-use super::verdict::{PROGRESSING, Verdict};
+use super::verdict::{PROGRESSING, State, Verdict};
 use crate::api::reason;
 
 /// On the pods of a follower: the name of the current ConfigMap.
@@ -38,25 +41,60 @@ pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdi
             .push(Write::Create(Object::ConfigMap(ConfigMap { metadata: desired.metadata(&revision), ..map }.into())));
         return Ok(Verdict::waiting(PROGRESSING, format!("waiting for ConfigMap {revision:?} to be written")));
     }
-    let mut verdict = None;
-    for cube in live.cubes.iter().filter(|cube| desired.is_here(&cube.metadata) && announced(cube) != Some(&revision)) {
-        let follower = name(&cube.metadata);
-        // Two objects of one name from two namespaces would restart the follower by turns.
-        if live.namesakes.iter().any(|map| announced(cube) == Some(name(map))) {
-            let message = format!("Deployment {follower:?} follows another PackageDeployment of this name: rename one");
-            return Err(Verdict::stalled("NameTaken", message));
-        }
-        plan.writes.push(Write::Announce(cube.metadata.clone().into(), revision.clone()));
-        verdict = Some(Verdict::waiting(PROGRESSING, format!("waiting for Deployment {follower:?} to be annotated")));
-    }
-    Ok(verdict.unwrap_or_else(|| {
+    let followers = live.cubes.iter().filter(|cube| desired.is_here(&cube.metadata));
+    // One that is at fault holds back no other.
+    let open: Vec<Verdict> = followers.filter_map(|cube| follow(desired, cube, &revision, plan)).collect();
+    Ok(open.into_iter().max_by_key(|verdict| verdict.state == State::Stalled).unwrap_or_else(|| {
         plan.proven = true;
         history::record_revision(desired, &mut plan.status);
         Verdict::ready("Published", format!("the model is in ConfigMap {revision:?}"))
     }))
 }
 
-/// The files as keys. A key cannot hold `/`, so that becomes `__`.
+/// The next step of one follower, and what it still lacks.
+fn follow(desired: &Desired<'_>, cube: &Deployment, revision: &str, plan: &mut Plan) -> Option<Verdict> {
+    let follower = format!("Deployment {:?}", name(&cube.metadata));
+    // Two objects of one name from two namespaces would restart the follower by turns.
+    if desired.observed.live.namesakes.iter().any(|map| announced(cube) == Some(name(map))) {
+        let message = format!("{follower} follows another PackageDeployment of this name: rename one");
+        return Some(Verdict::stalled("NameTaken", message));
+    }
+    let path = match mount::wanted(cube) {
+        Ok(path) => path,
+        Err(fault) => return Some(Verdict::stalled(reason::VALIDATION_FAILED, format!("{follower}: {fault}"))),
+    };
+    let files = desired.pulled.package.semantic.keys().cloned().collect();
+    let mount = Mount { revision: revision.to_owned(), path, files };
+    if !mount.is_in(cube) {
+        plan.writes.push(Write::Mount(cube.metadata.clone().into(), mount.into()));
+        return Some(Verdict::waiting(PROGRESSING, format!("waiting for the volumes of {follower} to be changed")));
+    }
+    if announced(cube) != Some(revision) {
+        plan.writes.push(Write::Announce(cube.metadata.clone().into(), mount.revision));
+        return Some(Verdict::waiting(PROGRESSING, format!("waiting for {follower} to be annotated")));
+    }
+    // Pods that fetch the model themselves say nothing of it by running.
+    match mount.path.map(|_| deployment::rollout(cube))? {
+        Rollout::Complete => None,
+        Rollout::Progressing(missing) => {
+            Some(Verdict::waiting(PROGRESSING, format!("waiting for {follower}: {missing}")))
+        }
+        Rollout::Failed(missing) => {
+            let message =
+                format!("{follower} has exceeded its progress deadline: {missing}; see the Events of its new pod");
+            Some(Verdict::stalled("RolloutFailed", message))
+        }
+    }
+}
+
+/// Gives a follower, as JSON, the volume and the announcement together, so that its pods are replaced once.
+pub fn hand_over(cube: &mut Value, mount: &Mount) {
+    let template = &mut cube["spec"]["template"];
+    template["metadata"]["annotations"][ANNOUNCEMENT] = mount.revision.as_str().into();
+    mount.put_into(&mut template["spec"]);
+}
+
+/// The files as keys.
 fn content(files: &BTreeMap<String, Vec<u8>>) -> Result<ConfigMap, String> {
     let size: usize = files.iter().map(|(path, bytes)| path.len() + bytes.len()).sum();
     if files.is_empty() {
@@ -71,7 +109,7 @@ fn content(files: &BTreeMap<String, Vec<u8>>) -> Result<ConfigMap, String> {
     let mut map = ConfigMap { immutable: Some(true), ..ConfigMap::default() };
     let mut paths = BTreeMap::new();
     for (path, bytes) in files {
-        let key = path.replace('/', "__");
+        let key = mount::key(path);
         if let Some(other) = paths.insert(key.clone(), path) {
             return Err(format!("{other:?} and {path:?} in semantic/ would both be the key {key:?}: rename one"));
         }

@@ -1,5 +1,6 @@
 //! Decisions on views that a real API server does not show on demand.
 
+mod mounts;
 mod pods;
 mod rollback;
 mod shaping;

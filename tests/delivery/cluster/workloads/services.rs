@@ -95,5 +95,14 @@ pub(super) async fn the_old_mode_goes_when_the_new_is_ready(cluster: Arc<Cluster
         let told = |cube: &Value| cube["spec"]["template"]["metadata"]["annotations"] == announced;
         tenant.until("Deployment", tenant.name, "cube", "told", told).await?;
     }
-    tenant.has(0, "Deployment", "a").await.map(drop)
+    tenant.has(0, "Deployment", "a").await?;
+
+    let path = "annotations: {datakit.infoblox.dev/semantic-path: /model}, labels";
+    tenant.apply(tenant.name, &CUBE.replacen("labels", path, 1)).await?;
+    let is_mounted = |cube: &Value| {
+        let pod = &cube["spec"]["template"]["spec"];
+        pod["volumes"][0]["configMap"]["items"][0]["path"] == "model/cubes/orders.yaml"
+            && pod["containers"][0]["volumeMounts"][0]["mountPath"] == "/model"
+    };
+    tenant.until("Deployment", tenant.name, "cube", "given the model", is_mounted).await.map(drop)
 }

@@ -1,0 +1,5 @@
+views:
+  - name: sales
+    cubes:
+      - join_path: orders
+        includes: [day, revenue]

@@ -1,0 +1,84 @@
+//! The volume by which the pods of a user's Deployment read a semantic model.
+
+use k8s_openapi::api::apps::v1::Deployment;
+use serde_json::{Value, json};
+
+use super::observed::annotated;
+
+/// On a follower: the folder in which its containers want the model.
+pub const PATH: &str = "datakit.infoblox.dev/semantic-path";
+/// The one volume of a follower that is the controller's.
+const VOLUME: &str = "datakit-semantic-model";
+/// Only this folder of the volume is mounted. At the top the kubelet keeps two more ways to each file, `..data` and its
+/// target, and Cube would read all three.
+const FOLDER: &str = "model";
+
+/// What a follower is to have.
+#[derive(Clone, Debug)]
+pub struct Mount {
+    /// The name of the ConfigMap.
+    pub revision: String,
+    /// The folder in the containers. Without one, the model is taken out of them.
+    pub path: Option<String>,
+    /// The files, by their path below `semantic/`.
+    pub files: Vec<String>,
+}
+
+/// A file's key in the ConfigMap. A key cannot hold `/`, so that becomes `__`.
+pub fn key(file: &str) -> String {
+    file.replace('/', "__")
+}
+
+/// The folder that a follower asks for, or what is wrong with it.
+pub fn wanted(cube: &Deployment) -> Result<Option<String>, String> {
+    let Some(given) = annotated(&cube.metadata, PATH) else { return Ok(None) };
+    let path = given.trim_end_matches('/');
+    let is_name = |part: &str| !["", ".", ".."].contains(&part) && part.trim() == part && !part.contains(':');
+    if !path.strip_prefix('/').is_some_and(|below| below.split('/').all(is_name)) {
+        return Err(format!("{PATH} is {given:?}: want the absolute path of a folder, such as /cube/conf/model"));
+    }
+    let pods = cube.spec.iter().flat_map(|spec| &spec.template.spec);
+    for container in pods.flat_map(|pod| &pod.containers) {
+        let mut others = container.volume_mounts.iter().flatten().filter(|mount| mount.name != VOLUME);
+        // One below it would hide a part of the model, or need a folder that cannot be made.
+        if let Some(other) = others.find(|mount| std::path::Path::new(&mount.mount_path).starts_with(path)) {
+            return Err(format!(
+                "container {:?} mounts the volume {:?} at {:?}, where the model would be: remove that mount, or change \
+                 {PATH}",
+                container.name, other.name, other.mount_path
+            ));
+        }
+    }
+    Ok(Some(path.to_owned()))
+}
+
+impl Mount {
+    /// Whether a follower has it.
+    pub fn is_in(&self, cube: &Deployment) -> bool {
+        let Some(pod) = cube.spec.as_ref().and_then(|spec| spec.template.spec.as_ref()) else { return true };
+        let volume = pod.volumes.iter().flatten().find(|volume| volume.name == VOLUME);
+        let Some(path) = &self.path else { return volume.is_none() };
+        volume.and_then(|volume| volume.config_map.as_ref()).is_some_and(|source| source.name == self.revision)
+            && pod.containers.iter().all(|container| {
+                let own = container.volume_mounts.iter().flatten().filter(|mount| mount.name == VOLUME);
+                own.map(|mount| &mount.mount_path).eq([path])
+            })
+    }
+
+    /// Changes the spec of a pod. It is JSON, so that the fields of a newer Kubernetes stay.
+    pub fn put_into(&self, pod: &mut Value) {
+        let item = |file: &String| json!({"key": key(file), "path": format!("{FOLDER}/{file}")});
+        let source = json!({"name": self.revision, "items": Vec::from_iter(self.files.iter().map(item))});
+        replace(&mut pod["volumes"], self.path.as_ref().map(|_| json!({"name": VOLUME, "configMap": source})));
+        let mount = |path: &String| json!({"name": VOLUME, "mountPath": path, "subPath": FOLDER, "readOnly": true});
+        for container in pod["containers"].as_array_mut().into_iter().flatten() {
+            replace(&mut container["volumeMounts"], self.path.as_ref().map(mount));
+        }
+    }
+}
+
+/// Replaces the controller's entry in a list of volumes or mounts.
+fn replace(list: &mut Value, own: Option<Value>) {
+    let others = list.as_array().into_iter().flatten().filter(|entry| entry["name"] != VOLUME);
+    *list = Value::Array(others.cloned().chain(own).collect());
+}

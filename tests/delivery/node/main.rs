@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
 mod app;
+mod cube;
 mod farm;
 #[path = "../cluster/fixture.rs"]
 #[allow(dead_code, reason = "here the server is a pod, so only the helpers for objects are used")]
@@ -42,6 +43,7 @@ fn main() -> ExitCode {
         test!(pods::one_that_cannot_start_is_named_with_its_cause),
         test!(pods::a_rollback_ends_the_attempts_of_the_withdrawn_version).variant(),
         test!(pods::an_environment_shapes_them),
+        test!(cube::a_promotion_changes_the_answer).only_in(Part::Integrations),
     ];
     let mut arguments = Arguments::from_args();
     // These tests mostly wait for pods.

@@ -174,6 +174,7 @@ const INTEGRATION_TOOLS: &[&str] = &[
     "tests/tools/integrations",
     "tests/tools/cert-manager",
     "tests/tools/cloudnative-pg",
+    "tests/tools/cube",
     "tests/tools/metrics-server",
 ];
 

@@ -16,12 +16,15 @@ cube_image() {
     local root=$1 node=${bin%/bin}/dashboard/node library
     system_into "$root" node 1000 /home/node
     install -D "$node" "$root/usr/local/bin/node"
+    # Cube asks it which C library there is.
+    install -D {,"$root"}/usr/bin/getconf
     # A Node.js of conda-forge finds its own libraries by a path relative to it.
     libraries_into "$root" "$(realpath "$node")"
     for library in "$root$(dirname "$(realpath "$node")")"/../lib/*.so*; do
         [ ! -f "$library" ] || install -D -t "$root/usr/local/lib" "$library"
     done
     mkdir -p "$root/cube/conf"
+    install -d -o 1000 -g 1000 "$root/home/node"
     cp -r "${bin%/bin}/cube/node_modules" "$root/cube/"
     archive "$bin/cube.tar" bko.test/cube:1 "$root" "{
         \"Cmd\":[\"node\",\"/cube/node_modules/.bin/cubejs-server\"], \"WorkingDir\":\"/cube/conf\",

@@ -7,7 +7,6 @@ use anyhow::{Context as _, Result, ensure};
 use bko_testkit::{ADDRESS, Cluster, ROOT};
 use http::request::Parts;
 use http::{Request, Response};
-use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper_util::rt::TokioIo;
@@ -136,7 +135,7 @@ impl Hosted {
 
     async fn answer(self, request: Request<Incoming>) -> Result<Response<String>> {
         let (head, body) = request.into_parts();
-        let body = String::from_utf8(body.collect().await?.to_bytes().into())?;
+        let body = String::from_utf8(axum::body::to_bytes(axum::body::Body::new(body), usize::MAX).await?.into())?;
         let values = body.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
         let (status, text) = (self.service)(&head, values, &mut self.store.lock().unwrap());
         Ok(Response::builder().status(status).body(text)?)

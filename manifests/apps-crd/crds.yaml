@@ -70,7 +70,7 @@ spec:
                   description: "How the source is built."
                   properties:
                     arch:
-                      description: "The architecture to build for. Default: that of most nodes."
+                      description: "The architectures to build for, as one image. Default: those of the nodes."
                       items:
                         type: "string"
                       type: "array"
@@ -1580,7 +1580,7 @@ spec:
                   description: "How. `arch` is resolved."
                   properties:
                     arch:
-                      description: "The architecture to build for. Default: that of most nodes."
+                      description: "The architectures to build for, as one image. Default: those of the nodes."
                       items:
                         type: "string"
                       type: "array"
@@ -4157,12 +4157,12 @@ spec:
               description: "A place that logs are sent to."
               properties:
                 format:
-                  description: "`json` or `loki` for HTTPS, and `syslog` for the others. Default: `json` or `syslog`."
-                  pattern: "^(json|syslog|loki)$"
+                  description: "`json` (the default), `loki` or `betterstack` for HTTP; `syslog` (the default) or `syslog-lines` for syslog."
+                  pattern: "^(json|loki|betterstack|syslog|syslog-lines)$"
                   type: "string"
                   maxLength: 16
                 headersFrom:
-                  description: "A Secret whose keys are the names of HTTP headers: `NAME` or `{name: NAME}`."
+                  description: "A Secret whose keys are the names of headers: `NAME` or `{name: NAME}`. Syslog has only `Structured-Data`."
                   x-kubernetes-preserve-unknown-fields: true
                 processes:
                   description: "Process types whose logs are sent. Default: all."
@@ -4171,8 +4171,8 @@ spec:
                   type: "array"
                   maxItems: 32
                 url:
-                  description: "The receiver: `https://`, `syslog://` or `syslog+tls://`."
-                  pattern: "^(https|syslog|syslog\\+tls)://"
+                  description: "The receiver: `https://`, `syslog://`, `syslog+tls://`, or `http://` in an allowed network."
+                  pattern: "^(https?|syslog|syslog\\+tls)://"
                   type: "string"
                   maxLength: 2048
               required:
@@ -4181,8 +4181,8 @@ spec:
               x-kubernetes-validations:
                 - message: "url has no user or password: put a header Authorization into headersFrom"
                   rule: "!self.url.matches('^[^/]*//[^/?#]*@')"
-                - message: "format is json or loki for https://, and syslog for syslog://"
-                  rule: "!has(self.format) || (self.format != 'syslog') == self.url.startsWith('https:')"
+                - message: "format is json, loki or betterstack for HTTP, and syslog or syslog-lines for syslog"
+                  rule: "!has(self.format) || self.format.startsWith('syslog') == self.url.startsWith('syslog')"
             status:
               description: "The state of a drain."
               properties:

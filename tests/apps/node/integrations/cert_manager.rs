@@ -141,7 +141,7 @@ fn write_solver(key_name: &str) -> Result<()> {
 async fn build(world: &World) -> Result<()> {
     write(&format!("{APP}/Dockerfile"), format!("FROM {}/{ECHO}\n", world.node.registry_address()))?;
     write(&format!("{APP}/shpyrd.yaml"), json!({"name": APP, "processes": {"web": {}}}).to_string())?;
-    world.ends(0, APP, &format!("bko-install app create {APP}; bko-install app deploy")).await?;
+    world.ends(0, APP, &format!("bko-install app create {APP}; bko-install app deploy --working-tree")).await?;
     let issuers = "kubectl get secrets -A -o jsonpath='{range .items[*]}{.metadata.name}=\
         {.metadata.annotations.cert-manager\\.io/issuer-name} {end}'";
     let signed = ["buildkit-operator-api", "buildkit-daemon", "bko-apps-registry"]

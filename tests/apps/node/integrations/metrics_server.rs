@@ -39,6 +39,8 @@ async fn story(world: &World) -> Result<()> {
     // The app hashes each body.
     let load = Load::start(move |_| ask(visitor.post(&url).body(vec![0_u8; 64 << 10])));
     app.stage("load adds an instance", runs(world, 1, 2)).await?;
+    // Kubernetes may count an instance that has just become ready as unready once more.
+    load.answered(250).await?;
     app.stage("a release keeps both, and more are added", release(world)).await?;
     load.answered(100).await?;
     let answers = load.stop().await?;

@@ -61,21 +61,20 @@ impl Cube {
         let token = world.sh(&format!(r#"{exec} node -p 'require("jsonwebtoken").sign({{}}, "secret")'"#)).await?;
         self.answers(&token, &first["status"]["podIP"], "2500").await?;
 
-        let generation = format!("{KUBECTL} get deployment cube -o jsonpath={{.metadata.generation}}");
-        let changes = world.sh(&generation).await?;
-        for flags in ["", "--server-side --field-manager gitops"] {
-            world.sh(&format!("{KUBECTL} apply -f cube/cube.yaml {flags}")).await?;
-        }
-        ensure!(world.sh(&generation).await? == changes, "applying the manifest again changed the Deployment");
-
         let good = self.promote("1.1.0", "max").await?;
         let second = self.published(good.clone()).await?;
         self.answers(&token, &second["status"]["podIP"], "2000").await?;
         world.sh(&to_production("1.1.0")).await?;
 
-        world
-            .sh(&format!(r#"{KUBECTL} patch deployment cube -p '{{"spec":{{"progressDeadlineSeconds":15}}}}'"#))
-            .await?;
+        // A changed manifest leaves the mount alone. The answer to `apply` shows that before the controller could mend it.
+        let mounted = world.get("Deployment", "dk-test", "cube").await?["spec"]["template"].take();
+        for (seconds, flags) in [(20, ""), (15, "--server-side --field-manager gitops --force-conflicts")] {
+            let edit = format!("sed 's/DeadlineSeconds: .*/DeadlineSeconds: {seconds}/' cube/cube.yaml");
+            let applied = world.json(&format!("{edit} | {KUBECTL} apply -f - {flags}")).await?;
+            let spec = &applied["items"][0]["spec"];
+            ensure!(spec["template"] == mounted && spec["progressDeadlineSeconds"] == seconds, "{applied}");
+        }
+
         self.promote("1.2.0", "total").await?;
         app.reaches("RolloutFailed").await?;
         let explained = async || {

@@ -26,7 +26,7 @@ const SCHEMA: &str = "CREATE EXTENSION citext; CREATE EXTENSION pg_trgm;
     CREATE TABLE notes (word citext NOT NULL, size int GENERATED ALWAYS AS (length(word)) STORED) PARTITION BY HASH (word);
     CREATE TABLE all_notes PARTITION OF notes FOR VALUES WITH (MODULUS 1, REMAINDER 0);
     CREATE INDEX ON notes USING gin ((word::text) gin_trgm_ops);
-    INSERT INTO notes VALUES ('Kept');
+    INSERT INTO notes VALUES ('Kept'), ('Deleted');
     CREATE MATERIALIZED VIEW sizes AS SELECT word, size FROM notes;
     ALTER DATABASE app SET timezone = 'UTC'; ALTER ROLE app SET statement_timeout = '77s'";
 const NOTE: &str = "SELECT size || ' ' || current_setting('statement_timeout') FROM sizes WHERE word = 'kept'";
@@ -110,10 +110,10 @@ async fn writes_to(world: &World, database: &str, major: &str) -> Result<()> {
 async fn the_second_before(world: &World) -> Result<()> {
     filled::streams(world, "db").await?;
     let time = Timestamp::now();
-    sql(world, APP, "db", "SELECT pg_sleep(1); DELETE FROM notes").await?;
+    sql(world, APP, "db", "SELECT pg_sleep(1); DELETE FROM notes WHERE word = 'deleted'").await?;
     mentions(&app(world, 0, &format!("pg restore db --as past --to {time}")).await?, &["from the log"])?;
-    let found = eventually("it answers", async || sql(world, APP, "past", "SELECT word FROM notes").await).await?;
-    ensure!(found == "Kept", "it has {found:?}");
+    let found = eventually("it answers", async || sql(world, APP, "past", "SELECT count(*) FROM notes").await).await?;
+    ensure!(found == "2", "it has {found} notes");
     app(world, 0, "pg delete past --delete-data --confirm past").await.map(drop)
 }
 
@@ -133,6 +133,6 @@ async fn by_the_manual(world: &World) -> Result<()> {
     let (old, new) = (sql(world, APP, "db", rows).await?, sql(world, APP, "db18", rows).await?);
     ensure!(old == new, "db has the rows {old}, and db18 {new}");
     let note = sql(world, APP, "db18", NOTE).await?;
-    ensure!(note == "4 77s", "{note}");
+    ensure!(note == "4 77s", "db18 has the note and the setting {note:?}");
     mentions(&app(world, 0, "pg backup db18").await?, &["Proved"])
 }

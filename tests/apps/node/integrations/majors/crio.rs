@@ -36,9 +36,7 @@ pub(super) async fn pulls(world: &World) -> Result<()> {
     write("pull-secret", BASE64_STANDARD.decode(text(&config["auths"][REGISTRY]["auth"]))?)?;
     mentions(&as_the_pod(world, 0).await?, &["Writing manifest"])?;
     for image in [image(world).await?, format!("{REGISTRY}/{PROBE}")] {
-        let refusal = pull(world, 1, &image, "--src-no-creds").await?;
-        eprintln!("{refusal}");
-        mentions(&refusal, &["unauthorized"])?;
+        mentions(&pull(world, 1, &image, "--src-no-creds").await?, &["unauthorized"])?;
     }
     Ok(())
 }

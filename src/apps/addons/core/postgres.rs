@@ -100,7 +100,10 @@ fn leave(mut pass: Pass<'_>, database: &Postgres) -> Plan {
     let name = pass.name;
     let is_asked = pass.deletes_data(database.spec.deletion_policy.as_deref() == Some("Delete"));
     let deletes_data = is_asked && was_served(&pass, database);
-    server::remove(&mut pass, &names::postgres_service(name), deletes_data);
+    // A Cluster that stays needs its Service and its policy.
+    if deletes_data || !matches!(spec::kept(&pass), Some((Provider::Cnpg, _))) {
+        server::remove(&mut pass, &names::postgres_service(name), deletes_data);
+    }
     cnpg::remove(&mut pass, deletes_data);
     pass.delete("Secret", &names::url_secret(name));
     pass.delete("Secret", &replication::secret(name));

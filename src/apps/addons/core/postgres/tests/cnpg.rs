@@ -133,8 +133,6 @@ fn a_server_stops_soon_unless_somebody_has_chosen_otherwise() {
 #[test]
 fn a_kept_cluster_keeps_the_policy_that_lets_its_operator_in() {
     let mut world = running(json!({"deletionPolicy": "Retain"}));
-    world.config.network_policy = true;
-    world.settle();
     let mut later = world.database.clone();
     world.database["metadata"]["deletionTimestamp"] = json!(BEGIN);
     world.settle();

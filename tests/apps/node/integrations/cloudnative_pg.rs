@@ -50,7 +50,9 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     let (copy, standby) = tokio::join!(copy, world.stage("a standby, and a disk that cannot grow", a_standby(world)));
     let failover = world.stage("a failover", a_failover(world)).await;
     let kept = world.stage("deleted, and found again", deleted_and_found_again(world)).await;
-    all([password, import, copy, standby, failover, kept])
+    let destroy = format!("bko-install app --app {APP} destroy --delete-data --confirm {APP}");
+    let destroyed = world.stage("the project is destroyed", world.sh("", &destroy)).await.map(drop);
+    all([password, import, copy, standby, failover, kept, destroyed])
 }
 
 async fn kubectl(world: &World, words: &str) -> Result<String> {
@@ -227,6 +229,7 @@ async fn deleted_and_found_again(world: &World) -> Result<()> {
     pg(world, "update db --deletion-policy Retain").await?;
     pg(world, "delete db").await?;
     eventually("its servers have stopped", async || has_stopped("db").await).await?;
+    kubectl(world, "get networkpolicy/db-postgres service/db-rw").await?;
     pg(world, "create db --size shared-xl --storage 512Mi --instances 2 --timeout 3m").await?;
     mentions(&sql(world, "db", ROWS).await?, &["rows: first second third\n"])?;
     has_stopped("copy").await?;

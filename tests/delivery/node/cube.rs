@@ -126,8 +126,9 @@ impl Cube {
             Ok(answer)
         };
         let answer = Box::pin(eventually("Cube answers", ask)).await?;
-        let (got, error) = (&answer["data"], &answer["error"]);
-        ensure!(*got == json!([{"sales.revenue": revenue}]), "want a revenue of {revenue}, got {got} (error: {error})");
+        // A sum comes as text, and a maximum as a number.
+        let (got, error) = (answer["data"][0]["sales.revenue"].to_string(), &answer["error"]);
+        ensure!(got.trim_matches('"') == revenue, "want a revenue of {revenue}, got {got} (error: {error})");
         Ok(())
     }
 }

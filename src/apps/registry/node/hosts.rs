@@ -3,7 +3,7 @@
 //! The file is mounted alone, so it is changed in place. In: an address. Out: nothing. IO: that file.
 
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{Read as _, Write as _};
 use std::net::IpAddr;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
@@ -28,6 +28,11 @@ pub(super) fn keep(path: &Path, address: Option<IpAddr>) -> Result<(), Error> {
     let new = edited(&old, address).map_err(|found| Error::ReplaceLine { name: name(), found })?;
     if new == old {
         return Ok(());
+    }
+    // Other programs take no lock. One that is rewriting the file loses nothing by a line at its end.
+    if let Some(line) = new.strip_prefix(old.as_slice()) {
+        let appended = File::options().append(true).open(path).and_then(|mut file| file.write_all(line));
+        return appended.map_err(Error::file("write", path));
     }
     // What comes before our line is not written, so neither a reader nor a crash can find it missing.
     let same = old.iter().zip(&new).take_while(|(old, new)| old == new).count();

@@ -109,9 +109,13 @@ fn it_has_the_parts_and_the_rights_of_the_families_that_are_installed() {
 fn for_its_pages_it_reads_all_that_is_installed_but_no_secret_and_logs_only_in_cells() {
     let cells = "delivery.cells=[{name: c0, namespace: dk-c0}]";
     let farm = "gateway.domains=[b.example.org],mirror.enabled=true,warmPool.replicas=1,certs.mode=cert-manager";
-    for (profile, set) in
-        [("apps", &["delivery.enabled=true", cells][..]), ("default", &[ON, farm]), ("delivery", &[ON])]
-    {
+    let account = "apps.routing.domain=apps.example.org,edge.certificates.acme.acceptTerms=true";
+    let solver = "edge.certificates.dns01={route53: {}}";
+    for (profile, set) in [
+        ("apps", &["delivery.enabled=true", cells, account, solver][..]),
+        ("default", &[ON, farm]),
+        ("delivery", &[ON]),
+    ] {
         let rendered = embedded(profile, set).unwrap();
         let roles =
             rendered.objects.iter().filter(|it| it.id.name == "bko-console-reader" && it.id.kind.ends_with("Role"));

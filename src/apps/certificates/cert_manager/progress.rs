@@ -79,7 +79,13 @@ pub(super) fn obstacle(host: &str, challenges: &[Value], request: &Value, lasted
         let (status, kind) = (&challenge["status"], text(&challenge["spec"]["type"]));
         let hint = format!("check the {kind} solver, and see `kubectl -n {NAMESPACE} describe challenges`");
         let is_error = status["state"] == "pending" && status["presented"] != true;
-        (says(&format!("of its {kind} challenge: {}", text(&status["reason"]))), hint, is_error)
+        // Projects read this, and the words of a DNS provider may quote its credential.
+        let what = match (kind, is_error) {
+            ("HTTP-01", _) => says(&format!("of its challenge: {}", text(&status["reason"]))),
+            (_, true) => "cert-manager cannot make the DNS record of its challenge".into(),
+            (_, false) => "cert-manager waits for the DNS record of its challenge".into(),
+        };
+        (what, hint, is_error)
     } else {
         let ready = find(&request["status"], "Ready").filter(|it| it["status"] != "True")?;
         let issuer = printable::line(text(&request["spec"]["issuerRef"]["name"]), 253);
@@ -141,10 +147,13 @@ mod tests {
     fn what_holds_an_order_up_is_told_and_fails_if_it_is_an_error_or_lasts() {
         let ready = json!({"type": "Ready", "status": "False", "reason": "Pending", "message": "no issuer"});
         let request = json!({"status": {"conditions": [ready]}});
+        let mut by_http = challenge(true, "wrong status code");
+        by_http["spec"]["type"] = "HTTP-01".into();
         for (host, challenge, lasted, want) in [
-            ("*.a.test", challenge(false, "bad key"), Duration::ZERO, (true, "DNS-01 challenge: bad key")),
-            ("*.a.test", challenge(true, "no TXT"), Duration::ZERO, (false, "DNS-01 challenge: no TXT")),
-            ("*.a.test", challenge(true, "no TXT"), PATIENCE, (true, "DNS-01 challenge: no TXT")),
+            ("*.a.test", by_http, Duration::ZERO, (false, "of its challenge: wrong status code")),
+            ("*.a.test", challenge(false, "bad key"), Duration::ZERO, (true, "cannot make the DNS record")),
+            ("*.a.test", challenge(true, "no TXT"), Duration::ZERO, (false, "waits for the DNS record")),
+            ("*.a.test", challenge(true, "no TXT"), PATIENCE, (true, "waits for the DNS record")),
             ("*.a.test", challenge(false, ""), Duration::ZERO, (false, "Pending: no issuer")),
             ("a.test", challenge(false, "bad key"), PATIENCE, (true, "Pending: no issuer")),
         ] {
@@ -154,6 +163,7 @@ mod tests {
                 other => panic!("{other:?}"),
             };
             assert!(has_failed == want.0 && message.contains(want.1), "{want:?}: {message}");
+            assert!(!message.contains("bad key") && !message.contains("no TXT"), "{message}");
         }
         assert_eq!(obstacle("a.test", &[], &Value::Null, PATIENCE), None);
     }

@@ -1,24 +1,34 @@
 //! What `cluster check` says about the certificates that the installation itself asks of the edge. IO: reads their
-//! records in [`health`].
+//! records, and cert-manager's Challenges, in [`health`].
 
-use bko_apps_core::edge::{CertificateRecord, CertificateRequest, NAMESPACE, annotation};
+use bko_apps_core::edge::{CertificateRecord, CertificateRequest, CertificateSource, NAMESPACE, annotation};
 use bko_base::clock::Clock;
 use bko_base::printable;
 use bko_core::manifest::Rendered;
 use bko_core::preflight::{Check, Finding};
 use bko_engine::cluster::{ApiAnswer, Cluster, RequestError};
 use jiff::Timestamp;
+use serde_json::Value;
 
 const CERTIFICATE: Check = Check::new(405, "edge-certificate");
 const LONGEST_MESSAGE: usize = 1200;
 
 pub(super) async fn health(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, RequestError> {
+    let challenges = format!("/apis/acme.cert-manager.io/v1/namespaces/{NAMESPACE}/challenges");
     let mut findings = Vec::new();
     for request in requests(rendered) {
         match cluster.ask(&format!("/api/v1/namespaces/{NAMESPACE}/configmaps/{}", request.name)).await? {
             ApiAnswer::Yes(map) => {
                 let data = serde_json::from_value(map["data"].clone()).unwrap_or_default();
-                findings.push(judge(&request, &CertificateRecord::from_data(&data), Clock::default().now()));
+                let mut record = CertificateRecord::from_data(&data);
+                if let Some(message) =
+                    record.message.as_mut().filter(|_| request.source == CertificateSource::CertManager)
+                    && let ApiAnswer::Yes(list) = cluster.ask(&challenges).await?
+                    && let Some(words) = solver_says(&list, &request.host)
+                {
+                    *message = format!("cert-manager says of its DNS-01 challenge: {words}");
+                }
+                findings.push(judge(&request, &record, Clock::default().now()));
             }
             ApiAnswer::No { forbidden: true, .. } => return Ok(vec![CERTIFICATE.unseen("read the edge's ConfigMaps")]),
             // No controller has run, which the check of the components tells.
@@ -33,6 +43,14 @@ fn requests(rendered: &Rendered) -> Vec<CertificateRequest> {
     let texts =
         ingresses.filter_map(|object| object.body["metadata"]["annotations"][annotation::CERTIFICATES].as_str());
     texts.flat_map(|text| serde_json::from_str::<Vec<CertificateRequest>>(text).unwrap_or_default()).collect()
+}
+
+/// Projects read records, so those lack the words of a DNS provider.
+fn solver_says<'a>(challenges: &'a Value, host: &str) -> Option<&'a str> {
+    let name = host.trim_start_matches("*.");
+    let open = challenges["items"].as_array()?.iter().filter(|it| it["metadata"]["deletionTimestamp"].is_null());
+    let own = open.filter(|it| it["spec"]["type"] == "DNS-01" && it["spec"]["dnsName"] == name);
+    own.filter_map(|it| it["status"]["reason"].as_str()).find(|reason| !reason.is_empty())
 }
 
 fn judge(request: &CertificateRequest, record: &CertificateRecord, now: Timestamp) -> Finding {
@@ -63,11 +81,17 @@ fn judge(request: &CertificateRequest, record: &CertificateRecord, now: Timestam
 
 #[cfg(test)]
 mod tests {
-    use bko_apps_core::edge::CertificateSource;
     use bko_core::preflight::CheckStatus;
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn the_solvers_words_are_those_of_the_hosts_challenge() {
+        let of = |name: &str| json!({"spec": {"type": "DNS-01", "dnsName": name}, "status": {"reason": name}});
+        let list = json!({"items": [of("b.test"), of("a.test")]});
+        assert_eq!([solver_says(&list, "*.a.test"), solver_says(&list, "c.test")], [Some("a.test"), None]);
+    }
 
     #[test]
     fn only_a_failure_without_a_certificate_fails() {

@@ -165,7 +165,7 @@ async fn check(world: &World) -> Result<String> {
 
 async fn mend_the_solver(world: &World) -> Result<()> {
     let failed = record(world, "failed").await?;
-    ensure!(failed["reason"] == "Stalled", "{failed}");
+    ensure!(failed["reason"] == "Stalled" && !text(&failed["message"]).contains("DNS update"), "{failed}");
     mentions(&check(world).await?, &["fail  edge-certificate", "is not issued", "DNS update failed"])?;
     write_solver(KEY.0)?;
     world.init("--values dns.yaml").await?;

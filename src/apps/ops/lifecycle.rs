@@ -8,6 +8,7 @@ use bko_apps_core::config::{Config, RoutingMode};
 use bko_apps_core::{edge, project, root};
 use bko_base::names::INSTALLER_MANAGER;
 use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::{
     ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams,
 };
@@ -234,13 +235,30 @@ async fn of_others(ctx: &Context) -> Outcome<Vec<String>> {
                 || object.labels().contains_key(label::POSTGRES)
                 || (kind == "PersistentVolumeClaim" && object.labels().contains_key(label::VOLUME))
                 || (kind == "Secret" && object.name_any() == project::config_secret(&ctx.name));
-            // Its owner is named instead.
-            let owned =
-                object.owner_references().iter().any(|owner| PRECIOUS.iter().any(|(_, kind)| *kind == owner.kind));
+            let owned = object.owner_references().iter().any(|owner| stands_for(owner, kind));
             if !ours && !owned {
                 others.push(format!("{kind} {}", object.name_any()));
             }
         }
     }
     Ok(others)
+}
+
+/// Whether an object of this kind is judged by its owner. A Cluster of CloudNativePG is by its claims, since its
+/// certificates get none of its labels.
+fn stands_for(owner: &OwnerReference, kind: &str) -> bool {
+    PRECIOUS.iter().any(|(_, kind)| *kind == owner.kind)
+        || (kind == "Secret" && owner.api_version == "postgresql.cnpg.io/v1")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_certificates_of_a_cluster_hold_up_no_destruction_and_the_claims_of_a_strangers_do() {
+        let (api_version, kind) = ("postgresql.cnpg.io/v1".into(), "Cluster".into());
+        let cluster = OwnerReference { api_version, kind, ..OwnerReference::default() };
+        assert!(stands_for(&cluster, "Secret") && !stands_for(&cluster, "PersistentVolumeClaim"));
+    }
 }

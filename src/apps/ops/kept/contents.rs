@@ -101,7 +101,10 @@ async fn addons(ctx: &Context) -> Outcome<Vec<String>> {
 async fn role_bindings(ctx: &Context) -> Outcome<Vec<String>> {
     let (api, what) = (ctx.api::<RoleBinding>(), format!("list rolebindings in {}", ctx.namespace));
     let all = ask(what, unless(403, api.list_metadata(&ListParams::default()))).await?;
-    let others = all.into_iter().flatten().filter(|binding| !binding.labels().contains_key(label::APP));
+    // CloudNativePG makes one for each database.
+    let ours = [label::APP, label::POSTGRES];
+    let others =
+        all.into_iter().flatten().filter(|binding| !ours.iter().any(|key| binding.labels().contains_key(*key)));
     Ok(others.map(|binding| binding.name_any()).collect())
 }
 

@@ -31,10 +31,15 @@ impl Guard {
         self.allowed.contains(address) || (ranges::is_public(address) && !is_in_cluster)
     }
 
+    /// A cloud's metadata service speaks plain HTTP, and a wide range may cover it by accident.
+    fn permits_http(&self, address: IpAddr) -> bool {
+        self.allowed.contains(address) && !ranges::contain(ranges::METADATA, address)
+    }
+
     /// Those of a host's addresses that may be dialled; at least one. `http://` stays within the allowed networks.
     fn choose(&self, host: &str, mut found: Vec<SocketAddr>, is_http: bool) -> Result<Vec<SocketAddr>, Trouble> {
         let first = found.first().map(|first| format!(" ({})", first.ip())).unwrap_or_default();
-        found.retain(|address| if is_http { self.allowed.contains(address.ip()) } else { self.permits(address.ip()) });
+        found.retain(|address| if is_http { self.permits_http(address.ip()) } else { self.permits(address.ip()) });
         if found.is_empty() {
             let cure = "an administrator can allow its network with the value apps.drains.allowedNetworks";
             let message = if is_http {
@@ -94,5 +99,6 @@ mod tests {
         let [private, public] = ["10.0.0.1:80", "93.184.216.34:80"].map(|address| address.parse().unwrap());
         assert_eq!(guard("10.0.0.0/8").choose("a.example", vec![public, private], true), Ok(vec![private]));
         assert!(guard("").choose("a.example", vec![public, private], true).unwrap_err().message.contains("https://"));
+        assert!(!guard("169.254.0.0/16").permits_http("169.254.0.9".parse().unwrap()));
     }
 }

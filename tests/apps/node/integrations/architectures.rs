@@ -50,7 +50,7 @@ async fn story(world: &World) -> Result<()> {
 /// Returns the image.
 async fn deploy(world: &World) -> Result<String> {
     let script = format!("bko-install app create {APP}; bko-install app deploy --working-tree -a {APP}");
-    eprintln!("{}", world.ends(0, APP, &script).await?);
+    eprintln!("{}", world.sh(APP, &script).await?);
     let build = world.object(APP, &format!("builds/{APP}-b1")).await?;
     let (image, both) = (&build["status"]["image"], json!(["amd64", "arm64"]));
     ensure!(image["architectures"] == both, "the image is for {}, want {both}", image["architectures"]);

@@ -63,8 +63,8 @@ async fn webhook() -> Result<Value> {
             });
         }
     });
-    let asks =
-        "object.spec.containers[0].name == 'buildkitd' && object.spec.nodeSelector['kubernetes.io/arch'] == 'arm64'";
+    let asks = "object.spec.containers[0].name == 'buildkitd' && has(object.spec.nodeSelector) \
+        && object.spec.nodeSelector['kubernetes.io/arch'] == 'arm64'";
     Ok(json!({
         "apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration",
         "metadata": {"name": "arm64"},

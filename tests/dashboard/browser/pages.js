@@ -226,7 +226,6 @@ await tell({
     await visit("/cluster/nodes", "played");
     await visit("/cluster/revisions", "applied from an export");
     await visit("/backups", "Nothing is backed up");
-    await visit("/alerts/DrainFailing", "A log drain has been failing");
   },
 
   async "the farm's pages say that they have no history"() {

@@ -40,6 +40,7 @@ const OPEN_TO = {
   [`/apps/${OWN}/audit`]: changers("admin"),
   [`/apps/${OTHER}`]: from("platform-viewer"),
   [`/apps/${OTHER}/releases/1`]: from("platform-viewer"),
+  "/alerts/DrainFailing": ROLES,
   "/farm": from("platform-viewer"),
   "/capacity": from("platform-admin"),
   "/projects": from("platform-viewer"),

@@ -72,6 +72,8 @@ impl Backend {
             match addon.phase.as_str() {
                 "Ready" => Ok(Look::Done(addon)),
                 "Restoring" => Ok(Look::Working(addon.message)),
+                // CloudNativePG says so until it has looked at the larger disk.
+                "Failed" if addon.reason == "DiskFull" => Ok(Look::Waiting(addon.message)),
                 "Failed" | "Deleting" => {
                     let verb = kind.verb();
                     let hint =

@@ -179,8 +179,7 @@ async fn a_full_disk_grows(world: &World) -> Result<()> {
     world.node.exec(NAMESPACE, "copy-1", ["sh", "-c", fill]).await?;
     world.node.kill(NAMESPACE, "copy-1", "postgres").await?;
     says(world, "copy", "DiskFull", &["raise its storage"]).await?;
-    pg(world, "update copy --storage 1Gi --no-wait").await?;
-    says(world, "copy", "Ready", &[]).await?;
+    pg(world, "update copy --storage 1Gi").await?;
     let size = kubectl(world, "get cluster copy -o 'jsonpath={.spec.storage.size}'").await?;
     ensure!(size == "1Gi", "the Cluster has {size}");
     mentions(&sql(world, "copy", ROWS).await?, &["rows: first\n"])

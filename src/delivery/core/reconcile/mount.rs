@@ -3,8 +3,6 @@
 use k8s_openapi::api::apps::v1::Deployment;
 use serde_json::{Value, json};
 
-use super::observed::annotated;
-
 /// On a follower: the folder in which its containers want the model.
 pub const PATH: &str = "datakit.infoblox.dev/semantic-path";
 /// The one volume of a follower that is the controller's.
@@ -31,7 +29,7 @@ pub fn key(file: &str) -> String {
 
 /// The folder that a follower asks for, or what is wrong with it.
 pub fn wanted(cube: &Deployment) -> Result<Option<String>, String> {
-    let Some(given) = annotated(&cube.metadata, PATH) else { return Ok(None) };
+    let Some(given) = cube.metadata.annotations.as_ref().and_then(|notes| notes.get(PATH)) else { return Ok(None) };
     let path = given.trim_end_matches('/');
     let is_name = |part: &str| !["", ".", ".."].contains(&part) && part.trim() == part && !part.contains(':');
     if !path.strip_prefix('/').is_some_and(|below| below.split('/').all(is_name)) {

@@ -7,7 +7,8 @@ use serde_json::Value;
 
 use super::document::Document;
 use super::{Contents, Files, Migration, ROOT, Store, contents, kind_at, references, resource, rules, schema};
-use crate::spelling;
+use crate::api::Mode;
+use crate::{model_files, spelling};
 
 /// What lint found.
 #[derive(Debug, Default)]
@@ -51,6 +52,7 @@ pub fn lint(files: &Files, is_zone: &dyn Fn(&str) -> bool) -> Report {
     let forward = crate::migrations::lint::forward(all, files, &mut report);
     parsed.contents.migrations = references::migrations(&parsed, forward, &mut report.faults);
     crate::migrations::lint::check_all(&parsed.contents, files, &mut report);
+    model(parsed.contents.transform.spec.mode, files, &mut report);
     let image = references::image(&parsed);
     for document in parsed.documents {
         report.faults.extend(document.faults.into_inner());
@@ -62,6 +64,20 @@ pub fn lint(files: &Files, is_zone: &dyn Fn(&str) -> bool) -> Report {
     }
     report.faults.sort();
     Report { linted: Linted { contents: parsed.contents, image }, ..report }
+}
+
+/// Checks `semantic/` as the controller will.
+fn model(mode: Option<Mode>, files: &Files, report: &mut Report) {
+    let below = files.iter().filter_map(|(path, bytes)| Some((path.strip_prefix(model_files::FOLDER)?, bytes.len())));
+    let faults = model_files::faults(below);
+    match mode {
+        Some(Mode::Semantic) => report.faults.extend(faults),
+        // The deployment chooses the mode, and the other modes do not read the folder.
+        None => report.notes.extend(
+            faults.into_iter().map(|fault| Fault::of(fault.place, format!("for mode semantic, {}", fault.message))),
+        ),
+        Some(_) => {}
+    }
 }
 
 impl Parsed {

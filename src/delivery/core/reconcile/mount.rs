@@ -3,6 +3,8 @@
 use k8s_openapi::api::apps::v1::Deployment;
 use serde_json::{Value, json};
 
+use crate::model_files::key;
+
 /// On a follower: the folder in which its containers want the model.
 pub const PATH: &str = "datakit.infoblox.dev/semantic-path";
 /// The one volume of a follower that is the controller's.
@@ -20,11 +22,6 @@ pub struct Mount {
     pub path: Option<String>,
     /// The files, by their path below `semantic/`.
     pub files: Vec<String>,
-}
-
-/// A file's key in the ConfigMap. A key cannot hold `/`, so that becomes `__`.
-pub fn key(file: &str) -> String {
-    file.replace('/', "__")
 }
 
 /// The folder that a follower asks for, or what is wrong with it.

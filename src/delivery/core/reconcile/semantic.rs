@@ -15,11 +15,10 @@ use super::observed::{annotated, name, uid};
 use super::plan::{Object, Plan, Write};
 use super::verdict::{PROGRESSING, State, Verdict};
 use crate::api::reason;
+use crate::model_files;
 
 /// On the pods of a follower: the name of the current ConfigMap.
 pub const ANNOUNCEMENT: &str = "datakit.infoblox.dev/semantic-revision";
-/// The API server stores 1 MiB.
-const LARGEST: usize = 900 * 1024;
 
 /// The name of the current ConfigMap.
 pub fn revision(desired: &Desired<'_>) -> String {
@@ -96,23 +95,15 @@ pub fn hand_over(cube: &mut Value, mount: &Mount) {
 
 /// The files as keys.
 fn content(files: &BTreeMap<String, Vec<u8>>) -> Result<ConfigMap, String> {
-    let size: usize = files.iter().map(|(path, bytes)| path.len() + bytes.len()).sum();
     if files.is_empty() {
         return Err("the package has no files in semantic/".into());
     }
-    if size > LARGEST {
-        return Err(format!(
-            "semantic/ has {} KiB, and 900 KiB fit a ConfigMap: split the package",
-            size.div_ceil(1024)
-        ));
+    if let Some(fault) = model_files::faults(files.iter().map(|(path, bytes)| (path.as_str(), bytes.len()))).first() {
+        return Err(fault.to_string());
     }
     let mut map = ConfigMap { immutable: Some(true), ..ConfigMap::default() };
-    let mut paths = BTreeMap::new();
     for (path, bytes) in files {
-        let key = mount::key(path);
-        if let Some(other) = paths.insert(key.clone(), path) {
-            return Err(format!("{other:?} and {path:?} in semantic/ would both be the key {key:?}: rename one"));
-        }
+        let key = model_files::key(path);
         match String::from_utf8(bytes.clone()) {
             Ok(text) => _ = map.data.get_or_insert_default().insert(key, text),
             Err(binary) => _ = map.binary_data.get_or_insert_default().insert(key, ByteString(binary.into_bytes())),

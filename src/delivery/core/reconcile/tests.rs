@@ -233,6 +233,46 @@ fn the_spec_wins_over_the_package_field_by_field() {
 }
 
 #[test]
+fn lint_and_the_controller_refuse_the_same_models() {
+    let (longest, long) = (format!("a/{}", "b".repeat(250)), format!("a/{}", "b".repeat(251)));
+    for (model, words) in [
+        (vec![("a", 900 * 1024 - 1)], None),
+        (vec![("a", 900 * 1024)], Some("semantic/: the folder has 901 KiB")),
+        (vec![("cubes/my orders.yml", 1)], Some("semantic/cubes/my orders.yml: a ConfigMap's key may have only")),
+        (vec![("größe.yml", 1)], Some("may have only")),
+        (vec![("..a", 1)], Some("may not begin")),
+        (vec![(longest.as_str(), 1), ("A-1/..b_c.yml", 1)], None),
+        (vec![(long.as_str(), 1)], Some("253 characters")),
+        (vec![("a/b", 1), ("a__b", 1)], Some("semantic/a__b: this file and semantic/a/b would both be the key")),
+    ] {
+        // No file is YAML: Cube alone compiles them.
+        let below = |folder: &str| -> crate::manifest::Files {
+            model.iter().map(|(path, size)| (format!("{folder}{path}"), vec![b'{'; *size])).collect()
+        };
+        let lint = |mode: &str| {
+            let root = format!(
+                "apiVersion: {}\nkind: Transform\nmetadata: {{name: a, version: 1.0.0}}\nspec:\n  runtime: generic-go\n  {mode}\n",
+                crate::api::API_VERSION
+            );
+            let mut files = below("semantic/");
+            files.insert("dk.yaml".to_owned(), root.into_bytes());
+            crate::manifest::lint(&files, &|_| true)
+        };
+        let faults: Vec<_> = lint("mode: semantic").faults.iter().map(ToString::to_string).collect();
+        assert_eq!(faults.len(), usize::from(words.is_some()), "{faults:?}");
+        assert!(faults.iter().zip(words).all(|(fault, words)| fault.contains(words)), "{faults:?}");
+
+        let pushed = Package { semantic: below(""), ..package(json!({})) };
+        let plan = decide(&observed(json!({"mode": "semantic"}), pushed));
+        let stalled = condition::find(&plan.status.conditions, condition::STALLED);
+        assert_eq!(stalled.filter(|it| it.status == "True").map(|it| &it.message), faults.first());
+
+        let open = lint("image: registry.example.com/a:1");
+        assert!(open.faults.is_empty() && open.notes.len() == faults.len(), "{open:?}");
+    }
+}
+
+#[test]
 fn what_the_crd_and_lint_would_have_refused_is_a_condition_and_one_warning() {
     let good = || package(json!({}));
     let clash = ["a/b", "a__b"].map(|path| (path.to_owned(), Vec::new())).into();

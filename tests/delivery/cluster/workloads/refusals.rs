@@ -19,7 +19,8 @@ pub(super) async fn bad_input_is_one_condition_and_one_warning(cluster: Arc<Clus
     tenant.push("2.0.0", json!({"image": tenant.image("0").await?}), &[]).await?;
     tenant.push("3.0.0", json!({}), &[ORDERS[1], ("migrations/warehouse/sales/1.sql", "select 1")]).await?;
     tenant.push("4.0.0", json!({"inputs": [{"dataset": "orders"}]}), &ORDERS).await?;
-    tenant.push("5.0.0", json!({"mode": "semantic"}), &[("semantic/a.yaml", &"#\n".repeat(451 * 1024))]).await?;
+    // Lint would refuse it if it named the mode itself.
+    tenant.push("5.0.0", json!({}), &[("semantic/a.yaml", &"#\n".repeat(451 * 1024))]).await?;
     let (long, invalid) = ("n".repeat(53), "ValidationFailed");
     let cases = [
         ("cron", "1.0.0", json!({"schedule": {"cron": "61 * * * *"}}), invalid, "spec.schedule"),
@@ -32,7 +33,7 @@ pub(super) async fn bad_input_is_one_condition_and_one_warning(cluster: Arc<Clus
         ("absent", "9.0.0", json!({}), "PullFailed", "9.0.0"),
         ("root", "2.0.0", json!({}), "ImageRunsAsRoot", "USER 65532"),
         ("migrations", "3.0.0", json!({}), "StoreNotFound", "1.sql"),
-        ("large", "5.0.0", json!({}), "GenerationFailed", "900 KiB"),
+        ("large", "5.0.0", json!({"mode": "semantic"}), "GenerationFailed", "900 KiB"),
         ("gap", "4.0.0", json!({}), "StoreNotFound", "orders"),
     ];
     for (name, version, spec, ..) in &cases {

@@ -29,6 +29,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: cube
+          # The tests run an older Cube, not this one. See docs/operate/maturity.md.
           image: docker.io/cubejs/cube:v1.7.43
           ports:
             - {name: http, containerPort: 4000}

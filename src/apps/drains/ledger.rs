@@ -29,6 +29,7 @@ impl Trouble {
     pub(crate) const ADDRESS_REFUSED: &str = "AddressRefused";
     /// The receiver will never take these very lines.
     pub(crate) const LINES_REFUSED: &str = "LinesRefused";
+    pub(crate) const UNAUTHORIZED: &str = "Unauthorized";
 
     pub(crate) fn new(reason: &'static str, message: impl Display) -> Self {
         Self { reason, message: printable::line(&message.to_string(), 500), is_cut_off: false, refused_part: None }

@@ -15,10 +15,12 @@
 //! | `absence` | a time in which no forwarder ran |
 //! | `format`, `frames`, `buffer` | lines as a receiver wants them, and where they wait |
 //! | `delivery`, `receiver`, `syslog`, `verdict` | what becomes of a batch, the connections, and what an answer means |
+//! | `advice` | which of a drain's settings may have caused a failure |
 //! | [`target`], `guard` | what a drain may name, and which addresses may be dialled |
 //! | `ledger`, `position`, `metrics` | what a receiver has taken |
 
 mod absence;
+mod advice;
 mod args;
 mod buffer;
 mod containers;

@@ -18,6 +18,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 
+use crate::advice::{no_tls, on_answer, on_connecting};
 use crate::frames::{STRUCTURED_DATA, frames};
 use crate::guard::Guard;
 use crate::ledger::Trouble;
@@ -79,9 +80,9 @@ impl Receiver {
     pub(crate) async fn send(&mut self, records: &[u8]) -> Result<(), Trouble> {
         let unclosed = "; a receiver of syslog shows that by closing the connection after the last byte";
         let (sent, advice) = if self.target.format.is_syslog() {
-            (timeout(TIMEOUT, self.stream(records)).await, unclosed)
+            (timeout(TIMEOUT, self.stream(records)).await, [unclosed, no_tls(&self.target)].concat())
         } else {
-            (timeout(TIMEOUT, self.post(records)).await, "")
+            (timeout(TIMEOUT, self.post(records)).await, String::new())
         };
         let seconds = TIMEOUT.as_secs();
         sent.map_err(|_| Trouble::new("Timeout", format!("the receiver has not taken a batch in {seconds} s{advice}")))?
@@ -97,7 +98,8 @@ impl Receiver {
         } else {
             let name = ServerName::try_from(host.clone()).map_err(|error| broken(&error))?;
             let stream = TlsConnector::from(self.tls.clone()).connect(name, stream).await;
-            syslog::send(stream.map_err(|error| broken(&error))?, &frames).await
+            let stream = stream.map_err(|error| on_connecting(broken(&error), &error, &self.target))?;
+            syslog::send(stream, &frames).await
         };
         sent.map_err(|error| cut_off(&error))
     }
@@ -112,12 +114,17 @@ impl Receiver {
         let answer = request.headers(self.headers().await?).body(body).send().await;
         let mut answer = answer.map_err(|error| {
             let error = error.without_url();
-            if error.is_connect() || !error.is_request() { broken(&error) } else { cut_off(&error) }
+            if error.is_connect() || !error.is_request() {
+                on_connecting(broken(&error), &error, &self.target)
+            } else {
+                cut_off(&error)
+            }
         })?;
         // The connection serves again only once its answer has been read.
         let said = timeout(Duration::from_secs(1), http_client::read_bounded(&mut answer, 16 << 10)).await;
-        judge(answer.status(), &said.ok().and_then(Result::ok).unwrap_or_default()).inspect_err(|trouble| {
+        judge(answer.status(), &said.ok().and_then(Result::ok).unwrap_or_default()).map_err(|trouble| {
             self.headers.take_if(|_| trouble.reason != Trouble::LINES_REFUSED);
+            on_answer(trouble, &self.target, self.secret.as_ref().map(|(_, name)| name.as_str()))
         })
     }
 

@@ -74,7 +74,8 @@ impl Target {
 
 fn parse(text: &str) -> Result<Url, String> {
     let is_plain = text.len() <= LONGEST_URL && !text.contains(|c: char| c.is_whitespace() || c.is_control());
-    let has_scheme = ["https://", "http://", "syslog://", "syslog+tls://"].iter().any(|scheme| text.starts_with(scheme));
+    let has_scheme =
+        ["https://", "http://", "syslog://", "syslog+tls://"].iter().any(|scheme| text.starts_with(scheme));
     let url = Url::parse(text).ok().filter(|url| is_plain && has_scheme && url.has_host() && url.port() != Some(0));
     let wanted = "https://HOST/PATH, http://HOST/PATH, syslog://HOST:PORT or syslog+tls://HOST:PORT";
     url.ok_or_else(|| format!("url: want {wanted}, without spaces and in at most {LONGEST_URL} bytes"))
@@ -86,6 +87,12 @@ pub fn shown(text: &str) -> String {
     let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
     let rest = if url.path().len() > 1 || url.query().is_some() { "/…" } else { "" };
     format!("{}://{}{port}{rest}", url.scheme(), url.host_str().unwrap_or_default())
+}
+
+/// Says so if a URL asks for another format than the one of this name. It is no error, since a proxy may take any.
+pub fn format_advice(url: &str, format: &str) -> Option<&'static str> {
+    let is_loki = parse(url).is_ok_and(|url| url.path().trim_end_matches('/').ends_with("/loki/api/v1/push"));
+    (is_loki && format != Format::Loki.name()).then_some("the URL looks like Loki's, which wants the format loki")
 }
 
 /// A URL without its user and password, and the value of the header `Authorization` that stands for them.

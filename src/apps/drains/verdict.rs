@@ -14,7 +14,7 @@ pub(crate) fn judge(status: StatusCode, body: &[u8]) -> Result<(), Trouble> {
         200..=299 => return counts(&String::from_utf8_lossy(body)),
         300..=399 => ("Redirected", "; no redirect is followed, so name the final URL"),
         400 | 406 | 413 | 422 => (Trouble::LINES_REFUSED, ""),
-        401 | 403 => ("Unauthorized", "; check the drain's headers"),
+        401 | 403 => (Trouble::UNAUTHORIZED, "; check the drain's headers"),
         _ => ("ReceiverError", ""),
     };
     Err(Trouble::new(reason, format!("the receiver answers {status}{advice}")))

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use bko_apps_core::validate::RELEASE;
-use bko_apps_drains::target::Format;
+use bko_apps_drains::target::{Format, format_advice};
 use bko_base::table;
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -66,10 +66,13 @@ pub(super) async fn run(cli: &Cli, verb: DrainVerb) -> Outcome {
         }
         DrainVerb::Add(args) => {
             let (wait, new) = (!args.no_wait, args.drain()?);
-            let (app, is_chosen) = (cli.open().await?, new.format.is_some());
+            let (app, is_chosen, url) = (cli.open().await?, new.format.is_some(), new.url.clone());
             let drain = app.add_drain(new, wait).await?;
             if !is_chosen && drain.format == Format::Syslog.name() {
                 cli.say(FRAMING);
+            }
+            if let Some(warning) = other_format(&url, &drain) {
+                cli.say(&warning.to_string());
             }
             // The drain is there, so a failure to read the app is none of this verb.
             if !drain.processes.is_empty()
@@ -122,6 +125,12 @@ fn pairs<'a>(lines: impl Iterator<Item = &'a str>) -> Result<BTreeMap<String, St
     Ok(all)
 }
 
+/// `url` is the whole one, which a [`Drain`] does not have.
+fn other_format(url: &str, Drain { name, format, .. }: &Drain) -> Option<Event> {
+    let advice = format_advice(url, format)?;
+    Some(Event::Warning(format!("{advice}; remove drain {name}, and add it with --format loki")))
+}
+
 /// It is no error, since a later release may bring them. Release commands and `app run` have a type each.
 fn unknown_types<'a>(wanted: &[String], live: impl Iterator<Item = &'a String>) -> Option<Event> {
     let known = BTreeSet::from_iter(live.map(String::as_str).chain([RELEASE, "run"]));
@@ -140,8 +149,9 @@ fn rows(drains: &[Drain]) -> String {
     };
     let head = ["NAME", "URL", "FORMAT", "PROCESSES", "PHASE", "SENT", "ERRORS", "GAPS", "LAST DELIVERY"];
     let mut lines = vec![table::plain(head, drains.iter().map(row)).trim_end().to_owned()];
-    for Drain { name, phase, message, last_gap, .. } in drains {
-        lines.extend((phase != "Active").then(|| format!("{name}: {message}")));
+    for Drain { name, phase, reason, message, last_gap, .. } in drains {
+        let reason = if phase == "Failing" { format!(" ({reason})") } else { String::new() };
+        lines.extend((phase != "Active").then(|| format!("{name}: {message}{reason}")));
         lines.extend(last_gap.iter().map(|gap| format!("{name}: the last gap: {gap}")));
     }
     lines.join("\n")
@@ -150,6 +160,29 @@ fn rows(drains: &[Drain]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn drain(format: &str, phase: &str, reason: &str) -> Drain {
+        let drain = json!({
+            "name": "a", "url": "https://a/…", "format": format, "processes": [], "phase": phase, "reason": reason,
+            "message": "why", "sent": 0, "errors": 0, "gaps": 0, "version": "1",
+        });
+        serde_json::from_value(drain).unwrap()
+    }
+
+    #[test]
+    fn a_failing_drain_is_listed_with_its_reason() {
+        assert!(rows(&[drain("json", "Failing", "LinesRefused")]).ends_with("\na: why (LinesRefused)"));
+        assert!(rows(&[drain("json", "Pending", "Waiting")]).ends_with("\na: why"));
+    }
+
+    #[test]
+    fn a_url_of_loki_with_another_format_gets_a_warning() {
+        let said = |url: &str, format: &str| other_format(url, &drain(format, "Pending", "")).map(|it| it.to_string());
+        let push = "https://u:canary@a/loki/api/v1/push?canary";
+        let warning = said(push, "json").unwrap();
+        assert!(warning.ends_with("remove drain a, and add it with --format loki") && !warning.contains("canary"));
+        assert_eq!((said(push, "loki"), said("https://a/in", "json")), (None, None));
+    }
 
     #[test]
     fn a_process_type_that_the_app_lacks_is_named_with_those_that_it_has() {

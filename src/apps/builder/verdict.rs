@@ -45,7 +45,8 @@ pub(crate) fn judge(progress: &Progress, clean: impl Fn(&str) -> String) -> Buil
             return failure("FarmUnavailable", format!("the daemon went away, {LIKELY_MEMORY}: {error}"));
         }
         if lost || !solved {
-            return failure("FarmUnavailable", format!("the farm did not build: {error}"));
+            let cause = foreign_architecture(error).unwrap_or_else(|| format!("the farm did not build: {error}"));
+            return failure("FarmUnavailable", cause);
         }
         return BuildFailure { line: progress.line, ..failure("BuildFailed", error) };
     };
@@ -69,6 +70,16 @@ pub(crate) fn judge(progress: &Progress, clean: impl Fn(&str) -> String) -> Buil
         cause = format!("{cause}\n{}", clip(line, 140));
     }
     of_step("BuildFailed", cause)
+}
+
+/// The farm's refusal of an architecture speaks to its administrator. This is the same in an app's words.
+fn foreign_architecture(error: &str) -> Option<String> {
+    let (wanted, rest) = error.split_once("spec.arch is \"")?.1.split_once("\", and the companion's image is for ")?;
+    let known = rest.split_once(':')?.0;
+    Some(format!(
+        "the platform runs on no node of {wanted}, so it cannot build for that; set `build.arch: [{known}]`, or ask an \
+         administrator for such nodes, and for {wanted} in images.architectures"
+    ))
 }
 
 /// What is not known to last is taken for an outage.
@@ -166,6 +177,15 @@ mod tests {
             let failure = judge(&after(text).0);
             assert_eq!((failure.reason.as_str(), failure.line), (reason, line), "{text}");
         }
+    }
+
+    #[test]
+    fn an_architecture_that_the_farm_refuses_names_the_app_s_setting() {
+        let said = "error: the routing API answers 403: spec.arch is \"arm64\", and the companion's image is for amd64: \
+                    install an image of that architecture too, and add it to images.architectures";
+        let failure = judge(&after(said).0);
+        let want = "the platform runs on no node of arm64, so it cannot build for that; set `build.arch: [amd64]`, ";
+        assert!(failure.reason == "FarmUnavailable" && failure.cause.starts_with(want), "{}", failure.cause);
     }
 
     #[test]

@@ -27,7 +27,12 @@ pub(crate) fn image(images: &Images, version: &str) -> Result<String, State> {
     let offered = Vec::from_iter(images.iter().filter(|(_, image)| !image.is_empty()));
     let found = offered.iter().find(|(major, _)| *major == version).map(|(_, image)| (*image).clone());
     let all = Vec::from_iter(offered.iter().map(|(major, _)| major.as_str())).join(", ");
-    let why = "the installation has an image for no other, and an administrator adds one in apps.addons.images";
+    let why = match version.split_once('.').filter(|(major, _)| offered.iter().any(|(it, _)| it.as_str() == *major)) {
+        Some((major, _)) => format!("write {major}, since the installation's image decides the minor version"),
+        None => {
+            "the installation has an image for no other, and an administrator adds one in apps.addons.images".into()
+        }
+    };
     found.ok_or_else(|| invalid(format!("version: want a major version of {all}, found {version:?}: {why}")))
 }
 

@@ -323,6 +323,8 @@ fn a_wrong_spec_names_its_field_and_makes_nothing() {
         ("Postgres", json!({"storage": "5"}), "storage: want at least 512Mi"),
         ("Postgres", json!({"size": "tiny"}), "size: want one with at least 128Mi"),
         ("Postgres", json!({"provider": "external"}), "urlFrom: name the Secret"),
+        ("Redis", json!({"version": "8.1"}), "found \"8.1\": write 8, since the installation's image decides"),
+        ("Redis", json!({"version": "6.2"}), "found \"6.2\": the installation has an image for no other"),
         ("Redis", json!({"storage": "1Gi"}), "storage: a cache has no disk"),
     ] {
         let mut world = World::new(kind, spec);

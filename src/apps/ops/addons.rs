@@ -66,7 +66,8 @@ impl Resource {
                 (phase, ready(&status.conditions))
             }
             _ if object.metadata.deletion_timestamp.is_some() => ("Deleting", ("Unseen", "it is about to be deleted")),
-            _ => ("Pending", ("Unseen", "it is about to be set up")),
+            Some(_) => ("Pending", ("Unseen", "it is about to be changed")),
+            None => ("Pending", ("Unseen", "it is about to be set up")),
         };
         let phase = if object.metadata.deletion_timestamp.is_some() { "Deleting" } else { phase };
         let own = bindings.iter().filter(|binding| binding.is_to(kind, &name));
@@ -206,5 +207,15 @@ mod tests {
         assert_eq!(phase(json!({"generation": 1})), "Ready");
         assert_eq!(phase(json!({"generation": 2})), "Pending");
         assert_eq!(phase(json!({"generation": 1, "deletionTimestamp": "2026-01-01T00:00:00Z"})), "Deleting");
+    }
+
+    #[test]
+    fn only_a_new_one_is_about_to_be_set_up() {
+        let message = |status: Value| {
+            let object = json!({"metadata": {"generation": 2}, "status": status});
+            Resource::new(AddonKind::Redis, &serde_json::from_value(object).unwrap(), &[]).message
+        };
+        assert_eq!(message(json!({})), "it is about to be set up");
+        assert_eq!(message(json!({"phase": "Ready", "observedGeneration": 1})), "it is about to be changed");
     }
 }

@@ -11,6 +11,8 @@ pub(super) mod switch;
 
 use std::time::Duration;
 
+use bko_apps_addons_core::redis::version;
+use bko_apps_core::api::RedisSpec;
 use bko_apps_core::bindings::AddonKind;
 use bko_runtime::duration::at_most_an_hour;
 use clap::{Args, Subcommand};
@@ -144,9 +146,16 @@ impl WaitArgs {
             return Err(usage("no setting is named").hint(hint));
         }
         let app = &cli.open().await?;
-        let old = if wanted.spec.contains_key("browsers") { Some(app.addon(kind, name).await?) } else { None };
+        let sets_browsers = wanted.spec.contains_key("browsers");
+        let sets_version = kind == AddonKind::Redis && wanted.spec.contains_key("version");
+        let old = if sets_browsers || sets_version { Some(app.addon(kind, name).await?) } else { None };
         let new = app.update_addon(kind, name, wanted).await?;
-        let news = old.filter(|old| old.attached).and_then(|old| bucket::news(&old.spec, &new.spec, app.name()));
+        let stored = old.as_ref().filter(|_| sets_version);
+        if let Some(warning) = stored.and_then(|old| older_store(name, &old.spec_as(), &new.spec_as())) {
+            cli.say(&format!("warning: {warning}"));
+        }
+        let old = old.filter(|old| sets_browsers && old.attached);
+        let news = old.and_then(|old| bucket::news(&old.spec, &new.spec, app.name()));
         self.show_ready(cli, app, new).await?;
         news.iter().for_each(|news| cli.say(news));
         Ok(())
@@ -156,6 +165,17 @@ impl WaitArgs {
         let addon = if self.no_wait { addon } else { app.until_ready(addon.kind, &addon.name, self.timeout).await? };
         show(cli, &addon)
     }
+}
+
+/// The warning for a store with a disk that goes to an older version. It is not refused: the file stays as it is.
+fn older_store(name: &str, old: &RedisSpec, new: &RedisSpec) -> Option<String> {
+    let (from, to) = (version(old).parse::<u32>().ok()?, version(new).parse::<u32>().ok()?);
+    (old.persistent && to < from).then(|| {
+        format!(
+            "version {to} may not read what {from} has stored. The store is then Crashing and keeps its file, until \
+             `bko-install app redis update {name} --version {from}`"
+        )
+    })
 }
 
 impl ClientArgs {
@@ -226,5 +246,18 @@ mod tests {
     #[test]
     fn a_missing_addon_names_the_verb_that_makes_a_database() {
         assert!(missing_hint("db").contains("`bko-install app pg create db`"));
+    }
+
+    #[test]
+    fn only_an_older_version_on_a_disk_is_warned_of() {
+        let warning = |persistent, from: &str, to: Option<&str>| {
+            let old = RedisSpec { persistent, version: Some(from.into()), ..RedisSpec::default() };
+            older_store("queue", &old, &RedisSpec { version: to.map(Into::into), ..old.clone() })
+        };
+        assert!(warning(true, "9", Some("8")).unwrap().ends_with("`bko-install app redis update queue --version 9`"));
+        assert!(warning(true, "10", None).unwrap().starts_with("version 8 may not read what 10 has stored"));
+        for (persistent, from, to) in [(false, "9", "8"), (true, "9", "10"), (true, "9", "9")] {
+            assert_eq!(warning(persistent, from, Some(to)), None);
+        }
     }
 }

@@ -123,10 +123,28 @@ pub(super) async fn latest_rehearsal(app: &Backend, status: &AppStatus) -> Optio
     app.call("getRehearsal", &[&seen.number.to_string()]).ok()?.send().await.ok()
 }
 
+/// An earlier console does not give them, and that must not fail `info`.
+async fn settings(app: &Backend) -> Option<Value> {
+    app.call("getAppSettings", &[]).ok()?.send().await.ok()
+}
+
+/// The least and the most instances of each process type with `autoscale`.
+fn autoscaled(settings: &Value) -> Option<String> {
+    let range = |one: &Value| {
+        let (name, scale) = (one["name"].as_str()?, &one["autoscale"]);
+        Some(format!("{name} {} to {} instances", scale["min"].as_i64()?, scale["max"].as_i64()?))
+    };
+    let each = Vec::from_iter(settings["processes"].as_array()?.iter().filter_map(range));
+    (!each.is_empty()).then(|| each.join(", "))
+}
+
 pub(super) async fn info(cli: &Cli) -> Outcome {
     let app = &cli.open().await?;
     let info = app.info().await?;
     let (mut json, mut text) = summary(app, &info);
+    if let Some(ranges) = settings(app).await.as_ref().and_then(autoscaled) {
+        text += &format!("\nAutoscale  {ranges}");
+    }
     // An earlier console or Role knows no add-ons, and that must not fail this verb.
     let addons = app.addons().await.unwrap_or_default();
     for (at, one) in addons.iter().enumerate() {
@@ -277,5 +295,12 @@ mod tests {
         assert_eq!(image_name(&release), "example.org/shop (sha256:abababababab)");
         release.build = Some(3);
         assert_eq!(image_name(&release), "build 3 (sha256:abababababab)");
+    }
+
+    #[test]
+    fn the_range_of_autoscale_is_shown() {
+        let (web, worker) = (json!({"name": "web", "autoscale": {"min": 2, "max": 8}}), json!({"name": "worker"}));
+        assert_eq!(autoscaled(&json!({"processes": [web, worker]})).as_deref(), Some("web 2 to 8 instances"));
+        assert_eq!(autoscaled(&json!({"processes": [worker]})), None);
     }
 }

@@ -190,6 +190,21 @@ fn what_is_remembered_is_told_and_can_be_forgotten() {
 }
 
 #[test]
+fn a_forgotten_key_that_the_default_has_stays_with_a_warning() {
+    const MAP: &str = "apps.addons.images.valkey";
+    let recorded = BTreeMap::from([(MAP.to_owned(), json!({"8": "mine:8", "9": "mine:9", "10": "mine:10"}))]);
+    let unset = |key: &str| Request { recorded: recorded.clone(), unset: vec![format!("{MAP}.{key}")], ..request(&[]) };
+    assert_eq!(overrides(&unset("10")), json!({MAP: {"8": "mine:8", "9": "mine:9"}}));
+    assert_eq!(warnings(&unset("10")), [""; 0]);
+
+    assert_eq!(overrides(&unset("9"))[MAP]["9"], resolve(&request(&[])).unwrap().get(MAP).unwrap()["9"]);
+    let (said, removal) = (warnings(&unset("9")).concat(), format!("{MAP}.9=null"));
+    assert!(said.contains("the key stays") && said.contains(&format!("--set {removal} removes it")), "{said}");
+    let removed = overrides(&Request { recorded: recorded.clone(), ..request(&[&removal]) });
+    assert_eq!(removed, json!({MAP: {"8": "mine:8", "10": "mine:10"}}));
+}
+
+#[test]
 fn a_retired_value_is_accepted_with_a_warning() {
     for request in [
         of_file("storage:\n  snapshotClass: {create: true, driver: ebs.csi.aws.com}\n"),

@@ -32,14 +32,14 @@ impl Layers<'_> {
             return;
         }
         let result = match self.part(name) {
-            Some((whole, path)) => self.unset_part(whole, path),
+            Some((whole, path)) => self.unset_part(whole, path, &place),
             None => self.named(name).map(|names| names.iter().for_each(|name| self.reset(name))),
         };
         self.faults.extend(result.err().map(|message| Fault { message, ..place }));
     }
 
-    fn unset_part(&mut self, name: &str, path: &str) -> Result<(), String> {
-        let (spec, (base, _)) = (&self.bundle.values[name].spec, self.base_of(name));
+    fn unset_part(&mut self, name: &str, path: &str, place: &Fault) -> Result<(), String> {
+        let (spec, (base, source)) = (&self.bundle.values[name].spec, self.base_of(name));
         if base.is_array() {
             return Err(format!("a list is forgotten as a whole: --unset {name}"));
         }
@@ -48,6 +48,14 @@ impl Layers<'_> {
             (Value::Object(map), Some(_)) => {
                 let key = unescape(path);
                 map.shift_remove(&key);
+                // A map is recorded whole, which does not tell whether it once replaced the one below it.
+                if base.get(&key).is_some() {
+                    let message = format!(
+                        "the key stays, and returns to the value that it has without yours (from {source}); \
+                         --set {name}.{path}=null removes it"
+                    );
+                    self.values.warnings.push(Fault { message, ..place.clone() });
+                }
                 map.extend(base.get(&key).map(|item| (key, item.clone())));
             }
             (value, _) => nest(value, path, nested(&base, path)?.clone())?,

@@ -227,7 +227,9 @@ fn hint(error: &RequestError) -> Option<String> {
                 .into()
         }
         RequestError::NotServed { object } if object.group == "cert-manager.io" => {
-            "install cert-manager first, or leave out the value that asks for it".into()
+            let is_wildcard = object.kind == "ClusterIssuer" && object.name.starts_with("bko-edge-");
+            let value = if is_wildcard { "edge.certificates.dns01" } else { "certs.mode=cert-manager" };
+            format!("install cert-manager first, or do without {value}, which asks for it")
         }
         RequestError::NotServed { .. } => "install what defines this kind first, or choose a profile without it".into(),
         RequestError::Malformed { .. } => {
@@ -254,7 +256,20 @@ fn with_hint(failure: Failure, hint: Option<String>) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use bko_base::object::ObjectId;
+
     use super::*;
+
+    #[test]
+    fn a_missing_cert_manager_names_the_value_that_asks_for_it() {
+        for (name, value) in
+            [("bko-edge-fc4d194e", "edge.certificates.dns01"), ("buildkit-operator-selfsigned", "certs.mode")]
+        {
+            let object = Box::new(ObjectId::new("cert-manager.io", "v1", "ClusterIssuer", None, name));
+            let hint = hint(&RequestError::NotServed { object }).unwrap();
+            assert!(hint.contains(value), "{hint}");
+        }
+    }
 
     #[test]
     fn a_refused_pruning_points_to_the_plan_of_the_same_flags() {

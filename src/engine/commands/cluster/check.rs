@@ -90,7 +90,7 @@ pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure>
     let mut findings = collect::before(&cluster, &wanted.rendered, &extra).await.map_err(asked)?.findings;
     findings.extend(image(&cluster, &wanted, origin).await?);
     findings.extend(planned(&cluster, &wanted, &findings).await?);
-    if let Some(installed) = installation(&cluster, &source, &wanted).await? {
+    if let Some(installed) = installation(&cluster, &source, &wanted, &findings).await? {
         findings.push(installed);
         findings.extend(collect::certificates(&cluster, &wanted.rendered).await.map_err(asked)?);
         for extension in global.platform.of(&wanted.rendered) {
@@ -165,7 +165,12 @@ async fn planned(cluster: &Cluster, wanted: &Wanted, findings: &[Finding]) -> Re
 }
 
 /// What is found of the installation; nothing when there is none.
-async fn installation(cluster: &Cluster, source: &Source<'_>, wanted: &Wanted) -> Result<Option<Finding>, Failure> {
+async fn installation(
+    cluster: &Cluster,
+    source: &Source<'_>,
+    wanted: &Wanted,
+    findings: &[Finding],
+) -> Result<Option<Finding>, Failure> {
     let Some(record) = &wanted.record else { return Ok(None) };
     // Another executable's image gives other objects.
     let other = if record.run.settings.image == wanted.settings.image { None } else { source.installed().await? };
@@ -173,10 +178,20 @@ async fn installation(cluster: &Cluster, source: &Source<'_>, wanted: &Wanted) -
     let installation = Installation::of(installed.rendered.clone(), installed.settings.clone());
     Ok(Some(match install::status(cluster, &installation, record).await {
         Ok(status) => readiness(&status),
-        Err(error) => {
-            Check::INSTALLATION.fail(error.to_string(), "`bko-install cluster plan` shows what stands in the way")
-        }
+        Err(error) => unread(&error, findings),
     }))
+}
+
+/// Why the installation cannot be compared. What the plan has failed for is not told again.
+fn unread(error: &InstallError, findings: &[Finding]) -> Finding {
+    let failed = || findings.iter().filter(|it| it.check == Check::PLAN && it.verdict == CheckStatus::Fail);
+    let is_told = |error: &RequestError| failed().any(|it| it.message.contains(&error.to_string()));
+    match error {
+        InstallError::Observe(errors) if errors.iter().all(is_told) => {
+            Check::INSTALLATION.warn("not examined, because the plan fails", "mend what fails, and check again")
+        }
+        _ => Check::INSTALLATION.fail(error.to_string(), "`bko-install cluster plan` shows what stands in the way"),
+    }
 }
 
 fn readiness(status: &Status) -> Finding {
@@ -228,6 +243,8 @@ fn text(checks: &Report, global: &Global) -> String {
 
 #[cfg(test)]
 mod tests {
+    use bko_base::object::ObjectId;
+
     use super::*;
 
     #[test]
@@ -242,6 +259,15 @@ mod tests {
             Purpose::printed_by(&[Purpose::DeleteCaches]),
             "--print-rbac=init,rollback,uninstall,rotate,delete-caches"
         );
+    }
+
+    #[test]
+    fn what_fails_the_plan_is_told_once() {
+        let object = Box::new(ObjectId::new("cert-manager.io", "v1", "ClusterIssuer", None, "a"));
+        let error = || InstallError::Observe(vec![RequestError::NotServed { object: object.clone() }]);
+        let told = session::failure(error()).error.unwrap().to_string();
+        assert_eq!(unread(&error(), &[Check::PLAN.fail(told, "install it")]).verdict, CheckStatus::Warn);
+        assert_eq!(unread(&error(), &[Check::PLAN.fail("another fault", "mend it")]).verdict, CheckStatus::Fail);
     }
 
     #[test]

@@ -18,7 +18,7 @@ const SERVICE: &str = "Service bko-apps-edge/bko-edge";
 const DOMAIN: &str = "apps.routing.domain=apps.example.org";
 const EMAIL: &str = "edge.certificates.acme.email=ops@example.org";
 const ISSUER: &str = "edge.certificates.certManager.name=corp";
-const SOLVER: &str = "edge.certificates.dns01={cloudflare: {apiTokenSecretRef: {name: dns}}}";
+const SOLVER: &str = "edge.certificates.dns01={cloudflare: {apiTokenSecretRef: {name: dns, key: token}}}";
 
 /// One of Traefik's two files.
 fn file(rendered: &Rendered, name: &str) -> Value {
@@ -239,7 +239,7 @@ fn a_solver_gets_an_issuer_for_each_directory() {
         let rendered = apps(&[DOMAIN, EMAIL, SOLVER, &format!("edge.certificates.acme.directory={directory}")]);
         let name = configuration(&rendered).unwrap().edge.cert_manager.name;
         let acme = &body(&rendered, &format!("ClusterIssuer {name}"))["spec"]["acme"];
-        let dns01 = json!({"cloudflare": {"apiTokenSecretRef": {"name": "dns"}}});
+        let dns01 = json!({"cloudflare": {"apiTokenSecretRef": {"name": "dns", "key": "token"}}});
         assert_eq!(acme["solvers"][0], json!({"selector": {"dnsNames": ["*.apps.example.org"]}, "dns01": dns01}));
         assert_eq!(acme["server"], directory);
         name

@@ -9,6 +9,9 @@ use sha2::{Digest as _, Sha256};
 pub(super) const SOLVER: Format = Format { name: "dns01", rule: Rule::Map(solver) };
 
 const NAME: &str = "edge.certificates.certManager.name";
+/// Those that are built into cert-manager.
+const PROVIDERS: [&str; 9] =
+    ["acmeDNS", "akamai", "azureDNS", "cloudDNS", "cloudflare", "digitalocean", "rfc2136", "route53", "webhook"];
 /// How the names of fields end that hold a credential itself.
 const CREDENTIALS: [&str; 8] =
     ["secret", "secretref", "token", "password", "apikey", "secretaccesskey", "privatekey", "credentials"];
@@ -30,7 +33,7 @@ pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
     ]
 }
 
-/// The fields of a provider are cert-manager's to judge. No error shows a value.
+/// Beyond references to Secrets, the fields of a provider are cert-manager's to judge. No error shows a value.
 fn solver(fields: &Map<String, Value>) -> Result<(), String> {
     if let Some(field) = credential(fields) {
         return Err(format!(
@@ -40,13 +43,47 @@ fn solver(fields: &Map<String, Value>) -> Result<(), String> {
         ));
     }
     let providers = Vec::from_iter(fields.iter().filter(|(name, _)| *name != "cnameStrategy"));
-    if fields.is_empty() || matches!(providers[..], [(_, settings)] if settings.is_object()) {
+    if fields.is_empty() {
         return Ok(());
+    }
+    if let [(name, Value::Object(settings))] = providers[..] {
+        return provider(name, settings);
     }
     let names = Vec::from_iter(fields.keys());
     Err(format!(
         "want one provider with its settings, such as {{rfc2136: {{nameserver: …}}}}, found the keys {names:?}"
     ))
+}
+
+fn provider(name: &str, settings: &Map<String, Value>) -> Result<(), String> {
+    if !PROVIDERS.contains(&name) {
+        let name = printable::line(name, 200);
+        let hint = match PROVIDERS.iter().find(|known| known.eq_ignore_ascii_case(&name)) {
+            Some(known) => format!("did you mean \"{known}\"?"),
+            None if name == "dns01" => "leave that level out, and begin with the provider".to_owned(),
+            None => format!("want one of {}; others go through webhook", PROVIDERS.join(", ")),
+        };
+        return Err(format!("\"{name}\" is no provider of cert-manager: {hint}"));
+    }
+    // Only this one can take all from the surroundings of cert-manager's pod.
+    if settings.is_empty() && name != "route53" {
+        return Err(format!("\"{name}\" has no settings: give those that cert-manager documents for it"));
+    }
+    // Only the first level: what is below the `config` of a webhook has that webhook's own form.
+    for (field, value) in settings.iter().filter(|(field, _)| field.to_ascii_lowercase().ends_with("secretref")) {
+        let path = format!("{name}.{}", printable::line(field, 200));
+        if !field.ends_with("SecretRef") {
+            return Err(format!("\"{path}\" is misspelt: want a name that ends in SecretRef"));
+        }
+        let has = |part: &str| value[part].as_str().is_some_and(|text| !text.is_empty());
+        if !(has("name") && has("key") && value.as_object().is_some_and(|parts| parts.len() == 2)) {
+            return Err(format!(
+                "\"{path}\" must be {{name: SECRET, key: KEY}}, two texts and nothing else; the Secret is always in \
+                 cert-manager's namespace"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// The path of the first.
@@ -81,6 +118,18 @@ mod tests {
             (json!({"cloudflare": {"apiToken": "hunter2"}}), "\"cloudflare.apiToken\" has a credential"),
             (json!({"rfc2136": {"tsigSecretSecretRef": "hunter2"}}), "\"rfc2136.tsigSecretSecretRef\" has a"),
             (json!({"webhook": {"config": {"zones": [{"api_key": "hunter2"}]}}}), "\"webhook.config.zones.api_key\""),
+            (json!({"cloudflare": {"apiTokenSecretRef": named}}), ""),
+            (json!({"webhook": {"config": {"keySecretRef": {"name": "dns", "namespace": "a"}}}}), ""),
+            (json!({"Cloudflare": {}}), "\"Cloudflare\" is no provider of cert-manager: did you mean \"cloudflare\""),
+            (json!({"hetzner": {}}), "\"hetzner\" is no provider of cert-manager: want one of acmeDNS, "),
+            (json!({"dns01": {"route53": {}}}), "\"dns01\" is no provider of cert-manager: leave that level out"),
+            (json!({"cloudflare": {}}), "\"cloudflare\" has no settings"),
+            (json!({"cloudflare": {"apiTokenSecretref": named}}), "\"cloudflare.apiTokenSecretref\" is misspelt"),
+            (json!({"acmeDNS": {"accountSecretRef": {"name": "hunter2"}}}), "\"acmeDNS.accountSecretRef\" must be"),
+            (
+                json!({"acmeDNS": {"accountSecretRef": {"name": "dns", "key": "a", "namespace": "b"}}}),
+                "\"acmeDNS.accountSecretRef\" must be",
+            ),
             (json!({"cloudflare": "hunter2"}), "want one provider"),
             (json!({"cnameStrategy": "Follow"}), "want one provider"),
             (json!({"route53": {}, "cloudDNS": {}}), "want one provider"),

@@ -14,7 +14,7 @@ pub mod lineage;
 pub mod manifest;
 pub mod metrics;
 pub mod migrations;
-mod model_files;
+pub mod model_files;
 pub mod overview;
 pub mod package;
 pub mod policy;

@@ -7,17 +7,17 @@ use bko_base::fault::Fault;
 use crate::label_syntax::is_plain;
 
 /// The folder of a package that holds the model.
-pub(crate) const FOLDER: &str = "semantic/";
+pub const FOLDER: &str = "semantic/";
 /// The API server stores 1 MiB.
 const LARGEST: usize = 900 * 1024;
 
 /// A file's key in the ConfigMap. A key cannot hold `/`, so that becomes `__`.
-pub(crate) fn key(file: &str) -> String {
+pub fn key(file: &str) -> String {
     file.replace('/', "__")
 }
 
 /// Why no ConfigMap can hold these files, each given by its path below [`FOLDER`] and its size.
-pub(crate) fn faults<'a>(files: impl Iterator<Item = (&'a str, usize)>) -> Vec<Fault> {
+pub fn faults<'a>(files: impl Iterator<Item = (&'a str, usize)>) -> Vec<Fault> {
     let (mut faults, mut paths, mut total) = (Vec::new(), BTreeMap::new(), 0_usize);
     for (path, size) in files {
         total += path.len() + size;

@@ -265,7 +265,9 @@ fn lint_and_the_controller_refuse_the_same_models() {
         let pushed = Package { semantic: below(""), ..package(json!({})) };
         let plan = decide(&observed(json!({"mode": "semantic"}), pushed));
         let stalled = condition::find(&plan.status.conditions, condition::STALLED);
-        assert_eq!(stalled.filter(|it| it.status == "True").map(|it| &it.message), faults.first());
+        // A remark on the fixture's image follows the semicolon.
+        let told = stalled.filter(|it| it.status == "True").and_then(|it| it.message.split(';').next());
+        assert_eq!(told, faults.first().map(String::as_str));
 
         let open = lint("image: registry.example.com/a:1");
         assert!(open.faults.is_empty() && open.notes.len() == faults.len(), "{open:?}");

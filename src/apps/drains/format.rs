@@ -115,7 +115,9 @@ impl Encoder {
                 fields.to_string()
             }
             // Names and labels of Kubernetes have no spaces.
-            Format::Syslog | Format::SyslogLines => format!("{pod} {project} {instance} {} -", if is_gap { "gap" } else { "-" }),
+            Format::Syslog | Format::SyslogLines => {
+                format!("{pod} {project} {instance} {} -", if is_gap { "gap" } else { "-" })
+            }
         };
         // The facility is `user`, and the severity `warning` or `info`.
         Self { format, priority: if is_gap { 12 } else { 14 }, shared, longest: format.longest_record() }
@@ -272,7 +274,8 @@ mod tests {
         let body: Value = serde_json::from_slice(&body).unwrap();
         assert_eq!([&body["dt"], &body["message"], &body["pod"]], [&want["timestamp"], &want["msg"], &want["pod"]]);
         let (_, body) = Format::Loki.body(&records(Format::Loki, true, &[text.as_bytes(); 2]));
-        let labels = json!({"service_name": "shop", "project": "shop", "process": "web", "instance": "web.1", "gap": "true"});
+        let labels =
+            json!({"service_name": "shop", "project": "shop", "process": "web", "instance": "web.1", "gap": "true"});
         let stream = json!({"stream": labels, "values": [["1000000005", text]]});
         assert_eq!(serde_json::from_slice::<Value>(&body).unwrap(), json!({"streams": [stream, stream]}));
     }

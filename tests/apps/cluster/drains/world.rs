@@ -97,7 +97,8 @@ impl Project {
         platform.publish_config().await?;
         let manual = std::fs::read_to_string(MANUAL)?.replace("\\\n", "");
         let recipe = manual.lines().find(|line| line.contains("://$HOST") && line.contains(&format!("--name {name} ")));
-        let script = format!("bko-install() {{ \"$0\" \"$@\" --app {}; }}; {}", self.name, recipe.context("no recipe")?);
+        let script =
+            format!("bko-install() {{ \"$0\" \"$@\" --app {}; }}; {}", self.name, recipe.context("no recipe")?);
         let mut command = Command::new("bash");
         command.args(["-euc", &script]).arg(executable()?).env("KUBECONFIG", KUBECONFIG);
         command.envs([("HOST", host), ("TOKEN", TOKEN), ("DATASET", "logs")]);

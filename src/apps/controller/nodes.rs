@@ -46,6 +46,8 @@ pub(crate) struct Architectures {
     pub(crate) all: Vec<String>,
     /// Those that have an open node.
     pub(crate) open: Vec<String>,
+    /// How many nodes there are in all.
+    pub(crate) nodes: usize,
 }
 
 impl Architectures {
@@ -58,7 +60,7 @@ impl Architectures {
         }
         let mut all = Vec::from_iter(counts.keys().copied().cloned());
         all.sort_by_key(|name| std::cmp::Reverse(counts.get(name).copied()));
-        Self { open: all.iter().filter(|name| open.contains(name)).cloned().collect(), all }
+        Self { open: all.iter().filter(|name| open.contains(name)).cloned().collect(), all, nodes: nodes.len() }
     }
 }
 

@@ -104,6 +104,8 @@ pub struct Observed {
     pub architectures: Vec<String>,
     /// Those of them that have a node without a taint that keeps pods away.
     pub open_architectures: Vec<String>,
+    /// How many nodes the cluster has.
+    pub nodes: usize,
     /// Its part of the edge. Empty in another routing mode.
     pub edge: EdgeView,
     /// Why its forge has not taken the status of its newest commit.

@@ -9,6 +9,7 @@ mod identity;
 mod network;
 mod probe;
 mod process;
+mod pull;
 pub mod rehearsal;
 mod standby;
 

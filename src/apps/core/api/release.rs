@@ -29,6 +29,9 @@ pub struct ReleaseSpec {
     /// The Secret for an image of another registry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pull_secret: Option<String>,
+    /// Whether its pods wait until their node can read the pull secrets.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub awaits_pull_secrets: bool,
     /// The build that made the image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub build: Option<u32>,

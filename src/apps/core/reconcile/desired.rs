@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bko_base::printable;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::bindings::{self, Bound};
 use super::config_vars::{self, Missing};
@@ -267,6 +267,7 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
         actor: said(annotation::ACTOR),
         note: said(annotation::RELEASE_NOTE),
         rollout: Some(rollout(pass)),
+        awaits_pull_secrets: may_be_first_on_its_node(pass),
         subject: said(annotation::SUBJECT).or_else(|| has_new_credentials(pass, &spec).then(|| renewal(pass, &public))),
         ..spec
     };
@@ -278,6 +279,12 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
     rehearsals::stamp(pass, &spec, &mut metadata);
     pass.write(Write::create(&Release { metadata, spec, status: None }));
     rollout::preparing(number)
+}
+
+/// A node that runs a pod of the app has its pull secrets already.
+fn may_be_first_on_its_node(pass: &Pass<'_>) -> bool {
+    let runs = |object: &Value| object["kind"] == "Deployment" && object["status"]["readyReplicas"].as_u64() > Some(0);
+    pass.observed.nodes > 1 || !pass.observed.objects.iter().any(|object| runs(object))
 }
 
 fn public_variables(pass: &Pass<'_>, spec: &ReleaseSpec) -> Vec<String> {

@@ -16,7 +16,7 @@ use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec}
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use super::{await_addons, identity, labelled, labels, owned_by, probe, requirements, selector};
+use super::{await_addons, identity, labelled, labels, owned_by, probe, pull, requirements, selector};
 use crate::api::{App, Autoscale, MANAGER, Process, Release, label};
 use crate::config::Config;
 use crate::quantity::seconds;
@@ -73,6 +73,9 @@ pub(super) fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMe
     }
     mount(&mut pod, process, identity::volume_group(spec));
     identity::apply(&mut pod, spec);
+    if spec.awaits_pull_secrets {
+        pull::await_secrets(&mut pod);
+    }
     let pairs =
         [(label::APP, &*spec.app), (label::PROCESS, name), (label::RELEASE, &number), (label::MANAGED_BY, MANAGER)];
     (ObjectMeta { labels: Some(labels(&pairs)), ..ObjectMeta::default() }, pod)

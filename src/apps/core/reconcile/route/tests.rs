@@ -9,6 +9,7 @@ mod health_checks;
 mod hosts;
 mod previews;
 mod promotion;
+mod pull;
 mod rehearsals;
 mod restore_points;
 mod routes;

@@ -1,0 +1,41 @@
+//! Which pods wait until their node can read the pull secrets.
+
+use serde_json::{Value, json};
+
+use super::{World, image};
+
+fn volumes(world: &World) -> Value {
+    world.object("Deployment", "shop-web")["spec"]["template"]["spec"]["volumes"].clone()
+}
+
+fn deploy(world: &mut World, digit: &str) {
+    world.edit(json!({"image": image(digit)}));
+    world.run();
+}
+
+#[test]
+fn a_first_pod_mounts_its_pull_secrets_and_sees_nothing_of_them() {
+    let world = World::running(json!({}));
+    let secret = json!({"name": "bko-pull", "optional": true, "items": [{"key": "bko-absent", "path": "bko-pull"}]});
+    assert_eq!(volumes(&world), json!([{"name": "bko-pull", "projected": {"sources": [{"secret": secret}]}}]));
+    let container = world.object("Deployment", "shop-web")["spec"]["template"]["spec"]["containers"][0].clone();
+    assert_eq!(container["volumeMounts"], json!([{"name": "bko-pull", "mountPath": "/.bko-pull", "readOnly": true}]));
+}
+
+#[test]
+fn a_later_pod_waits_only_if_its_node_may_run_no_other_of_the_app() {
+    let mut world = World::running(json!({}));
+    deploy(&mut world, "2");
+    assert!(volumes(&world).is_null(), "the only node runs the release before it");
+    world.observed.nodes = 2;
+    world.run();
+    assert!(volumes(&world).is_null(), "a node that joins restarts nothing");
+    deploy(&mut world, "3");
+    assert_eq!(volumes(&world)[0]["name"], "bko-pull");
+
+    world.observed.nodes = 1;
+    world.edit(json!({"processes": {"web": {"replicas": 0}}}));
+    world.run();
+    deploy(&mut world, "4");
+    assert_eq!(volumes(&world)[0]["name"], "bko-pull", "no instance runs");
+}

@@ -40,7 +40,7 @@ help:
 	@echo 'make build      make the static executable $(EXECUTABLE)'
 	@echo 'make release    pack it with licences, man pages, completions and a checksum into $(TARGET_DIR)/dist'
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
-	@echo 'make bench      measure control plane, one host, installer, delivery and apps, for docs/develop/benchmarks.md'
+	@echo 'make bench      measure the static executable, and write the tables of docs/develop/benchmarks.md; BENCH=name only prints'
 	@echo 'make bench-gateway  measure the gateway beside HAProxy and nginx, and print the tables; FLAGS=--quick is shorter'
 	@echo 'make fuzz       fuzz the gateway: three targets for FUZZ_SECONDS each, by default an hour'
 	@echo 'make lint       check format, lints, licences and documentation'
@@ -202,16 +202,8 @@ demo-apps:
 screenshot: demo-executable tools
 	@PATH="$(BKO_CACHE)/bin:$$PATH" $(NODE) tests/dashboard/browser/screenshot.js $(TARGET_DIR)/debug/bko-install docs/dashboard.png
 
-# The program that measures is not what is measured: any profile will do.
-bench: export BKO_EXECUTABLE ?= $(abspath $(EXECUTABLE))
 bench: tools build
-	cargo bench --locked --profile dev --bench control_plane --bench one_host --bench installer --bench incus
-	cargo bench --locked --profile dev --bench packages --bench promotion --bench delivery --bench history --bench apps --bench zfs
-	cargo bench --locked --profile dev --bench rollouts --bench edge --bench api --bench dashboard --bench dumps --bench drains \
-		--bench streams --bench idle --bench pushes --bench database_log --bench volumes --bench rehearsals
-	for part in 'zero 1000 5000 10000 --quiet 600' 'bare 1000' 'cold 1000' 'route 300'; do \
-		cargo bench --locked --profile dev --bench scale -- $$part || exit; \
-	done
+	@benches/run.sh $(abspath $(EXECUTABLE) $(TARGET_DIR)/bench) $(BENCH)
 
 # Needs root, for a network namespace. The driver is optimised: it must not be the limit.
 bench-gateway: tools build
@@ -231,7 +223,7 @@ lint:
 	@tests/tools/install.sh lint
 	shellcheck .ci/run tests/tools/{bases,git,notices,postgres,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data}.sh src/testkit/{machine,k3s}.sh
 	shellcheck tests/released/rustdoc.sh src/farm/host/incus/*.sh src/testkit/incus.sh tests/tools/incus.sh
-	shellcheck tests/tools/integrations/*.sh
+	shellcheck tests/tools/{integrations,benches}/*.sh benches/run.sh
 	perl -Mwarnings=FATAL,all -c src/verify/probe.pl
 	$(BKO_CACHE)/bin/ruff format $(RUFF_ARGS) --check
 	$(BKO_CACHE)/bin/ruff check $(RUFF_ARGS)

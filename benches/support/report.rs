@@ -16,6 +16,12 @@ pub(crate) fn rounds(usual: usize) -> usize {
     asked.filter(|rounds| *rounds > 0).unwrap_or(usual)
 }
 
+/// What a trial divides sizes and durations by: `BKO_BENCH_DIVISOR`, or else 1.
+pub(crate) fn divisor() -> u64 {
+    let asked = std::env::var("BKO_BENCH_DIVISOR").ok().and_then(|divisor| divisor.parse().ok());
+    asked.filter(|divisor| *divisor > 0).unwrap_or(1)
+}
+
 /// Measures each of `N` sides once in each round, and returns the results of each side.
 ///
 /// Each round begins with another side, so that none always follows the same one.
@@ -75,7 +81,8 @@ impl Table {
             _ => format!("{}–{}", ratio(percentile(&ratios, 0)), ratio(percentile(&ratios, 100))),
         };
         let cell = |value: f64| format!("{} {unit}", figure(value)).trim_end().to_owned();
-        let row = format!("| {work} | {} | {peer} | {} | {} | {range} |", cell(ours), cell(theirs), ratio(ours / theirs));
+        let row =
+            format!("| {work} | {} | {peer} | {} | {} | {range} |", cell(ours), cell(theirs), ratio(ours / theirs));
         eprintln!("{row}");
         self.rows.push(row);
         Ok(())

@@ -1,19 +1,15 @@
-//! `pgbench` with and without the backup of its server's log, on PostgreSQL 15 and 18. As root:
-//!
-//! ```text
-//! BKO_EXECUTABLE=dist/bko-install cargo bench --bench database_log -- ROUNDS
-//! ```
+//! `pgbench` with and without the backup of its server's log.
 //!
 //! The files are in memory, so no commit waits for a disk, and what the backup takes of the processors is lost to the
-//! server. `BKO_BENCH_DIVISOR` shortens the run.
+//! server.
 
-#![allow(clippy::disallowed_methods, clippy::unwrap_used, clippy::print_stdout, reason = "a benchmark")]
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a benchmark")]
 
 #[path = "../tests/apps/cluster/wal/job.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod job;
-#[path = "support/peaks.rs"]
-mod peaks;
+#[path = "support/report.rs"]
+mod report;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -24,9 +20,9 @@ use bko_testkit::s3::S3;
 use bko_testkit::tools::Tools;
 use bko_testkit::{ADDRESS, Tier, eventually};
 use job::{LOG, Server};
-use peaks::{Peaks, median};
+use report::{Table, in_turn};
 
-const SECONDS: u64 = 30;
+const SECONDS: u64 = 15;
 /// The slot stays at the start of the segment that was last stored, so this is one more being sent.
 const BEHIND: u64 = 48 << 20;
 
@@ -44,52 +40,21 @@ impl Tier for Location {
     }
 }
 
-struct Run {
-    /// Transactions a second.
-    rate: f64,
-    /// MB of log a second.
-    log: f64,
-    peaks: Peaks,
-}
-
 fn main() -> ExitCode {
-    bko_testkit::enter::<Location>(|location, runtime| {
-        runtime.block_on(compare(&location)).unwrap();
-        ExitCode::SUCCESS
-    })
+    bko_testkit::enter::<Location>(|location, runtime| report::exit(runtime.block_on(compare(&location))))
 }
 
 async fn compare(Location { tools, s3 }: &Location) -> Result<()> {
-    let rounds = std::env::args().find_map(|word| word.parse().ok()).unwrap_or(3);
-    let seconds = SECONDS / std::env::var("BKO_BENCH_DIVISOR").map_or(Ok(1), |it| it.parse::<u64>())?;
-    println!("| Version | Without | With | Ratio | Its range | Log, MB/s | pg_receivewal, MiB | Our agent, MiB |");
-    println!("|---|---|---|---|---|---|---|---|");
-    for version in [15, 18] {
-        let server = Server::start(tools, version, "--shared_buffers=256MB").await?;
-        let mut pairs = Vec::new();
-        for round in 0..rounds {
-            // Neither side is always the first.
-            pairs.push(if round % 2 == 0 {
-                (measure(&server, seconds).await?, with_backup(&server, s3, seconds).await?)
-            } else {
-                let with = with_backup(&server, s3, seconds).await?;
-                (measure(&server, seconds).await?, with)
-            });
-        }
-        let of = |figure: fn(&Run) -> f64| median(pairs.iter().map(|(_, with)| figure(with)));
-        let ratios = || pairs.iter().map(|(without, with)| with.rate / without.rate);
-        println!(
-            "| {version} | {:.0} | {:.0} | {:.2} | {:.2} to {:.2} | {:.1} | {:.0} | {:.0} |",
-            median(pairs.iter().map(|(without, _)| without.rate)),
-            of(|run| run.rate),
-            median(ratios()),
-            ratios().fold(f64::INFINITY, f64::min),
-            ratios().fold(0.0, f64::max),
-            of(|run| run.log),
-            of(|run| run.peaks.of("pg_receivewal", |_| true)),
-            of(|run| run.peaks.of("bko-install", |_| true)),
-        );
-    }
+    let seconds = SECONDS.div_ceil(report::divisor());
+    let server = Server::start(tools, 18, "--shared_buffers=256MB").await?;
+    let [with, without] = in_turn(report::rounds(3), async |side| match side {
+        0 => with_backup(&server, s3, seconds).await,
+        _ => measure(&server, seconds).await,
+    })
+    .await?;
+    let mut table = Table::new("database_log");
+    table.row("transactions a second while the log is backed up", "", &with, "without the backup", &without)?;
+    table.print();
     Ok(())
 }
 
@@ -97,7 +62,7 @@ async fn pgbench(server: &Server, flags: &str) -> Result<String> {
     server.sh(&format!("pgbench -h {:?} -p {} -U app {flags} app", server.folder, server.port)).await
 }
 
-async fn with_backup(server: &Server, s3: &S3, seconds: u64) -> Result<Run> {
+async fn with_backup(server: &Server, s3: &S3, seconds: u64) -> Result<f64> {
     let mut job = server.job(s3, "app")?;
     job.order.place.endpoint = format!("http://{}", s3.behind);
     job.order.log = job.order.log.map(|log| LogOrder { folder: log.folder, ..LogOrder::default() });
@@ -120,7 +85,7 @@ async fn with_backup(server: &Server, s3: &S3, seconds: u64) -> Result<Run> {
     Ok(run)
 }
 
-async fn measure(server: &Server, seconds: u64) -> Result<Run> {
+async fn measure(server: &Server, seconds: u64) -> Result<f64> {
     fill(server).await?;
     load(server, seconds).await
 }
@@ -131,11 +96,9 @@ async fn fill(server: &Server) -> Result<()> {
     server.admin("CHECKPOINT").await.map(drop)
 }
 
-async fn load(server: &Server, seconds: u64) -> Result<Run> {
-    let (start, mut printed) = (server.admin("SELECT pg_current_wal_lsn()").await?, String::new());
-    let flags = format!("--no-vacuum --client=4 --time={seconds}");
-    let peaks = Peaks::during(async { pgbench(server, &flags).await.map(|it| printed = it) }).await?;
+/// Transactions a second.
+async fn load(server: &Server, seconds: u64) -> Result<f64> {
+    let printed = pgbench(server, &format!("--no-vacuum --client=4 --time={seconds}")).await?;
     let rate = printed.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next()?.parse().ok());
-    let bytes: f64 = server.admin(&format!("SELECT pg_current_wal_lsn() - '{start}'")).await?.parse()?;
-    Ok(Run { rate: rate.with_context(|| printed.clone())?, log: bytes / 1e6 / peaks.seconds, peaks })
+    rate.context(printed)
 }

@@ -1,16 +1,12 @@
-//! The backup of a database beside `pg_dump | age`, at 100 MB and 1 GB. As root, with 4 GB of memory to spare:
-//!
-//! ```text
-//! BKO_EXECUTABLE=dist/bko-install cargo bench --bench dumps
-//! ```
-//!
-//! Memory is the peak of the largest process of a step. `BKO_BENCH_DIVISOR` shortens the run.
+//! The backup of a database beside `pg_dump | age`. Memory is the peak of the largest process of a step.
 
-#![allow(clippy::disallowed_methods, clippy::unwrap_used, clippy::print_stdout, reason = "a benchmark")]
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a benchmark")]
 
 #[path = "../tests/apps/cluster/dumps/job.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod job;
+#[path = "support/report.rs"]
+mod report;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -20,9 +16,12 @@ use anyhow::Result;
 use bko_testkit::tools::Tools;
 use bko_testkit::{Tier, process};
 use job::{Job, Servers, sh};
+use report::{Table, each, in_turn};
 
 /// With its index, a row takes about 205 bytes.
 const ROWS_PER_MB: u64 = 4900;
+const MEGABYTES: u64 = 300;
+const DATABASE: &str = "measured";
 
 impl Tier for Servers {
     const NAME: &str = "databases";
@@ -33,46 +32,67 @@ impl Tier for Servers {
     }
 }
 
+/// What one side takes.
+#[derive(Debug)]
+struct Run {
+    /// Seconds until the dump is stored.
+    stored: f64,
+    /// Seconds until it has been restored too.
+    proved: f64,
+    mebibytes: f64,
+}
+
 fn main() -> ExitCode {
-    bko_testkit::enter::<Servers>(|servers, runtime| {
-        runtime.block_on(compare(&servers)).unwrap();
-        ExitCode::SUCCESS
-    })
+    bko_testkit::enter::<Servers>(|servers, runtime| report::exit(runtime.block_on(compare(&servers))))
 }
 
 async fn compare(servers: &Servers) -> Result<()> {
-    let divisor = std::env::var("BKO_BENCH_DIVISOR").map_or(Ok(1), |it| it.parse())?;
-    let recipient = sh("age-keygen | age-keygen -y").await?.trim().to_owned();
-    println!("| Database | What | Seconds | Times `pg_dump \\| age` | Peak MiB |\n|---|---|---|---|---|");
-    for megabytes in [100 / divisor, 1000 / divisor] {
-        let (name, rows) = (format!("size{megabytes}"), megabytes * ROWS_PER_MB);
-        let columns =
-            "n AS id, now() - n * interval '1 s' AS at, md5(n::text) AS token, repeat('word ' || n % 997, 11)";
-        let table = format!("CREATE UNLOGGED TABLE t AS SELECT {columns} FROM generate_series(1, {rows}) n");
-        servers.database(&name, &format!("{table}; ALTER TABLE t ADD PRIMARY KEY (id)")).await?;
-        // Otherwise the first reader would write the hints of every page.
-        servers.postgres.sql(&name, "VACUUM FREEZE").await?;
-        let size = servers.postgres.sql(&name, "SELECT pg_database_size(current_database()) / 1000000").await?;
-        let mut job = servers.job(&name, &name).await?;
+    let rows = MEGABYTES * ROWS_PER_MB / report::divisor();
+    let columns = "n AS id, now() - n * interval '1 s' AS at, md5(n::text) AS token, repeat('word ' || n % 997, 11)";
+    let create = format!("CREATE UNLOGGED TABLE t AS SELECT {columns} FROM generate_series(1, {rows}) n");
+    servers.database(DATABASE, &format!("{create}; ALTER TABLE t ADD PRIMARY KEY (id)")).await?;
+    // Otherwise the first reader would write the hints of every page.
+    servers.postgres.sql(DATABASE, "VACUUM FREEZE").await?;
+    let size = servers.postgres.sql(DATABASE, "SELECT pg_database_size(current_database()) / 1000000").await?;
+    let mut runs = 0;
+    let [ours, theirs] = in_turn(report::rounds(3), async |side| {
+        runs += 1;
+        let mut job = servers.job(DATABASE, &format!("run{runs}")).await?;
+        let folder = job.folder.display().to_string();
+        let recipient = sh(&format!("age-keygen -o {folder}/key; age-keygen -y {folder}/key")).await?.trim().to_owned();
         (job.order.place.recipients, job.order.name) = (vec![recipient.clone()], Some("20260301-020000".into()));
-
-        let (folder, begun) = (job.folder.display(), Instant::now());
-        let pipe = format!("pg_dump -Fc '{}' | age -r {recipient} >{folder}/plain.age", job.url);
-        sh(&format!("/usr/bin/time -f %M -o {folder}/theirs sh -c \"{pipe}\"")).await?;
-        let theirs = (begun.elapsed().as_secs_f64(), peak(&job, "theirs")?);
-        let (take, prove, upload) =
-            (step(&job, "take").await?, step(&job, "prove").await?, step(&job, "upload").await?);
-        for (what, parts) in [
-            ("`pg_dump \\| age`", &[theirs][..]),
-            ("dump, count and encrypt", &[take]),
-            ("the same, uploaded and read back", &[take, upload]),
-            ("the same with the proof", &[take, prove, upload]),
-        ] {
-            let (seconds, most) = parts.iter().fold((0.0, 0.0), |(sum, most), it| (sum + it.0, it.1.max(most)));
-            println!("| {size} MB | {what} | {seconds:.1} | {:.2} | {most:.0} |", seconds / theirs.0);
-        }
-    }
+        let run = if side == 0 { backup(&job).await? } else { by_hand(servers, &job, &recipient).await? };
+        std::fs::remove_dir_all(folder)?;
+        Ok(run)
+    })
+    .await?;
+    let (mut table, plain) = (Table::new("dumps"), "`pg_dump \\| age`");
+    let mut row = |work: &str, unit, peer, figure: fn(&Run) -> f64| {
+        table.row(work, unit, &each(&ours, figure), peer, &each(&theirs, figure))
+    };
+    row(&format!("a database of {size} MB is dumped, uploaded and read back"), "s", plain, |run| run.stored)?;
+    row("the same with the proof", "s", "that, and `pg_restore`", |run| run.proved)?;
+    row("its memory", "MiB", plain, |run| run.mebibytes)?;
+    table.print();
     Ok(())
+}
+
+async fn backup(job: &Job) -> Result<Run> {
+    let (take, prove, upload) = (step(job, "take").await?, step(job, "prove").await?, step(job, "upload").await?);
+    let stored = take.0 + upload.0;
+    Ok(Run { stored, proved: stored + prove.0, mebibytes: take.1.max(upload.1) })
+}
+
+async fn by_hand(servers: &Servers, job: &Job, recipient: &str) -> Result<Run> {
+    let (folder, url) = (job.folder.display(), &job.url);
+    servers.database("copy", "SELECT").await?;
+    let (pipe, begun) = (format!("pg_dump -Fc '{url}' | age -r {recipient} >{folder}/plain.age"), Instant::now());
+    sh(&format!("/usr/bin/time -f %M -o {folder}/theirs sh -c \"{pipe}\"")).await?;
+    let (stored, copy) = (begun.elapsed().as_secs_f64(), url.replace(DATABASE, "copy"));
+    sh(&format!("age -d -i {folder}/key {folder}/plain.age | pg_restore --exit-on-error -O -d '{copy}'")).await?;
+    let proved = begun.elapsed().as_secs_f64();
+    servers.postgres.sql("postgres", "DROP DATABASE copy").await?;
+    Ok(Run { stored, proved, mebibytes: peak(job, "theirs")? })
 }
 
 /// Its seconds and its memory.

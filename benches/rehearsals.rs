@@ -2,7 +2,7 @@
 //! the report, beside what a client of the copy waits.
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
-#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
+#![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
 #[path = "../tests/apps/node/internet.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
@@ -13,6 +13,8 @@ mod policies;
 #[path = "../tests/apps/node/registry.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod registry;
+#[path = "support/report.rs"]
+mod report;
 #[path = "../tests/apps/node/world.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod world;
@@ -24,14 +26,15 @@ use anyhow::{Context as _, Result};
 use bko_backup::Identity;
 use bko_testkit::s3::{BUCKET, CREDENTIALS, S3};
 use bko_testkit::{ADDRESS, Node};
-use clap::Parser;
 use serde_json::{Value, json};
 
+use report::{Table, in_turn};
 use world::{CLIENTS, World, items, text, write};
 
 const APP: &str = "shop";
 /// The node's volumes are in memory, and count against the server's.
 const FLAGS: &str = "--values backup.yaml --set 'apps.sizes.roomy={cpu: \"2\", cpuRequest: 50m, memory: 3Gi}'";
+const MEGABYTES: u64 = 500;
 const ROWS_IN_A_MEGABYTE: u64 = 6700;
 const TABLE: &str = "CREATE TABLE orders (id bigint PRIMARY KEY, email text NOT NULL, amount int NOT NULL, note text)";
 /// It writes the table and its index anew, under a lock against reads.
@@ -43,19 +46,6 @@ const READER: &str = "DO 'DECLARE asked timestamptz; most float := 0; BEGIN LOOP
     EXIT WHEN atttypid = ''bigint''::regtype FROM pg_attribute WHERE attrelid = ''orders''::regclass AND attnum = 3;
     PERFORM pg_sleep(0.005);
     END LOOP; RAISE NOTICE ''waited % ms'', round(most * 1000); END'";
-
-#[derive(Parser)]
-struct Args {
-    /// How often each way is measured
-    #[arg(default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
-    rounds: u8,
-    /// The sizes of the database, from small to large
-    #[arg(long, value_delimiter = ',', default_value = "10,500")]
-    megabytes: Vec<u64>,
-    /// Cargo passes this
-    #[arg(long = "bench", hide = true)]
-    _bench: bool,
-}
 
 async fn app(world: &World, code: i32, words: &str) -> Result<String> {
     world.ends(code, APP, &format!("bko-install app --app {APP} {words}")).await
@@ -112,11 +102,6 @@ async fn by_hand(world: &World) -> Result<f64> {
     world.sh("", &format!("{hand} psql -U postgres -c 'DROP TABLE orders' -c CHECKPOINT")).await.map(|_| took)
 }
 
-fn median(mut figures: Vec<f64>) -> f64 {
-    figures.sort_by(f64::total_cmp);
-    f64::midpoint(figures[(figures.len() - 1) / 2], figures[figures.len() / 2])
-}
-
 /// The milliseconds of the lock in the report, and those of the reader.
 async fn lock(world: &World) -> Result<(f64, f64)> {
     // Only a command that fails has its last lines in the status.
@@ -145,36 +130,27 @@ async fn install(world: &World, s3: &S3) -> Result<()> {
     world.stage("the live release", release(world, 0, "deploy", &psql(TABLE))).await.map(drop)
 }
 
-async fn measure(world: &World, args: &Args) -> Result<()> {
+async fn measure(world: &World) -> Result<()> {
     let (_enforcer, s3) = (policies::enforce(world).await?, S3::start(world.node.tools(), ADDRESS).await?);
     install(world, &s3).await?;
-    println!("| Database | By hand | `app rehearse` | Ratio | Lock in the report | A reader waits | Ratio |");
-    println!("|---|---|---|---|---|---|---|");
-    for megabytes in &args.megabytes {
-        world.stage("rows and their backup", fill(world, *megabytes)).await?;
-        let (mut theirs, mut ours) = (Vec::new(), Vec::new());
-        for _ in 0..args.rounds {
-            theirs.push(world.stage("by hand", by_hand(world)).await?);
-            ours.push(world.stage("a rehearsal", release(world, 0, "rehearse", &psql(MIGRATION))).await?);
-        }
-        let bytes = newest(world).await?["report"]["databases"][0]["findings"]["bytes"].as_f64();
-        let (size, theirs, ours) = (bytes.context("the report has no size")? / 1e6, median(theirs), median(ours));
-        let (reported, waited) = world.stage("a reader of the copy", lock(world)).await?;
-        let times = format!("{theirs:.1} s | {ours:.1} s | {:.2}", ours / theirs);
-        println!("| {size:.0} MB | {times} | {reported} ms | {waited} ms | {:.2} |", reported / waited);
-    }
+    world.stage("rows and their backup", fill(world, MEGABYTES / report::divisor())).await?;
+    let [ours, theirs] = in_turn(report::rounds(3), async |side| match side {
+        0 => release(world, 0, "rehearse", &psql(MIGRATION)).await,
+        _ => by_hand(world).await,
+    })
+    .await?;
+    let bytes = newest(world).await?["report"]["databases"][0]["findings"]["bytes"].as_f64();
+    let work = format!("a rehearsal on {:.0} MB", bytes.context("the report has no size")? / 1e6);
+    let (reported, waited) = world.stage("a reader of the copy", lock(world)).await?;
+    let mut table = Table::new("rehearsals");
+    table.row(&work, "s", &ours, "`pg_restore` and the migration", &theirs)?;
+    table.row("the lock in its report", "ms", &[reported], "the longest wait of a reader", &[waited])?;
+    table.print();
     Ok(())
 }
 
 fn main() -> ExitCode {
-    let args = Args::parse();
     bko_testkit::enter::<Node>(|node, runtime| {
-        match runtime.block_on(World::tell(node, async |world| Box::pin(measure(world, &args)).await)) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("error: {error:#}");
-                ExitCode::FAILURE
-            }
-        }
+        report::exit(runtime.block_on(World::tell(node, async |world| Box::pin(measure(world)).await)))
     })
 }

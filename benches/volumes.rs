@@ -1,20 +1,17 @@
-//! The backup of a volume beside plain restic, at 100 MB in 5,000 files and at ten times that. As root, with 6 GB of
-//! memory to spare:
-//!
-//! ```text
-//! BKO_EXECUTABLE=dist/bko-install cargo bench --bench volumes -- ROUNDS
-//! ```
+//! The backup of a volume beside plain restic.
 //!
 //! Both write to the same MinIO, in turn. Before the second run, one file in a hundred changes. Plain restic keeps its
-//! cache between the runs, and a Job has none. `BKO_BENCH_DIVISOR` shortens the run.
+//! cache between the runs, and a Job has none.
 
-#![allow(clippy::disallowed_methods, clippy::unwrap_used, clippy::print_stdout, reason = "a benchmark")]
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a benchmark")]
 
 #[path = "../tests/apps/cluster/restic/job.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod job;
 #[path = "support/peaks.rs"]
 mod peaks;
+#[path = "support/report.rs"]
+mod report;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -28,9 +25,10 @@ use bko_testkit::s3::{BUCKET, S3};
 use bko_testkit::tools::Tools;
 use bko_testkit::{ADDRESS, Tier};
 use job::{Job, TRUSTED, shell};
-use peaks::{Peaks, median};
+use peaks::Peaks;
+use report::{Table, each, in_turn};
 
-const FILES: u64 = 50_000;
+const FILES: u64 = 25_000;
 /// The mean size of a file.
 const BYTES: usize = 20_000;
 
@@ -48,87 +46,70 @@ impl Tier for Location {
     }
 }
 
-/// One run of each side.
+/// One backup.
+#[derive(Debug)]
 struct Run {
-    /// `restic backup`, after `restic init` in a first run.
-    plain: Peaks,
-    /// `restic restore --verify`.
-    restore: Peaks,
-    /// Seconds until the project's pod has sent all.
+    /// Seconds until all is sent.
     sent: f64,
-    /// The whole of our backup.
-    ours: Peaks,
+    /// Seconds until it has been restored too.
+    proved: f64,
+    /// The peak of the restic that reads the volume.
+    mebibytes: f64,
 }
 
 fn main() -> ExitCode {
-    bko_testkit::enter::<Location>(|location, runtime| {
-        runtime.block_on(compare(&location)).unwrap();
-        ExitCode::SUCCESS
-    })
+    bko_testkit::enter::<Location>(|location, runtime| report::exit(runtime.block_on(compare(&location))))
 }
 
 async fn compare(location: &Location) -> Result<()> {
-    let rounds = std::env::args().find_map(|word| word.parse().ok()).unwrap_or(3);
-    let divisor = std::env::var("BKO_BENCH_DIVISOR").map_or(Ok(1), |it| it.parse())?;
-    let (mut times, mut memory) = (String::new(), String::new());
-    for files in [FILES / 10 / divisor, FILES / divisor] {
-        let mut runs = Vec::new();
-        for number in 0..rounds {
-            runs.push(round(location, &format!("of{files}-{number}"), files).await?);
-        }
-        for (index, which) in ["first", "second"].into_iter().enumerate() {
-            let of = |figure: fn(&Run) -> f64| median(runs.iter().map(|runs| figure(&runs[index])));
-            let (plain, sent) = (of(|run| run.plain.seconds), of(|run| run.sent));
-            let (both, ours) = (of(|run| run.plain.seconds + run.restore.seconds), of(|run| run.ours.seconds));
-            let ratios = (sent / plain, ours / both);
-            times += &format!(
-                "| {files}, {which} | {plain:.1} | {sent:.1} | {:.2} | {both:.1} | {ours:.1} | {:.2} |\n",
-                ratios.0, ratios.1
-            );
-            let peaks = [
-                of(|run| run.plain.of("restic", |_| true)),
-                of(|run| run.ours.of("restic", |user| user != TRUSTED)),
-                of(|run| run.restore.of("restic", |_| true)),
-                of(|run| run.ours.of("restic", |user| user == TRUSTED)),
-                of(|run| run.ours.of("rclone", |_| true)),
-                of(|run| run.ours.of("bko-install", |_| true)),
-            ];
-            memory += &format!("| {files}, {which} | {} |\n", peaks.map(|peak| format!("{peak:.0}")).join(" | "));
-        }
-    }
-    println!("| Files, run | restic backup, s | Sent | Ratio | With restore --verify | Proved | Ratio |");
-    println!("|---|---|---|---|---|---|---|\n{times}");
-    println!(
-        "| Files, run | restic backup, MiB | In the project | restic restore | In the proof | rclone | Our agent |"
-    );
-    println!("|---|---|---|---|---|---|---|\n{memory}");
+    let (files, mut turns) = (FILES / report::divisor(), 0);
+    let [ours, theirs] = in_turn(report::rounds(3), async |side| {
+        turns += 1;
+        twice(location, &format!("turn{turns}"), files, side == 0).await
+    })
+    .await?;
+    let (mut table, both) = (Table::new("volumes"), "that, and `restic restore --verify`");
+    let mut row = |work: &str, unit, peer, figure: fn(&[Run; 2]) -> f64| {
+        table.row(work, unit, &each(&ours, figure), peer, &each(&theirs, figure))
+    };
+    let first = format!("a volume of {} MB is sent", files * u64::try_from(BYTES)? / 1_000_000);
+    row(&first, "s", "`restic backup`", |runs| runs[0].sent)?;
+    row("the same with the proof", "s", both, |runs| runs[0].proved)?;
+    row("it is sent again", "s", "`restic backup`", |runs| runs[1].sent)?;
+    row("the same with the proof", "s", both, |runs| runs[1].proved)?;
+    row("memory in the project", "MiB", "`restic backup`", |runs| runs[0].mebibytes)?;
+    table.print();
     Ok(())
 }
 
-async fn round(Location { tools, s3 }: &Location, name: &str, files: u64) -> Result<[Run; 2]> {
+async fn twice(Location { tools, s3 }: &Location, name: &str, files: u64, is_ours: bool) -> Result<[Run; 2]> {
     let mut job = Job::new(tools, s3, &Path::new(ROOM).join("volumes"), Kind::Volume, name).await?;
     job.order.place.endpoint = format!("http://{}", s3.behind);
     job.order.retention_hours = Some(14 * 24);
     let keys = s3.credentials.map(|(name, value)| format!("{name}={value}")).join(" ");
-    let restic =
+    let variables =
         format!("export {keys} RESTIC_PASSWORD=plain RESTIC_REPOSITORY=s3:http://{}/{BUCKET}/{name}", s3.behind);
-    fill(&job.root.join("data"), 0..files, 1)?;
-    let first = run(&mut job, &restic, "restic init --quiet", "20260301-020000", files).await?;
-    fill(&job.root.join("data"), (0..files).step_by(100), 2)?;
-    let second = run(&mut job, &restic, "true", "20260302-020000", files).await?;
+    let mut run = async |day: u64, step, prepare: &str| {
+        fill(&job.root.join("data"), (0..files).step_by(step), day)?;
+        job.order.name = Some(format!("2026030{day}-020000"));
+        if is_ours { backup(&mut job, files).await } else { plain(&job.root, &variables, prepare).await }
+    };
+    let runs = [run(1, 1, "restic init --quiet").await?, run(2, 100, "true").await?];
     shell(Path::new("/"), &format!("rm -rf {:?} {:?}/*", job.root, s3.objects)).await?;
-    Ok([first, second])
+    Ok(runs)
 }
 
-async fn run(job: &mut Job, variables: &str, prepare: &str, name: &str, files: u64) -> Result<Run> {
-    let plain = Peaks::during(shell(&job.root, &format!("{variables}; {prepare}; restic backup --quiet data"))).await?;
+async fn plain(root: &Path, variables: &str, prepare: &str) -> Result<Run> {
+    let sent = Peaks::during(shell(root, &format!("{variables}; {prepare}; restic backup --quiet data"))).await?;
     let restore = format!("{variables}; restic restore --quiet --verify latest --target back");
-    let restore = Peaks::during(shell(&job.root, &restore)).await?;
-    shell(&job.root, "rm -r back").await?;
+    let restore = Peaks::during(shell(root, &restore)).await?;
+    shell(root, "rm -r back").await?;
+    Ok(Run { sent: sent.seconds, proved: sent.seconds + restore.seconds, mebibytes: sent.of("restic", |_| true) })
+}
 
-    job.order.name = Some(name.into());
+async fn backup(job: &mut Job, files: u64) -> Result<Run> {
     let (begun, mut sent) = (Instant::now(), 0.0);
-    let ours = Peaks::during(async {
+    let whole = Peaks::during(async {
         let (trusted, project) = (job.trusted("back-up").await?, job.project(&["save"])?);
         let save = async { project.end().await.map(|_| sent = begun.elapsed().as_secs_f64()) };
         let (report, ()) = tokio::try_join!(trusted.report(), save)?;
@@ -136,7 +117,7 @@ async fn run(job: &mut Job, variables: &str, prepare: &str, name: &str, files: u
         Ok(())
     })
     .await?;
-    Ok(Run { plain, restore, sent, ours })
+    Ok(Run { sent, proved: whole.seconds, mebibytes: whole.of("restic", |user| user != TRUSTED) })
 }
 
 /// Writes these files, a hundred to a folder. Half of each is random, and half is text.

@@ -42,9 +42,3 @@ fn process(entry: &std::fs::DirEntry) -> Option<((String, u32), f64)> {
     let peak = field("VmHWM:")?.trim_end_matches(" kB").parse::<f64>().ok()? / 1024.0;
     Some(((field("Name:")?.to_owned(), entry.metadata().ok()?.uid()), peak))
 }
-
-pub(crate) fn median(figures: impl Iterator<Item = f64>) -> f64 {
-    let mut figures = Vec::from_iter(figures);
-    figures.sort_by(f64::total_cmp);
-    figures[figures.len() / 2]
-}

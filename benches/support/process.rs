@@ -11,14 +11,18 @@ impl Process {
         Ok(self.read("stat")?.split(' ').skip(13).take(2).flat_map(str::parse::<f64>).sum::<f64>() / 100.0)
     }
 
-    /// Three cells, in MiB: resident memory, the part that is not mapped from files, and the peak.
-    pub(crate) fn memory(&self) -> Result<String> {
+    /// A field of its status: `VmRSS` is resident memory, `RssAnon` what is not mapped from files, and `VmHWM` the peak.
+    pub(crate) fn mebibytes(&self, field: &str) -> Result<f64> {
         let status = self.read("status")?;
-        let mib = |field| {
-            let line = status.lines().find_map(|line| line.strip_prefix(field)).context("no such figure")?;
-            anyhow::Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
-        };
-        Ok(format!("{:.1} | {:.1} | {:.1}", mib("VmRSS:")?, mib("RssAnon:")?, mib("VmHWM:")?))
+        let value = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+        let value = value.with_context(|| format!("a process has no {field}"))?;
+        Ok(value.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
+    }
+
+    /// Those three as cells.
+    pub(crate) fn memory(&self) -> Result<String> {
+        let [resident, own, peak] = ["VmRSS", "RssAnon", "VmHWM"].map(|field| self.mebibytes(field));
+        Ok(format!("{:.1} | {:.1} | {:.1}", resident?, own?, peak?))
     }
 
     fn read(&self, file: &str) -> Result<String> {

@@ -1,4 +1,6 @@
 //! `app shell` beside `kubectl exec` on a real node: the rate of a stream each way, and the delay of a key press.
+//!
+//! `BKO_BENCH_DIVISOR` shortens the run.
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
@@ -9,6 +11,8 @@ mod internet;
 #[path = "../tests/apps/node/registry.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod registry;
+#[path = "support/report.rs"]
+mod report;
 #[path = "../tests/apps/node/world.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod world;
@@ -18,30 +22,22 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::{Node, eventually, in_time, load_balancer};
-use clap::Parser;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use report::{Table, each, in_turn, median, rounds};
 use world::{HOME, World, name, write};
 
 const APP: &str = "shop";
 const CONSOLE: &str = "shpyrd.apps.example.com";
-const KEYS: usize = 100;
+/// Of a stream.
+const MEGABYTES: u32 = 200;
+const KEYS: usize = 40;
 /// Between two keys of a fast typist.
 const PAUSE: Duration = Duration::from_millis(50);
-
-#[derive(Parser)]
-struct Args {
-    /// The size of a stream
-    #[arg(default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..))]
-    megabytes: u32,
-    /// How often each is measured
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
-    rounds: u8,
-    /// Cargo passes this
-    #[arg(long = "bench", hide = true)]
-    _bench: bool,
-}
+/// What is measured of each way, and its unit.
+const ROWS: [(&str, &str); 4] =
+    [("output", "MB/s"), ("input", "MB/s"), ("from a key to its echo", "ms"), ("a command that does nothing", "ms")];
 
 /// The start of a command line, to which the command in the instance is added.
 struct Way {
@@ -104,12 +100,12 @@ async fn key_press(world: &World, way: &Way) -> Result<f64> {
         delays.push(pressed.elapsed().as_secs_f64() * 1000.0);
     }
     terminal.wait().await?;
-    Ok(median(delays))
+    Ok(median(&delays))
 }
 
-/// The rows of the table, in its order.
+/// The figures of [`ROWS`].
 async fn round(world: &World, way: &Way, megabytes: u32) -> Result<[f64; 4]> {
-    let (line, bytes) = (&way.in_pipes, megabytes.checked_mul(1_000_000).context("the stream is too large")?);
+    let (line, bytes) = (&way.in_pipes, megabytes * 1_000_000);
     let start = seconds(world, &format!("{line} echo 1"), 1).await?;
     let zeros = format!("{line} dd if=/dev/zero bs=1MB count={megabytes} status=none | wc -c");
     let output = seconds(world, &zeros, bytes).await?;
@@ -120,40 +116,24 @@ async fn round(world: &World, way: &Way, megabytes: u32) -> Result<[f64; 4]> {
     Ok([f64::from(megabytes) / output, f64::from(megabytes) / input, key, start * 1000.0])
 }
 
-fn median(all: impl IntoIterator<Item = f64>) -> f64 {
-    let mut all = Vec::from_iter(all);
-    all.sort_by(f64::total_cmp);
-    f64::midpoint(all[(all.len() - 1) / 2], all[all.len() / 2])
-}
-
-async fn measure(world: &World, args: &Args) -> Result<()> {
+async fn measure(world: &World) -> Result<()> {
+    let megabytes = MEGABYTES.div_ceil(report::divisor().try_into()?);
     world.install_small("").await?;
-    let (ways, mut rounds) = (world.stage("an app", ways(world)).await?, [const { Vec::new() }; 3]);
-    for _ in 0..args.rounds {
-        for (way, figures) in ways.iter().zip(&mut rounds) {
-            figures.push(round(world, way, args.megabytes).await?);
-            eprintln!("{:.2?}", figures.last());
+    let ways = world.stage("an app", ways(world)).await?;
+    let [kubectl, console, direct] = in_turn(rounds(3), async |way| round(world, &ways[way], megabytes).await).await?;
+    let mut table = Table::new("streams");
+    for (way, ours) in [("signed in", console), ("with a kubeconfig", direct)] {
+        for (at, (work, unit)) in ROWS.into_iter().enumerate() {
+            let [ours, theirs] = [&ours, &kubectl].map(|side| each(side, |figures| figures[at]));
+            table.row(&format!("{work}, {way}"), unit, &ours, "`kubectl exec`", &theirs)?;
         }
     }
-    println!("| median of {} | `kubectl exec` | signed in | ratio | with a kubeconfig | ratio |", args.rounds);
-    println!("|---|---|---|---|---|---|");
-    let rows = ["output, MB/s", "input, MB/s", "a key and its echo, ms", "a command that does nothing, ms"];
-    for (row, what) in rows.into_iter().enumerate() {
-        let [peer, console, direct] = rounds.each_ref().map(|all| median(all.iter().map(|figures| figures[row])));
-        println!("| {what} | {peer:.2} | {console:.2} | {:.2} | {direct:.2} | {:.2} |", console / peer, direct / peer);
-    }
+    table.print();
     Ok(())
 }
 
 fn main() -> ExitCode {
-    let args = Args::parse();
     bko_testkit::enter::<Node>(|node, runtime| {
-        match runtime.block_on(World::tell(node, async |world| Box::pin(measure(world, &args)).await)) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("error: {error:#}");
-                ExitCode::FAILURE
-            }
-        }
+        report::exit(runtime.block_on(World::tell(node, async |world| Box::pin(measure(world)).await)))
     })
 }

@@ -93,7 +93,7 @@ impl Pass<'_> {
                 }
                 Step::Record(row) => self.record(row).await?,
                 Step::Transact(migration, queries, row) => self.transact(queries, row, migration.timeout).await?,
-                Step::Send(migration, query, row) => self.send(query, row, migration.timeout).await?,
+                Step::Send(migration, query, row) => self.send_each(migration, query, row).await?,
             }
         }
     }
@@ -118,18 +118,37 @@ impl Pass<'_> {
         let (mut done, begin) = (self.stamp(plan::settled(&row, &Outcome::Done)), Instant::now());
         let outcome = self.engine.transact(queries, &done, timeout).await?;
         if outcome != Outcome::Done {
-            return self.settle(row, outcome, begin).await;
+            return self.record(self.settled(row, outcome, begin)).await;
         }
         add_time(&mut done, begin);
         self.remember(done);
         Ok(())
     }
 
+    /// Sends a statement and its [sequels](plan::sequel). One row lies between two of them.
+    async fn send_each(&mut self, migration: &Migration, query: &Query, row: Entry) -> Result<(), Problem> {
+        let started = self.start(row).await?;
+        let mut settled = self.send(query, started, migration.timeout).await?;
+        while let Some((query, row)) = plan::sequel(migration, &settled).filter(|_| !self.stop) {
+            let started = self.start(row).await?;
+            // This row was the first chance to stop since the statement before it.
+            settled = match self.stop {
+                true => plan::settled(&started, &Outcome::Refused),
+                false => self.send(query, started, migration.timeout).await?,
+            };
+        }
+        self.record(settled).await
+    }
+
     /// The row comes before the look. So whoever takes over either reads the row, or makes the look fail.
-    async fn send(&mut self, query: &Query, mut row: Entry, timeout: Duration) -> Result<(), Problem> {
+    async fn start(&mut self, mut row: Entry) -> Result<Entry, Problem> {
         row.detail.server.clone_from(&self.engine.facts().server);
         self.record(row.clone()).await?;
-        row.at = self.view.snapshot.now;
+        Ok(Entry { at: self.view.snapshot.now, ..row })
+    }
+
+    /// Returns the row that tells the outcome, which is not written yet.
+    async fn send(&mut self, query: &Query, row: Entry, timeout: Duration) -> Result<Entry, Problem> {
         let begin = Instant::now();
         let mut problem = Problem::new("Unreachable", "the server keeps no session; make the load balancer sticky");
         for _ in 0..OFFERS {
@@ -139,20 +158,19 @@ impl Pass<'_> {
             }
             let outcome = self.engine.send(query, &row, timeout).await?;
             if outcome != Outcome::Refused {
-                return self.settle(row, outcome, begin).await;
+                return Ok(self.settled(row, outcome, begin));
             }
         }
         // Only we know that the statement never began.
         if problem.reason != "LockLost" {
-            self.settle(row, Outcome::Refused, begin).await?;
+            self.record(self.settled(row, Outcome::Refused, begin)).await?;
         }
         Err(problem)
     }
 
-    async fn settle(&mut self, mut row: Entry, outcome: Outcome, begin: Instant) -> Result<(), Problem> {
+    fn settled(&self, mut row: Entry, outcome: Outcome, begin: Instant) -> Entry {
         add_time(&mut row, begin);
-        let outcome = self.scrub(&row, outcome);
-        self.record(plan::settled(&row, &outcome)).await
+        plan::settled(&row, &self.scrub(&row, outcome))
     }
 
     async fn record(&mut self, row: Entry) -> Result<(), Problem> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 pub use rows::settled;
 
-use crate::{Entry, Ledger, Lock, Migration, Outcome, Problem, Query, Snapshot, State};
+use crate::{Bound, Entry, Ledger, Lock, Migration, Outcome, Problem, Query, Script, Snapshot, State};
 
 /// How soon to ask again about a lock or a running statement.
 pub const POLL: Duration = Duration::from_secs(2);
@@ -129,7 +129,12 @@ fn advance<'a>(wanted: &[&'a Migration], snapshot: &Snapshot) -> Step<'a> {
             return Step::Wait(rules::failed(entry), pause - passed);
         }
     }
-    let mut row = rows::started(migration, script, entry);
+    segment(migration, script, bound, entry)
+}
+
+/// The step for the statements that follow `last`.
+fn segment<'a>(migration: &'a Migration, script: &Script, bound: &'a Bound, last: Option<&Entry>) -> Step<'a> {
+    let mut row = rows::started(migration, script, last);
     match bound.queries.get(row.statement..row.detail.end) {
         // The file is empty, or the statements that were left have been removed from it.
         None => Step::Record(Entry { state: State::Applied, ..row }),
@@ -138,6 +143,17 @@ fn advance<'a>(wanted: &[&'a Migration], snapshot: &Snapshot) -> Step<'a> {
             Step::Send(migration, query, row)
         }
         Some(queries) => Step::Transact(migration, queries, row),
+    }
+}
+
+/// The statement that follows at once on one that has succeeded, if it runs by itself too.
+///
+/// Its row counts the statements that are done. So it says all that `settled` does, which need not be written.
+pub fn sequel<'a>(migration: &'a Migration, settled: &Entry) -> Option<(&'a Query, Entry)> {
+    let has_succeeded = settled.state == State::Partial && settled.statement == settled.detail.end;
+    match segment(migration, migration.script.as_ref().ok()?, migration.bound.as_ref().ok()?, Some(settled)) {
+        Step::Send(_, query, row) if has_succeeded => Some((query, row)),
+        _ => None,
     }
 }
 

@@ -8,6 +8,7 @@ mod foreign;
 mod fuzz;
 #[path = "../model.rs"]
 mod model;
+mod rows;
 mod story;
 mod text;
 #[path = "../texts.rs"]

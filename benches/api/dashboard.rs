@@ -126,7 +126,7 @@ impl Drop for Farm {
 }
 
 pub(crate) async fn measure(cluster: &Cluster, table: &mut Table) -> Result<()> {
-    let large = (LARGE / divisor()).next_multiple_of(SMALL);
+    let large = (LARGE / divisor() as usize).next_multiple_of(SMALL);
     let farms = [Farm::start(cluster, 1, large).await?, Farm::start(cluster, 2, SMALL).await?];
     let as_a_browser = [as_admin(), vec!["--header".into(), "Accept-Encoding: gzip".into()]].concat();
     for (what, query) in QUERIES {

@@ -72,7 +72,7 @@ async fn peak(console: &Console, followers: usize) -> Result<f64> {
 
 /// Each round has a new console.
 pub(crate) async fn measure(setup: &mut Setup, table: &mut Table) -> Result<()> {
-    let (followers, mut with, mut without) = (FOLLOWERS / divisor(), Vec::new(), Vec::new());
+    let (followers, mut with, mut without) = (FOLLOWERS / divisor() as usize, Vec::new(), Vec::new());
     setup.settings["limits"] = json!({"streams": followers, "streamsPerCaller": followers});
     for _ in 0..rounds(3) {
         let console = setup.start().await?;

@@ -101,7 +101,7 @@ async fn measure(cluster: &Cluster) -> Result<()> {
     followers::measure(&mut setup, &mut table).await?;
     dashboard::measure(cluster, &mut table).await?;
 
-    let (model, apps) = (projects[0].get("App", followers::APPS[0]).await?, APPS / divisor());
+    let (model, apps) = (projects[0].get("App", followers::APPS[0]).await?, APPS / divisor() as usize);
     let copies = (projects.len()..apps).map(|number| copy(platform, &model, format!("p{number}")));
     stream::iter(copies).buffer_unordered(16).try_collect::<()>().await?;
     let console = setup.start().await?;

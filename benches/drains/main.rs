@@ -70,7 +70,7 @@ impl<'a> Project<'a> {
         let drains = Api::<LogDrain>::namespaced(node.client(), NAMESPACE);
         let drain = LogDrain::new("bench", LogDrainSpec { url: receiver.url.clone(), ..LogDrainSpec::default() });
         eventually("the drain is made", async || Ok(drains.create(&PostParams::default(), &drain).await?)).await?;
-        let lines_each = BATCHES_EACH.div_ceil(report::divisor()) * BATCH;
+        let lines_each = BATCHES_EACH.div_ceil(report::divisor() as usize) * BATCH;
         // Lines of about 100 bytes.
         let script = format!("seq {lines_each} | sed s/$/-$(printf %094d 0)/; exec sleep 9999");
         let pods = Api::<Pod>::namespaced(node.client(), NAMESPACE);

@@ -8,6 +8,7 @@
 //! | `caches`, `projects`, `readings`, `context` | what is watched and remembered, and what queues an App |
 //! | `hosts`, `edge` | whose a host is; the edge's namespace, and DNS and its traffic in the background |
 //! | `pass` | observe, plan, write; and the same for a waking alone |
+//! | `reports` | the log of a running build, whose report queues its App |
 //! | `environment`, `files` | all that is not the API server, and the real one |
 //! | `images`, `git`, `refs`, `traefik` | the answers of registries, Git servers and the edge's pods |
 //! | `forge`, `notices` | the answers of a connected forge; the statuses that its commits get, in the background |
@@ -36,6 +37,7 @@ mod projects;
 mod pull_requests;
 mod readings;
 mod refs;
+mod reports;
 mod root;
 mod server;
 mod traefik;

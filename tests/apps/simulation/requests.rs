@@ -189,7 +189,7 @@ fn check_written(project: &mut Project, call: &Call) {
 }
 
 fn log(project: &Project, call: &Call) -> String {
-    if call.query["previous"] == "true" {
+    if call.query.get("previous").is_some_and(|previous| previous == "true") {
         return LAST_WORDS.into();
     }
     let printed = project.pods.iter().find(|pod| pod.name == call.name).and_then(|pod| pod.printed.as_deref());

@@ -7,9 +7,9 @@ const MODULES: [&str; 8] = ["queue", "command", "config", "image", "render", "ro
 /// Those of them whose types go into `plan`, and so must be the library's.
 const SHARED: [&str; 2] = ["config", "root"];
 /// The shell, without what an `Environment` stands for.
-const CONTROLLER: [&str; 13] = [
+const CONTROLLER: [&str; 14] = [
     "caches", "context", "edge", "hosts", "metrics", "nodes", "notices", "pass", "previews", "projects", "readings",
-    "root", "server",
+    "reports", "root", "server",
 ];
 /// The shell of add-ons. It calls the library's decisions.
 const ADDONS: [&str; 11] =

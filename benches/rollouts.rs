@@ -1,14 +1,19 @@
-//! Changes of an app on a real node, each beside the rollout of bare Deployments with the same pods.
+//! From a command to the first answer of the new release on a real node, beside a bare rollout of the same pod.
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
-#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
+#![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
+#[path = "../tests/apps/node/forge.rs"]
+#[allow(dead_code, reason = "the tests use the rest")]
+mod forge;
 #[path = "../tests/apps/node/internet.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod internet;
 #[path = "../tests/apps/node/registry.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod registry;
+#[path = "support/report.rs"]
+mod report;
 #[path = "../tests/apps/node/world.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod world;
@@ -16,280 +21,239 @@ mod world;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail, ensure};
-use bko_apps_core::api::{App, AppPhase, annotation, label};
+use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::project;
-use bko_testkit::{Node, eventually, in_time};
-use clap::Parser;
-use futures::future::try_join_all;
-use futures::{StreamExt as _, TryStreamExt as _};
+use bko_testkit::{Node, eventually, in_time, load_balancer};
+use futures::TryStreamExt as _;
 use k8s_openapi::api::apps::v1::Deployment;
-use kube::api::{Patch, PatchParams, WatchEvent, WatchParams};
-use kube::{Api, ResourceExt as _};
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::{Pod, Service};
+use kube::Api;
+use kube::api::{Patch, PatchParams, PostParams, WatchEvent, WatchParams};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use world::{World, items, name, write};
+use forge::Forge;
+use internet::DOMAIN;
+use report::Table;
+use world::{HOME, World, items, name, write};
 
-/// One `web`, and no release command.
-const WEB: &str = "web";
-/// The same, with new instances watched as they are by default.
-const WATCHED: &str = "watched";
-/// `examples/hello-web`.
-const HELLO: &str = "hello";
+/// The `web` of `examples/hello-web`.
+const PLAIN: &str = "plain";
+/// The same, and its release command.
+const MIGRATING: &str = "migrating";
+/// As [`PLAIN`], and it follows a repository of Gitea.
+const CONNECTED: &str = "connected";
+/// The Deployment and the Service that are made by hand, in the project of [`PLAIN`].
+const BARE: &str = "bare";
 
-#[derive(Parser)]
-struct Args {
-    /// How often each change is made
-    #[arg(default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..))]
-    rounds: u8,
-    /// Cargo passes this
-    #[arg(long = "bench", hide = true)]
-    _bench: bool,
+const DEPLOY: &str = "bko-install app deploy";
+const PUSH: &str = "git push https://admin:$SHPYRD_TOKEN@${SHPYRD_URL#*//}/git/plain.git main";
+/// Between two requests for the page.
+const PAUSE: Duration = Duration::from_millis(25);
+
+#[derive(Clone, Copy)]
+enum Side {
+    Bare,
+    BareAfterJob,
+    Config,
+    /// An app, and the command that deploys its last commit.
+    Commit(&'static str, &'static str),
 }
 
-/// In seconds.
-struct Round {
-    web: Changes,
-    watched: f64,
-    hello: Changes,
+const SIDES: [Side; 7] = [
+    Side::Bare,
+    Side::Commit(PLAIN, DEPLOY),
+    Side::BareAfterJob,
+    Side::Commit(MIGRATING, DEPLOY),
+    Side::Config,
+    Side::Commit(PLAIN, PUSH),
+    Side::Commit(CONNECTED, "git push origin main"),
+];
+
+/// Runs a script that reaches the console, and has no kubeconfig.
+async fn signed_in(world: &World, folder: &str, script: &str) -> Result<()> {
+    let script = format!(
+        "unset KUBECONFIG; export SHPYRD_URL=https://shpyrd.{DOMAIN} SHPYRD_TOKEN=$(cat {HOME}/token)
+        export SHPYRD_CA_FILE={HOME}/roots.pem GIT_SSL_CAINFO={HOME}/roots.pem
+        {script}"
+    );
+    world.sh(folder, &script).await.map(drop)
 }
 
-struct Changes {
-    bare: f64,
-    config: f64,
-    rollback: f64,
-    deploy: Deploy,
-}
-
-struct Deploy {
-    /// Until the App is written, the release made, its rollout begun, the release live, and the command ended.
-    parts: [f64; 5],
-    /// What BuildKit says that its steps took.
-    steps: f64,
-    /// Whether the pod of its build stood by.
-    standby: bool,
-}
-
-impl Deploy {
-    fn whole(&self) -> f64 {
-        self.parts.iter().sum()
+async fn create(world: &World, forge: &Forge<'_>, app: &str) -> Result<()> {
+    world.sh("", &format!("cp -r examples/hello-web {app}")).await?;
+    let mut processes = json!({"web": {"healthCheck": {"path": "/", "shutdownDelay": "1s"}}});
+    let mut procfile = "web: exec sh web.sh\n".to_owned();
+    if app == MIGRATING {
+        processes["release"] = json!({"size": "tiny"});
+        procfile.push_str("release: exec sh release.sh\n");
     }
-}
-
-async fn create(world: &World, app: &str) -> Result<()> {
-    world.sh("", &format!("cp -r {:?} {app}", std::path::absolute("examples/hello-web")?)).await?;
-    let file = format!("{app}/shpyrd.yaml");
-    let mut settings: Value = bko_core::yaml::from_str(&std::fs::read_to_string("examples/hello-web/shpyrd.yaml")?)?;
-    settings["name"] = json!(app);
-    if app != HELLO {
-        settings["processes"] = json!({"web": settings["processes"]["web"]});
-        write(&format!("{app}/Procfile"), "web: exec sh web.sh\n")?;
+    write(&format!("{app}/shpyrd.yaml"), json!({"name": app, "processes": processes}).to_string())?;
+    write(&format!("{app}/Procfile"), procfile)?;
+    signed_in(world, app, &format!("bko-install app create {app}")).await?;
+    if app == CONNECTED {
+        forge.publish(app).await?;
+        return signed_in(world, app, &forge.connect(app, &format!("-a {app}"))).await;
     }
-    if app != WATCHED {
-        settings["rollout"] = json!({"watch": "0s"});
-    }
-    write(&file, serde_yaml::to_string(&settings)?)?;
-    world.sh(app, "git init --quiet; git add .; git commit --quiet --message Begin").await?;
-    world.sh(app, &format!("bko-install app create {app}")).await?;
-    if app == HELLO {
-        world.sh(app, "bko-install app volumes create data --size 1Gi").await?;
-    }
-    world.sh(app, "bko-install app deploy").await.map(drop)
+    let deploy = if app == PLAIN { PUSH } else { DEPLOY };
+    signed_in(world, app, &format!("git init --quiet; git add .; git commit --quiet -m Begin; {deploy}")).await
 }
 
 /// Waits until no pod starts or ends, so that no change pays for the one before it.
 async fn settle(world: &World) -> Result<()> {
-    sleep(Duration::from_secs(1)).await;
-    eventually("the node is quiet", async || {
-        for pod in items(&world.get("/api/v1/pods").await?["items"]) {
-            let is_busy = pod["status"]["phase"] == "Pending" || !pod["metadata"]["deletionTimestamp"].is_null();
-            ensure!(!is_busy, "{} starts or ends", name(pod));
-        }
-        Ok(())
-    })
-    .await
-}
-
-/// Rolls a copy of each of the app's Deployments, all at once. The node has their image.
-async fn bare(world: &World, app: &str, round: u8) -> Result<f64> {
-    let namespace = project::namespace(app);
-    let api = Api::<Deployment>::namespaced(world.node.client(), &namespace);
-    let path = format!("/apis/apps/v1/namespaces/{namespace}/deployments?labelSelector={}", label::APP);
-    let originals = world.get(&path).await?;
-    ensure!(!items(&originals["items"]).is_empty(), "{app} has no Deployment");
-    let roll = async |original: &Value| {
-        let (name, mut spec) = (format!("bare-{}", name(original)), original["spec"].clone());
-        spec["selector"] = json!({"matchLabels": {"bare": name}});
-        spec["template"]["metadata"] = json!({"labels": {"bare": name, "round": round.to_string()}});
-        let copy = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec});
-        let mut copy = api.patch(&name, &PatchParams::apply("bench").force(), &Patch::Apply(copy)).await?;
-        while !has_rolled(&copy) {
-            sleep(Duration::from_millis(25)).await;
-            copy = api.get(&name).await?;
+    let mut quiet_since = Instant::now();
+    let look = async {
+        while quiet_since.elapsed() < Duration::from_millis(500) {
+            let pods = world.get("/api/v1/pods?fieldSelector=status.phase!%3DSucceeded").await?;
+            let is_busy =
+                |pod: &Value| pod["status"]["phase"] == "Pending" || !pod["metadata"]["deletionTimestamp"].is_null();
+            if items(&pods["items"]).iter().any(is_busy) {
+                quiet_since = Instant::now();
+            }
+            sleep(4 * PAUSE).await;
         }
         anyhow::Ok(())
     };
-    settle(world).await?;
+    in_time("the node is quiet", look).await?
+}
+
+/// The seconds from the start of a change to the first page at `url` that has `mark`. The change may end later.
+async fn until_answer(world: &World, url: &str, mark: &str, change: impl Future<Output = Result<()>>) -> Result<f64> {
+    let client = world.internet.visitor()?.timeout(Duration::from_secs(1)).build()?;
+    let page = async || client.get(url).send().await?.text().await;
     let begun = Instant::now();
-    in_time("a bare rollout", try_join_all(items(&originals["items"]).iter().map(roll))).await??;
-    Ok(begun.elapsed().as_secs_f64())
-}
-
-/// What `kubectl rollout status` waits for.
-fn has_rolled(deployment: &Deployment) -> bool {
-    let wanted = deployment.spec.as_ref().and_then(|spec| spec.replicas);
-    deployment.status.as_ref().is_some_and(|status| {
-        status.observed_generation == deployment.metadata.generation
-            && [status.replicas, status.updated_replicas, status.available_replicas] == [wanted; 3]
-    })
-}
-
-/// Runs a verb that must make a release live.
-async fn change(world: &World, app: &str, verb: &str) -> Result<f64> {
-    settle(world).await?;
-    let live = async || anyhow::Ok(world.app(app).await?["status"]["liveRelease"].as_u64());
-    let (before, begun) = (live().await?, Instant::now());
-    world.sh(app, &format!("bko-install app {verb}")).await?;
-    let took = begun.elapsed().as_secs_f64();
-    ensure!(live().await? > before, "`app {verb}` has made no release of {app}");
-    Ok(took)
-}
-
-/// Changes one line, and deploys it.
-async fn deploy(world: &World, app: &str, round: u8) -> Result<Deploy> {
-    write(&format!("{app}/message.txt"), format!("Round {round}.\n"))?;
-    world.sh(app, "git commit --quiet --all --message Next").await?;
-    settle(world).await?;
-    let api = Api::<App>::namespaced(world.node.client(), &project::namespace(app));
-    let before = api.get(app).await?;
-    let mut events = api.watch(&WatchParams::default(), &before.resource_version().unwrap_or_default()).await?.boxed();
-    let (begun, mut ends) = (Instant::now(), Vec::new());
-    let watch = async {
-        while ends.len() < 4 {
-            match events.try_next().await?.context("the watch has ended")? {
-                WatchEvent::Error(status) => bail!("the watch has failed: {status}"),
-                WatchEvent::Modified(now) => {
-                    ends.resize(parts_done(&before, &now).max(ends.len()), begun.elapsed().as_secs_f64());
-                }
-                _ => {}
-            }
+    let answer = async {
+        while !page().await.is_ok_and(|page| page.contains(mark)) {
+            sleep(PAUSE).await;
         }
-        Ok(())
+        begun.elapsed().as_secs_f64()
     };
-    let command = async { world.sh(app, "bko-install app deploy").await.map(|_| begun.elapsed().as_secs_f64()) };
-    let (whole, ()) = tokio::try_join!(command, watch)?;
-    let ends = [&[0.0], &ends[..], &[whole]].concat();
+    Ok(tokio::try_join!(in_time("the answer", answer), Box::pin(change))?.0)
+}
+
+/// The same through the edge, for a script in the app's folder. It ends when the release is live.
+async fn release(world: &World, app: &str, mark: &str, script: &str) -> Result<f64> {
+    let live = async || anyhow::Ok(world.app(app).await?["status"]["liveRelease"].as_u64());
+    let before = live().await?;
+    let took = until_answer(world, &format!("https://{app}.{DOMAIN}"), mark, signed_in(world, app, script)).await?;
+    let is_live = async || (live().await? > before).then_some(()).context("it is not");
+    eventually("the release is live", is_live).await.map(|()| took)
+}
+
+/// Commits one changed line, and deploys it.
+async fn commit(world: &World, app: &str, mark: &str, script: &str) -> Result<f64> {
+    write(&format!("{app}/message.txt"), mark)?;
+    world.sh(app, "git commit --quiet --all -m Next").await?;
+    let took = release(world, app, mark, script).await?;
     let number = world.app(app).await?["status"]["latestBuild"].take();
     let status = world.object(app, &format!("builds/{app}-b{number}")).await?["status"].take();
     ensure!(status["cachedSteps"].as_u64() > Some(0), "the build was not warm: {status}");
-    let millis: f64 = items(&status["steps"]).iter().filter_map(|step| step["millis"].as_f64()).sum();
-    Ok(Deploy {
-        parts: std::array::from_fn(|at| ends[at + 1] - ends[at]),
-        steps: millis / 1000.0,
-        standby: status["standby"] == true,
-    })
+    if status["standby"] != true {
+        eprintln!("no pod stood by for build {number} of {app}");
+    }
+    Ok(took)
 }
 
-/// How many of [`Deploy::parts`] an App shows to be over.
-fn parts_done(before: &App, now: &App) -> usize {
-    let [was, is] = [before, now].map(|app| app.status.clone().unwrap_or_default());
-    let is_made = is.latest_release > was.latest_release;
-    let signs = [
-        now.annotations().get(annotation::REQUEST) != before.annotations().get(annotation::REQUEST),
-        is_made,
-        is_made && (is.target_release > was.target_release || is.phase == Some(AppPhase::Deploying)),
-        is.live_release > was.live_release,
-    ];
-    signs.iter().rposition(|sign| *sign).map_or(0, |last| last + 1)
+/// Rolls a copy of the Deployment of [`PLAIN`], whose image the node has. With `job`, a copy of the release command of
+/// [`MIGRATING`] runs first.
+async fn bare(world: &World, mark: &str, job: Option<Value>) -> Result<f64> {
+    let namespace = project::namespace(PLAIN);
+    let path = format!("/apis/apps/v1/namespaces/{namespace}/deployments/{}", project::workload(PLAIN, "web"));
+    let mut spec = world.get(&path).await?["spec"].take();
+    spec["selector"] = json!({"matchLabels": {BARE: "web"}});
+    spec["template"]["metadata"] = json!({"labels": {BARE: "web"}});
+    let env = spec["template"]["spec"]["containers"][0]["env"].as_array_mut().context("no variables")?;
+    env.push(json!({"name": "GREETING", "value": mark}));
+    let copy = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": BARE}, "spec": spec});
+    let url = format!("http://{}", world.address(&namespace, BARE).await?);
+    let change = async {
+        if let Some(job) = job {
+            run(world, job).await?;
+        }
+        let deployments = Api::<Deployment>::namespaced(world.node.client(), &namespace);
+        deployments.patch(BARE, &PatchParams::apply("bench").force(), &Patch::Apply(copy)).await?;
+        Ok(())
+    };
+    until_answer(world, &url, mark, change).await
 }
 
-async fn changes(world: &World, app: &str, round: u8) -> Result<Changes> {
-    Ok(Changes {
-        bare: bare(world, app, round).await?,
-        config: change(world, app, &format!("config set GREETING=g{round}")).await?,
-        rollback: change(world, app, "rollback").await?,
-        deploy: deploy(world, app, round).await?,
-    })
+/// A Job with the pod of the last release command of [`MIGRATING`].
+async fn bare_job(world: &World, mark: &str) -> Result<Value> {
+    let number = world.app(MIGRATING).await?["status"]["liveRelease"].as_u64().context("no live release")?;
+    let (namespace, job) = (project::namespace(MIGRATING), project::release_job(MIGRATING, number.try_into()?));
+    let original = world.get(&format!("/apis/batch/v1/namespaces/{namespace}/jobs/{job}")).await?;
+    let spec = json!({"backoffLimit": 0, "template": {"spec": original["spec"]["template"]["spec"]}});
+    Ok(json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": mark}, "spec": spec}))
 }
 
-async fn measure(world: &World, args: &Args) -> Result<()> {
-    world.stage("init", world.sh("", "bko-install cluster init --profile apps --values values.yaml")).await?;
-    for app in [WATCHED, WEB, HELLO] {
-        world.stage(&format!("cold deploy of {app}"), create(world, app)).await?;
+/// Runs a Job until its container has succeeded. The Job itself says so only seconds later.
+async fn run(world: &World, job: Value) -> Result<()> {
+    let (client, namespace) = (world.node.client(), project::namespace(MIGRATING));
+    let own = WatchParams::default().labels(&format!("job-name={}", name(&job)));
+    let jobs = Api::<Job>::namespaced(client.clone(), &namespace);
+    jobs.create(&PostParams::default(), &serde_json::from_value(job)?).await?;
+    let mut events = Box::pin(Api::<Pod>::namespaced(client, &namespace).watch(&own, "0").await?);
+    loop {
+        if let WatchEvent::Added(pod) | WatchEvent::Modified(pod) =
+            events.try_next().await?.context("no more events")?
+            && let Some(code) = json!(pod)["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"].as_i64()
+        {
+            ensure!(code == 0, "the bare Job has ended with code {code}");
+            return Ok(());
+        }
     }
-    for app in [WEB, HELLO] {
-        bare(world, app, 0).await?;
-    }
-    let mut rounds = Vec::new();
-    for round in 1..=args.rounds {
-        let all = async {
-            Ok(Round {
-                web: changes(world, WEB, round).await?,
-                watched: change(world, WATCHED, &format!("config set GREETING=g{round}")).await?,
-                hello: changes(world, HELLO, round).await?,
-            })
-        };
-        rounds.push(world.stage(&format!("round {round}"), all).await?);
-    }
-    print(&rounds);
+}
+
+async fn set_up(world: &World) -> Result<Forge<'_>> {
+    let forge = Forge::beside_a_platform(world, "").await?;
+    world.node.add_host(load_balancer::ADDRESS.parse()?, &[&format!("shpyrd.{DOMAIN}")])?;
+    world.sh("", "bko-install cluster token >token").await?;
+    eventually("the console serves", async || signed_in(world, "", "bko-install people list").await).await?;
+    let cold = [PLAIN, MIGRATING, CONNECTED].map(|app| create(world, &forge, app));
+    world.stage("cold deploys", futures::future::try_join_all(cold)).await?;
+    let spec = json!({"selector": {BARE: "web"}, "ports": [{"port": 80, "targetPort": "http"}]});
+    let service = serde_json::from_value(json!({"metadata": {"name": BARE}, "spec": spec}))?;
+    let services = Api::<Service>::namespaced(world.node.client(), &project::namespace(PLAIN));
+    services.create(&PostParams::default(), &service).await?;
+    bare(world, "begin", None).await?;
+    Ok(forge)
+}
+
+async fn measure(world: &World) -> Result<()> {
+    let _forge = Box::pin(set_up(world)).await?;
+    let (rounds, mut done) = (report::rounds(5), [0_u32; SIDES.len()]);
+    let step = Duration::from_secs(1) / u32::try_from(rounds)?;
+    let one = async |side: usize| {
+        let mark = format!("side-{side}-round-{}-end", done[side]);
+        settle(world).await?;
+        // The kubelet looks at containers once a second. Each side begins at moments all over that second.
+        sleep(step * done[side]).await;
+        done[side] += 1;
+        match SIDES[side] {
+            Side::Bare => bare(world, &mark, None).await,
+            Side::BareAfterJob => bare(world, &mark, Some(bare_job(world, &mark).await?)).await,
+            Side::Config => release(world, PLAIN, &mark, &format!("bko-install app config set GREETING={mark}")).await,
+            Side::Commit(app, script) => commit(world, app, &mark, script).await,
+        }
+    };
+    let [bare, deploy, after_job, migrating, config, pushed, connected] =
+        Box::pin(report::in_turn(rounds, one)).await?;
+
+    let (mut table, rollout) = (Table::new("rollouts"), "a bare rollout");
+    table.row("a warm `app deploy`", "s", &deploy, rollout, &bare)?;
+    let with_command = "a warm `app deploy` with a release command";
+    table.row(with_command, "s", &migrating, rollout, &bare)?;
+    table.row(with_command, "s", &migrating, "a bare Job, then a bare rollout", &after_job)?;
+    table.row("`app config set`", "s", &config, rollout, &bare)?;
+    table.row("`git push` to the console", "s", &pushed, "`app deploy`", &deploy)?;
+    table.row("`git push` to a connected repository of Gitea", "s", &connected, "`app deploy`", &deploy)?;
+    table.print();
     Ok(())
 }
 
-/// The least, the median and the most.
-fn spread(rounds: &[Round], of: impl Fn(&Round) -> f64) -> [f64; 3] {
-    let mut all: Vec<f64> = rounds.iter().map(of).collect();
-    all.sort_by(f64::total_cmp);
-    let last = all.len() - 1;
-    [all[0], f64::midpoint(all[last / 2], all[last.div_ceil(2)]), all[last]]
-}
-
-fn print(rounds: &[Round]) {
-    type Pick = fn(&Round) -> &Changes;
-    let apps: [(&str, Pick); 2] = [("one web", |round| &round.web), ("hello-web", |round| &round.hello)];
-    let row = |(app, pick): (&str, Pick), what: &str, of: &dyn Fn(&Round) -> f64| {
-        let ([least, median, most], bare) = (spread(rounds, of), spread(rounds, |round| pick(round).bare)[1]);
-        println!("| {app} | {what} | {median:.2} | {least:.2} to {most:.2} | {:.2} |", median / bare);
-    };
-    println!("| app | change | median of {}, s | range, s | times bare |\n|---|---|---|---|---|", rounds.len());
-    for app @ (_, pick) in apps {
-        row(app, "bare Deployments", &|round| pick(round).bare);
-        row(app, "`app config set`", &|round| pick(round).config);
-        row(app, "`app rollback`", &|round| pick(round).rollback);
-        row(app, "warm `app deploy`", &|round| pick(round).deploy.whole());
-    }
-    row(apps[0], "`app config set`, with the default `rollout.watch`", &|round| round.watched);
-
-    let heads = "pack and upload | build | of it steps | before the rollout | rollout | exit";
-    println!("\n| warm deploy, s | {heads} | rounds with a standby |\n|---|---|---|---|---|---|---|---|");
-    for (app, pick) in apps {
-        let [upload, build, before, rollout, exit] =
-            std::array::from_fn(|at| spread(rounds, |round| pick(round).deploy.parts[at])[1]);
-        let steps = spread(rounds, |round| pick(round).deploy.steps)[1];
-        let ready = rounds.iter().filter(|round| pick(round).deploy.standby).count();
-        println!(
-            "| {app} | {upload:.2} | {build:.2} | {steps:.2} | {before:.2} | {rollout:.2} | {exit:.2} | {ready} |"
-        );
-    }
-}
-
 fn main() -> ExitCode {
-    let args = Args::parse();
     bko_testkit::enter::<Node>(|node, runtime| {
-        let run = async {
-            let world = World::new(node).await?;
-            let measured = Box::pin(measure(&world, &args)).await;
-            if measured.is_err() {
-                eprintln!("{}", world.state().await);
-            }
-            measured
-        };
-        match runtime.block_on(run) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("error: {error:#}");
-                ExitCode::FAILURE
-            }
-        }
+        report::exit(runtime.block_on(World::tell(node, async |world| Box::pin(measure(world)).await)))
     })
 }

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use bko_base::condition;
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::context::{Pass, State, Step, Stop};
 use super::{
-    Observed, Plan, Question, Settings, bindings, builds, connection, desired, dry_run, new_volumes, rehearsals,
+    Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, dry_run, new_volumes, rehearsals,
     releases, restored, rollback, rollout, route, scaling, schedules, standby, status, support, volumes, workloads,
 };
-use crate::api::{App, AppPhase, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
+use crate::api::{App, AppPhase, READY, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
 use crate::{edge, project, validate};
 
@@ -42,7 +43,42 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<
 
 fn run(pass: &mut Pass<'_>) -> Step {
     builds::count(pass)?;
-    releases::count(pass)?;
+    if let Some(release) = releases::count(pass) {
+        return Err(store_count(pass, release));
+    }
+    steps(pass)?;
+    // The next pass counts a new Release, and would replace what the rest of this one writes.
+    let writes = &mut pass.plan.writes;
+    if let Some(at) = writes.iter().position(|write| matches!(write, Write::Create(_)) && write.kind() == "Release") {
+        writes.truncate(at + 1);
+    }
+    Ok(())
+}
+
+/// Commits the count of a release, together with the next decision if that is due.
+///
+/// A controller that has read an outdated App gets no further than this. So nothing is written before the count but
+/// the release's Secret, which follows from the Release alone.
+fn store_count(pass: &mut Pass<'_>, release: &Release) -> Stop {
+    // What was refused may be that Secret.
+    let is_refused = condition::find(&pass.status.conditions, READY).is_some_and(|it| it.reason == "WriteRefused");
+    if is_refused || !release.phase().is_under_way() {
+        return Stop::Commit;
+    }
+    status::note(pass, rollout::preparing(release.spec.number));
+    let (counted, name) = (pass.status.clone(), release.spec.env_secret.as_str());
+    if let Err(stop @ (Stop::Ask(_) | Stop::Commit)) = steps(pass) {
+        return stop;
+    }
+    pass.status = counted;
+    let is_secret = |write: &&Write| write.kind() == "Secret" && write.name() == name;
+    match pass.plan.writes.iter().find(is_secret) {
+        Some(write @ Write::Create(_)) => Stop::Change(vec![write.clone()]),
+        _ => Stop::Commit,
+    }
+}
+
+fn steps(pass: &mut Pass<'_>) -> Step {
     connection::observe(pass);
     bindings::observe(pass)?;
     let are_releases_current = releases::tell(pass);
@@ -71,6 +107,7 @@ fn run(pass: &mut Pass<'_>) -> Step {
     rehearsals::follow(pass)?;
     route.keep(pass);
     workloads::keep(pass, &workloads);
+    releases::tell_rolling(pass);
     schedules::follow(pass, &workloads)?;
     objects.extend(workloads);
     objects.extend(route.former(pass));

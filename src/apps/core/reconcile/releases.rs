@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
 use super::cancel::CANCELLED;
-use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, Stop, owns};
+use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, owns};
 use super::environment::Environment;
 use super::{Write, rehearsals, status};
 use crate::api::{Reason, Release, ReleasePhase, RollbackAnswer};
@@ -15,14 +15,10 @@ use crate::validate::{Problem, RELEASE};
 /// Ended Jobs are kept for their logs: those of so many releases, and of so many builds.
 pub(super) const JOBS: u32 = 3;
 
-/// Records a release that the status does not know yet. That cancels the one that rolls. A controller that has read
-/// an outdated App gets no further than this.
-pub(super) fn count(pass: &mut Pass<'_>) -> Step {
-    let Some(release) = pass.releases.last().copied() else { return Ok(()) };
+/// Notes a release that the status does not know yet, and returns it. That cancels the one that rolls.
+pub(super) fn count<'a>(pass: &mut Pass<'a>) -> Option<&'a Release> {
+    let release = pass.releases.last().copied().filter(|last| Some(last.spec.number) > pass.status.latest_release)?;
     let new = &release.spec;
-    if Some(new.number) <= pass.status.latest_release {
-        return Ok(());
-    }
     pass.status.latest_release = Some(new.number);
     if new.reason == Reason::Rollback {
         pass.status.rollback = Some(RollbackAnswer { request: new.basis.rollback.clone(), refusal: None });
@@ -36,7 +32,7 @@ pub(super) fn count(pass: &mut Pass<'_>) -> Step {
         let live = pass.status.live_release;
         status::set_target(&mut pass.status, live);
     }
-    Err(Stop::Commit)
+    Some(release)
 }
 
 fn phase(pass: &Pass<'_>, release: &Release) -> (ReleasePhase, Option<String>) {
@@ -59,27 +55,38 @@ fn phase(pass: &Pass<'_>, release: &Release) -> (ReleasePhase, Option<String>) {
 }
 
 /// Writes the phases that the App's status implies, the oldest first, so that no two are ever `Live`.
-/// Returns whether all were up to date.
+/// Returns whether all were up to date. `RollingOut` is left to [`tell_rolling`].
 pub(super) fn tell(pass: &mut Pass<'_>) -> bool {
     let before = pass.plan.writes.len();
     for release in pass.releases.clone() {
-        let (phase, cause) = phase(pass, release);
-        if phase == release.phase() {
-            continue;
-        }
-        let mut status = release.status.clone().unwrap_or_default();
-        let failure = pass.status.failure.as_ref().filter(|failure| failure.release == release.spec.number);
-        let (is_live, word) = (phase == ReleasePhase::Live, format!("{phase:?}"));
-        let reason = failure.map_or(&word, |failure| &failure.reason);
-        status.conditions =
-            status::ready(&status.conditions, is_live, reason, cause.as_deref().unwrap_or_default(), pass.now);
-        status.live_at = status.live_at.or(is_live.then_some(Time(pass.now)));
-        status.log_tail = failure.and_then(|failure| failure.log_tail.clone());
-        status.hint = failure.and_then(|failure| failure.hint.clone());
-        (status.phase, status.cause, status.observed_generation) = (Some(phase), cause, release.metadata.generation);
-        pass.write(Write::status(&Release { status: Some(status), ..release.clone() }));
+        tell_if(pass, release, |phase| phase != ReleasePhase::RollingOut);
     }
     pass.plan.writes.len() == before
+}
+
+/// No decision waits for this phase, so the workloads do not either.
+pub(super) fn tell_rolling(pass: &mut Pass<'_>) {
+    if let Some(release) = pass.release(pass.status.target_release) {
+        tell_if(pass, release, |phase| phase == ReleasePhase::RollingOut);
+    }
+}
+
+fn tell_if(pass: &mut Pass<'_>, release: &Release, is_due: fn(ReleasePhase) -> bool) {
+    let (phase, cause) = phase(pass, release);
+    if phase == release.phase() || !is_due(phase) {
+        return;
+    }
+    let mut status = release.status.clone().unwrap_or_default();
+    let failure = pass.status.failure.as_ref().filter(|failure| failure.release == release.spec.number);
+    let (is_live, word) = (phase == ReleasePhase::Live, format!("{phase:?}"));
+    let reason = failure.map_or(&word, |failure| &failure.reason);
+    status.conditions =
+        status::ready(&status.conditions, is_live, reason, cause.as_deref().unwrap_or_default(), pass.now);
+    status.live_at = status.live_at.or(is_live.then_some(Time(pass.now)));
+    status.log_tail = failure.and_then(|failure| failure.log_tail.clone());
+    status.hint = failure.and_then(|failure| failure.hint.clone());
+    (status.phase, status.cause, status.observed_generation) = (Some(phase), cause, release.metadata.generation);
+    pass.write(Write::status(&Release { status: Some(status), ..release.clone() }));
 }
 
 /// Whether a release's Secret is there, and holds what the release says.

@@ -38,6 +38,13 @@ pub(super) fn write(app: &App, status: AppStatus) -> Write {
     Write::status(&App { metadata: app.metadata.clone(), spec: app.spec.clone(), status: Some(status) })
 }
 
+/// Puts a state into a status that is committed. That status does not claim to have seen the App's last request.
+pub(super) fn note(pass: &mut Pass<'_>, state: State) {
+    let ready = condition::new(READY, false, &state.reason, &state.message, None, pass.now);
+    condition::set(&mut pass.status.conditions, ready);
+    (pass.status.phase, pass.status.hint) = (Some(state.phase), state.hint);
+}
+
 pub(super) fn finish(pass: &mut Pass<'_>, mut state: State) {
     if state.phase == AppPhase::Running && pass.is_asleep {
         let message = format!("v{} sleeps until its next request", pass.status.live_release.unwrap_or(0));

@@ -34,6 +34,7 @@ pub(super) fn judge<'a>(pass: &mut Pass<'a>, workloads: &[Value]) -> Step<Health
             // A run that is started by name suspends its CronJob, which is no rollout.
             None if is_scheduled && live.is_some() && pass.status.rolling_since.is_none() => Health::Complete,
             None if live.is_none() || desired == 0 => starts(name),
+            None if live.is_some_and(|live| is_before_rollout(pass, live, wanted)) => starts(name),
             None => instances(pass, name, &mut status).map(|_| starts(name))?,
             Some(_) if is_scheduled => Health::Complete,
             Some(live) => process(pass, name, live, &mut status)?,
@@ -44,6 +45,12 @@ pub(super) fn judge<'a>(pass: &mut Pass<'a>, workloads: &[Value]) -> Step<Health
         }
     }
     Ok(health)
+}
+
+/// Whether a workload has yet to get the release that rolls, which so has no pod.
+fn is_before_rollout(pass: &Pass<'_>, live: &Value, wanted: &Value) -> bool {
+    let [old, new] = [live, wanted].map(|it| &it["spec"]["template"]["metadata"]["labels"][label::RELEASE]);
+    pass.status.rolling_since.is_some() && old != new
 }
 
 /// The pods of a process that are of the target release and stay. Notes how many are ready.

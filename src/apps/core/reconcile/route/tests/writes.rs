@@ -1,0 +1,64 @@
+//! What a deploy writes, and in which order.
+
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::{World, image};
+use crate::api::{AppPhase, ReleasePhase};
+use crate::reconcile::plan;
+
+fn running() -> World {
+    let mut world = World::new("none", json!({}));
+    world.run();
+    world
+}
+
+/// Makes the writes of one plan, and returns their kinds.
+fn step(world: &mut World) -> Vec<String> {
+    world.plan().writes.into_iter().map(|write| world.apply(write)).collect()
+}
+
+#[test]
+fn a_deploy_writes_four_times_before_its_deployment_and_lists_no_pods() {
+    let mut world = running();
+    world.edit(json!({"image": image("2")}));
+    for kind in ["App", "Release", "Secret", "App"] {
+        assert_eq!(step(&mut world), [kind]);
+    }
+    let status = world.status();
+    assert_eq!((status.latest_release, status.target_release), (Some(2), Some(2)));
+    assert_eq!(status.phase, Some(AppPhase::Deploying));
+
+    assert_eq!(plan(&world.observed, &world.settings, Timestamp::UNIX_EPOCH).err(), None);
+    assert_eq!(world.settle(), ["Deployment", "Release", "App"]);
+    assert_eq!(world.observed.releases[1].phase(), ReleasePhase::RollingOut);
+}
+
+#[test]
+fn an_outdated_app_leads_to_no_release_and_no_workload() {
+    let mut world = running();
+    let outdated = world.observed.app.clone();
+    world.edit(json!({"image": image("2")}));
+    world.settle();
+    world.observed.app = outdated;
+    world.observed.secrets.retain(|secret| secret.metadata.name.as_deref() != Some("shop-v2-env"));
+    // The API server would refuse the second.
+    for kind in ["Secret", "App"] {
+        assert_eq!(step(&mut world), [kind]);
+    }
+}
+
+#[test]
+fn a_release_whose_secret_is_refused_is_counted() {
+    let mut world = running();
+    world.edit(json!({"image": image("2")}));
+    for kind in ["App", "Release"] {
+        assert_eq!(step(&mut world), [kind]);
+    }
+    let refusal = crate::reconcile::refused(&world.observed.app, "WriteRefused", "no", Timestamp::UNIX_EPOCH);
+    for write in refusal.writes {
+        world.apply(write);
+    }
+    assert_eq!(step(&mut world), ["App"]);
+    assert_eq!((world.status().latest_release, world.status().phase), (Some(2), Some(AppPhase::Failed)));
+}

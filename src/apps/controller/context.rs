@@ -25,6 +25,7 @@ use crate::nodes::{Architectures, Machine};
 use crate::notices::Notices;
 use crate::projects::Projects;
 use crate::readings::Readings;
+use crate::reports::Reports;
 
 /// One term as leader.
 pub(crate) struct Context {
@@ -37,6 +38,7 @@ pub(crate) struct Context {
     pub(crate) hosts: Hosts,
     pub(crate) projects: Projects,
     pub(crate) readings: Readings,
+    pub(crate) reports: Reports,
     pub(crate) queue: Queue,
     /// The apps that may be waking, or whose route may lack their access.
     pub(crate) wakes: Queue,
@@ -63,6 +65,7 @@ impl Context {
             hosts: Hosts::default(),
             projects: Projects::default(),
             readings: Readings::default(),
+            reports: Reports::default(),
             queue: Queue::default(),
             wakes: Queue::default(),
             previews: Queue::default(),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bko_apps_core::api::App;
-use bko_apps_core::reconcile::{self, Observed, Plan, Question, Settings};
+use bko_apps_core::reconcile::{self, Answers, Observed, Plan, Question, Settings};
 use bko_runtime::queue::{Key, Next};
 use bko_runtime::requests::Error;
 use jiff::Timestamp;
@@ -75,6 +75,7 @@ pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
 /// Removes the route of an App that is gone. All else goes with its owner.
 async fn gone(context: &Context, key: &Key) -> Next {
     context.projects.forget(key);
+    context.reports.forget(key);
     context.notices.want(key, None);
     if !context.has_edge() || !is_project(key) {
         return Next::Done;
@@ -150,10 +151,13 @@ impl Pass<'_> {
             let plan = self.plan(&mut reading.observed, reconcile::plan).await?;
             self.drop_unasked(&reading.observed.answers, &plan);
             if plan.writes.is_empty() {
-                self.context.projects.settle(self.key);
+                let Context { projects, reports, server, queue, .. } = self.context;
+                projects.settle(self.key);
+                reports.follow(self.key, &reading.observed.answers, &server.client, queue);
                 let notices = reconcile::notices(&reading.observed, &self.settings, self.context.server.clock.now());
                 self.context.notices.want(self.key, notices);
                 if is_busy || plan.again.is_some_and(|pause| pause <= Duration::from_secs(1)) {
+                    reading.observed.answers = Answers::default();
                     self.context.readings.keep(self.key, reading);
                 }
                 return Ok(plan.again.into());

@@ -153,6 +153,11 @@ impl Projects {
         })
     }
 
+    /// Whether such an object was met since the last pass that had nothing to write.
+    pub(crate) fn is_blocked(&self, key: &Key) -> bool {
+        lock(&self.0).get(key).is_some_and(|memory| memory.obstacle.is_some())
+    }
+
     /// A pass had nothing to write.
     pub(crate) fn settle(&self, key: &Key) {
         self.with(key, |memory| (memory.rest, memory.obstacle) = (None, None));

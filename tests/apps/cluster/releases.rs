@@ -75,13 +75,19 @@ async fn a_config_var_makes_one_release_and_scaling_none(cluster: Arc<Cluster>) 
     Ok(())
 }
 
+fn lists_of_builds_and_jobs(project: &Project) -> Result<usize> {
+    let log = std::fs::read(bko_testkit::audit::LOG)?;
+    let paths = ["builds", "jobs"].map(|plural| format!("/namespaces/{}/{plural}", project.namespace));
+    Ok(paths.iter().map(|path| String::from_utf8_lossy(&log).matches(path.as_str()).count()).sum())
+}
+
 async fn an_idle_app_is_not_written_and_drift_is_taken_back(cluster: Arc<Cluster>) -> Result<()> {
     let project = Project::running(&cluster, "idle", json!({"web": {"replicas": 2}})).await?;
     project.until("App", "idle", "/status/processes/web/ready", json!(2)).await?;
     // The last writes of the rollout may still come. A controller that writes in each pass never gets through.
     let quiet = async || {
         let passes = async || project.platform.metric("bko_apps_passes_total").await;
-        let (since, before) = (jiff::Timestamp::now(), passes().await?);
+        let (since, before, lists) = (jiff::Timestamp::now(), passes().await?, lists_of_builds_and_jobs(&project)?);
         project.put("Secret", "foreign", json!({"stringData": {"at": since}})).await?;
         eventually("a pass has ended", async || (passes().await? > before).then_some(()).context("none has")).await?;
         // The counter is of all Apps.
@@ -89,6 +95,7 @@ async fn an_idle_app_is_not_written_and_drift_is_taken_back(cluster: Arc<Cluster
         let mut writes = cluster.audit().writes_by(MANAGER, since).await?;
         writes.retain(|write| write.namespace == project.namespace);
         ensure!(writes.is_empty(), "{writes:?}");
+        ensure!(lists_of_builds_and_jobs(&project)? == lists, "it lists what the app has never had");
         Ok(())
     };
     eventually("a pass writes nothing", quiet).await?;

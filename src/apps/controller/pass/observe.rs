@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use bko_apps_core::api::{API_VERSION, label};
+use bko_apps_core::api::{API_VERSION, App, AppStatus, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::reconcile::{Answers, Observed, Plan, Question};
 use bko_apps_core::stores;
 use bko_runtime::lock;
 use bko_runtime::requests::{Answer, Error, path};
+use serde::de::DeserializeOwned;
 
 use super::Pass;
 use crate::{caches, root};
@@ -16,12 +17,30 @@ const LOG_RETRIES: usize = 6;
 const LOG_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const LONGEST_LOG: usize = 256 << 10;
 
+fn may_have_builds(app: &App) -> bool {
+    let tells = |status: &AppStatus| status.latest_build.is_some() || status.dry_run.is_some();
+    app.spec.source.is_some() || app.status.as_ref().is_none_or(tells)
+}
+
+/// Beside those of its builds.
+fn may_have_jobs(app: &App) -> bool {
+    let has_schedule = |status: &AppStatus| status.processes.values().any(|process| process.schedule.is_some());
+    app.status.as_ref().is_none_or(|status| status.started_release.is_some() || has_schedule(status))
+}
+
 impl Pass<'_> {
     async fn get(&self, api_version: &str, rest: &str) -> Result<Answer, Error> {
         self.context.requests.get(&path(api_version, &self.key.namespace, rest)).await
     }
 
+    async fn list_if<T: DeserializeOwned>(&self, any: bool, api_version: &str, rest: &str) -> Result<Vec<T>, Error> {
+        if any { self.get(api_version, rest).await?.items() } else { Ok(Vec::new()) }
+    }
+
     /// Reads the lists that no cache holds.
+    ///
+    /// A list must not be older than what the App says of it. So a cache can stand for an empty one, as long as the App
+    /// knows of no such object.
     pub(super) async fn read(&self) -> Result<Observed, Error> {
         let (context, app) = (self.context, self.app.clone());
         if !caches::is_project(self.key) {
@@ -31,20 +50,25 @@ impl Pass<'_> {
             self.get("v1", "secrets?limit=1").await?;
         }
         let jobs = format!("jobs?labelSelector={}", caches::ours());
+        let (caches, namespace) = (&context.caches, &self.key.namespace);
+        // A name that is taken may be that of an object which a cache does not show yet.
+        let has_builds =
+            may_have_builds(&app) || !caches.builds.list(namespace).is_empty() || context.projects.is_blocked(self.key);
+        let has_jobs = has_builds || may_have_jobs(&app) || !caches.jobs.list(namespace).is_empty();
         // Not `try_join`: a request that is dropped closes its connection.
         let (secrets, builds, releases, jobs) = futures::join!(
             self.get("v1", "secrets"),
-            self.get(API_VERSION, "builds"),
+            self.list_if(has_builds, API_VERSION, "builds"),
             self.get(API_VERSION, "releases"),
-            self.get("batch/v1", &jobs),
+            self.list_if(has_jobs, "batch/v1", &jobs),
         );
         let (list, secrets) = secrets?.page()?;
         context.projects.grant(self.key, context.watch_secrets(self.key, list.resource_version.unwrap_or_default()));
-        let (builds, releases, jobs) = (builds?.items()?, releases?.items()?, jobs?.items()?);
+        let (builds, releases, jobs) = (builds?, releases?.items()?, jobs?);
         Ok(Observed { app, builds, releases, jobs, secrets, ..Observed::default() })
     }
 
-    /// Renews all that is not of a reading.
+    /// Renews all that is not of a reading, but for the add-ons, which a pass lists once.
     pub(super) fn look_into_caches(&self, observed: &mut Observed) {
         let (caches, namespace) = (&self.context.caches, &self.key.namespace);
         observed.objects = caches.objects(namespace);
@@ -53,12 +77,13 @@ impl Pass<'_> {
         observed.quotas = caches.quotas.list(namespace);
         observed.limit_ranges = caches.limit_ranges.list(namespace);
         let architectures = lock(&self.context.architectures).clone();
+        observed.nodes = architectures.nodes;
         (observed.architectures, observed.open_architectures) = (architectures.all, architectures.open);
         if self.context.has_edge() {
             observed.edge = self.context.edge.view(self.key, caches.route(self.key));
         }
         observed.forge_trouble = self.context.notices.trouble(self.key);
-        observed.answers = Default::default();
+        observed.answers = Answers { addons: observed.answers.addons.take(), ..Answers::default() };
     }
 
     /// Ends the background work for what a plan has not asked. One that writes may have ended early, and so ends only
@@ -113,8 +138,9 @@ impl Pass<'_> {
             }
             Question::Addons => {
                 let addons = answers.addons.get_or_insert_default();
-                for kind in AddonKind::ALL {
-                    addons.insert(kind, self.get(API_VERSION, kind.plural()).await?.items()?);
+                let lists = futures::future::join_all(AddonKind::ALL.map(|kind| self.get(API_VERSION, kind.plural())));
+                for (kind, list) in AddonKind::ALL.into_iter().zip(lists.await) {
+                    addons.insert(kind, list?.items()?);
                 }
             }
             Question::Rehearsals => answers.rehearsals = Some(self.get(API_VERSION, "rehearsals").await?.items()?),

@@ -1,72 +1,97 @@
-//! A promotion in a tree of 5,000 packages: `make bench`.
+//! A promotion with a Git push in a tree of 5,000 packages, beside one of 10 and beside Git by hand.
 //!
-//! The registry is on loopback, and the remote is a folder. Prints the wall time of nine runs as a table.
+//! The registry is on loopback, and the remote is a folder.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the clock and writes files")]
-#![allow(clippy::print_stdout, reason = "speaks to a person")]
+
+#[path = "support/report.rs"]
+mod report;
 
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, ExitCode};
 use std::time::Instant;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use bko_testkit::executable::executable;
 use bko_testkit::registries::{Kind, Registry};
 use bko_testkit::service::finish;
 
-const PACKAGES: usize = 5000;
-const RUNS: usize = 9;
-const CELL: &str = "tree/gitops/envs/dev/cells/c0";
+use report::{Table, in_turn};
 
-fn main() -> Result<()> {
+const FEW: u64 = 10;
+const CELL: &str = "gitops/envs/dev/cells/c0";
+
+fn main() -> ExitCode {
+    report::exit(futures::executor::block_on(measure()))
+}
+
+async fn measure() -> Result<()> {
     let (home, registry) = (tempfile::tempdir()?, Registry::start(Kind::Referrers)?);
-    let home = home.path();
-    prepare(home, &registry.prefix())?;
-    println!("| Promotion among {PACKAGES} packages | Median | Slowest |\n|---|---|---|");
-    let mut versions = ["1.0.0", "2.0.0"].into_iter().cycle();
-    for (name, flag) in [("commit and push", "--git"), ("edit the folder", "")] {
-        let mut seconds = Vec::new();
-        for version in versions.by_ref().take(RUNS) {
-            let begun = Instant::now();
-            let said = sh(home, &format!("\"$BKO\" pkg promote sales/totals {version} --to dev --dir tree {flag}"))?;
-            seconds.push(begun.elapsed().as_secs_f64());
-            anyhow::ensure!(!said.contains("unchanged"), "{said}");
-        }
-        seconds.sort_by(f64::total_cmp);
-        println!("| {name} | {:.3} s | {:.3} s |", seconds[RUNS / 2], seconds[RUNS - 1]);
-    }
+    let (home, many) = (home.path(), 5000 / report::divisor());
+    push(home, &registry.prefix())?;
+    tree(home, "large", many, &registry.prefix())?;
+    tree(home, "small", FEW, &registry.prefix())?;
+    let mut turns = [0; 3];
+    let [large, small, by_hand] = in_turn(report::rounds(9), async |side| {
+        turns[side] += 1;
+        let version = format!("{}.0.0", turns[side] % 2 + 1);
+        let promote = |tree| format!("\"$BKO\" pkg promote sales/totals {version} --to dev --dir {tree} --git");
+        let by_hand = format!(
+            "cd large; git pull -q --ff-only origin main; sed -i '1s/ .*/ {version}/' {CELL}/apps/p1/values.yaml
+             git commit -qam promote; git push -q origin main"
+        );
+        let (script, begun) = (&[promote("large"), promote("small"), by_hand][side], Instant::now());
+        let said = sh(home, script)?;
+        ensure!(!said.contains("unchanged"), "{said}");
+        Ok(begun.elapsed().as_secs_f64())
+    })
+    .await?;
+    let (mut table, work) = (Table::new("promotion"), format!("promote one of {many} packages"));
+    table.row(&work, "s", &large, &format!("one of {FEW}"), &small)?;
+    table.row(&work, "s", &large, "pull, edit, commit and push by hand", &by_hand)?;
+    table.print();
     Ok(())
 }
 
-fn prepare(home: &Path, registry: &str) -> Result<()> {
-    let write = |path: &str, text: &str| -> Result<()> {
-        std::fs::create_dir_all(home.join(path).parent().context("no folder")?)?;
-        Ok(std::fs::write(home.join(path), text)?)
-    };
-    let object = |kind, metadata, spec| {
-        format!("apiVersion: datakit.infoblox.dev/v1alpha1\nkind: {kind}\nmetadata: {{{metadata}}}\nspec: {{{spec}}}\n")
-    };
-    let spec = "runtime: generic-go, mode: semantic, inputs: [{dataset: orders}]";
-    write("source/dk.yaml", &object("Transform", "name: totals, namespace: sales, version: 1.0.0", spec))?;
-    write("source/dataset/orders.yaml", &object("DataSet", "name: orders", "store: warehouse, table: orders"))?;
-    write("source/semantic/model.yaml", "cubes: []\n")?;
-    for folder in ["source/store", &format!("{CELL}/stores")] {
-        write(&format!("{folder}/warehouse.yaml"), &object("Store", "name: warehouse", "connector: postgres"))?;
+fn write(path: &Path, text: &str) -> Result<()> {
+    std::fs::create_dir_all(path.parent().context("no folder")?)?;
+    Ok(std::fs::write(path, text)?)
+}
+
+fn object(kind: &str, metadata: &str, spec: &str) -> String {
+    format!("apiVersion: datakit.infoblox.dev/v1alpha1\nkind: {kind}\nmetadata: {{{metadata}}}\nspec: {{{spec}}}\n")
+}
+
+fn store() -> String {
+    object("Store", "name: warehouse", "connector: postgres")
+}
+
+/// Two versions of the package that is promoted.
+fn push(home: &Path, registry: &str) -> Result<()> {
+    let (source, spec) = (home.join("source"), "runtime: generic-go, mode: semantic, inputs: [{dataset: orders}]");
+    write(&source.join("dk.yaml"), &object("Transform", "name: totals, namespace: sales, version: 1.0.0", spec))?;
+    write(&source.join("dataset/orders.yaml"), &object("DataSet", "name: orders", "store: warehouse, table: orders"))?;
+    write(&source.join("semantic/model.yaml"), "cubes: []\n")?;
+    write(&source.join("store/warehouse.yaml"), &store())?;
+    sh(home, &format!("for v in 1 2; do \"$BKO\" pkg push source --registry {registry} --package-version $v.0.0; done"))
+        .map(drop)
+}
+
+/// A clone with all packages but that one, and its remote.
+fn tree(home: &Path, name: &str, packages: u64, registry: &str) -> Result<()> {
+    let (tree, cell) = (home.join(name), home.join(name).join(CELL));
+    write(&home.join(".gitconfig"), "[user]\nname=bench\nemail=bench@example.com\n[gc]\nauto=0\n")?;
+    write(&tree.join("gitops/environments.yaml"), &format!("environments: [{{name: dev, registry: '{registry}'}}]\n"))?;
+    write(&cell.join("stores/warehouse.yaml"), &store())?;
+    for index in 1..packages {
+        let values = format!("appVersion: 1.0.0\ndigest: sha256:{index:064}\n");
+        write(&cell.join(format!("apps/p{index}/values.yaml")), &values)?;
     }
-    sh(
-        home,
-        &format!("for v in 1 2; do \"$BKO\" pkg push source --registry {registry} --package-version $v.0.0; done"),
-    )?;
-    write(".gitconfig", "[user]\nname=bench\nemail=bench@example.com\n[gc]\nautoDetach=false\n")?;
-    write("tree/gitops/environments.yaml", &format!("environments: [{{name: dev, registry: '{registry}'}}]\n"))?;
-    for index in 1..PACKAGES {
-        write(
-            &format!("{CELL}/apps/p{index}/values.yaml"),
-            &format!("appVersion: 1.0.0\ndigest: sha256:{index:064}\n"),
-        )?;
-    }
-    sh(home, "cd tree; \"$BKO\" pkg export --env dev --render; git init -b main; git add .; git commit -qm begin")?;
-    sh(home, "git clone --bare tree remote.git; git -C tree remote add origin ../remote.git").map(drop)
+    let script = format!(
+        "cd {name}; \"$BKO\" pkg export --env dev --render; git init -b main; git add .; git commit -qm begin; git gc -q
+         git clone --bare . ../{name}.git; git remote add origin ../{name}.git"
+    );
+    sh(home, &script).map(drop)
 }
 
 fn sh(home: &Path, script: &str) -> Result<String> {

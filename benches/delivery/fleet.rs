@@ -1,6 +1,5 @@
 //! The packages and objects that are measured.
 
-use std::net::TcpListener;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -15,7 +14,7 @@ use tokio::time::sleep;
 use crate::fixture::{Delivery, resource};
 
 pub(crate) const CELLS: usize = 10;
-pub(crate) const LIMIT: Duration = Duration::from_secs(900);
+pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 
 pub(crate) struct Fleet {
     pub(crate) delivery: Delivery,
@@ -52,7 +51,6 @@ impl Fleet {
             ensure!(begun.elapsed() < LIMIT, "not every object is ready");
             sleep(Duration::from_secs(1)).await;
         }
-        eprintln!("{objects} objects were created and ready in {:.0?}", begun.elapsed());
         self.settle().await
     }
 
@@ -91,21 +89,6 @@ impl Fleet {
             .map(drop)
     }
 
-    /// Adds bad objects: by turns with a registry that never answers, a missing version, and an impossible schedule.
-    pub(crate) async fn spoil(&self, count: usize) -> Result<TcpListener> {
-        let silent = TcpListener::bind("127.0.0.1:0")?;
-        for number in 0..count {
-            let mut spec = self.spec(0, 0);
-            match number % 3 {
-                0 => spec["package"]["registry"] = json!(silent.local_addr()?),
-                1 => spec["package"]["version"] = json!("9.9.9"),
-                _ => spec["schedule"] = json!({"cron": "61 * * * *"}),
-            }
-            self.delivery.put("c0", &resource("PackageDeployment", &format!("bad{number}"), spec)).await?;
-        }
-        Ok(silent)
-    }
-
     /// The sum of the series that hold this text.
     pub(crate) async fn metric(&self, part: &str) -> Result<f64> {
         let text = self.delivery.metrics().await?;
@@ -116,12 +99,12 @@ impl Fleet {
             .sum())
     }
 
-    /// Waits for three seconds without a reconcile.
+    /// Waits for a second without a reconcile.
     pub(crate) async fn settle(&self) -> Result<()> {
         let (begun, mut before) = (Instant::now(), -1.0);
         while std::mem::replace(&mut before, self.metric("dp_reconciliations_total").await?) != before {
             ensure!(begun.elapsed() < LIMIT, "the server does not come to rest");
-            sleep(Duration::from_secs(3)).await;
+            sleep(Duration::from_secs(1)).await;
         }
         Ok(())
     }

@@ -1,168 +1,150 @@
-//! Thousands of PackageDeployments on a real API server and a registry on loopback. No pod runs.
+//! A thousand PackageDeployments on a real API server, with a registry on loopback. No pod runs.
 //!
-//! Each package is deployed to ten cells: to the first as a Job, to the others with a schedule that is not due.
+//! Each package is deployed to ten cells: to the first as a Job, and to the others with a schedule that is not due.
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
-#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
+#![allow(clippy::unwrap_used, reason = "the fixture is that of the tests")]
 
 #[path = "../../tests/delivery/cluster/fixture.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod fixture;
 mod fleet;
 #[path = "../support/process.rs"]
+#[allow(dead_code, reason = "other benches use the rest")]
 mod process;
+#[path = "../support/report.rs"]
+mod report;
 
-use std::collections::BTreeMap;
-use std::ops::Range;
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bko_delivery_core::api::{MANAGER, label};
+use bko_delivery_core::api::label;
 use bko_testkit::Cluster;
-use clap::Parser;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::{ListParams, WatchEvent, WatchParams};
+use serde_json::json;
 use tokio::time::sleep;
 
 use fleet::{CELLS, Fleet, LIMIT};
 use process::Process;
+use report::{Table, each, in_turn};
 
 const SERVER: Process = Process("--roles=packages");
+const PACKAGES: u64 = 100;
+/// The bench's own requests at once.
+const WRITERS: usize = 16;
 
-#[derive(Parser)]
-struct Args {
-    /// Packages in each of the ten cells
-    #[arg(default_value_t = 500, value_parser = clap::value_parser!(u16).range(1..))]
-    packages: u16,
-    /// Seconds for which writes are counted
-    #[arg(long, default_value_t = 600)]
-    quiet: u64,
-    /// Cargo passes this
-    #[arg(long = "bench", hide = true)]
-    _bench: bool,
-}
-
-async fn measure(cluster: &Cluster, args: Args) -> Result<()> {
-    let (fleet, packages) = (Fleet::start(cluster).await?, usize::from(args.packages));
+async fn measure(cluster: &Cluster) -> Result<()> {
+    let (fleet, packages) = (Fleet::start(cluster).await?, usize::try_from(PACKAGES.div_ceil(report::divisor()))?);
+    let (objects, rounds, mut table) = (packages * CELLS, report::rounds(3), Table::new("delivery"));
+    let [empty] = in_turn(rounds, async |_| restart(&fleet, 0).await).await?;
     fleet.fill(packages).await?;
-    at_rest(cluster, &fleet, packages * CELLS, Duration::from_secs(args.quiet)).await?;
 
-    println!(
-        "\n| promoted | all written, s | to Job created: p50, s | p99 | to Job released: p50, s | p99 | all created, s |"
-    );
-    println!("|---|---|---|---|---|---|---|");
-    let mut alone = Vec::new();
-    for number in 0..packages.min(20) {
-        fleet.push(number..number + 1, 1).await?;
-        alone.extend(promote(&fleet, number..number + 1, 1).await?);
+    let [restarts, lists] = in_turn(rounds, async |side| match side {
+        0 => restart(&fleet, objects).await,
+        _ => Ok(Restart { seconds: list(cluster).await?, mebibytes: 0.0 }),
+    })
+    .await?;
+    let [ours, theirs] = [&restarts, &lists].map(|side| each(side, |it| it.seconds));
+    table.row(&format!("restart with {objects} deployments"), "s", &ours, "kubectl lists their objects", &theirs)?;
+    let [ours, theirs] = [&restarts, &empty].map(|side| each(side, |it| it.mebibytes));
+    table.row("memory after it", "MiB", &ours, "without a deployment", &theirs)?;
+
+    let mut patch = 0;
+    for count in [1, packages] {
+        let [ours, theirs] = in_turn(rounds, async |side| {
+            patch += 1;
+            if side == 0 { promote(&fleet, count, patch).await } else { bare(&fleet, count, patch).await }
+        })
+        .await?;
+        let work = format!("from a new version to the pod of its Job, {count} at once");
+        table.row(&work, "s", &ours, "bare Jobs", &theirs)?;
     }
-    row("1 alone", &alone);
-    for (patch, bad) in [(2, 0), (3, (packages * CELLS).div_ceil(1000))] {
-        fleet.push(0..packages, patch).await?;
-        fleet.settle().await?;
-        let _silent = fleet.spoil(bad).await?;
-        row(&format!("{packages} at once, beside {bad} bad"), &promote(&fleet, 0..packages, patch).await?);
-    }
+    table.print();
     Ok(())
 }
 
-/// Starts the server anew. The resync lasts until it has resolved every object again.
-async fn at_rest(cluster: &Cluster, fleet: &Fleet, objects: usize, quiet: Duration) -> Result<()> {
+#[derive(Debug)]
+struct Restart {
+    /// Until the server has resolved every object again.
+    seconds: f64,
+    /// Resident, once it is at rest.
+    mebibytes: f64,
+}
+
+async fn restart(fleet: &Fleet, objects: usize) -> Result<Restart> {
     fleet.delivery.kill().await?;
-    let (begun, since) = (Instant::now(), Timestamp::now());
+    let begun = Instant::now();
     fleet.delivery.start().await?;
     while fleet.metric("dp_package_pull_duration_seconds_count").await? < objects as f64 {
         ensure!(begun.elapsed() < LIMIT, "not every object was resolved");
-        sleep(Duration::from_millis(200)).await;
+        sleep(Duration::from_millis(100)).await;
     }
-    let took = begun.elapsed().as_secs_f64();
+    let seconds = begun.elapsed().as_secs_f64();
     fleet.settle().await?;
-    let busy = SERVER.cpu()?;
-    sleep(quiet).await;
-    let writes = cluster.audit().writes_by(MANAGER, since).await?;
-    writes.iter().take(5).for_each(|write| eprintln!("{write}"));
-    let (idle, memory) = (SERVER.cpu()? - busy, SERVER.memory()?);
-    println!(
-        "| objects | resync, s | its CPU, s | CPU in {quiet:?} after, s | writes in both | memory, MiB | not mapped from files | peak |"
-    );
-    println!("|---|---|---|---|---|---|---|---|");
-    println!("| {objects} | {took:.1} | {busy:.1} | {idle:.2} | {} | {memory} |", writes.len());
-    Ok(())
+    Ok(Restart { seconds, mebibytes: SERVER.mebibytes("VmRSS")? })
 }
 
-/// Seconds from the start of a round.
-struct Times {
-    sent: f64,
-    written: f64,
-    created: f64,
-    released: f64,
+async fn list(cluster: &Cluster) -> Result<f64> {
+    let (mut kubectl, begun) = (cluster.tools().command("kubectl"), Instant::now());
+    kubectl.arg("--kubeconfig").arg(cluster.kubeconfig());
+    kubectl.args(["get", "packagedeployments,jobs,cronjobs,pods", "--all-namespaces", "--output=name"]);
+    bko_testkit::process::output(kubectl).await?;
+    Ok(begun.elapsed().as_secs_f64())
 }
 
-/// Writes new specs to the first cell, and watches its Jobs.
-async fn promote(fleet: &Fleet, numbers: Range<usize>, patch: usize) -> Result<Vec<Times>> {
-    let version = WatchParams::default().labels(&format!("{}=1.0.{patch}", label::VERSION));
-    let api = fleet.delivery.objects("Job", "c0");
-    let from = api.list(&ListParams::default().limit(1)).await?.metadata.resource_version.unwrap_or_default();
-    let mut jobs = api.watch(&version, &from).await?.boxed();
-    let begun = Instant::now();
-    let now = || begun.elapsed().as_secs_f64();
-    let write = async |number| {
-        let sent = now();
-        fleet.deploy(0, number, patch).await.map(|()| (number, sent, now()))
+/// Writes a new version into so many deployments of the first cell.
+async fn promote(fleet: &Fleet, count: usize, patch: usize) -> Result<f64> {
+    fleet.push(0..count, patch).await?;
+    let selector = format!("{}=1.0.{patch}", label::VERSION);
+    until_pods(fleet, &selector, count, async |number| fleet.deploy(0, number, patch).await).await
+}
+
+/// Creates so many Jobs with the pod of one of ours.
+async fn bare(fleet: &Fleet, count: usize, turn: usize) -> Result<f64> {
+    let ours = ListParams::default().labels(label::VERSION).limit(1);
+    let model = fleet.delivery.objects("Job", "c0").list(&ours).await?.items.pop().context("there is no Job")?;
+    let create = async |number: usize| {
+        let metadata = json!({"name": format!("bare-{turn}-{number}"), "labels": {"turn": turn.to_string()}});
+        let spec = json!({"template": {"spec": model.data["spec"]["template"]["spec"]}});
+        let job = json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec});
+        fleet.delivery.put("c0", &job).await.map(drop)
     };
-    let (mut created, mut released) = (BTreeMap::new(), BTreeMap::new());
+    until_pods(fleet, &format!("turn={turn}"), count, create).await
+}
+
+/// The seconds from the first of so many writes until as many Jobs with these labels have a pod.
+async fn until_pods(
+    fleet: &Fleet,
+    selector: &str,
+    count: usize,
+    write: impl AsyncFn(usize) -> Result<()>,
+) -> Result<f64> {
+    fleet.settle().await?;
+    let mut jobs =
+        fleet.delivery.objects("Job", "c0").watch(&WatchParams::default().labels(selector), "0").await?.boxed();
+    let (begun, mut active) = (Instant::now(), BTreeSet::new());
     let watch = async {
-        while released.range(numbers.clone()).count() < numbers.len() {
-            let event = jobs.try_next().await?.context("the watch has ended")?;
-            if let WatchEvent::Error(status) = event {
-                bail!("the watch has failed: {status}");
-            }
-            if let WatchEvent::Added(job) | WatchEvent::Modified(job) = event {
-                let number: usize = job.labels()[label::DEPLOYMENT][1..].parse()?;
-                created.entry(number).or_insert_with(now);
-                if job.data["spec"]["suspend"] == false {
-                    released.entry(number).or_insert_with(now);
+        while active.len() < count {
+            match jobs.try_next().await?.context("not every Job has a pod")? {
+                WatchEvent::Added(job) | WatchEvent::Modified(job) if job.data["status"]["active"] == 1 => {
+                    active.insert(job.name_any());
                 }
+                WatchEvent::Error(status) => bail!("the watch has failed: {status}"),
+                _ => {}
             }
         }
         Ok(())
     };
-    let (writes, ()) = tokio::try_join!(
-        stream::iter(numbers.clone())
-            .map(|number| Box::pin(write(number)))
-            .buffer_unordered(64)
-            .try_collect::<Vec<_>>(),
-        watch
-    )?;
-    Ok(writes
-        .into_iter()
-        .map(|(number, sent, written)| Times { sent, written, created: created[&number], released: released[&number] })
-        .collect())
-}
-
-fn row(what: &str, times: &[Times]) {
-    let percentile = |percent: usize, of: fn(&Times) -> f64| {
-        let mut all: Vec<f64> = times.iter().map(of).collect();
-        all.sort_by(f64::total_cmp);
-        format!("{:.3}", all[(all.len() * percent).div_ceil(100) - 1])
-    };
-    let both = |of| [50, 99].map(|percent| percentile(percent, of)).join(" | ");
-    let (created, released) = (both(|one| one.created - one.sent), both(|one| one.released - one.sent));
-    let (written, all) = (percentile(100, |one| one.written), percentile(100, |one| one.created));
-    println!("| {what} | {written} | {created} | {released} | {all} |");
+    let writes = stream::iter(0..count).map(|number| Box::pin(write(number))).buffer_unordered(WRITERS);
+    tokio::try_join!(writes.try_collect::<()>(), watch)?;
+    Ok(begun.elapsed().as_secs_f64())
 }
 
 fn main() -> ExitCode {
-    let args = Args::parse();
     bko_engine::runtime::descriptors::raise();
-    bko_testkit::enter::<Cluster>(|cluster, runtime| match runtime.block_on(measure(&cluster, args)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {error:#}");
-            ExitCode::FAILURE
-        }
-    })
+    bko_testkit::enter::<Cluster>(|cluster, runtime| report::exit(runtime.block_on(measure(&cluster))))
 }

@@ -10,34 +10,6 @@ const IMAGE: &str = "registry.example/app:1";
 const GLOBALS: &str = "values:\n  image: {type: image, optional: true, default: \"\", description: Image}\n  \
                        namespaces.operator: {type: string, format: label, default: buildkit-operator, description: Namespace}\n";
 
-/// Which of the objects, and how.
-#[derive(Clone, Copy)]
-pub(crate) struct Part {
-    changed: bool,
-    pruned: bool,
-}
-
-impl Part {
-    /// All of them.
-    pub(crate) fn whole() -> Self {
-        Self { changed: false, pruned: false }
-    }
-
-    /// All of them, one with another value.
-    pub(crate) fn changed() -> Self {
-        Self { changed: true, pruned: false }
-    }
-
-    /// Without a tenth of them.
-    pub(crate) fn pruned() -> Self {
-        Self { changed: true, pruned: true }
-    }
-
-    pub(crate) fn is_pruned(self) -> bool {
-        self.pruned
-    }
-}
-
 /// So many objects in a namespace of their own.
 pub(crate) struct Synthetic {
     namespace: String,
@@ -60,8 +32,8 @@ impl Synthetic {
         self.folder.path().join("bundle")
     }
 
-    /// Writes a bundle: a component of each level for each hundred objects.
-    pub(crate) fn write_bundle(&self, part: Part) -> anyhow::Result<()> {
+    /// Writes a bundle: a component of each level for each hundred objects. `changed` gives one object another value.
+    pub(crate) fn write_bundle(&self, changed: bool) -> anyhow::Result<()> {
         let folder = self.folder();
         if folder.exists() {
             std::fs::remove_dir_all(&folder)?;
@@ -72,7 +44,7 @@ impl Synthetic {
             let mut names = Vec::new();
             for number in 0..self.count.div_ceil(100) {
                 let numbers = number * 100..self.count.min(number * 100 + 100);
-                let objects: Vec<Value> = self.objects(numbers, part).filter(|o| level_of(o) == level).collect();
+                let objects: Vec<Value> = self.objects(numbers, changed).filter(|o| level_of(o) == level).collect();
                 if objects.is_empty() {
                     continue;
                 }
@@ -95,23 +67,14 @@ impl Synthetic {
     }
 
     /// Writes all objects into a file for kubectl.
-    pub(crate) fn write_list(&self, part: Part) -> anyhow::Result<PathBuf> {
+    pub(crate) fn write_list(&self, changed: bool) -> anyhow::Result<PathBuf> {
         let path = self.folder.path().join("list.yaml");
-        write(&path, &documents(&self.objects(0..self.count, part).collect::<Vec<_>>()))?;
+        write(&path, &documents(&self.objects(0..self.count, changed).collect::<Vec<_>>()))?;
         Ok(path)
     }
 
-    /// Writes the tenth that goes into a file for kubectl.
-    pub(crate) fn write_pruned(&self) -> anyhow::Result<PathBuf> {
-        let path = self.folder.path().join("pruned.yaml");
-        let gone = (0..self.count).filter(|number| is_pruned(*number));
-        write(&path, &documents(&gone.map(|number| self.object(number, false)).collect::<Vec<_>>()))?;
-        Ok(path)
-    }
-
-    fn objects(&self, numbers: std::ops::Range<usize>, part: Part) -> impl Iterator<Item = Value> {
-        let numbers = numbers.filter(move |number| !(part.pruned && is_pruned(*number)));
-        numbers.map(move |number| self.object(number, part.changed))
+    fn objects(&self, numbers: std::ops::Range<usize>, changed: bool) -> impl Iterator<Item = Value> {
+        numbers.map(move |number| self.object(number, changed))
     }
 
     fn object(&self, number: usize, changed: bool) -> Value {
@@ -140,11 +103,6 @@ impl Synthetic {
     }
 }
 
-/// Of each hundred, ten ConfigMaps.
-fn is_pruned(number: usize) -> bool {
-    (10..20).contains(&(number % 100))
-}
-
 fn level_of(object: &Value) -> &'static str {
     match object["kind"].as_str() {
         Some("Namespace" | "CustomResourceDefinition") => "rc0",
@@ -155,7 +113,7 @@ fn level_of(object: &Value) -> &'static str {
 
 fn documents(objects: &[Value]) -> String {
     objects.iter().fold(String::new(), |mut all, object| {
-        let _ = writeln!(all, "---\n{}", serde_json::to_string_pretty(object).unwrap());
+        let _ = writeln!(all, "---\n{object:#}");
         all
     })
 }
@@ -168,7 +126,7 @@ fn write(path: &Path, text: &str) -> anyhow::Result<()> {
 }
 
 /// A definition with a schema of some size, labelled `bench: LABEL`.
-pub(crate) fn definition(group: &str, number: usize, label: &str) -> Value {
+fn definition(group: &str, number: usize, label: &str) -> Value {
     let field = |text: &str| json!({"type": "string", "description": format!("{text}, as the controller reads it")});
     let fields: serde_json::Map<String, Value> =
         (0..20).map(|n| (format!("field{n}"), field(&format!("Field {n}")))).collect();

@@ -191,11 +191,13 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
         }
         return Ok((build.phase(), message));
     }
-    let log = pods
-        .into_iter()
-        .find(|pod| bko_workload::pod::phase(pod) == "Running")
-        .map(|pod| pass.log(pod, if build.settings_folder().is_some() { REPORT_PIECES } else { 1 }))
-        .transpose()?;
+    let runs = pods.iter().find(|pod| bko_workload::pod::phase(pod) == "Running");
+    // From then on the controller follows its log, and the report starts a pass.
+    if runs.is_none() {
+        pass.look_briskly(&pods, status.started_at.as_ref());
+    }
+    let log =
+        runs.map(|pod| pass.log(pod, if build.settings_folder().is_some() { REPORT_PIECES } else { 1 })).transpose()?;
     if let Some(report) = log.and_then(crate::job::printed_report) {
         return ended(pass, job, Some(report), status, is_overdue);
     }

@@ -20,8 +20,8 @@ use crate::{project, render};
 
 /// Seconds between two looks at pods, which nothing watches.
 pub(super) const POLL_INTERVAL: u64 = 1;
-/// The same while a Job is so young, in seconds, that a pause would be much of its time.
-const BRISK: (Duration, i64) = (Duration::from_millis(250), 10);
+/// The same while a Job is younger than so many seconds, when a pause would be much of its time.
+const BRISK: [(Duration, i64); 2] = [(Duration::from_millis(100), 4), (Duration::from_millis(250), 10)];
 /// Seconds for which a quota or a volume may fail. Old pods take time to leave.
 pub(super) const OBSTACLE_TIMEOUT: i64 = 20;
 
@@ -30,7 +30,7 @@ pub(super) enum Stop {
     Ask(Box<Question>),
     /// The status has a new decision. It is written alone, and nothing follows from it before that has succeeded.
     Commit,
-    /// The App itself changes, by these writes. The next pass begins with what they have made.
+    /// Only these writes are made, mostly of the App itself. The next pass begins with what they have made.
     Change(Vec<Write>),
 }
 
@@ -150,21 +150,18 @@ impl<'a> Pass<'a> {
         self.plan.again = Some(self.plan.again.map_or(pause, |earlier| earlier.min(pause)));
     }
 
-    /// Asks for the next pass soon, while the work that began then is young.
-    pub(super) fn look_briskly(&mut self, begun: Option<&Time>) {
-        if self.age(begun) < BRISK.1 {
-            self.after(BRISK.0);
+    /// Asks for the next pass soon, while a node has one of these pods and the work that began then is young.
+    pub(super) fn look_briskly(&mut self, pods: &[&Pod], begun: Option<&Time>) {
+        let is_placed = pods.iter().any(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()));
+        if let Some((pause, _)) = BRISK.into_iter().find(|(_, limit)| is_placed && self.age(begun) < *limit) {
+            self.after(pause);
         }
     }
 
     /// Whether a Job's container has ended with code 0. The Job tells that seconds later, when its pod is torn down.
     /// A failure is left to the Job, which knows whether it was the deadline or an eviction.
-    pub(super) fn has_succeeded(&mut self, job: &Job, container: &str) -> Step<bool> {
+    pub(super) fn has_succeeded(&self, job: &Job, container: &str) -> Step<bool> {
         let pods = job::pods(job, self.pods()?);
-        let is_placed = pods.iter().any(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()));
-        if is_placed {
-            self.look_briskly(job.metadata.creation_timestamp.as_ref());
-        }
         // A command that is told to stop may end with code 0 too.
         let mut conditions = job.status.iter().flat_map(|status| status.conditions.iter().flatten());
         let is_stopped = pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_some())
@@ -240,5 +237,25 @@ impl<'a> Pass<'a> {
             Some(log) => Ok(log),
             None => ask(Question::Log { pod, lines }),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_looks_at_a_placed_pod_become_fewer_and_end() {
+        let (observed, settings) = (Observed::default(), Settings::default());
+        let pause = |node: Option<&str>, second| {
+            let pod = json!({"metadata": {}, "spec": {"containers": [], "nodeName": node}});
+            let mut pass = Pass::new(&observed, &settings, Timestamp::from_second(second).unwrap());
+            pass.look_briskly(&[&serde_json::from_value(pod).unwrap()], Some(&Time(Timestamp::UNIX_EPOCH)));
+            pass.plan.again.map(|pause| pause.as_millis())
+        };
+        assert_eq!([3, 4, 9, 10].map(|second| pause(Some("node"), second)), [Some(100), Some(250), Some(250), None]);
+        assert_eq!(pause(None, 0), None);
     }
 }

@@ -154,6 +154,7 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
         return Ok(None);
     }
     let pods = job::pods(job, pass.pods()?);
+    pass.look_briskly(&pods, job.metadata.creation_timestamp.as_ref());
     if let Some(failure) = end.and_then(|end| end.failure) {
         let exit = job::last_exit(&pods, RELEASE).filter(|_| !failure.starts_with("DeadlineExceeded"));
         let how = exit.map_or(format!("failed: {failure}"), |exit| format!("ended with exit code {}", exit.exit_code));

@@ -127,7 +127,6 @@ pub(super) fn employ(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatu
     }
     status.standby = true;
     status.order = told.or_else(|| Some(render::standby_order(build, &pass.id, pass.config)));
-    pass.look_briskly(status.started_at.as_ref());
     Ok(own.is_none())
 }
 

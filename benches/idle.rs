@@ -1,7 +1,7 @@
-//! What the profile `server` takes with three idle apps and five add-ons: requests to the API server, and memory.
+//! What the profile `server` takes with three idle apps and five add-ons, beside what Kubernetes takes on the same node.
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
-#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
+#![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
 #[path = "../tests/apps/node/idle.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
@@ -12,46 +12,99 @@ mod internet;
 #[path = "../tests/apps/node/registry.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod registry;
+#[path = "support/report.rs"]
+mod report;
 #[path = "../tests/apps/node/world.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod world;
 
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use bko_testkit::Node;
-use clap::Parser;
 
+use idle::{Memory, PLATFORM, Requests, mebibytes};
+use report::{Table, each};
 use world::World;
 
-#[derive(Parser)]
-struct Args {
-    /// How long requests are counted. The rarest ones come every 15 minutes
-    #[arg(default_value_t = 15, value_parser = clap::value_parser!(u16).range(1..))]
-    minutes: u16,
-    /// Cargo passes this
-    #[arg(long = "bench", hide = true)]
-    _bench: bool,
+/// How the names of Kubernetes' programs begin.
+const KUBERNETES: [&str; 4] = ["etcd", "kube", "containerd", "k3s"];
+
+/// What one side takes.
+#[derive(Clone, Copy, Debug, Default)]
+struct Costs {
+    /// The proportional set size in MiB, and its part that is not mapped from files.
+    memory: f64,
+    anonymous: f64,
+    /// Seconds so far, or milliseconds a second.
+    processor: f64,
+    /// A minute.
+    requests: f64,
 }
 
-async fn measure(world: &World, args: &Args) -> Result<()> {
+/// Of the platform, and of Kubernetes.
+async fn processes(world: &World) -> Result<[Costs; 2]> {
+    let (memory, mut sides) = (Memory::now(world).await?, [Costs::default(); 2]);
+    let ours = Vec::from_iter(memory.of(PLATFORM));
+    for entry in std::fs::read_dir("/proc")?.flatten() {
+        let folder = entry.path();
+        let read = |file: &str| std::fs::read_to_string(folder.join(file));
+        let (Ok(program), Ok(stat), Ok(sizes)) = (read("comm"), read("stat"), read("smaps_rollup")) else { continue };
+        let side = match ours.contains(&folder.as_path()) {
+            true => &mut sides[0],
+            false if KUBERNETES.iter().any(|start| program.starts_with(start)) => &mut sides[1],
+            false => continue,
+        };
+        side.memory += mebibytes(&sizes, "Pss:")?;
+        side.anonymous += mebibytes(&sizes, "Pss_Anon:")?;
+        // User and system time, with that of the children that have ended.
+        let times = stat.rsplit(") ").next().unwrap_or_default().split(' ').skip(11).take(4);
+        side.processor += times.flat_map(str::parse::<f64>).sum::<f64>() / 100.0;
+    }
+    Ok(sides)
+}
+
+/// All that the API server has answered, but watches.
+async fn answered(world: &World) -> Result<f64> {
+    let metrics = world.node.client().request_text(http::Request::get("/metrics").body(Vec::new())?).await?;
+    let counts = metrics.lines().filter(|line| line.starts_with("apiserver_request_total{") && !line.contains("WATCH"));
+    Ok(counts.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
+}
+
+async fn round(world: &World) -> Result<[Costs; 2]> {
+    let (first, before, begun) = (answered(world).await?, processes(world).await?, Instant::now());
+    let requests = Requests::during(world, Duration::from_secs(60 / report::divisor().min(60))).await?;
+    let (mut sides, seconds) = (processes(world).await?, begun.elapsed().as_secs_f64());
+    for (side, before) in sides.iter_mut().zip(before) {
+        side.processor = (side.processor - before.processor) * 1e3 / seconds;
+    }
+    sides[0].requests = requests.rate(|asked| asked.verb != "watch");
+    sides[1].requests = (answered(world).await? - first) * 60.0 / seconds - sides[0].requests;
+    eprintln!("{requests}\n{sides:.1?}");
+    Ok(sides)
+}
+
+async fn measure(world: &World) -> Result<()> {
     idle::prepare(world).await?;
-    let requests = idle::Requests::during(world, Duration::from_secs(60 * u64::from(args.minutes))).await?;
-    println!("{requests}\n{}", idle::Memory::now(world).await?);
+    let (mut table, mut rounds) = (Table::new("idle"), Vec::new());
+    for _ in 0..report::rounds(3) {
+        rounds.push(round(world).await?);
+    }
+    eprintln!("{}", Memory::now(world).await?);
+    let mut row = |work, unit, figure: fn(&Costs) -> f64| {
+        let [ours, theirs] = [0, 1].map(|side| each(&rounds, |sides| figure(&sides[side])));
+        table.row(work, unit, &ours, "Kubernetes itself", &theirs)
+    };
+    row("requests to the API server, without watches", "a minute", |it| it.requests)?;
+    row("processor time", "ms a second", |it| it.processor)?;
+    row("proportional set size", "MiB", |it| it.memory)?;
+    row("of that, anonymous memory", "MiB", |it| it.anonymous)?;
+    table.print();
     Ok(())
 }
 
 fn main() -> ExitCode {
-    let args = Args::parse();
     bko_testkit::k3s::choose();
-    bko_testkit::enter::<Node>(|node, runtime| {
-        match runtime.block_on(World::tell(node, async |world| measure(world, &args).await)) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("error: {error:#}");
-                ExitCode::FAILURE
-            }
-        }
-    })
+    bko_testkit::enter::<Node>(|node, runtime| report::exit(runtime.block_on(World::tell(node, measure))))
 }

@@ -1,7 +1,8 @@
-//! What the profile `server` takes while nothing happens. `benches/idle.rs` measures the same for longer.
+//! What the profile `server` takes while nothing happens. `benches/idle.rs` compares it with Kubernetes.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,8 @@ use crate::world::{World, all, items, name, text, write};
 
 /// Each has a database, and some another add-on.
 const APPS: [(&str, Option<&str>); 3] = [("shop", Some("Redis")), ("blog", Some("ObjectBucket")), ("wiki", None)];
+/// The group of the processes that are neither of an app nor of a build.
+pub(crate) const PLATFORM: &str = "the platform";
 /// For the passes that follow a deploy.
 const SETTLING: Duration = Duration::from_secs(20);
 /// Each watch is renewed once in this time.
@@ -37,7 +40,8 @@ async fn story(world: &World) -> Result<()> {
         ensure!(leases > 0.0 && total < MOST_REQUESTS, "{total:.1} requests a minute, {leases:.1} of them for Leases");
         let polls = requests.rate(|asked| asked.verb == "get" && asked.resource == "secrets");
         ensure!(polls < 1.0, "{polls:.1} reads of Secrets a minute");
-        ensure!(memory.0.iter().any(|it| it.program == "traefik" && it.proportional > 0.0), "no edge is measured");
+        let edge = memory.0.iter().find(|it| it.program == "traefik" && it.proportional > 0.0);
+        ensure!(edge.is_some_and(|edge| memory.of(PLATFORM).any(|it| it == edge.folder)), "no edge is measured");
         Ok(())
     };
     all([world.stage("few requests", few).await, world.stage("it still notices changes", notices(world)).await])
@@ -88,7 +92,7 @@ impl Requests {
         Ok(Self(counts.into_iter().map(|(asked, count)| (asked, count as f64 * 60.0 / time.as_secs_f64())).collect()))
     }
 
-    fn rate(&self, counts: impl Fn(&Asked) -> bool) -> f64 {
+    pub(crate) fn rate(&self, counts: impl Fn(&Asked) -> bool) -> f64 {
         self.0.iter().filter(|(asked, _)| counts(asked)).map(|(_, rate)| rate).sum()
     }
 }
@@ -108,6 +112,8 @@ impl fmt::Display for Requests {
 pub(crate) struct Memory(Vec<Process>);
 
 struct Process {
+    /// Below `/proc`.
+    folder: PathBuf,
     namespace: String,
     pod: String,
     program: String,
@@ -122,7 +128,7 @@ impl Process {
         match self.namespace.as_str() {
             "buildkit-builds" => "build daemons",
             project if project.starts_with("app-") => "apps and their add-ons",
-            _ => "the platform",
+            _ => PLATFORM,
         }
     }
 }
@@ -146,6 +152,7 @@ impl Memory {
             };
             let Some((_, pod)) = containers.iter().find(|(id, _)| cgroup.contains(*id)) else { continue };
             found.push(Process {
+                folder: folder.path(),
                 namespace: text(&pod["metadata"]["namespace"]).into(),
                 pod: name(pod).into(),
                 program: program.trim().into(),
@@ -156,9 +163,14 @@ impl Memory {
         found.sort_by_key(|it| (it.group(), it.namespace.clone(), it.pod.clone()));
         Ok(Self(found))
     }
+
+    /// The folders of a group's processes.
+    pub(crate) fn of(&self, group: &'static str) -> impl Iterator<Item = &Path> {
+        self.0.iter().filter(move |it| it.group() == group).map(|it| it.folder.as_path())
+    }
 }
 
-fn mebibytes(sizes: &str, field: &str) -> Result<f64> {
+pub(crate) fn mebibytes(sizes: &str, field: &str) -> Result<f64> {
     let line = sizes.lines().find_map(|line| line.strip_prefix(field)).with_context(|| format!("no figure {field}"))?;
     Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
 }
@@ -167,7 +179,7 @@ impl fmt::Display for Memory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "| Pod | Program | Proportional set size, MiB | Of that anonymous |\n|---|---|---|---|")?;
         for group in self.0.chunk_by(|one, other| one.group() == other.group()) {
-            for Process { namespace, pod, program, proportional, anonymous } in group {
+            for Process { namespace, pod, program, proportional, anonymous, .. } in group {
                 writeln!(f, "| {namespace}/{pod} | {program} | {proportional:.1} | {anonymous:.1} |")?;
             }
             let sum = |of: fn(&Process) -> f64| group.iter().map(of).sum::<f64>();

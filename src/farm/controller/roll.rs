@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use bko_base::condition;
+use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::{ROLL_HELD_SINCE, trust};
 use bko_farm_core::cached::CachedSet;
 use bko_farm_core::events::DaemonEvent;
@@ -9,6 +11,7 @@ use bko_farm_core::health::DaemonState;
 use bko_farm_core::pass;
 use bko_farm_core::recycle::{self, Recycle};
 use bko_farm_core::roll::{self, Roll, RollFacts};
+use bko_farm_core::status::PROGRESSING;
 use bko_farm_core::status_ops::Closing;
 use bko_farm_core::validate::Valid;
 use jiff::Timestamp;
@@ -73,7 +76,12 @@ impl Controller {
         now: Timestamp,
     ) -> Result<(), ReconcileError> {
         let held = matches!(decision, Roll::Hold(_));
+        // The cached StatefulSet may not show the last pass's note yet.
+        let was_held = self.memory().holds(valid.key.as_str()) || is_reported_held(valid.project);
         self.count_held(self.memory().hold(valid.key.as_str(), held));
+        if held && !was_held && seen.held_since.is_none() {
+            self.notifier.publish(valid.project, DaemonEvent::RollHeld);
+        }
         let since = match (seen.held_since, held) {
             (None, true) => Value::from(now.to_string()),
             (Some(_), false) if !seen.outdated => Value::Null,
@@ -85,9 +93,11 @@ impl Controller {
             .patch(name, &patch_params(), &patch)
             .await
             .map_err(Self::error("patch", format!("StatefulSet {name}")))?;
-        if held {
-            self.notifier.publish(valid.project, DaemonEvent::RollHeld);
-        }
         Ok(())
     }
+}
+
+fn is_reported_held(project: &BuildProject) -> bool {
+    let progressing = project.status.as_ref().and_then(|status| condition::find_true(&status.conditions, PROGRESSING));
+    progressing.is_some_and(|progressing| progressing.reason == "RollHeld")
 }

@@ -7,17 +7,20 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bko_base::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{self, Operation, Outcome};
 use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
-use kube::{Api, Client};
+use kube::api::Patch;
+use kube::{Api, Client, ResourceExt};
+use serde_json::json;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::caches::Caches;
-use super::requests::{describe, passes, post_params};
+use super::requests::{describe, passes, patch_params, post_params};
 
 /// Why an operation did not take effect.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -149,7 +152,10 @@ impl Writer {
                 return answer_each(batch, &outcomes);
             }
             match self.view.learn(self.api.replace_status(key, &post_params(), &next)).await {
-                Ok(_) => return answer_each(batch, &outcomes),
+                Ok(written) => {
+                    answer_each(batch, &outcomes);
+                    return self.stop_tracking(key, &written).await;
+                }
                 Err(kube::Error::Api(status)) if status.is_conflict() => {}
                 Err(kube::Error::Api(status)) if status.is_not_found() => {
                     return answer_all(batch, &Err(WriteError::Gone));
@@ -161,6 +167,21 @@ impl Writer {
                 return;
             }
             (known, fresh) = (None, false);
+        }
+    }
+
+    /// Clears the `managedFields` of a project that nobody else has written. Keeping them is almost half of what
+    /// a write of the status costs the API server, and it keeps none until somebody applies the object.
+    async fn stop_tracking(&self, key: &str, project: &BuildProject) {
+        let managers = project.managed_fields();
+        if managers.is_empty() || managers.iter().any(|entry| entry.manager.as_deref() != Some(CONTROLLER_MANAGER)) {
+            return;
+        }
+        // With the version, this cannot erase a manager that has come since.
+        let version = &project.metadata.resource_version;
+        let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version, "managedFields": [{}]}}));
+        if let Err(error) = self.view.learn(self.api.patch(key, &patch_params(), &patch)).await {
+            tracing::debug!(project.key = key, error = describe(&error), "managedFields stay until the next write");
         }
     }
 

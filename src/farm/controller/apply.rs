@@ -1,8 +1,11 @@
 //! Carries out the steps that [`pass`] decides for a daemon's Service and StatefulSet.
 
+use std::time::Duration;
+
 use bko_farm_core::build::{self, Resources};
 use bko_farm_core::cached::CachedSet;
 use bko_farm_core::events::DaemonEvent;
+use bko_farm_core::lifecycle::{self, Want};
 use bko_farm_core::pass::{self, Creation, Observed, Step};
 use bko_farm_core::recycle;
 use bko_farm_core::status_ops::{Closing, Operation};
@@ -14,7 +17,22 @@ use super::requests::{delete_params, exists, is_conflict, is_missing, post_param
 use super::scale::Scaled;
 use super::{Controller, ReconcileError, STATUS_BUDGET};
 
+/// How long a new project that nothing wants gets no objects.
+const FIRST_BUILD: Duration = Duration::from_secs(1);
+
 impl Controller {
+    /// How much longer a new project waits for its first build, which a route registers just after it has made
+    /// the project. Otherwise the StatefulSet would be created at zero, only to be woken by the next pass.
+    pub(super) fn awaits_first_build(&self, valid: &Valid<'_>, observed: &Observed<'_>) -> Option<Duration> {
+        let (project, now) = (valid.project, self.settings.clock.now());
+        let is_new = project.status.is_none() && observed.set.is_none() && observed.service.is_none();
+        if !is_new || lifecycle::want(project, &self.settings, now) != Want::Zero {
+            return None;
+        }
+        let waited = self.memory().quiet(valid.key.as_str(), false, now);
+        FIRST_BUILD.checked_sub(waited).filter(|left| !left.is_zero())
+    }
+
     /// Makes the cluster match. Returns where that has left the StatefulSet;
     /// `None` when the project itself was deleted.
     pub(super) async fn apply<'a>(
@@ -30,13 +48,6 @@ impl Controller {
             // The StatefulSet may have changed during that write.
             observed = self.view.observe(valid);
         }
-        // A new project's first build is registered just after the project is created, so read the
-        // project again. Otherwise its StatefulSet would be created at zero, and woken by the next pass.
-        let newest = self.view.project(valid.key.as_str()).filter(|newest| {
-            let (new, old) = (&newest.metadata, &valid.project.metadata);
-            observed.set.is_none() && (&new.uid, new.generation) == (&old.uid, old.generation)
-        });
-        let observed = Observed { project: newest.as_deref().unwrap_or(valid.project), ..observed };
         if let Some(scaled) = Box::pin(self.replace_lost_claim(valid, observed.set.as_deref(), &stateful_set)).await? {
             return Ok(Some(scaled));
         }

@@ -8,6 +8,7 @@ use anyhow::{Context, ensure};
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_farm_core::provisioner::BuildId;
+use bko_testkit::audit::Write;
 use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::fault_proxy::{At, FaultProxy};
 use bko_testkit::server::{self, KEY, REPO, Server};
@@ -19,8 +20,8 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use kube::Api;
-use kube::api::PostParams;
+use kube::api::{Patch, PatchParams, PostParams};
+use kube::{Api, Resource, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::waiting::{until_object, until_some, until_true};
@@ -75,10 +76,10 @@ async fn in_burst<T>(call: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Resul
     .await
 }
 
-/// `benches/scale` measures how soon after.
 pub(crate) async fn a_cold_route_is_answered_when_its_pod_is_ready(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "cold").await?;
     let server = Server::start(&cluster, &farm.flags(&["--route-wait=1h"])).await?;
+    let since = Timestamp::now();
     for i in 0..10 {
         let answer = server.route(&format!("acme/cold{i}")).await?;
         let answered = Instant::now();
@@ -86,6 +87,10 @@ pub(crate) async fn a_cold_route_is_answered_when_its_pod_is_ready(cluster: Arc<
         let ready = farm.play.until_ready(&pod).await?;
         ensure!(ready.at <= answered, "answered before {pod} was ready");
     }
+    let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
+    let is_wake = |w: &&Write| w.namespace == farm.namespace && w.resource == "statefulsets" && w.verb == "update";
+    // A stall of the machine may keep one first build away for too long.
+    ensure!(writes.iter().filter(is_wake).count() <= 1, "daemons were made at zero, and then woken: {writes:?}");
     Ok(())
 }
 
@@ -401,6 +406,17 @@ pub(crate) async fn the_controller_owns_what_it_makes(cluster: Arc<Cluster>) -> 
     ensure!(managers.contains(CONTROLLER_MANAGER) && !managers.contains("bko-install"), "{managers:?}");
     let owner = set.metadata.owner_references.context("no owner")?;
     ensure!(owner.len() == 1 && owner[0].kind == "BuildProject" && owner[0].controller == Some(true), "{owner:?}");
+    // The fields of a project are tracked only once somebody else has a share in it.
+    server::until(&cluster, &farm.namespace, KEY, "untracked", |p| p.managed_fields().is_empty()).await?;
+    let projects = Api::<BuildProject>::namespaced(cluster.client(), &farm.namespace);
+    let labelled = json!({
+        "apiVersion": BuildProject::api_version(&()), "kind": "BuildProject",
+        "metadata": {"name": KEY, "labels": {"team": "shop"}},
+    });
+    projects.patch(KEY, &PatchParams::apply("gitops"), &Patch::Apply(labelled)).await?;
+    server.complete(&server.route(REPO).await?).await?;
+    let project = projects.get(KEY).await?;
+    ensure!(project.managed_fields().iter().any(|f| f.manager.as_deref() == Some("gitops")), "{project:?}");
     Ok(())
 }
 

@@ -1,5 +1,6 @@
 //! Projects at zero. One is really routed and goes idle. The others are copies of its project,
 //! StatefulSet, Service and claim, written straight into etcd: the API server would take many minutes.
+//! That project has finished no build; one that has takes more memory.
 
 use std::time::{Duration, Instant};
 
@@ -21,39 +22,61 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::time::sleep;
 
-use crate::{Bench, RESYNC, head, key, repo};
+use crate::report::{Table, divisor, each, in_turn, rounds};
+use crate::{Bench, LIMIT, SERVER, key, repo};
 
 /// etcd takes 128 operations in one transaction.
 const BATCH: usize = 25;
 
-pub(crate) async fn measure(bench: &Bench, sizes: &[usize], quiet: Duration) -> anyhow::Result<()> {
-    let original = &Original::make(bench).await?;
+pub(crate) async fn measure(bench: &Bench) -> anyhow::Result<()> {
+    let (original, count) = (&Original::make(bench).await?, 5000 / divisor() as usize);
     // It would write a revision and endpoints for each copy.
-    bench.stop_controllers()?;
-    head(&format!("{RESYNC} watched, s | writes | bare lists, s | set-up, s |"));
-    let mut there = 1;
-    for size in sizes {
-        ensure!(*size >= there, "give the sizes in ascending order");
-        let begun = Instant::now();
-        stream::iter(there..*size)
-            .chunks(BATCH)
-            .map(Ok)
-            .try_for_each_concurrent(2, |batch| original.copy(batch))
-            .await?;
-        there = *size;
-        until_served(bench, there - 1).await?;
-        let (set_up, since) = (begun.elapsed().as_secs(), Timestamp::now());
-        let quiet = if Some(size) == sizes.last() { quiet } else { Duration::from_secs(2) };
-        let row = bench.resync(*size, quiet).await?;
-        let writes = bench.cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
-        let bare = bare_lists(bench).await?.as_secs_f64();
-        println!("{row} {} | {} | {bare:.2} | {set_up} |", quiet.as_secs(), writes.len());
-        ensure!(writes.is_empty(), "the first write: {:?}", writes.first());
-    }
+    bench.cluster.control_plane().controller_manager.kill()?;
+    stream::iter(1..count).chunks(BATCH).map(Ok).try_for_each_concurrent(2, |batch| original.copy(batch)).await?;
+    until_served(bench, count - 1).await?;
+    let since = Timestamp::now();
+    let side = async |side| match side {
+        0 => restart(bench, &bench.settings.namespace, count).await,
+        1 => restart(bench, "default", 0).await,
+        _ => Ok(Restart { seconds: bare_lists(bench).await?.as_secs_f64(), memory: 0.0 }),
+    };
+    let [full, empty, lists] = in_turn(rounds(3), side).await?;
+    let writes = bench.cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
+    ensure!(writes.is_empty(), "a restart has written: {:?}", writes.first());
+    let (seconds, memory) = (|it: &Restart| it.seconds, |it: &Restart| it.memory);
+    let mut table = Table::new("farm-idle");
+    let work = format!("a restart with {count} idle projects, until each is reconciled");
+    table.row(&work, "s", &each(&full, seconds), "listing their objects", &each(&lists, seconds))?;
+    table.row("the server's memory then", "MiB", &each(&full, memory), "with no project", &each(&empty, memory))?;
+    table.print();
     Ok(())
 }
 
-/// The least that a resync can take: the API server sends all objects, and nobody parses them.
+#[derive(Debug)]
+struct Restart {
+    seconds: f64,
+    /// In MiB.
+    memory: f64,
+}
+
+/// Starts a server, and ends it when it has reconciled every project.
+async fn restart(bench: &Bench, namespace: &str, projects: usize) -> anyhow::Result<Restart> {
+    let begun = Instant::now();
+    let server = bench.server(namespace, &[]).await?;
+    while server.metric("buildkit_operator_reconciles_total").await? < projects as f64 {
+        ensure!(begun.elapsed() < LIMIT, "not every project was reconciled");
+        // Each scrape goes through all projects.
+        sleep(Duration::from_millis(50)).await;
+    }
+    let seconds = begun.elapsed().as_secs_f64();
+    eprintln!("a restart with {projects} projects: {:.2} s of our server", SERVER.cpu()?);
+    sleep(Duration::from_secs(2)).await;
+    let memory = SERVER.mebibytes("VmRSS")?;
+    server.kill().await?;
+    Ok(Restart { seconds, memory })
+}
+
+/// The least that a restart can take: the API server sends all objects, and nobody parses them.
 async fn bare_lists(bench: &Bench) -> anyhow::Result<Duration> {
     let (client, begun) = (&bench.cluster.client(), Instant::now());
     let paths = [
@@ -93,7 +116,7 @@ struct Original {
 impl Original {
     async fn make(bench: &Bench) -> anyhow::Result<Self> {
         let (key, namespace) = (key(0), &bench.settings.namespace);
-        let server = bench.server(&["--idle-seconds=1"]).await?;
+        let server = bench.server(namespace, &["--idle-seconds=1"]).await?;
         let build = server.route(&repo(0)).await?;
         server.complete(&build).await?;
         let idle = |project: &BuildProject| project.status_or_default().phase == Some(Phase::Idle);

@@ -67,16 +67,6 @@ pub(crate) async fn start(tools: &Tools, flags: &Flags) -> anyhow::Result<(Contr
     Ok((ControlPlane { etcd, api_server, controller_manager }, client))
 }
 
-/// Starts a further controller manager, with the limits on its requests that Kubernetes has by default.
-///
-/// # Errors
-/// It cannot be executed.
-pub fn start_limited_controller_manager(tools: &Tools) -> anyhow::Result<Process> {
-    let mut command = controller_manager(tools, &[cluster::CONTROLLERS]);
-    command.args(["--kube-api-qps=20", "--kube-api-burst=30", "--secure-port=0"]);
-    Process::spawn("limited-controller-manager", command)
-}
-
 /// Starts the scheduler; pods wait until it is up.
 ///
 /// # Errors

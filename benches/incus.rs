@@ -1,9 +1,9 @@
-//! Daemons under Incus beside daemons as processes, in turns: `make bench`.
-//!
-//! Prints a table for `docs/develop/benchmarks.md`.
+//! Daemons under Incus beside daemons as processes.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
+
+#[path = "support/report.rs"]
+mod report;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -14,12 +14,13 @@ use bko_testkit::host::{Farm, Who, cached};
 use bko_testkit::incus::{Incus, state_on_disk};
 use bko_testkit::tools::Tools;
 
+use report::{Table, each, in_turn, rounds};
+
 const REPO: &str = "github.com/acme/shop";
-const ROUNDS: usize = 15;
 
 const ROWS: [&str; 4] = [
-    "a wake: `/route` from zero, until the daemon serves",
-    "the first cached build after it, by `buildctl` through the gateway",
+    "a wake, until the daemon serves",
+    "the first cached build after it",
     "a cached build on the warm daemon",
     "a build whose one step runs",
 ];
@@ -56,47 +57,32 @@ async fn round(incus: &Incus, farm: &mut Farm, number: usize) -> anyhow::Result<
     Ok(took)
 }
 
-/// The median and the greatest.
-fn spread(rounds: &[Vec<f64>], row: usize) -> (f64, f64) {
-    let mut took: Vec<_> = rounds.iter().map(|round| round[row]).collect();
-    took.sort_by(f64::total_cmp);
-    (took[took.len() / 2], took[took.len() - 1])
-}
-
 async fn measure(tools: &Tools) -> anyhow::Result<()> {
-    eprintln!("load before: {}", std::fs::read_to_string("/proc/loadavg")?.trim());
     let flags = ["--idle-seconds=1", "--adaptive-idle-max-seconds=0", "--log=warn"];
     let incus = Incus::start(tools).await?;
-    let process = Farm::at(tools, Who::Root, &flags, state_on_disk()?)?;
-    let mut runtimes = [(process, vec![]), (incus.farm(tools, &flags)?, vec![])];
-    for (farm, _) in &mut runtimes {
+    let mut farms = [incus.farm(tools, &flags)?, Farm::at(tools, Who::Root, &flags, state_on_disk()?)?];
+    for farm in &mut farms {
         farm.start().await?;
         round(&incus, farm, 0).await?;
     }
-    for number in 1..=ROUNDS {
-        for (farm, rounds) in &mut runtimes {
-            rounds.push(round(&incus, farm, number).await?);
-        }
+    let mut number = 0;
+    let side = async |side: usize| {
+        number += 1;
+        round(&incus, &mut farms[side], number).await
+    };
+    let [containers, processes] = in_turn(rounds(5), side).await?;
+    let mut table = Table::new("incus");
+    for (row, work) in ROWS.iter().enumerate() {
+        let [ours, theirs] = [&containers, &processes].map(|rounds| each(rounds, |took| took[row]));
+        table.row(work, "ms", &ours, "daemons as processes", &theirs)?;
     }
-    println!(
-        "| milliseconds, of {ROUNDS} | `process` p50 | max | `incus` p50 | max | ratio |\n|---|---|---|---|---|---|"
-    );
-    for (row, what) in ROWS.iter().enumerate() {
-        let [(process, its_max), (incus, max)] = runtimes.each_ref().map(|(_, rounds)| spread(rounds, row));
-        println!("| {what} | {process:.0} | {its_max:.0} | {incus:.0} | {max:.0} | {:.1} |", incus / process);
-    }
-    for (farm, _) in &mut runtimes {
+    table.print();
+    for farm in &mut farms {
         farm.stop().await?;
     }
     Ok(())
 }
 
 fn main() -> ExitCode {
-    bko_testkit::enter::<Machine>(|machine, runtime| match runtime.block_on(measure(&machine.tools)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {error:#}");
-            ExitCode::FAILURE
-        }
-    })
+    bko_testkit::enter::<Machine>(|machine, runtime| report::exit(runtime.block_on(measure(&machine.tools))))
 }

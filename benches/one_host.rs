@@ -1,40 +1,31 @@
-//! `bko-install up` on this host with real daemons: `make bench`.
-//!
-//! A warm /route, a daemon from zero to serving, and what projects at zero cost.
-//! Prints a table for `docs/develop/benchmarks.md`.
+//! `bko-install up` on this host with real daemons: what a wake adds to a build, and what projects at zero cost.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
-#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
-#![allow(dead_code, reason = "a part of what tests of one host have")]
 
-use std::process::{Command, ExitCode};
+#[path = "support/report.rs"]
+mod report;
+
+use std::os::unix::net::UnixStream;
+use std::process::{ExitCode, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
-use axum::body::Body;
+use anyhow::{Context, Result, ensure};
 use bko_farm::host::layout::Layout;
 use bko_farm::host::record::StoredProject;
 use bko_farm::host::store::Store;
 use bko_farm_core::key::ProjectKey;
-use bko_testkit::host::{Farm, Who};
+use bko_testkit::host::{Farm, ROOM, Who, cached, context, printed};
+use bko_testkit::in_time;
 use bko_testkit::tools::Tools;
-use http::Request;
-use http_body_util::BodyExt as _;
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
-use serde_json::{Value, json};
-use tokio::net::TcpStream;
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::process::Command;
+use tokio::time::sleep;
+
+use report::{Table, divisor, each, in_turn, rounds};
 
 const REPO: &str = "github.com/acme/shop";
-
-/// Pairs on a warm project, and wakes of one at zero.
-const PAIRS: usize = 3000;
-const WAKES: usize = 10;
-
-/// Projects at zero.
-const IDLE: usize = 200;
 
 struct Machine {
     tools: Arc<Tools>,
@@ -45,150 +36,139 @@ impl bko_testkit::Tier for Machine {
     const PROGRAMS: &'static [&'static str] =
         &["buildkitd", "buildctl", "buildx", "rootlesskit", "runc", "newuidmap", "busybox", "setpriv"];
 
-    async fn start(tools: Arc<Tools>) -> anyhow::Result<Self> {
+    async fn start(tools: Arc<Tools>) -> Result<Self> {
         bko_testkit::host::furnish(&tools)?;
         Ok(Self { tools })
     }
 }
 
-/// A connection that stays.
-struct Api {
-    sender: SendRequest<Body>,
-    token: String,
+/// The milliseconds of a build that starts its daemon, and of the next one.
+#[derive(Debug)]
+struct Builds {
+    woken: f64,
+    warm: f64,
+    are_cached: bool,
 }
 
-impl Api {
-    async fn connect(farm: &Farm) -> anyhow::Result<Self> {
-        let stream = TcpStream::connect(("127.0.0.1", farm.ports.api)).await?;
-        stream.set_nodelay(true)?;
-        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(connection);
-        let token = std::fs::read_to_string(farm.state.join("token"))?.trim().to_owned();
-        Ok(Self { sender, token })
-    }
-
-    async fn post(&mut self, path: &str, body: &Value) -> anyhow::Result<Value> {
-        let request = Request::post(path).header("host", "x").header("authorization", format!("Bearer {}", self.token));
-        self.sender.ready().await?;
-        let answer = self.sender.send_request(request.body(Body::from(body.to_string()))?).await?;
-        let status = answer.status();
-        let body = answer.into_body().collect().await?.to_bytes();
-        ensure!(status.is_success(), "{path} answers {status}: {}", String::from_utf8_lossy(&body));
-        Ok(if body.is_empty() { Value::Null } else { serde_json::from_slice(&body)? })
-    }
-
-    async fn route(&mut self) -> anyhow::Result<Value> {
-        let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-        self.post("/route", &json!({"repo": REPO, "arch": arch})).await
-    }
-
-    async fn complete(&mut self, routed: &Value) -> anyhow::Result<()> {
-        self.post("/complete", &json!({"key": routed["key"], "buildId": routed["buildId"]})).await.map(drop)
-    }
+/// `build` returns what it printed. The first one counts from `begun`.
+async fn twice(begun: Instant, build: impl AsyncFn() -> Result<String>) -> Result<Builds> {
+    let first = build().await?;
+    let woken = begun.elapsed().as_secs_f64() * 1e3;
+    let second = build().await?;
+    let warm = begun.elapsed().as_secs_f64() * 1e3 - woken;
+    Ok(Builds { woken, warm, are_cached: cached(&first) && cached(&second) })
 }
 
-fn row(what: &str, mut took: Vec<f64>) {
-    took.sort_by(f64::total_cmp);
-    let at = |share: f64| took[((took.len() - 1) as f64 * share) as usize];
-    println!("| {what} | {:.2} | {:.2} | {:.2} | {} |", at(0.5), at(0.99), at(1.0), took.len());
-}
-
-async fn routes(machine: &Machine, who: Who) -> anyhow::Result<()> {
-    let flags = ["--api-rate-limit=0", "--idle-seconds=1", "--adaptive-idle-max-seconds=0", "--log=warn"];
-    let mut farm = Farm::up(&machine.tools, who, &flags).await?;
-    let mut api = Api::connect(&farm).await?;
-    let held = api.route().await?;
-    let mut took = Vec::new();
-    for _ in 0..PAIRS {
-        let begun = Instant::now();
-        let routed = api.route().await?;
-        took.push(begun.elapsed().as_secs_f64() * 1e3);
-        api.complete(&routed).await?;
-    }
-    row(&format!("warm /route, {who:?}"), took);
-    let endpoint = held["endpoint"].as_str().context("no endpoint")?.to_owned();
-    farm.build(&endpoint, "bench").await?;
-    api.complete(&held).await?;
-    let (mut routed, mut served) = (Vec::new(), Vec::new());
-    for _ in 0..WAKES {
-        farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
-        let begun = Instant::now();
-        let held = api.route().await?;
-        routed.push(begun.elapsed().as_secs_f64() * 1e3);
-        farm.build(&endpoint, "bench").await?;
-        served.push(begun.elapsed().as_secs_f64() * 1e3);
-        api.complete(&held).await?;
-    }
-    row(&format!("/route from zero: the daemon serves, {who:?}"), routed);
-    row(&format!("the same, and a cached build by `buildctl` through the gateway, {who:?}"), served);
-    farm.stop().await
-}
-
-/// Resident memory in KiB, threads, open files, and processes of daemons.
-fn cost(farm: &Farm) -> anyhow::Result<[u64; 4]> {
-    let pid = farm.pid().context("it does not run")?;
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let field = |name: &str| {
-        let value = status.lines().find_map(|line| line.strip_prefix(name)).context("no such field")?;
-        anyhow::Ok(value.trim().trim_end_matches(" kB").parse::<u64>()?)
+/// The project is at zero before, and again afterwards.
+async fn through(farm: &mut Farm) -> Result<Builds> {
+    let build = async || {
+        let routed = farm.route(REPO)?;
+        let printed = farm.build(&routed.endpoint, "bench").await?;
+        farm.complete(&routed).map(|()| printed)
     };
-    let files = std::fs::read_dir(format!("/proc/{pid}/fd"))?.count() as u64;
-    Ok([field("VmRSS:")?, field("Threads:")?, files, farm.daemons().len() as u64])
+    let builds = twice(Instant::now(), build).await?;
+    farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
+    Ok(builds)
 }
 
-async fn idle(machine: &Machine) -> anyhow::Result<()> {
-    let mut farm = Farm::up(&machine.tools, Who::Root, &["--log=warn"]).await?;
-    // One real project tells what all of them look like.
+async fn by_hand(tools: &Tools) -> Result<Builds> {
+    let socket = format!("{ROOM}/by-hand.sock");
+    let (address, mut daemon) = (format!("--addr=unix://{socket}"), Command::from(tools.command("buildkitd")));
+    daemon.args([&address, &format!("--root={ROOM}/by-hand"), "--containerd-worker=false"]);
+    // The keeper of the sandbox removes what is below.
+    let config = format!("{ROOM}/by-hand.toml");
+    std::fs::write(&config, format!("[worker.oci]\ndefaultCgroupParent = \"/{}\"\n", bko_testkit::sandbox::cgroup()))?;
+    let begun = Instant::now();
+    let mut daemon = daemon.args(["--config", &config]).stderr(Stdio::null()).kill_on_drop(true).spawn()?;
+    let listens = async {
+        while UnixStream::connect(&socket).is_err() {
+            sleep(Duration::from_millis(2)).await;
+        }
+    };
+    in_time("buildkitd listens", listens).await?;
+    let build = async || {
+        let (folder, mut build) = (context("bench", 0.1)?, Command::from(tools.command("buildctl")));
+        build.args([&address, "build", "--progress=plain", "--frontend=dockerfile.v0"]);
+        build.args(["context", "dockerfile"].map(|part| format!("--local={part}={}", folder.display())));
+        printed(build.output().await?)
+    };
+    let builds = twice(begun, build).await?;
+    kill_process(daemon.id().and_then(|id| Pid::from_raw(id.cast_signed())).context("it has ended")?, Signal::TERM)?;
+    daemon.wait().await?;
+    Ok(builds)
+}
+
+async fn builds(tools: &Tools, table: &mut Table) -> Result<()> {
+    let flags = ["--idle-seconds=1", "--adaptive-idle-max-seconds=0", "--log=warn"];
+    let mut farms = [Farm::up(tools, Who::Root, &flags).await?, Farm::up(tools, Who::Ordinary, &flags).await?];
+    let mut side = async |side: usize| match farms.get_mut(side) {
+        Some(farm) => through(farm).await,
+        None => by_hand(tools).await,
+    };
+    // This round fills the caches.
+    in_turn::<3, _>(1, &mut side).await?;
+    let sides: [_; 3] = in_turn(rounds(5), side).await?;
+    ensure!(sides.iter().flatten().all(|builds| builds.are_cached), "a build ran its step: {sides:?}");
+    let [root, ordinary, hand] = sides.each_ref().map(|side| each(side, |builds| builds.woken));
+    table.row("a wake and a cached build", "ms", &root, "`buildkitd`, started by hand", &hand)?;
+    table.row("the same as an ordinary user", "ms", &ordinary, "as root", &root)?;
+    let [root, _, hand] = sides.each_ref().map(|side| each(side, |builds| builds.warm));
+    table.row("a cached build on a warm daemon", "ms", &root, "`buildkitd`, kept by hand", &hand)?;
+    for farm in &mut farms {
+        farm.stop().await?;
+    }
+    Ok(())
+}
+
+/// A farm that does not run, and has so many projects at zero. One is real, and the others are its copies.
+async fn idle_farm(tools: &Tools, count: usize) -> Result<Farm> {
+    let mut farm = Farm::up(tools, Who::Root, &["--log=warn"]).await?;
     let routed = farm.route(REPO)?;
     farm.complete(&routed)?;
-    ensure!(farm.run("stop", &[&routed.key])?.status.success());
+    printed(farm.run("stop", &[&routed.key])?)?;
     farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
-    println!(
-        "\n| projects at zero | memory, MiB | threads | open files | daemons | state file, KiB |\n|---|---|---|---|---|---|"
-    );
-    for count in [1, IDLE, 10 * IDLE] {
-        farm.stop().await?;
-        let (mut store, records) = Store::open(&Layout::new(farm.state.clone())?)?;
-        let (_, model) = records.iter().find(|(key, _)| **key == routed.key).context("no record")?;
-        let copy = |n: usize| -> anyhow::Result<(String, Option<Arc<StoredProject>>)> {
-            let mut record = (**model).clone();
-            let key = format!("p{n:016x}").parse::<ProjectKey>().map_err(|error| anyhow::anyhow!("{error}"))?;
-            record.project.spec.key = key.to_string();
-            record.project.spec.repo = format!("github.com/acme/idle-{n}");
-            record.address = std::net::Ipv4Addr::from(0x7f40_0001 + u32::try_from(n)? * 2);
-            record.project.metadata.creation_timestamp.iter_mut().for_each(|time| time.0 = Timestamp::now());
-            Ok((key.to_string(), Some(Arc::new(record))))
-        };
-        let known = records.len();
-        store.write(&(known..count).map(copy).collect::<anyhow::Result<Vec<_>>>()?)?;
-        store.fold()?;
-        drop(store);
-        farm.start().await?;
-        ensure!(farm.projects()?.projects.len() == count.min(500), "{} projects", farm.projects()?.projects.len());
-        tokio::time::sleep(Duration::from_secs(3)).await;
-        let [memory, threads, files, daemons] = cost(&farm)?;
-        let state = std::fs::metadata(farm.state.join("state.redb"))?.len() >> 10;
-        println!("| {count} | {:.1} | {threads} | {files} | {daemons} | {state} |", memory as f64 / 1024.0);
-    }
-    farm.stop().await
+    farm.stop().await?;
+    let (mut store, records) = Store::open(&Layout::new(farm.state.clone())?)?;
+    let (_, model) = records.iter().find(|(key, _)| **key == routed.key).context("no record")?;
+    let copy = |n: usize| -> Result<(String, Option<Arc<StoredProject>>)> {
+        let mut record = (**model).clone();
+        let key = format!("p{n:016x}").parse::<ProjectKey>().map_err(|error| anyhow::anyhow!("{error}"))?;
+        record.project.spec.key = key.to_string();
+        record.project.spec.repo = format!("github.com/acme/idle-{n}");
+        record.address = std::net::Ipv4Addr::from(0x7f40_0001 + u32::try_from(n)? * 2);
+        record.project.metadata.creation_timestamp.iter_mut().for_each(|time| time.0 = Timestamp::now());
+        Ok((key.to_string(), Some(Arc::new(record))))
+    };
+    store.write(&(1..count).map(copy).collect::<Result<Vec<_>>>()?)?;
+    store.fold()?;
+    Ok(farm)
 }
 
-async fn measure(machine: Arc<Machine>) -> anyhow::Result<()> {
-    let loads = Command::new("cat").arg("/proc/loadavg").output()?;
-    eprintln!("load before: {}", String::from_utf8_lossy(&loads.stdout).trim());
-    println!("| milliseconds | p50 | p99 | max | of |\n|---|---|---|---|---|");
-    for who in [Who::Root, Who::Ordinary] {
-        routes(&machine, who).await?;
-    }
-    idle(&machine).await
+async fn memory(tools: &Tools, table: &mut Table) -> Result<()> {
+    let counts = [2000 / divisor() as usize, 1];
+    let mut farms = [idle_farm(tools, counts[0]).await?, idle_farm(tools, counts[1]).await?];
+    let side = async |side: usize| {
+        let farm = &mut farms[side];
+        farm.start().await?;
+        sleep(Duration::from_secs(2)).await;
+        let status = std::fs::read_to_string(format!("/proc/{}/status", farm.pid().context("it does not run")?))?;
+        let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
+        ensure!(farm.projects()?.projects.len() == counts[side].min(500), "it does not know its projects");
+        farm.stop().await?;
+        Ok(resident.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
+    };
+    let [many, one] = in_turn(rounds(3), side).await?;
+    table.row(&format!("memory with {} idle projects", counts[0]), "MiB", &many, "with one", &one)
+}
+
+async fn measure(tools: &Tools) -> Result<()> {
+    let mut table = Table::new("one-host");
+    builds(tools, &mut table).await?;
+    memory(tools, &mut table).await?;
+    table.print();
+    Ok(())
 }
 
 fn main() -> ExitCode {
-    bko_testkit::enter::<Machine>(|machine, runtime| match runtime.block_on(measure(machine)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {error:#}");
-            ExitCode::FAILURE
-        }
-    })
+    bko_testkit::enter::<Machine>(|machine, runtime| report::exit(runtime.block_on(measure(&machine.tools))))
 }

@@ -1,12 +1,12 @@
-//! A fork of a cache of 1 GB, as a clone and as a copy, on the same pool of `zfs-fuse`: `make bench`.
-//!
-//! Prints a table for `docs/develop/benchmarks.md`.
+//! A fork of a cache, as a clone and as a copy, on the same pool of `zfs-fuse`.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
+
+#[path = "support/report.rs"]
+mod report;
 
 use std::io::Read as _;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,10 +16,9 @@ use bko_testkit::host::{Farm, Who, cached, printed};
 use bko_testkit::tools::Tools;
 use bko_testkit::zfs::{pool, property, zfs};
 
-const REPO: &str = "github.com/acme/shop";
+use report::{Table, divisor, each, in_turn, rounds};
 
-/// The cache has so many files of 1 MB.
-const FILES: usize = 1000;
+const REPO: &str = "github.com/acme/shop";
 
 /// A route gives up before a slow copy ends.
 const PATIENCE: Duration = Duration::from_secs(900);
@@ -38,17 +37,17 @@ impl bko_testkit::Tier for Machine {
     }
 }
 
-/// The seconds until a fork's daemon serves, and the MB that its cache takes from the pool.
-async fn fork(tools: &Tools, top: &Path, storage: &str) -> anyhow::Result<(f64, f64)> {
+/// The seconds until a fork's daemon serves, and the MB that its cache takes from the pool. Each file has 1 MB.
+async fn fork(tools: &Tools, state: PathBuf, storage: &str, files: u64) -> anyhow::Result<(f64, f64)> {
     let flags = ["--allow-unisolated-forks", "--storage", storage];
-    let mut farm = Farm::at(tools, Who::Root, &flags, top.join(storage))?;
+    let mut farm = Farm::at(tools, Who::Root, &flags, state)?;
     farm.start().await?;
     let own = farm.route(REPO)?;
     farm.build(&own.endpoint, "forked").await?;
     farm.complete(&own)?;
     printed(farm.run("stop", &[&own.key])?)?;
     let (mut content, mut random) = (vec![0; 1_000_000], std::fs::File::open("/dev/urandom")?);
-    for n in 0..FILES {
+    for n in 0..files {
         random.read_exact(&mut content)?;
         let file = farm.state.join("caches").join(&own.key).join(format!("filler-{n}"));
         std::fs::write(file, &content)?;
@@ -67,7 +66,7 @@ async fn fork(tools: &Tools, top: &Path, storage: &str) -> anyhow::Result<(f64, 
         }
     };
     let measured = (begun.elapsed().as_secs_f64(), used()? - before);
-    ensure!(farm.state.join("caches").join(&fork.key).join(format!("filler-{}", FILES - 1)).exists());
+    ensure!(farm.state.join("caches").join(&fork.key).join(format!("filler-{}", files - 1)).exists());
     ensure!(cached(&farm.build(&fork.endpoint, "forked").await?), "the fork began without a cache");
     for key in [&fork.key, &own.key] {
         printed(farm.run("rm", &["--cut-builds", key])?)?;
@@ -77,21 +76,21 @@ async fn fork(tools: &Tools, top: &Path, storage: &str) -> anyhow::Result<(f64, 
 }
 
 async fn measure(tools: &Tools) -> anyhow::Result<()> {
-    let top = pool(tools, "bench", 4 << 30).await?;
-    let (clone, copy) = (fork(tools, &top, "zfs").await?, fork(tools, &top, "dir").await?);
-    println!("| A fork of a cache of 1 GB | clone | copy | copy / clone |\n|---|---|---|---|");
-    for (what, clone, copy) in [("seconds until it serves", clone.0, copy.0), ("MB of the pool", clone.1, copy.1)] {
-        println!("| {what} | {clone:.2} | {copy:.2} | {:.1} |", copy / clone);
-    }
+    let (top, files, mut number) = (pool(tools, "bench", 4 << 30).await?, 300 / divisor(), 0);
+    let side = async |side: usize| {
+        number += 1;
+        fork(tools, top.join(format!("farm{number}")), ["zfs", "dir"][side], files).await
+    };
+    let [clone, copy] = in_turn(rounds(3), side).await?;
+    let (seconds, room) = (|it: &(f64, f64)| it.0, |it: &(f64, f64)| it.1);
+    let mut table = Table::new("zfs");
+    let work = format!("a fork of a cache of {files} MB, until it serves");
+    table.row(&work, "s", &each(&clone, seconds), "a copy", &each(&copy, seconds))?;
+    table.row("what it takes from the pool", "MB", &each(&clone, room), "a copy", &each(&copy, room))?;
+    table.print();
     Ok(())
 }
 
 fn main() -> ExitCode {
-    bko_testkit::enter::<Machine>(|machine, runtime| match runtime.block_on(measure(&machine.tools)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {error:#}");
-            ExitCode::FAILURE
-        }
-    })
+    bko_testkit::enter::<Machine>(|machine, runtime| report::exit(runtime.block_on(measure(&machine.tools))))
 }

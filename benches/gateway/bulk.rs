@@ -10,14 +10,7 @@ use rustix::net::{RecvFlags, Shutdown};
 
 use crate::driver;
 use crate::poller::{PATIENCE, Poller, receive, send};
-use crate::proxy::Running;
 use crate::wire::{CHUNK, UP};
-
-pub(crate) struct Moved {
-    pub(crate) gbit_per_second: f64,
-    /// None on the direct path.
-    pub(crate) cpu_per_gib: Option<f64>,
-}
 
 struct Stream {
     socket: OwnedFd,
@@ -26,16 +19,12 @@ struct Stream {
     receipt: Vec<u8>,
 }
 
-/// Lets `count` streams flow for `time` and drain. `direction` is `UP` or `DOWN`.
-pub(crate) fn measure(proxy: &Running, direction: u8, count: usize, time: Duration) -> Result<Moved> {
-    let sockets = driver::streams(proxy.port, count)?;
-    let ((bytes, seconds), cpu) = proxy.timed(|| {
-        let began = Instant::now();
-        Ok((flow(sockets, direction, began + time)? as f64, began.elapsed().as_secs_f64()))
-    })?;
-    ensure!(bytes > 0.0, "no byte was relayed");
-    let gib = bytes / f64::from(1 << 30);
-    Ok(Moved { gbit_per_second: bytes * 8e-9 / seconds, cpu_per_gib: cpu.map(|cpu| cpu / gib) })
+/// Lets one stream flow for `time` and drain, and returns its Gbit/s. `direction` is `UP` or `DOWN`.
+pub(crate) fn measure(port: u16, direction: u8, time: Duration) -> Result<f64> {
+    let (sockets, began) = (driver::streams(port, 1)?, Instant::now());
+    let bytes = flow(sockets, direction, began + time)?;
+    ensure!(bytes > 0, "no byte was relayed");
+    Ok(bytes as f64 * 8e-9 / began.elapsed().as_secs_f64())
 }
 
 fn flow(sockets: Vec<OwnedFd>, direction: u8, end: Instant) -> Result<usize> {

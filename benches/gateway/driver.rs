@@ -13,60 +13,26 @@ use rustix::net::{RecvFlags, Shutdown};
 use crate::poller::{self, PATIENCE, Poller, receive, send};
 use crate::wire::{self, ANSWER, HELLO, RECORD};
 
-/// Connections that were answered and closed.
-pub(crate) struct Served {
-    /// Of each, from connect to the answer, in µs, sorted.
-    latencies: Vec<f64>,
-    seconds: f64,
-}
-
-impl Served {
-    pub(crate) fn count(&self) -> f64 {
-        self.latencies.len() as f64
-    }
-
-    pub(crate) fn rate(&self) -> f64 {
-        self.count() / self.seconds
-    }
-
-    /// In µs, by nearest rank.
-    pub(crate) fn percentile(&self, percent: usize) -> f64 {
-        self.latencies[(self.latencies.len() * percent).div_ceil(100) - 1]
-    }
-}
-
-/// Keeps `width` connections under way while `more` holds for the number made so far.
-fn closed_loop(port: u16, width: usize, more: impl Fn(usize) -> bool) -> Result<Served> {
-    let mut driver = Driver::new(port, false)?;
+/// Keeps `width` connections under way while `more` holds for the number made so far. Returns how many were
+/// answered and closed in a second.
+fn closed_loop(port: u16, width: usize, more: impl Fn(usize) -> bool) -> Result<f64> {
+    let (mut driver, began) = (Driver::new(port, false)?, Instant::now());
     while driver.dialled == 0 || more(driver.dialled) {
         if driver.calls.len() < width { driver.dial()? } else { driver.advance()? }
     }
-    driver.finish().map(|done| done.0)
+    driver.finish()?;
+    Ok(driver.dialled as f64 / began.elapsed().as_secs_f64())
 }
 
 /// `width` connections at once, for a time.
-pub(crate) fn for_time(port: u16, width: usize, time: Duration) -> Result<Served> {
+pub(crate) fn for_time(port: u16, width: usize, time: Duration) -> Result<f64> {
     let end = Instant::now() + time;
     closed_loop(port, width, |_| Instant::now() < end)
 }
 
 /// `count` connections, `width` at once.
-pub(crate) fn for_count(port: u16, width: usize, count: usize) -> Result<Served> {
+pub(crate) fn for_count(port: u16, width: usize, count: usize) -> Result<f64> {
     closed_loop(port, width, |dialled| dialled < count)
-}
-
-/// Evenly spaced connections, `rate` a second, whether or not the earlier ones were answered.
-pub(crate) fn at_rate(port: u16, rate: f64, time: Duration) -> Result<Served> {
-    let mut driver = Driver::new(port, false)?;
-    let mut due = Duration::ZERO;
-    while due < time {
-        if driver.began.elapsed() >= due {
-            driver.dial()?;
-            due += Duration::from_secs_f64(1.0 / rate);
-        }
-        driver.step(due.saturating_sub(driver.began.elapsed()))?;
-    }
-    driver.finish().map(|done| done.0)
 }
 
 /// Streams that come at once, and whose handshakes have passed.
@@ -79,7 +45,8 @@ pub(crate) fn streams(port: u16, count: usize) -> Result<Vec<OwnedFd>> {
             driver.step(Duration::ZERO)?;
         }
     }
-    driver.finish().map(|done| done.1)
+    driver.finish()?;
+    Ok(driver.streams)
 }
 
 /// Tries until a hello is answered. `alive` fails if nobody is left to wait for.
@@ -104,7 +71,6 @@ pub(crate) fn await_answer(port: u16, mut alive: impl FnMut() -> Result<()>) -> 
 
 struct Call {
     socket: OwnedFd,
-    began: Instant,
     sent: usize,
     received: usize,
 }
@@ -117,9 +83,7 @@ struct Driver {
     expected: Vec<u8>,
     poller: Poller,
     calls: HashMap<RawFd, Call>,
-    began: Instant,
     dialled: usize,
-    latencies: Vec<f64>,
     streams: Vec<OwnedFd>,
 }
 
@@ -131,20 +95,17 @@ impl Driver {
             expected: if keep { [ANSWER.as_slice(), &RECORD].concat() } else { ANSWER.clone() },
             poller: Poller::new()?,
             calls: HashMap::new(),
-            began: Instant::now(),
             dialled: 0,
-            latencies: Vec::new(),
             streams: Vec::new(),
         })
     }
 
     fn dial(&mut self) -> Result<()> {
-        let began = Instant::now();
         let socket = poller::dial(self.port).context("connect")?;
         // On loopback the connection stands already, unless the listener's queue was full.
         let sent = send(&socket, &HELLO).context("send the hello")?;
         self.poller.add(&socket, if sent == HELLO.len() { EventFlags::IN } else { EventFlags::OUT })?;
-        self.calls.insert(socket.as_raw_fd(), Call { socket, began, sent, received: 0 });
+        self.calls.insert(socket.as_raw_fd(), Call { socket, sent, received: 0 });
         self.dialled += 1;
         Ok(())
     }
@@ -191,7 +152,6 @@ impl Driver {
         }
         call.received += count;
         if call.received == ANSWER.len() {
-            self.latencies.push(call.began.elapsed().as_secs_f64() * 1e6);
             if self.keep {
                 send(&call.socket, &RECORD)?;
             } else {
@@ -201,12 +161,10 @@ impl Driver {
         Ok(self.keep && call.received == self.expected.len())
     }
 
-    fn finish(mut self) -> Result<(Served, Vec<OwnedFd>)> {
+    fn finish(&mut self) -> Result<()> {
         while !self.calls.is_empty() {
             self.advance()?;
         }
-        let seconds = self.began.elapsed().as_secs_f64();
-        self.latencies.sort_by(f64::total_cmp);
-        Ok((Served { latencies: self.latencies, seconds }, self.streams))
+        Ok(())
     }
 }

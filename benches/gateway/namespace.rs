@@ -1,6 +1,6 @@
 //! The benchmark's own network, processes and mounts. The kernel removes them all when its first process ends.
 
-use std::process::{Command, ExitCode};
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -13,8 +13,6 @@ pub(crate) const FLAG: &str = "--inside";
 
 /// For files of a run: a file system in memory covers it.
 pub(crate) const SCRATCH: &str = "/run";
-
-const CONGESTION: &str = "/proc/sys/net/ipv4/tcp_congestion_control";
 
 const SYSCTLS: [(&str, &str); 7] = [
     ("core/somaxconn", "65535"),
@@ -30,18 +28,18 @@ const SYSCTLS: [(&str, &str); 7] = [
 ];
 
 /// Runs this program again, inside. Whatever ends this process kills `unshare`, and so everything in there.
-pub(crate) fn enter(arguments: &[String]) -> Result<ExitCode> {
+pub(crate) fn enter() -> Result<()> {
     ensure!(rustix::process::geteuid().is_root(), "a network namespace needs root\n\nhint: run this with sudo");
     let path = std::env::var("PATH").unwrap_or_default();
     let status = Command::new("setpriv")
         .args(["--pdeathsig", "KILL", "unshare", "--net", "--pid", "--mount-proc", "--kill-child"])
         .arg(std::env::current_exe()?)
         .arg(FLAG)
-        .args(arguments)
         .env("PATH", format!("{path}:/usr/sbin:/sbin"))
         .status()
         .context("run \"setpriv\" of util-linux")?;
-    Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    ensure!(status.success(), "the run ended with {status}");
+    Ok(())
 }
 
 /// Sets up the network, the scratch folder and the limit of descriptors.
@@ -59,22 +57,6 @@ pub(crate) fn furnish() -> Result<()> {
 /// Descriptors a process. Capped, since peers size their tables by it.
 pub(crate) fn descriptors() -> usize {
     getrlimit(Resource::Nofile).maximum.map_or(20_000, |limit| limit.min(20_000) as usize)
-}
-
-/// Lets `name` stand for this host.
-pub(crate) fn resolve(name: &str) -> Result<()> {
-    let hosts = format!("{SCRATCH}/hosts");
-    std::fs::write(&hosts, format!("127.0.0.1 localhost {name}\n"))?;
-    output(Command::new("mount").args(["--no-mtab", "--bind", &hosts, "/etc/hosts"])).map(drop)
-}
-
-pub(crate) fn congestion() -> Result<String> {
-    Ok(std::fs::read_to_string(CONGESTION)?.trim().to_owned())
-}
-
-/// For every socket that is made from now on.
-pub(crate) fn set_congestion(name: &str) -> Result<()> {
-    std::fs::write(CONGESTION, name).with_context(|| format!("set the congestion control {name:?}"))
 }
 
 /// The core of the load and that of the proxy.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use rustix::buffer::spare_capacity;
+use rustix::event::Timespec;
 use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType};
 
@@ -38,15 +38,7 @@ impl Poller {
 
     /// What is ready; nothing if the time ran out.
     pub(crate) fn wait(&mut self, time: Duration) -> Result<Vec<(RawFd, EventFlags)>> {
-        let mut timeout = Timespec::try_from(time)?;
-        // epoll counts in milliseconds, too coarse for thousands of evenly spaced connections a second.
-        if time < Duration::from_secs(1) {
-            if rustix::io::retry_on_intr(|| poll(&mut [PollFd::new(&self.epoll, PollFlags::IN)], Some(&timeout)))? == 0
-            {
-                return Ok(Vec::new());
-            }
-            timeout = Timespec::default();
-        }
+        let timeout = Timespec::try_from(time)?;
         rustix::io::retry_on_intr(|| epoll::wait(&self.epoll, spare_capacity(&mut self.events), Some(&timeout)))?;
         Ok(self.events.drain(..).map(|Event { data, flags, .. }| (data.u64() as RawFd, flags)).collect())
     }

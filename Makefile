@@ -24,7 +24,7 @@ NODE := NODE_PATH=$(NODE_MODULES) $(BKO_CACHE)/dashboard/node
 
 PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps soak-backups ordinary-apps integrations nodes fuzz flux helm3 kubernetes upgrade
 
-.PHONY: help tools build release check test test-changed test-full stale simulation demo demo-cluster demo-apps screenshot bench bench-gateway fuzz lint audit sbom format clean
+.PHONY: help tools build release check test test-changed test-full stale simulation demo demo-cluster demo-apps screenshot bench fuzz lint audit sbom format clean
 
 help:
 	@echo 'make demo       show the main job on this host'
@@ -41,7 +41,6 @@ help:
 	@echo 'make release    pack it with licences, man pages, completions and a checksum into $(TARGET_DIR)/dist'
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
 	@echo 'make bench      measure the static executable, and write the tables of docs/develop/benchmarks.md; BENCH=name only prints'
-	@echo 'make bench-gateway  measure the gateway beside HAProxy and nginx, and print the tables; FLAGS=--quick is shorter'
 	@echo 'make fuzz       fuzz the gateway: three targets for FUZZ_SECONDS each, by default an hour'
 	@echo 'make lint       check format, lints, licences and documentation'
 	@echo 'make format     format the code'
@@ -122,7 +121,6 @@ part-release: compiled release
 PART_FUZZ_SECONDS = 120
 fuzz-briefly:
 	@$(MAKE) fuzz FUZZ_SECONDS=$(PART_FUZZ_SECONDS)
-	@$(MAKE) bench-gateway FLAGS=--quick
 
 part-ordinary-apps: compiled
 	@$(RUN_PART)
@@ -204,10 +202,6 @@ screenshot: demo-executable tools
 
 bench: tools build
 	@benches/run.sh $(abspath $(EXECUTABLE) $(TARGET_DIR)/bench) $(BENCH)
-
-# Needs root, for a network namespace. The driver is optimised: it must not be the limit.
-bench-gateway: tools build
-	$(STATIC) run --quiet --example bench-gateway --release --locked --target $(HOST) -- $(FLAGS) $(EXECUTABLE)
 
 FUZZ_SECONDS = 3600
 fuzz:

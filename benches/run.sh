@@ -50,7 +50,7 @@ fi
 
 [ -z "${BKO_BENCH_ROUNDS-}${BKO_BENCH_DIVISOR-}" ] ||
     fail 'a shortened run does not write the page' 'name a bench with BENCH=, or unset BKO_BENCH_ROUNDS and BKO_BENCH_DIVISOR'
-mapfile -t names < <(sed -n '/^\[\[bench\]\]$/{n;s/^name = "\(.*\)"$/\1/p}' Cargo.toml)
+mapfile -t names < <(sed -n '/^\[\[bench\]\]$/{n;s/^name = "\(.*\)"$/\1/p}' Cargo.toml benches/*/Cargo.toml)
 mkdir -p "$results"
 failed=()
 for name in "${names[@]}"; do

@@ -59,7 +59,7 @@ pub(crate) fn of(target: &str) -> Vec<&'static str> {
             "tests/delivery/packages", FARM, "tests/fuzz/package.rs", "tests/fuzz/corpus", "docs/delivery",
         ]],
         "migrations" | "migrations_simulation" => &[&[
-            "tests/delivery/migrations", "benches/migrations.rs", "tests/fuzz/sql.rs", "tests/fuzz/corpus",
+            "tests/delivery/migrations", "tests/fuzz/sql.rs", "tests/fuzz/corpus",
             "tests/delivery/tools", "tests/tools/migrators.sh", "tests/tools/chdb_front.py",
         ]],
         "delivery_simulation" => &[&["tests/delivery/simulation"]],

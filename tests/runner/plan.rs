@@ -311,7 +311,7 @@ fn tiers_of(part: &str) -> Vec<Stage> {
         "ordinary-apps" => vec![lane(["apps_node"])],
         "integrations" => integrations(),
         "nodes" => vec![three_nodes()],
-        "fuzz" => vec![vec![make("fuzz-briefly", &["benches/gateway", "src/farm", "tests/fuzz"])]],
+        "fuzz" => vec![vec![make("fuzz-briefly", &["src/farm", "tests/fuzz"])]],
         "flux" => vec![lane(["delivery_node"]), lane(["cluster"])],
         "upgrade" => vec![vec![make("public-functions", &[EXECUTABLE]), tier("node")]],
         "helm3" => vec![lane(["node"])],

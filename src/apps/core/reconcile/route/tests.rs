@@ -18,6 +18,7 @@ mod sites;
 mod sleep;
 mod source_file;
 mod volumes;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

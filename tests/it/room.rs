@@ -66,11 +66,8 @@ fn the_guard_knows_the_limit_that_the_container_has() {
         let rendered = embedded("default", &[&format!("daemon.limits.memory={set}"), "cache.keepFreePct=18"]).unwrap();
         let pod = daemon_pod(&rendered);
         assert_eq!(pod["containers"][0]["resources"]["limits"], json!({"memory": limit}), "never below the request");
-        let probe = pod["containers"][0]["startupProbe"].to_string();
-        assert!(
-            probe.contains(&format!("\"--memory-limit={bytes}\"")) && probe.contains("--keep-free-pct=18"),
-            "{probe}"
-        );
+        let hook = pod["containers"][0]["lifecycle"]["postStart"].to_string();
+        assert!(hook.contains(&format!("\"--memory-limit={bytes}\"")) && hook.contains("--keep-free-pct=18"), "{hook}");
         assert!(pod["initContainers"][0]["args"].to_string().contains("--keep-free-pct=18"));
     }
 }

@@ -30,9 +30,9 @@ pub struct CompanionCommand {
 pub enum Hook {
     /// Wait until the daemon builds nothing; for its preStop hook
     WaitIdle(WaitIdleArgs),
-    /// Check that the daemon answers, and let the companion see its memory; for its startup probe
+    /// Wait for the daemon, and let the companion see its memory; for its postStart hook
     Started(StartedArgs),
-    /// End steps that fill a shared disk or reach the memory limit; the startup probe starts it
+    /// End steps that fill a shared disk or reach the memory limit; the postStart hook starts it
     Guard(GuardArgs),
 }
 

@@ -1,6 +1,6 @@
 //! Ends a step before it fills a shared disk or reaches the memory limit, and says why in the step's own log.
 //!
-//! It runs in the daemon's container, where the startup probe leaves it: BuildKit has no call that ends a build, and
+//! It runs in the daemon's container, where a hook leaves it: BuildKit has no call that ends a build, and
 //! the companion sees no step. At the limit itself, cgroup v2 would end the daemon too, and tell the client nothing.
 
 mod steps;
@@ -65,7 +65,7 @@ pub(super) fn start(daemon: i32, limits: &Limits) -> io::Result<()> {
         format!("--keep-free-pct={keep_free}"),
         format!("--memory-limit={}", limits.memory_limit),
     ]);
-    // A probe is over only when its output is closed.
+    // A hook is over only when its output is closed.
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0).spawn().map(drop)
 }
 

@@ -1,7 +1,7 @@
 //! Lets the companion see the daemon's memory from another container.
 //!
-//! The daemon's startup probe opens the kernel's memory files and passes the descriptors over a
-//! private socket. The probe has ended before the first build. A shared process namespace would
+//! The daemon's `postStart` hook opens the kernel's memory files and passes the descriptors over a
+//! private socket. The hook has ended before the first build. A shared process namespace would
 //! show the companion to build steps, and BuildKit's debug listener would show them its profiler.
 
 use std::fs::File;
@@ -23,13 +23,14 @@ use tokio::time::{sleep, timeout};
 use super::daemon::{AskDaemon, Daemon, SocketAddress};
 use super::guard::{self, Limits};
 use super::memory::{FILES, Files};
+use super::observer::Clock;
 use super::watch::Watch;
 
 /// How long one side waits for the other.
 const DEADLINE: Duration = Duration::from_secs(4);
 
-/// The pause after a failed exchange.
-const PAUSE: Duration = Duration::from_millis(100);
+/// The pause after a failed attempt.
+const PAUSE: Duration = Duration::from_millis(25);
 
 /// Flags of `companion started`.
 #[derive(Clone, Debug, Args)]
@@ -45,13 +46,13 @@ pub struct StartedArgs {
     pub limits: Limits,
 }
 
-/// Why the probe fails.
+/// What the hook has not achieved.
 #[derive(Debug, thiserror::Error)]
 pub enum NotStarted {
-    /// The daemon does not answer the probe.
+    /// The daemon does not listen.
     #[error(transparent)]
     AskDaemon(AskDaemon),
-    /// The companion does not answer the probe.
+    /// The companion does not answer the hook.
     #[error("cannot reach the companion at \"{0}\"")]
     ReachCompanion(PathBuf, #[source] io::Error),
     /// A readiness probe would still fail.
@@ -67,38 +68,65 @@ pub(super) fn socket(control: &Path) -> PathBuf {
     control.with_extension("fds")
 }
 
-/// The startup probe. Memory files that cannot be opened do not fail it. The run that passes starts the guard.
+/// The `postStart` hook: starts the guard, hands the memory files over, and gives the companion time to hear from the
+/// daemon, so that the first readiness probe passes.
+///
+/// The kubelet does nothing else for the pod meanwhile. So this waits only seconds for a daemon that loads its cache,
+/// or for the companion, and leaves both to that probe.
 ///
 /// # Errors
-/// Until the daemon answers both the probe and the companion.
+/// The daemon does not listen, or the guard cannot be started. Nothing is left behind then.
 pub async fn started(args: StartedArgs) -> Result<(), NotStarted> {
     let daemon = Daemon::new(args.buildkit_addr);
-    daemon.builds(false, DEADLINE).await.map_err(NotStarted::AskDaemon)?;
-    let files = daemon.pid().map(Files::of_container).unwrap_or_default();
-    let path = socket(&args.control_socket);
-    let exchange = async {
-        let mut stream = UnixStream::connect(&path).await?;
-        stream.async_io(Interest::WRITABLE, || send(&stream, &files)).await?;
-        timeout(DEADLINE, stream.read_u8()).await?
+    let listens = async || match daemon.builds(false, DEADLINE).await {
+        Err(AskDaemon::Silent(..)) if daemon.process() > 0 => Ok(()),
+        asked => asked.map(drop).map_err(NotStarted::AskDaemon),
     };
-    let answer: io::Result<u8> = exchange.await;
-    match answer.map_err(|error| NotStarted::ReachCompanion(path, error))? {
-        0 => Err(NotStarted::Unobserved),
-        _ => daemon.pid().map_or(Ok(()), |pid| guard::start(pid, &args.limits)).map_err(NotStarted::StartGuard),
+    repeat(listens).await?;
+    daemon.pid().map_or(Ok(()), |pid| guard::start(pid, &args.limits)).map_err(NotStarted::StartGuard)?;
+    let (path, files) = (socket(&args.control_socket), daemon.pid().map(Files::of_container).unwrap_or_default());
+    if let Err(error) = repeat(async || hand_over(&path, &files).await).await {
+        tracing::warn!(%error, "the daemon is not ready yet");
+    }
+    Ok(())
+}
+
+/// Until it succeeds, or [`DEADLINE`] has passed.
+async fn repeat(attempt: impl AsyncFn() -> Result<(), NotStarted>) -> Result<(), NotStarted> {
+    let clock = Clock::start();
+    loop {
+        match attempt().await {
+            Err(_) if clock.now() < DEADLINE => sleep(PAUSE).await,
+            outcome => return outcome,
+        }
     }
 }
 
-/// Takes the files of each probe, and tells it whether the daemon answers.
+async fn hand_over(path: &Path, files: &Files) -> Result<(), NotStarted> {
+    let exchange = async {
+        let mut stream = UnixStream::connect(path).await?;
+        stream.async_io(Interest::WRITABLE, || send(&stream, files)).await?;
+        timeout(DEADLINE, stream.read_u8()).await?
+    };
+    let answer: io::Result<u8> = exchange.await;
+    match answer.map_err(|error| NotStarted::ReachCompanion(path.to_owned(), error))? {
+        0 => Err(NotStarted::Unobserved),
+        _ => Ok(()),
+    }
+}
+
+/// Takes the files of each hook, and tells it whether the daemon answers.
 pub(super) async fn serve(listener: UnixListener, daemon: Daemon, watch: Watch) {
     loop {
         let exchange = async {
             let (mut stream, _) = listener.accept().await?;
             let files = timeout(DEADLINE, stream.async_io(Interest::READABLE, || receive(&stream))).await??;
             daemon.hand_over(files);
+            watch.ask_now();
             stream.write_u8(watch.observation().running().is_some().into()).await
         };
         if let Err(error) = exchange.await {
-            tracing::debug!(%error, "a startup probe was not answered");
+            tracing::debug!(%error, "a hook was not answered");
             sleep(PAUSE).await;
         }
     }

@@ -22,7 +22,7 @@
 //! | [`upkeep`], [`memory`] | measures, and prunes |
 //! | [`http`], [`metrics`] | read only, for probes, the controller and Prometheus |
 //! | [`control`] | drain and prune, over a private socket |
-//! | [`handover`] | the startup probe that shows us the daemon's memory |
+//! | [`handover`] | the `postStart` hook that shows us the daemon's memory |
 //! | [`guard`] | the process in the daemon's container that ends a step which takes too much |
 //! | [`hook`] | the `preStop` hook of the daemon's container |
 

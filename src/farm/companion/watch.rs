@@ -59,6 +59,11 @@ impl Watch {
         self.observation.borrow().clone()
     }
 
+    /// Has the daemon asked without the usual pause.
+    pub(super) fn ask_now(&self) {
+        self.gate.send_modify(|_| {});
+    }
+
     /// Opens the gate.
     pub fn open(&self) {
         if self.gate.send_replace(Gate::Open) != Gate::Open {

@@ -227,6 +227,10 @@ fn container_fault(container: &ContainerStatus) -> Option<DaemonFault> {
         "CreateContainerConfigError" => ("ConfigurationMissing", Some(SHORT)),
         "CreateContainerError" | "RunContainerError" => ("ContainerNotStarted", Some(SHORT)),
         "CrashLoopBackOff" => ("CrashLooping", cannot_start(container).then_some(Duration::ZERO)),
+        // A daemon that ends at once takes its hook with it.
+        "PostStartHookError" if container.restart_count > 0 => {
+            ("CrashLooping", cannot_start(container).then_some(Duration::ZERO))
+        }
         _ => return None,
     };
     let said = waiting.reason.iter().chain(&waiting.message).map(String::as_str).collect::<Vec<_>>().join(": ");
@@ -456,6 +460,13 @@ mod tests {
                 &none,
                 "ContainerNotStarted",
                 Some(None),
+            ),
+            (
+                "ends with its hook",
+                Some(waiting("PostStartHookError", "", quick.clone())),
+                &none,
+                "CrashLooping",
+                secs(0),
             ),
             ("ends at once", Some(waiting("CrashLoopBackOff", "", quick)), &none, "CrashLooping", secs(0)),
             ("was killed in its work", Some(waiting("CrashLoopBackOff", "", long)), &none, "CrashLooping", Some(None)),

@@ -13,6 +13,9 @@ use crate::provisioner::project::{BuildKit, CacheRoom};
 /// A point on the monotonic clock: time since the process began.
 pub type Uptime = Duration;
 
+/// For so long a daemon that has just begun to listen may load its cache without an answer.
+const LOADING: Duration = Duration::from_secs(330);
+
 /// One build as BuildKit's history tells it. Neither arguments nor commands
 /// are kept: they may hold secrets, and build steps can read what we serve.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,6 +100,8 @@ impl Link {
 pub struct DaemonObservation {
     /// The state of the connection to the daemon.
     pub link: Link,
+    /// Whether it has begun to listen, and has not answered since.
+    pub is_loading: bool,
     /// When the query for this observation was sent.
     pub asked: Uptime,
     /// When it last answered; the age of `active`.
@@ -126,6 +131,7 @@ impl DaemonObservation {
         let stopped = (running.is_none() && !self.active.is_empty()).then_some(self.heard);
         Self {
             link: Link::Answering,
+            is_loading: false,
             asked,
             heard: now,
             last_activity: [self.last_activity, running, ended, stopped].into_iter().flatten().max(),
@@ -140,14 +146,15 @@ impl DaemonObservation {
     #[must_use]
     pub fn silent(&self, asked: Uptime, now: Uptime) -> Self {
         let since = if let Link::Silent(since) = self.link { since } else { now };
-        Self { link: Link::Silent(since), asked, ..self.clone() }
+        let is_loading = self.is_loading || matches!(self.link, Link::Gone(_));
+        Self { link: Link::Silent(since), is_loading, asked, ..self.clone() }
     }
 
     /// The next observation when nothing listens.
     #[must_use]
     pub fn gone(&self, asked: Uptime, now: Uptime) -> Self {
         let since = if let Link::Gone(since) = self.link { since } else { now };
-        Self { link: Link::Gone(since), asked, ..self.clone() }
+        Self { link: Link::Gone(since), is_loading: false, asked, ..self.clone() }
     }
 
     /// Builds that ended since an earlier observation.
@@ -230,6 +237,7 @@ pub fn dead(daemon: &DaemonObservation, now: Uptime, longest: Duration) -> Optio
     match daemon.link {
         Link::Answering => None,
         Link::Silent(_) | Link::Gone(_) if protected => None,
+        Link::Silent(since) if daemon.is_loading && now.saturating_sub(since) < LOADING => None,
         Link::Unknown => Some("the daemon has not answered yet"),
         Link::Silent(_) => Some("the daemon does not answer, and no build is known to run"),
         Link::Gone(_) => Some("nothing listens on the daemon's socket"),
@@ -343,6 +351,17 @@ mod tests {
             let snapshotters: Vec<String> = snapshotter.iter().flat_map(|s| s.split(',')).map(str::to_owned).collect();
             assert_eq!(unready(&observation, gate, &snapshotters).is_none(), ready, "{:?} {gate:?}", observation.link);
         }
+    }
+
+    #[test]
+    fn only_a_daemon_that_has_just_begun_to_listen_gets_time_to_load_its_cache() {
+        let loading = DaemonObservation::default().gone(S(1), S(1)).silent(S(2), S(5)).silent(S(12), S(15));
+        let alive = |observation: &DaemonObservation, now| dead(observation, S(now), S(100)).is_none();
+        assert_eq!([alive(&loading, 15), alive(&loading, 334), alive(&loading, 335)], [true, true, false]);
+        assert!(unready(&loading, Gate::Open, &[]).is_some());
+        let wedged = loading.answered(running(&[]), S(20), S(20), wall(1)).silent(S(21), S(24));
+        assert!(!alive(&wedged, 24));
+        assert!(alive(&wedged.gone(S(200), S(200)).silent(S(202), S(205)), 205), "its successor loads too");
     }
 
     #[test]

@@ -88,7 +88,7 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
     let confinement = Confinement::of(project, settings);
     let scheduling = &settings.scheduling;
     let daemon = daemon(project, settings, confinement);
-    // The sidecar comes first: it copies its executable for the daemon's probe while the cache is prepared.
+    // The sidecar comes first: it copies its executable for the daemon's hooks while the cache is prepared.
     let sidecar = companion.map(|image| companion::container(image, confinement, &told));
     let init_containers = sidecar.into_iter().chain([prepare_cache(project, &daemon, confinement, base)]).collect();
     let mut template = PodTemplateSpec {
@@ -155,15 +155,14 @@ fn daemon(project: &Valid<'_>, settings: &Settings, confinement: Confinement<'_>
         mount("config", CONFIG_DIR, true),
     ];
     let resources = resources(project, settings);
-    let (probes, lifecycle) = if settings.companion.is_some() {
+    let (startup, [readiness, liveness], lifecycle) = if settings.companion.is_some() {
         mounts.extend(companion::daemon_mounts());
         let limit = settings.memory_limit.as_ref().and_then(|_| quantity(&resources.limits.as_ref()?.get("memory")?.0));
         let guard = companion::guard_flags(confinement, settings.keep_free_percent, limit);
-        (companion::daemon_probes(guard), Some(companion::wait_idle(drain_seconds(settings))))
+        (None, companion::daemon_probes(), Some(companion::daemon_hooks(guard, drain_seconds(settings))))
     } else {
-        ([probe(1, 5, 120), probe(5, 5, 3), probe(30, 10, 6)], None)
+        (Some(probe(1, 5, 120)), [probe(5, 5, 3), probe(30, 10, 6)], None)
     };
-    let [startup, readiness, liveness] = probes;
     let bucket = bucket_credentials(project, settings);
     let no_metadata = bucket.as_ref().map(|_| variable(NO_METADATA.0, NO_METADATA.1));
     Container {
@@ -178,7 +177,7 @@ fn daemon(project: &Valid<'_>, settings: &Settings, confinement: Confinement<'_>
             protocol: Some("TCP".to_owned()),
             ..ContainerPort::default()
         }]),
-        startup_probe: Some(startup),
+        startup_probe: startup,
         readiness_probe: Some(readiness),
         liveness_probe: Some(liveness),
         lifecycle,
@@ -408,6 +407,19 @@ mod tests {
             assert!(pod(true, 1234).contains(part), "{part}");
             assert!(!pod(false, 1234).contains(part) && !pod(true, FEED_PORT).contains(part), "{part}");
         }
+    }
+
+    #[test]
+    fn a_wake_waits_for_two_init_containers_and_no_startup_probe() {
+        let project = project("p1", &[], None);
+        let settings = Settings { companion: Some("image".into()), ..Settings::default() };
+        let room = Room::on_volume(1 << 30, None);
+        let pod = template(&validate(&project).unwrap(), &settings, &Base::default(), room).spec.unwrap();
+        let first = pod.init_containers.unwrap();
+        assert_eq!(first.len(), 2, "each costs a round of the kubelet");
+        assert!(first.iter().chain(&pod.containers).all(|container| container.startup_probe.is_none()));
+        let hook = pod.containers[0].lifecycle.clone().and_then(|hooks| hooks.post_start?.exec?.command).unwrap();
+        assert!(hook.windows(2).any(|words| words == ["companion", "started"]), "{hook:?}");
     }
 
     #[test]

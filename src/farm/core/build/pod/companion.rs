@@ -23,13 +23,17 @@ pub const COMPANION_PORT: u16 = 8080;
 /// Port of its feed of builds. Steps share the pod's network, so it is none that they would want.
 pub const FEED_PORT: u16 = 9371;
 
-/// Its own volumes: the control socket, and the executable for the hook. Build
+/// Its own volumes: the control socket, and the executable for the hooks. Build
 /// steps have neither.
 pub(super) const VOLUMES: [&str; 2] = [COMPANION, "companion-bin"];
 
 const CONTROL_DIR: &str = "/run/companion";
 const CONTROL_SOCKET: &str = "--control-socket=/run/companion/control.sock";
 const BIN_DIR: &str = "/run/companion-bin";
+
+/// Repeats a command until it succeeds, for two minutes at most. The sidecar may still be copying its executable.
+const UNTIL_IT_SUCCEEDS: &str =
+    r#"end=$(($(date +%s) + 120)); until "$@"; do [ "$(date +%s)" -lt "$end" ] || exit 1; sleep 0.2; done"#;
 
 /// The daemon's settings that the sidecar needs.
 pub(super) struct CompanionSettings<'a> {
@@ -102,7 +106,7 @@ fn keep_free(percent: u8) -> Option<String> {
     (percent > 0).then(|| format!("--keep-free-pct={percent}"))
 }
 
-/// The flags with which the startup probe leaves a guard in the daemon's container; none without a limit.
+/// The flags with which the `postStart` hook leaves a guard in the daemon's container; none without a limit.
 pub(super) fn guard_flags(confinement: Confinement<'_>, keep_free_percent: u8, memory: Option<u64>) -> Vec<String> {
     let disk = keep_free(keep_free_percent).map(|flag| [flag, format!("--cache-dir={}", confinement.data_dir())]);
     disk.into_iter().flatten().chain(memory.map(|bytes| format!("--memory-limit={bytes}"))).collect()
@@ -129,44 +133,32 @@ fn port(name: &str, number: u16) -> ContainerPort {
     }
 }
 
-/// What the daemon's container needs for its hook.
+/// What the daemon's container needs for its hooks.
 pub(super) fn daemon_mounts() -> [VolumeMount; 2] {
     [mount(VOLUMES[0], CONTROL_DIR, true), mount(VOLUMES[1], BIN_DIR, true)]
 }
 
-/// Startup, readiness and liveness of the daemon, asked of the companion, which
+/// Readiness and liveness of the daemon, asked of the companion, which
 /// answers at once however busy the daemon is. Liveness never fails while a
 /// build is active.
-pub(super) fn daemon_probes(guard: Vec<String>) -> [Probe; 3] {
-    [started(guard), probe("/readyz", 5, 5, 3), probe("/livez", 30, 10, 6)]
+pub(super) fn daemon_probes() -> [Probe; 2] {
+    [probe("/readyz", 1, 5, 12), probe("/livez", 30, 10, 6)]
 }
 
-/// Passes when `/livez` would, and lets the companion see the daemon's memory.
-fn started(guard: Vec<String>) -> Probe {
-    let command = [
-        &format!("{BIN_DIR}/{EXECUTABLE}"),
-        "companion",
-        "started",
-        CONTROL_SOCKET,
-        &format!("--buildkit-addr={SOCKET}"),
-    ];
-    let exec = ExecAction { command: Some(command.map(str::to_owned).into_iter().chain(guard).collect()) };
-    Probe { exec: Some(exec), http_get: None, ..probe("/livez", 1, 5, 120) }
-}
-
-/// The daemon's container ends when no build runs in it any more.
-pub(super) fn wait_idle(drain_seconds: u64) -> Lifecycle {
-    let command = [
-        &format!("{BIN_DIR}/{}", EXECUTABLE),
-        "companion",
-        "wait-idle",
-        CONTROL_SOCKET,
-        &format!("--buildkit-addr={SOCKET}"),
-        &format!("--drain-seconds={drain_seconds}"),
-    ];
-    let exec = ExecAction { command: Some(command.map(str::to_owned).to_vec()) };
+/// The daemon's container counts as running once it has its guard, and ends when no build runs in it any more.
+///
+/// A startup probe could do the first, but the kubelet acts on its success only in its next round, a second later.
+pub(super) fn daemon_hooks(guard: Vec<String>, drain_seconds: u64) -> Lifecycle {
+    let (executable, daemon) = (format!("{BIN_DIR}/{EXECUTABLE}"), format!("--buildkit-addr={SOCKET}"));
+    let hook = |words: &[&str], flags: Vec<String>| {
+        let command =
+            words.iter().chain(&[CONTROL_SOCKET, &daemon]).map(|word| (*word).to_owned()).chain(flags).collect();
+        LifecycleHandler { exec: Some(ExecAction { command: Some(command) }), ..LifecycleHandler::default() }
+    };
+    let drain = vec![format!("--drain-seconds={drain_seconds}")];
     Lifecycle {
-        pre_stop: Some(LifecycleHandler { exec: Some(exec), ..LifecycleHandler::default() }),
+        post_start: Some(hook(&["sh", "-c", UNTIL_IT_SUCCEEDS, "sh", &executable, "companion", "started"], guard)),
+        pre_stop: Some(hook(&[&executable, "companion", "wait-idle"], drain)),
         ..Lifecycle::default()
     }
 }

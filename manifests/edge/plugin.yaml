@@ -1,5 +1,7 @@
-# No middleware of Traefik makes an ID or reads the clock. Traefik interprets this plugin and fetches nothing for it.
-# If it does not load, only the routes that name it fail. Give a change a new name, which replaces the pods.
+# Traefik interprets these plugins and fetches nothing for them. If one does not load, only the routes that name a plugin
+# fail. Give a change a new name, which replaces the pods.
+#
+# No middleware of Traefik makes an ID or reads the clock.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -54,4 +56,140 @@ data:
       b[6] = b[6]&0x0f | 0x40
       b[8] = b[8]&0x3f | 0x80
       return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+    }
+---
+# Traefik's forwardAuth asks about each request, and keeps only two connections for that. This plugin decides nothing: it
+# stands before and after that check, and repeats for half a second what the console has said of the same credentials.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: passes-v1
+  namespace: bko-apps-edge
+data:
+  .traefik.yml: |
+    displayName: Passes
+    summary: Spares the check of a sign-in that has just succeeded
+    type: middleware
+    import: shpyrd.io/passes
+    testData: {}
+  plugin.go: |
+    // Package passes has the two ends of the chain recall, forwardAuth, note.
+    package passes
+
+    import (
+      "context"
+      "net/http"
+      "strconv"
+      "strings"
+      "sync"
+      "time"
+    )
+
+    const (
+      // With the age of the console's own answer, this is how long a lost role still counts.
+      lifetime = 500 * time.Millisecond
+      // Of a period.
+      mostPasses = 2048
+      // Of a request's credentials and address together. The console has limits of its own for longer ones.
+      longest = 8192
+    )
+
+    // Recall has Credentials, the headers that the check judges. Note has Replaced, those that the check sets or removes.
+    type Config struct {
+      Credentials []string
+      Replaced    []string
+    }
+
+    func CreateConfig() *Config { return &Config{} }
+
+    // A pass has what a request had after the check, and where it went from there.
+    type pass struct {
+      headers http.Header
+      next    http.Handler
+    }
+
+    // A question is answered into the passes of the period in which it was asked, so a slow answer gains no time.
+    type question struct {
+      key    string
+      passes map[string]*pass
+    }
+
+    // The key of a question in a request's context.
+    const asked = "shpyrd.io/passes"
+
+    var (
+      lock    sync.Mutex
+      routers int
+      ends    time.Time
+      passes  map[string]*pass
+    )
+
+    // New is called for each router, at each reload. So a pass counts neither at another route, nor at a changed one.
+    func New(_ context.Context, next http.Handler, config *Config, _ string) (http.Handler, error) {
+      if len(config.Credentials) == 0 {
+        return note(next, config.Replaced), nil
+      }
+      lock.Lock()
+      routers++
+      router := strconv.Itoa(routers) + " "
+      lock.Unlock()
+      return recall(next, router, config.Credentials), nil
+    }
+
+    func recall(check http.Handler, router string, credentials []string) http.HandlerFunc {
+      return func(w http.ResponseWriter, r *http.Request) {
+        // No header has a line break.
+        key, uri := router+r.Host, r.URL.RequestURI()
+        for _, name := range credentials {
+          if lines := r.Header[name]; len(lines) > 0 {
+            key += "\r" + name + ":" + strings.Join(lines, "\n")
+          }
+        }
+        // The console itself answers these paths.
+        if strings.HasPrefix(uri, "/.shpyrd/") || len(key)+len(uri) > longest {
+          check.ServeHTTP(w, r)
+          return
+        }
+        lock.Lock()
+        if now := time.Now(); now.After(ends) {
+          ends = now.Add(lifetime)
+          passes = map[string]*pass{}
+        }
+        present := passes
+        found := present[key]
+        lock.Unlock()
+        if found == nil {
+          check.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), asked, &question{key, present})))
+          return
+        }
+        for name, lines := range found.headers {
+          if len(lines) == 0 {
+            delete(r.Header, name)
+          } else {
+            r.Header[name] = lines
+          }
+        }
+        // As forwardAuth does.
+        r.RequestURI = uri
+        found.next.ServeHTTP(w, r)
+      }
+    }
+
+    // Only a request that the check has let through gets here. Strangers take no room, since they have no name.
+    func note(next http.Handler, replaced []string) http.HandlerFunc {
+      return func(w http.ResponseWriter, r *http.Request) {
+        if open, ok := r.Context().Value(asked).(*question); ok && r.Header.Get("X-Shpyrd-User") != "" {
+          headers := http.Header{}
+          for _, name := range replaced {
+            headers[name] = r.Header[name]
+          }
+          noted := &pass{headers.Clone(), next}
+          lock.Lock()
+          if len(open.passes) < mostPasses {
+            open.passes[open.key] = noted
+          }
+          lock.Unlock()
+        }
+        next.ServeHTTP(w, r)
+      }
     }

@@ -1,5 +1,7 @@
 //! What the installer renders for the edge and the console. `tests/apps/node` runs it.
 
+mod passes;
+
 use std::collections::BTreeSet;
 
 use bko_apps_core::api::Issuer;
@@ -104,7 +106,7 @@ fn the_file_provides_what_routes_name_and_exposes_nothing_else() {
 }
 
 #[test]
-fn sites_find_their_middlewares_and_services_and_no_other_app_needs_the_plugin() {
+fn sites_find_their_middlewares_and_services_and_no_public_app_needs_a_plugin() {
     use provided::{COMPRESS, HSTS, HSTS_SUBDOMAINS, REQUEST_HEADERS, TO_APEX, TO_WWW};
     let rendered = apps(&[DOMAIN]);
     let (settings, dynamic) = (file(&rendered, "static.yaml"), file(&rendered, "dynamic.yaml"));
@@ -116,9 +118,11 @@ fn sites_find_their_middlewares_and_services_and_no_other_app_needs_the_plugin()
     }
     // Neither is a plugin fetched, nor does Traefik end when one fails.
     assert_eq!(Vec::from_iter(settings["experimental"].as_object().unwrap().keys()), ["localPlugins"]);
-    let source = &pod(&rendered, TRAEFIK)["volumes"][0]["configMap"];
-    let plugin = body(&rendered, &format!("ConfigMap bko-apps-edge/{}", source["name"].as_str().unwrap()));
-    assert!(source["optional"] == true && plugin["data"]["plugin.go"].is_string());
+    // Traefik loads all plugins or none, and only at its start. So a pod waits for their sources.
+    for source in list(&pod(&rendered, TRAEFIK)["volumes"]).take(2).map(|volume| &volume["configMap"]) {
+        let plugin = body(&rendered, &format!("ConfigMap bko-apps-edge/{}", source["name"].as_str().unwrap()));
+        assert!(source["optional"].is_null() && plugin["data"]["plugin.go"].is_string());
+    }
 }
 
 #[test]
@@ -129,9 +133,14 @@ fn an_ending_pod_stays_ready_for_as_long_as_it_takes_connections() {
 #[test]
 fn only_the_check_of_a_sign_in_sees_credentials_and_it_replaces_them() {
     let dynamic = file(&apps(&["console.database.enabled=false"]), "dynamic.yaml");
-    let check = |name: &str| &dynamic["http"]["middlewares"][name.trim_end_matches("@file")]["forwardAuth"];
+    let middleware = |name: &str| &dynamic["http"]["middlewares"][name.trim_end_matches("@file")];
+    let check = |name: &str| &middleware(name)["forwardAuth"];
     let has = |name, field: &str, header: &str| list(&check(name)[field]).any(|one| one == header);
-    for (name, mode) in [(provided::AUTHENTICATED, "authenticated"), (provided::IDENTIFIED, "identified")] {
+    for (chain, name, mode) in
+        [(provided::AUTHENTICATED, "authenticate", "authenticated"), (provided::IDENTIFIED, "identify", "identified")]
+    {
+        assert_eq!(middleware(chain)["chain"]["middlewares"], json!(["recall", name, "note"]));
+        assert_eq!(middleware("note")["plugin"]["passes"]["replaced"], check(name)["authResponseHeaders"]);
         assert_eq!(check(name)["address"], format!("http://console.bko-console.svc/edge/auth?mode={mode}"));
         assert!(check(name)["trustForwardHeader"] == false && has(name, "authResponseHeaders", "X-Shpyrd-Roles"));
         for header in ["Authorization", "Cookie", "X-Shpyrd-Token"] {
@@ -151,10 +160,16 @@ fn identity_headers_are_removed_in_every_spelling() {
     let dynamic = file(&rendered, "dynamic.yaml");
     let headers = dynamic["http"]["middlewares"]["strip"]["headers"]["customRequestHeaders"].as_object().unwrap();
     for name in ["User", "Email", "Name", "Teams", "Roles"] {
-        let spellings = headers.iter().filter(|(key, _)| key.replace(['_', '.'], "-") == format!("X-Shpyrd-{name}"));
+        let spellings = headers
+            .iter()
+            .filter(|(key, _)| key.replace(['_', '.'], "-").eq_ignore_ascii_case(&format!("X-Shpyrd-{name}")));
         assert_eq!(Vec::from_iter(spellings.map(|(_, value)| value)), [""; 9], "{name}");
     }
-    assert!(headers.contains_key("X.Forwarded.For") && !headers.contains_key("X-Forwarded-For"));
+    assert!(headers.contains_key("X.forwarded.for") && !headers.contains_key("X-Forwarded-For"));
+    // Traefik would copy any other name for each request, to give it this form.
+    for word in headers.keys().flat_map(|name| name.split('-')) {
+        assert_eq!(word, word[..1].to_uppercase() + &word[1..].to_lowercase());
+    }
 }
 
 #[test]
@@ -167,7 +182,10 @@ fn the_edge_fixes_scheme_and_port_and_drops_the_host_that_a_proxy_passes_on() {
         let dynamic = file(&apps(&[set]), "dynamic.yaml");
         let headers = &dynamic["http"]["middlewares"]["strip"]["headers"]["customRequestHeaders"];
         assert_eq!(json!(names.map(|name| &headers[name])), want, "{set}");
-        assert!(names.iter().all(|name| headers[name.replace('-', "_")] == ""), "{set}");
+        assert!(
+            names.iter().all(|name| headers[name.to_lowercase().replace('-', "_").replacen('x', "X", 1)] == ""),
+            "{set}"
+        );
     }
 }
 

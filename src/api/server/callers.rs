@@ -1,4 +1,4 @@
-//! Who shows a credential. IO: asks the database, at most once in two seconds for each.
+//! Who shows a credential. IO: asks the database, at most once in [`FRESH`] for each.
 #![expect(clippy::disallowed_methods, reason = "the cache is held to the clock")]
 
 use std::collections::HashMap;
@@ -21,8 +21,9 @@ use crate::credential::{bearer, host, is_same_origin, session};
 use crate::limits::Failures;
 use crate::settings::Settings;
 
-/// How long an answer of the database is believed.
-pub(crate) const FRESH: Duration = Duration::from_secs(2);
+/// How long an answer of the database is believed. The edge repeats ours for half a second more, and a lost role must
+/// be refused within two.
+pub(crate) const FRESH: Duration = Duration::from_millis(1500);
 const MOST_CACHED: usize = 10_000;
 
 pub(crate) struct Callers {
@@ -226,10 +227,11 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_believed_for_two_seconds_unless_it_was_asked_before_a_change() {
+    fn an_answer_is_believed_while_it_is_fresh_unless_it_was_asked_before_a_change() {
         let (mut cache, key, asked) = (Cache::default(), (Hash::of("a"), Via::Bearer), Instant::now());
         cache.keep(key.clone(), asked, Some(Caller::admin()));
         assert!(cache.fresh(&key, asked + FRESH / 2).is_some() && cache.fresh(&key, asked + FRESH).is_none());
+        assert!(cache.fresh(&key, asked + Duration::from_millis(1500)).is_none(), "the edge needs the rest of 2 s");
         cache.changed = Some(asked + FRESH / 4);
         assert!(cache.fresh(&key, asked + FRESH / 2).is_none());
     }

@@ -1,7 +1,10 @@
-//! The check that the edge asks for before each request to an app that is not public.
+//! The check that the edge asks for before a request to an app that is not public.
 //!
 //! The edge gives the app the headers of an answer with 200, in place of the client's, and drops those that the answer
 //! lacks. Any other answer goes to the client, so the check can also serve the paths `/.shpyrd/…`.
+//!
+//! The edge repeats an answer that names a person for half a second (`manifests/edge/plugin.yaml`). So such an answer
+//! may depend on the host, `Cookie`, `Authorization` and `X-Shpyrd-Token`, but not on the method or the path.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,0 +1,166 @@
+//! The edge's memory of a sign-in: stock Traefik with the rendered middlewares, before a played console and app.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use axum::extract::{RawQuery, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use bko_apps_core::edge::provided;
+use bko_testkit::tools::Tools;
+use futures::future::join_all;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+use tokio::process::{Child, Command};
+
+use super::file;
+use crate::apps::{apps, body};
+use crate::{reserved, until};
+
+/// What the console leaves to the edge of the two seconds in which a lost role must be refused.
+const LIFETIME: Duration = Duration::from_millis(500);
+const ANA: (&str, &str) = ("cookie", "session=ana");
+
+#[derive(Default)]
+struct Console {
+    questions: AtomicUsize,
+    refuses: AtomicBool,
+}
+
+/// Names a visitor by the host and the credential, and leaves the app the cookies after the first.
+async fn check(State(console): State<Arc<Console>>, RawQuery(mode): RawQuery, headers: HeaderMap) -> Response {
+    console.questions.fetch_add(1, Ordering::SeqCst);
+    let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap());
+    let shown = text("x-shpyrd-token").or_else(|| text("authorization")).or_else(|| text("cookie"));
+    match shown {
+        _ if text("x-forwarded-uri") == Some("/.shpyrd/logout") => StatusCode::GONE.into_response(),
+        Some(shown) if !console.refuses.load(Ordering::SeqCst) => {
+            let (credential, own) = shown.split_once("; ").unzip();
+            let user = format!("{} {}", text("x-forwarded-host").unwrap(), credential.unwrap_or(shown));
+            ([("x-shpyrd-user", user)], own.map(|own| [("cookie", own)]), ()).into_response()
+        }
+        _ if mode.as_deref() == Some("mode=identified") => StatusCode::OK.into_response(),
+        _ => StatusCode::FORBIDDEN.into_response(),
+    }
+}
+
+/// The headers that name or prove a visitor.
+async fn app(headers: HeaderMap) -> Json<BTreeMap<String, String>> {
+    let counts = |name: &str| name.contains("shpyrd") || ["cookie", "authorization"].contains(&name);
+    let seen = headers.iter().filter(|(name, _)| counts(name.as_str()));
+    Json(seen.map(|(name, value)| (name.to_string(), value.to_str().unwrap().to_owned())).collect())
+}
+
+struct Edge {
+    console: Arc<Console>,
+    client: reqwest::Client,
+    address: SocketAddr,
+    _traefik: Child,
+    _folder: tempfile::TempDir,
+}
+
+impl Edge {
+    /// `shop` and `blog` are hosts of one closed route, and `open` is `identified`.
+    async fn start() -> Self {
+        let (console, listener) = (Arc::new(Console::default()), TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let played = format!("http://{}", listener.local_addr().unwrap());
+        let routes = Router::new().route("/edge/auth", get(check)).fallback(app).with_state(Arc::clone(&console));
+        tokio::spawn(async { axum::serve(listener, routes).await });
+
+        let (rendered, folder, (_held, address)) = (apps(&[]), tempfile::tempdir().unwrap(), reserved());
+        for (name, module) in [("request-headers-v1", "requestheaders"), ("passes-v1", "passes")] {
+            let source = folder.path().join("plugins-local/src/shpyrd.io").join(module);
+            std::fs::create_dir_all(&source).unwrap();
+            for (name, text) in body(&rendered, &format!("ConfigMap bko-apps-edge/{name}"))["data"].as_object().unwrap()
+            {
+                std::fs::write(source.join(name), text.as_str().unwrap()).unwrap();
+            }
+        }
+        let router =
+            |rule: &str, access: &str| json!({"rule": rule, "middlewares": ["strip", access], "service": "app"});
+        let http = json!({
+            "middlewares": file(&rendered, "dynamic.yaml")["http"]["middlewares"],
+            "routers": {
+                "closed": router("Host(`shop`) || Host(`blog`)", provided::AUTHENTICATED),
+                "open": router("Host(`open`)", provided::IDENTIFIED),
+            },
+            "services": {"app": {"loadBalancer": {"servers": [{"url": played}]}}},
+        });
+        let dynamic = json!({"http": http}).to_string().replace("http://console.bko-console.svc", &played);
+        let own = file(&rendered, "static.yaml");
+        let settings = json!({
+            "global": own["global"], "log": own["log"], "experimental": own["experimental"],
+            "entryPoints": {"web": {"address": address.to_string()}},
+            "providers": {"file": {"filename": "dynamic.yaml", "watch": false}},
+        });
+        std::fs::write(folder.path().join("dynamic.yaml"), dynamic).unwrap();
+        std::fs::write(folder.path().join("static.yaml"), settings.to_string()).unwrap();
+        let mut command = Command::from(Tools::locate(&["traefik"]).unwrap().command("traefik"));
+        command.arg("--configFile=static.yaml").current_dir(folder.path()).env_clear().kill_on_drop(true);
+
+        let client = bko_runtime::http_client::tls::config(&[]).unwrap();
+        let client = bko_runtime::http_client::builder(client, bko_runtime::http_client::Proxy::Never).build().unwrap();
+        let edge = Self { console, client, address, _traefik: command.spawn().unwrap(), _folder: folder };
+        until("Traefik refuses a stranger", async || edge.ask("shop", "/", &[]).await == 403).await;
+        edge
+    }
+
+    /// What the app has seen, or else the status.
+    async fn ask(&self, host: &str, path: &str, headers: &[(&str, &str)]) -> Value {
+        let request = self.client.get(format!("http://{}{path}", self.address)).header("host", host);
+        match headers.iter().fold(request, |request, (name, value)| request.header(*name, *value)).send().await {
+            Ok(answer) if answer.status() == 200 => answer.json().await.unwrap(),
+            Ok(answer) => json!(answer.status().as_u16()),
+            Err(error) => json!(error.to_string()),
+        }
+    }
+
+    /// How many of twenty equal requests the console is asked about. Each must get this answer.
+    async fn questions(&self, host: &str, path: &str, headers: &[(&str, &str)], want: Value) -> usize {
+        let before = self.console.questions.load(Ordering::SeqCst);
+        for _ in 0..20 {
+            assert_eq!(self.ask(host, path, headers).await, want, "{host}{path}");
+        }
+        self.console.questions.load(Ordering::SeqCst) - before
+    }
+}
+
+#[tokio::test]
+async fn a_pass_is_repeated_only_for_its_host_and_credentials_and_not_for_long() {
+    let edge = Edge::start().await;
+    let named = |user: &str| json!({"x-shpyrd-user": user});
+    let claiming = [ANA, ("x-shpyrd-user", "otto"), ("x_shpyrd_user", "otto"), ("X.Shpyrd.Roles", "owner")];
+    for (host, headers, want) in [
+        ("shop", &[ANA][..], named("shop session=ana")),
+        ("shop", &claiming, named("shop session=ana")),
+        ("blog", &[ANA], named("blog session=ana")),
+        ("open", &[ANA], named("open session=ana")),
+        ("shop", &[ANA, ("authorization", "one")], named("shop one")),
+        ("shop", &[ANA, ("authorization", "one"), ("x-shpyrd-token", "two")], named("shop two")),
+        ("shop", &[("cookie", "session=ana; a=b")], json!({"x-shpyrd-user": "shop session=ana", "cookie": "a=b"})),
+    ] {
+        assert!(edge.questions(host, "/", headers, want).await < 20, "{host} {headers:?}");
+    }
+
+    let long = format!("/{}", "x".repeat(8192));
+    assert_eq!(edge.questions("shop", &long, &[ANA], named("shop session=ana")).await, 20);
+    assert_eq!(edge.questions("shop", "/", &[], json!(403)).await, 20);
+    assert_eq!(edge.questions("open", "/", &[], json!({})).await, 20);
+    assert_eq!(edge.ask("shop", "/", &[ANA]).await, named("shop session=ana"));
+    assert_eq!(edge.questions("shop", "/.shpyrd/logout", &[ANA], json!(410)).await, 20);
+
+    let visit = async |cookie: String| {
+        edge.questions("shop", "/", &[("cookie", &cookie)], named(&format!("shop {cookie}"))).await
+    };
+    join_all((0..16).map(|number| visit(format!("session={number}")))).await;
+
+    assert_eq!(edge.ask("shop", "/", &[ANA]).await, named("shop session=ana"));
+    edge.console.refuses.store(true, Ordering::SeqCst);
+    tokio::time::sleep(LIFETIME).await;
+    assert_eq!(edge.ask("shop", "/", &[ANA]).await, 403);
+}

@@ -1,21 +1,25 @@
 //! The edge on a real node: requests through an app's route beside Traefik configured by hand, what the sign-in
-//! check adds to them, and the time until a new route serves among few apps and among many.
+//! adds to them, and the time until a new route serves among few apps and among many.
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
-#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
+#![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
 #[path = "../tests/apps/node/internet.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod internet;
+#[path = "support/process.rs"]
+#[allow(dead_code, reason = "other benches use the rest")]
+mod process;
 #[path = "../tests/apps/node/registry.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod registry;
+#[path = "support/report.rs"]
+mod report;
 #[path = "../tests/apps/node/world.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod world;
 
 use std::net::SocketAddr;
-use std::ops::Range;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -24,37 +28,39 @@ use bko_apps_core::api::App;
 use bko_apps_core::{edge, project};
 use bko_testkit::browser::Browser;
 use bko_testkit::{Node, eventually, https, in_time, sign_in};
-use clap::Parser;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kube::Api;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use process::Process;
+use report::{Table, each, in_turn, rounds};
 use world::{ECHO, World, items, text, write};
 
-const APP: &str = "echo";
-const HOST: &str = "echo.apps.localhost";
+const PUBLIC: &str = "echo";
+const CLOSED: &str = "closed";
 const CONSOLE: &str = "https://shpyrd.apps.localhost";
-const FEW: u16 = 10;
+const FEW: u64 = 10;
+const MANY: u64 = 1000;
 const HTTPS_PORT: u16 = 8443;
-/// Longer than a route stays with a connection for each request after a change.
-const REST: Duration = Duration::from_secs(15);
+/// Longer than a route stays with a connection for each request after a change, and than a new Traefik is busy.
+const REST: Duration = Duration::from_secs(10);
+/// Longer than Traefik is busy with one change.
+const PAUSE: Duration = Duration::from_secs(2);
+const TRAEFIK: Process = Process("--configFile=/etc/bko-edge/");
+/// A script of wrk that gives each request a further cookie of its own, so that the edge has no answer to repeat.
+const EVER_NEW: &str = r#"
+local cookie, sent = nil, 0
+function request()
+  cookie, sent = cookie or wrk.headers["Cookie"], sent + 1
+  wrk.headers["Cookie"] = cookie .. "; n=" .. sent
+  return wrk.format()
+end
+"#;
 
-#[derive(Parser)]
-struct Args {
-    /// Apps in the end. All but one have no instance, since a node has no room for them
-    #[arg(default_value_t = 1000, value_parser = clap::value_parser!(u16).range(i64::from(FEW)..))]
-    apps: u16,
-    /// How often each is measured
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..))]
-    rounds: u8,
-    /// Measure only the sign-in check, and make no further apps
-    #[arg(long)]
-    sign_in_only: bool,
-    /// Cargo passes this
-    #[arg(long = "bench", hide = true)]
-    _bench: bool,
+fn host(app: &str) -> String {
+    format!("{app}.apps.localhost")
 }
 
 async fn change(world: &World, app: &str, spec: Value) -> Result<()> {
@@ -76,7 +82,7 @@ async fn create(world: &World, apps: impl Iterator<Item = String>, replicas: u8)
         })
         .await
     };
-    stream::iter(apps).map(one).buffer_unordered(8).try_collect().await
+    stream::iter(apps).map(one).buffer_unordered(16).try_collect().await
 }
 
 async fn scale_edge(world: &World, replicas: u8) -> Result<()> {
@@ -85,112 +91,103 @@ async fn scale_edge(world: &World, replicas: u8) -> Result<()> {
     world.sh("", &script).await.map(drop)
 }
 
-fn others(numbers: Range<u16>) -> impl Iterator<Item = String> {
-    numbers.map(|number| format!("other-{number}"))
-}
-
-/// Starts a second Traefik, with its defaults and the addresses of the app's pods. `ours` is a pod of the edge.
-async fn by_hand(world: &World, ours: &Value) -> Result<SocketAddr> {
+/// Starts a further Traefik, with the addresses of the public app's pods and these flags. `ours` is a pod of the edge.
+async fn by_hand(world: &World, ours: &Value, name: &str, flags: &[&str]) -> Result<SocketAddr> {
     let server = |pod: &Value| {
         let port = &pod["spec"]["containers"][0]["ports"][0]["containerPort"];
         json!({"url": format!("http://{}:{port}", text(&pod["status"]["podIP"]))})
     };
-    let servers: Vec<Value> = world.pods(APP, "web").await?.iter().map(server).collect();
+    let servers: Vec<Value> = world.pods(PUBLIC, "web").await?.iter().map(server).collect();
     let routes = json!({
         "http": {
-            "routers": {APP: {"rule": format!("Host(`{HOST}`)"), "service": APP, "tls": {}}},
-            "services": {APP: {"loadBalancer": {"servers": servers}}},
+            "routers": {PUBLIC: {"rule": format!("Host(`{}`)", host(PUBLIC)), "service": PUBLIC, "tls": {}}},
+            "services": {PUBLIC: {"loadBalancer": {"servers": servers}}},
         },
     });
     let container = json!({
         "name": "traefik",
         "image": ours["spec"]["containers"][0]["image"],
-        "command": ["traefik", "--global.checkNewVersion=false", "--global.sendAnonymousUsage=false"],
-        "args": [format!("--entryPoints.https.address=:{HTTPS_PORT}"), "--providers.file.filename=/routes/routes.yaml"],
+        "command": [
+            "traefik", "--global.checkNewVersion=false", "--global.sendAnonymousUsage=false",
+            format!("--entryPoints.https.address=:{HTTPS_PORT}"), format!("--providers.file.filename=/{name}/routes.yaml"),
+        ],
+        "args": flags,
         "env": ours["spec"]["containers"][0]["env"],
         "resources": ours["spec"]["containers"][0]["resources"],
         "readinessProbe": {"tcpSocket": {"port": HTTPS_PORT}, "periodSeconds": 1},
-        "volumeMounts": [{"name": "routes", "mountPath": "/routes"}],
+        "volumeMounts": [{"name": "routes", "mountPath": format!("/{name}")}],
     });
-    let spec = json!({"containers": [container], "volumes": [{"name": "routes", "configMap": {"name": "routes"}}]});
-    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "by-hand"}, "spec": spec});
+    let spec = json!({"containers": [container], "volumes": [{"name": "routes", "configMap": {"name": name}}]});
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec});
     write("routes.yaml", routes.to_string())?;
     write("pod.json", pod.to_string())?;
-    let script = "kubectl create configmap routes --from-file routes.yaml; kubectl create -f pod.json
-        kubectl wait --for=condition=Ready pod/by-hand --timeout=2m";
-    world.sh("", script).await?;
-    address(&world.get("/api/v1/namespaces/default/pods/by-hand").await?)
+    let script = format!(
+        "kubectl create configmap {name} --from-file routes.yaml; kubectl create -f pod.json
+        kubectl wait --for=condition=Ready pod/{name} --timeout=2m"
+    );
+    world.sh("", &script).await?;
+    address(&world.get(&format!("/api/v1/namespaces/default/pods/{name}")).await?)
 }
 
 fn address(pod: &Value) -> Result<SocketAddr> {
     Ok(SocketAddr::new(text(&pod["status"]["podIP"]).parse()?, HTTPS_PORT))
 }
 
-/// Requests a second, and their p99 and p50 in milliseconds. `flags` are those of wrk.
-async fn load(world: &World, proxy: SocketAddr, flags: &str) -> Result<[f64; 3]> {
-    let script = format!("wrk --threads 1 {flags} --latency -H 'Host: {HOST}' https://{proxy}/ok");
+/// Who is asked for what.
+struct Side<'a> {
+    proxy: SocketAddr,
+    app: &'a str,
+    /// Further ones of wrk.
+    flags: &'a str,
+    /// Those whose processor time counts.
+    processes: &'a [Process],
+}
+
+#[derive(Debug)]
+struct Load {
+    per_second: f64,
+    p99_millis: f64,
+    /// Of the processors, for one request.
+    micros: f64,
+}
+
+async fn load(world: &World, side: &Side<'_>, cookie: &str) -> Result<Load> {
+    let cpu = || side.processes.iter().map(Process::cpu).sum::<Result<f64>>();
+    let headers = format!("-H 'Host: {}' -H 'Cookie: {cookie}'", host(side.app));
+    let script = format!("wrk -t 1 -c 16 -d 3s --latency {headers} {} https://{}/ok", side.flags, side.proxy);
+    let before = cpu()?;
     let report = world.sh("", &script).await?;
+    let seconds = cpu()? - before;
     ensure!(!report.contains("Non-2xx") && !report.contains("Socket errors"), "{report}");
     let after = |label: &str| {
         let found = report.lines().find_map(|line| line.trim().strip_prefix(label));
         found.map(str::trim).with_context(|| format!("no {label} in {report}"))
     };
-    let time = |label| {
-        let (text, mut units) = (after(label)?, [("us", 0.001), ("ms", 1.0), ("s", 1000.0)].into_iter());
-        let (number, factor) =
-            units.find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor))).context("no unit")?;
-        anyhow::Ok(number.parse::<f64>()? * factor)
-    };
-    Ok([after("Requests/sec:")?.parse()?, time("99%")?, time("50%")?])
+    let (p99, mut units) = (after("99%")?, [("us", 0.001), ("ms", 1.0), ("s", 1000.0)].into_iter());
+    let (p99, factor) = units.find_map(|(unit, factor)| Some((p99.strip_suffix(unit)?, factor))).context("no unit")?;
+    let requests = report.lines().find_map(|line| line.trim().split_once(" requests in ")).context("no count")?.0;
+    Ok(Load {
+        per_second: after("Requests/sec:")?.parse()?,
+        p99_millis: p99.parse::<f64>()? * factor,
+        micros: seconds * 1e6 / requests.parse::<f64>()?,
+    })
 }
 
-/// Waits until the app answers a stranger with this status.
-async fn until(client: &reqwest::Client, status: u16) -> Result<()> {
+/// Waits until an app answers a stranger with this status.
+async fn until(client: &reqwest::Client, app: &str, status: u16) -> Result<()> {
     let wait = async {
-        while client.get(format!("https://{HOST}/ok")).send().await?.status() != status {
-            sleep(Duration::from_millis(10)).await;
+        while client.get(format!("https://{}/ok", host(app))).send().await?.status() != status {
+            sleep(Duration::from_millis(5)).await;
         }
         anyhow::Ok(())
     };
-    in_time(&format!("the app answers {status}"), wait).await?
+    in_time(&format!("{app} answers {status}"), wait).await?
 }
 
-/// Takes the app's route away and gives it back. Returns the seconds from that write to the first answer.
-async fn new_route(world: &World, client: &reqwest::Client) -> Result<f64> {
-    change(world, APP, json!({"exposure": "internal"})).await?;
-    until(client, 404).await?;
-    sleep(Duration::from_secs(3)).await;
-    let begun = Instant::now();
-    change(world, APP, json!({"exposure": "external"})).await?;
-    until(client, 200).await?;
-    let took = begun.elapsed().as_secs_f64();
-    sleep(Duration::from_secs(3)).await;
-    Ok(took)
-}
-
-fn median(all: impl IntoIterator<Item = f64>) -> f64 {
-    let mut all = Vec::from_iter(all);
-    all.sort_by(f64::total_cmp);
-    f64::midpoint(all[(all.len() - 1) / 2], all[all.len() / 2])
-}
-
-async fn compare(world: &World, [ours, peer]: [SocketAddr; 2], rounds: u8) -> Result<()> {
-    let (mut all, flags) = (Vec::new(), "--connections 16 --duration 5s");
-    for _ in 0..rounds {
-        let round = [load(world, ours, flags).await?, load(world, peer, flags).await?];
-        eprintln!("{round:.1?}");
-        all.push(round);
-    }
-    println!("| median of {rounds} | the edge | by hand | ratio |\n|---|---|---|---|");
-    for (at, what) in ["requests a second", "p99, ms"].into_iter().enumerate() {
-        let [ours, peer] = [0, 1].map(|proxy| median(all.iter().map(|round| round[proxy][at])));
-        println!("| {what} | {ours:.1} | {peer:.1} | {:.2} |", ours / peer);
-    }
-    Ok(())
-}
-
-/// Adds a person who signs in at the closed app, and returns the header with the cookie of that session.
-async fn cookie(world: &World, client: &reqwest::Client) -> Result<String> {
+/// Closes an app and adds a person who signs in there. Returns the cookies of that session.
+async fn close(world: &World, client: &reqwest::Client) -> Result<String> {
+    change(world, CLOSED, json!({"access": "authenticated"})).await?;
+    until(client, CLOSED, 401).await?;
     let (email, password) = ("visitor@example.org", "the password of a visitor");
     let token = world.sh("", "bko-install cluster token 2>/dev/null").await?;
     eventually("the console adds a person", async || {
@@ -202,90 +199,110 @@ async fn cookie(world: &World, client: &reqwest::Client) -> Result<String> {
     })
     .await?;
     let browser = Browser::new(client.clone());
-    sign_in::by_password(&browser, &format!("https://{HOST}/ok"), email, password).await?.is(200)?;
-    let cookies = Vec::from_iter(browser.cookies(HOST).iter().map(|(name, value)| format!("{name}={value}")));
-    Ok(format!("Cookie: {}", cookies.join("; ")))
+    sign_in::by_password(&browser, &format!("https://{}/ok", host(CLOSED)), email, password).await?.is(200)?;
+    let cookies = browser.cookies(&host(CLOSED));
+    Ok(Vec::from_iter(cookies.iter().map(|(name, value)| format!("{name}={value}"))).join("; "))
 }
 
-/// The same app while it is public, and for a person who has signed in. It is public again afterwards.
-async fn check(world: &World, client: &reqwest::Client, edge: SocketAddr, rounds: u8) -> Result<()> {
-    let medians = async |connections: u8, header: &str| {
-        let (flags, mut all) = (format!("--connections {connections} --duration 2s -H '{header}'"), Vec::new());
-        for _ in 0..rounds {
-            all.push(load(world, edge, &flags).await?);
-        }
-        anyhow::Ok([0, 1, 2].map(|at| median(all.iter().map(|round| round[at]))))
-    };
-    let public = [medians(1, "Cookie: none=none").await?, medians(16, "Cookie: none=none").await?];
-    change(world, APP, json!({"access": "authenticated"})).await?;
-    until(client, 401).await?;
-    let header = cookie(world, client).await?;
-    let closed = [medians(1, &header).await?, medians(16, &header).await?];
-    println!("\n| median of {rounds} | public | signed in | difference |\n|---|---|---|---|");
-    for ((public, closed), connections) in public.iter().zip(closed).zip(["1 connection", "16 connections"]) {
-        for (at, what) in [(2, "p50, ms"), (1, "p99, ms"), (0, "requests a second")] {
-            let (public, closed) = (public[at], closed[at]);
-            println!("| {connections}: {what} | {public:.2} | {closed:.2} | {:+.2} |", closed - public);
-        }
-    }
-    change(world, APP, json!({"access": null})).await?;
-    until(client, 200).await
-}
-
-async fn measure(world: &World, args: &Args) -> Result<()> {
-    world.stage("init", world.init("")).await?;
-    world.stage("the app", create(world, [APP.to_owned()].into_iter(), 2)).await?;
+async fn requests(world: &World, authority: &str, table: &mut Table) -> Result<()> {
     let path = format!("/api/v1/namespaces/{}/pods", edge::NAMESPACE);
     let pod = items(&world.get(&path).await?["items"]).first().cloned().context("the edge has no pod")?;
     let ours = address(&pod)?;
-    let authority = world.sh("", "bko-install cluster ca 2>/dev/null").await?;
-    let client = https::client(&authority, ours)?.build()?;
+    let cookie = close(world, &https::client(authority, ours)?.build()?).await?;
+    let metrics = ["--metrics.prometheus.addRoutersLabels=true", "--metrics.prometheus.addEntryPointsLabels=false"];
+    let (plain, counting) =
+        (by_hand(world, &pod, "plain", &[]).await?, by_hand(world, &pod, "counting", &metrics).await?);
+    write("new.lua", EVER_NEW)?;
     sleep(REST).await;
-    world.stage("the sign-in check", check(world, &client, ours, args.rounds)).await?;
-    if args.sign_in_only {
-        return Ok(());
-    }
-    let peer = world.stage("Traefik by hand", by_hand(world, &pod)).await?;
-    println!();
-    compare(world, [ours, peer], args.rounds).await?;
 
+    let both = [TRAEFIK, Process("--roles=console")];
+    let sides = [
+        Side { proxy: ours, app: PUBLIC, flags: "", processes: &[TRAEFIK] },
+        Side { proxy: plain, app: PUBLIC, flags: "", processes: &[Process("=/plain/routes.yaml")] },
+        Side { proxy: counting, app: PUBLIC, flags: "", processes: &[Process("=/counting/routes.yaml")] },
+        Side { proxy: ours, app: CLOSED, flags: "", processes: &both },
+        Side { proxy: ours, app: CLOSED, flags: "--script new.lua", processes: &both },
+    ];
+    let [public, plain, counting, same, new] =
+        in_turn(rounds(5), async |side| load(world, &sides[side], &cookie).await).await?;
+    let mut row = |work: &str, unit: &str, figure: fn(&Load) -> f64, ours: &[Load], peer: &str, theirs: &[Load]| {
+        table.row(work, unit, &each(ours, figure), peer, &each(theirs, figure))
+    };
+    let (hand, open) = ("Traefik by hand", "a public app");
+    row("requests a second to a public app", "", |it| it.per_second, &public, hand, &plain)?;
+    row("the same", "", |it| it.per_second, &public, "Traefik by hand, with the same metrics", &counting)?;
+    row("their 99th percentile", "ms", |it| it.p99_millis, &public, hand, &plain)?;
+    row("Traefik's processor time for one", "µs", |it| it.micros, &public, hand, &plain)?;
+    row("requests a second behind the sign-in, with the same cookies", "", |it| it.per_second, &same, open, &public)?;
+    row("the same, with other cookies each time", "", |it| it.per_second, &new, open, &public)?;
+    row("processor time of Traefik and the console for one of those", "µs", |it| it.micros, &new, open, &public)?;
+    world.sh("", "kubectl delete pods plain counting --now").await.map(drop)
+}
+
+#[derive(Debug)]
+struct Route {
+    /// From the change of the App to the first answer.
+    seconds: f64,
+    /// Of one Traefik afterwards, without the pages of its executable.
+    mebibytes: f64,
+}
+
+/// Takes the public app's route away and gives it back.
+async fn new_route(world: &World, client: &reqwest::Client) -> Result<Route> {
+    change(world, PUBLIC, json!({"exposure": "internal"})).await?;
+    until(client, PUBLIC, 404).await?;
+    sleep(PAUSE).await;
+    let begun = Instant::now();
+    change(world, PUBLIC, json!({"exposure": "external"})).await?;
+    until(client, PUBLIC, 200).await?;
+    let seconds = begun.elapsed().as_secs_f64();
+    sleep(PAUSE).await;
+    Ok(Route { seconds, mebibytes: TRAEFIK.mebibytes("RssAnon")? })
+}
+
+/// The further apps have no instance, since a node has no room for them.
+async fn routes(world: &World, authority: &str, table: &mut Table) -> Result<()> {
     let service = SocketAddr::new(world.address(edge::NAMESPACE, edge::NAME).await?.parse()?, 443);
-    let (client, mut medians) = (https::client(&authority, service)?.build()?, Vec::new());
-    for numbers in [1..FEW, FEW..args.apps] {
+    let client = https::client(authority, service)?.build()?;
+    let among = async |present: u64, wanted: u64| {
         // Traefik would read all routes again for each that is made.
         scale_edge(world, 0).await?;
-        world.stage(&format!("{} apps", numbers.end), create(world, others(numbers), 0)).await?;
+        let others = (present..wanted).map(|number| format!("other-{number}"));
+        world.stage(&format!("{wanted} apps"), create(world, others, 0)).await?;
         scale_edge(world, 2).await?;
         sleep(REST).await;
-        let mut times = Vec::new();
-        for _ in 0..args.rounds {
-            times.push(new_route(world, &client).await?);
-        }
-        eprintln!("{times:.2?}");
-        medians.push(median(times));
-    }
-    println!("\n| | {FEW} apps | {} apps | ratio |\n|---|---|---|---|", args.apps);
-    println!("| a new route serves, s | {:.2} | {:.2} | {:.2} |", medians[0], medians[1], medians[1] / medians[0]);
+        let [routes] = in_turn(rounds(5), async |_| new_route(world, &client).await).await?;
+        anyhow::Ok(routes)
+    };
+    let most = (MANY / report::divisor()).max(FEW);
+    let (few, many) = (among(2, FEW).await?, among(FEW, most).await?);
+    let mut row = |work: &str, unit: &str, figure: fn(&Route) -> f64| {
+        let (work, peer) = (format!("{work} among {most} apps"), format!("among {FEW}"));
+        table.row(&work, unit, &each(&many, figure), &peer, &each(&few, figure))
+    };
+    row("a new route", "s", |it| it.seconds)?;
+    row("the memory of one Traefik", "MiB", |it| it.mebibytes)
+}
+
+async fn measure(world: &World) -> Result<()> {
+    world.stage("init", world.init("--set edge.replicas=1")).await?;
+    world.stage("two apps", create(world, [PUBLIC, CLOSED].map(str::to_owned).into_iter(), 2)).await?;
+    let (authority, mut table) = (world.sh("", "bko-install cluster ca 2>/dev/null").await?, Table::new("edge"));
+    world.stage("requests", requests(world, &authority, &mut table)).await?;
+    world.stage("routes", routes(world, &authority, &mut table)).await?;
+    table.print();
     Ok(())
 }
 
 fn main() -> ExitCode {
-    let args = Args::parse();
     bko_testkit::enter::<Node>(|node, runtime| {
-        let run = async {
+        report::exit(runtime.block_on(async {
             let world = World::new(node).await?;
-            let measured = Box::pin(measure(&world, &args)).await;
+            let measured = Box::pin(measure(&world)).await;
             if measured.is_err() {
                 eprintln!("{}", world.edge_logs().await);
             }
             measured
-        };
-        match runtime.block_on(run) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("error: {error:#}");
-                ExitCode::FAILURE
-            }
-        }
+        }))
     })
 }

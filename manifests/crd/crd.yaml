@@ -379,11 +379,11 @@ spec:
                               description: "Why a step missed the cache."
                               properties:
                                 input:
-                                  description: "With `Input`, the first input that missed."
+                                  description: "The input that missed, the variables that changed, or `heredoc`."
                                   nullable: true
                                   type: "string"
                                 reason:
-                                  description: "`NoCache`, `FirstBuild`, `NewStep`, `Content`, `Input` or `Evicted`."
+                                  description: "`NoCache`, `FirstBuild`, `NewStep`, `Content`, `Input`, `Variable` or `Unknown`."
                                   type: "string"
                                 step:
                                   description: "Its position and instruction, without its command."

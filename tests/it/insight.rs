@@ -110,12 +110,39 @@ fn the_usual_duration_is_the_median_of_five_earlier_runs_of_90_days() {
         assert_eq!(judge(&mut timings.clone(), began, vec![cached(&step, began)]).avoided_ms, avoided);
     }
     for (stages, reason) in
-        [(None, "Evicted"), (Some(""), "NoCache"), (Some("x,app"), "NoCache"), (Some("x"), "Evicted")]
+        [(None, "Unknown"), (Some(""), "NoCache"), (Some("x,app"), "NoCache"), (Some("x"), "Unknown")]
     {
         let build = Build { started: Some(at(7000)), no_cache: stages.map(str::to_owned), ..Build::default() };
         let got = judge_build(&mut timings.clone(), &build, vec![ran(&step, 7000, 7001)]).unwrap();
         assert_eq!(reasons(&got), [reason], "{stages:?}");
     }
+}
+
+#[test]
+fn a_step_that_mounts_files_misses_for_their_content() {
+    for (flags, reason) in [
+        ("--mount=type=bind,source=go.sum,target=go.sum", "Content"),
+        ("--network=none --mount=type=cache,target=/go --mount=target=.", "Content"),
+        ("--mount=target=/go,type=cache --mount=type=secret,id=a", "Unknown"),
+        ("docker run --mount=type=bind,target=/a", "Unknown"),
+    ] {
+        let (step, mut timings) = (announced("a", &format!("[2/2] RUN {flags} make"), &[]), Timings::default());
+        judge(&mut timings, 0, vec![ran(&step, 0, 5)]);
+        assert_eq!(reasons(&judge(&mut timings, 10, vec![ran(&step, 10, 15)])), [reason], "{flags}");
+    }
+}
+
+#[test]
+fn each_target_of_a_first_bake_is_a_first_build_and_loses_no_time() {
+    let (export, mut timings) = (announced("x", "exporting cache to registry", &[]), Timings::default());
+    let mut build = |command: &str, began: i64| {
+        let step = announced("a", &format!("[1/1] RUN {command}"), &[]);
+        let mut got = judge(&mut timings, began, vec![ran(&step, began, began + 5), ran(&export, began, began + 7)]);
+        [100, 1300].into_iter().for_each(|waited_ms| got.charge_wait(waited_ms));
+        format!("{} {} {}", got.misses[0].reason, got.waited_ms, got.saved_ms)
+    };
+    let told = [build("good", 0), build("bad", 1), build("later", 20)];
+    assert_eq!(told, ["FirstBuild 1300 0", "FirstBuild 1300 0", "NewStep 1300 -1307"]);
 }
 
 #[test]

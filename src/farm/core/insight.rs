@@ -71,9 +71,9 @@ pub struct Miss {
     /// Its position and instruction, without its command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// `NoCache`, `FirstBuild`, `NewStep`, `Content`, `Input` or `Evicted`.
+    /// `NoCache`, `FirstBuild`, `NewStep`, `Content`, `Input`, `Variable` or `Unknown`.
     pub reason: String,
-    /// With `Input`, the first input that missed.
+    /// The input that missed, the variables that changed, or `heredoc`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub input: Option<String>,
 }
@@ -84,10 +84,17 @@ impl Insight {
         [self.executed, self.shared, self.failed].into_iter().fold(self.cached, i32::saturating_add)
     }
 
-    /// Charges the wait of the route, which the daemon cannot know.
+    /// Charges the wait of the route, which the daemon cannot know, in place of one that was charged before.
     pub fn charge_wait(&mut self, waited_ms: i64) {
-        self.waited_ms = waited_ms;
-        self.saved_ms = self.saved_ms.saturating_sub(waited_ms);
+        let before = std::mem::replace(&mut self.waited_ms, waited_ms);
+        if !self.is_first_build() {
+            self.saved_ms = self.saved_ms.saturating_add(before).saturating_sub(waited_ms);
+        }
+    }
+
+    /// Such a build fills the cache, and is charged neither a wait nor an overhead.
+    fn is_first_build(&self) -> bool {
+        self.misses.iter().any(|miss| miss.reason == "FirstBuild")
     }
 }
 
@@ -119,7 +126,7 @@ pub fn appraise(build: &Build, stream: Stream, timings: &mut Timings) -> Option<
 pub fn appraise_vertices(build: &Build, stream: Stream, timings: &mut Timings) -> Option<Appraisal> {
     let began = build.started?.as_microsecond();
     let nodes = stream.resolve()?;
-    let first_build = timings.is_empty() && !has_hit(&nodes);
+    let first_build = is_first(&nodes, timings, began);
     let context = Context { began, no_cache: build.no_cache.as_deref(), first_build, is_review: false, timings };
     let judged = context.judge_all(&nodes);
     for step in steps(&judged).iter().filter(|step| step.state == State::Executed) {
@@ -133,7 +140,7 @@ pub fn appraise_vertices(build: &Build, stream: Stream, timings: &mut Timings) -
 pub fn review(build: &Build, stream: Stream, timings: &Timings) -> Option<Appraisal> {
     let began = build.started?.as_microsecond();
     let nodes = stream.resolve()?;
-    let first_build = timings.is_empty_before(began) && !has_hit(&nodes);
+    let first_build = is_first(&nodes, timings, began);
     let context = Context { began, no_cache: build.no_cache.as_deref(), first_build, is_review: true, timings };
     Some(appraisal(&context.judge_all(&nodes)))
 }
@@ -148,8 +155,11 @@ fn chained<'a>(name: &Name, inputs: impl IntoIterator<Item = &'a str>) -> String
     hex::encode(&hash.finalize()[..16])
 }
 
-fn has_hit(nodes: &[Node]) -> bool {
-    nodes.iter().any(|node| node.name.kind == Kind::Step && node.cached)
+/// Whether nothing had run on the cache when the build began. Several can begin so, as the targets of a bake do, and
+/// then one may find the steps of another.
+fn is_first(nodes: &[Node], timings: &Timings, began: i64) -> bool {
+    let has_hit = || nodes.iter().any(|node| node.name.kind == Kind::Step && node.cached);
+    if timings.is_empty() { !has_hit() } else { timings.is_empty_before(began) }
 }
 
 /// The steps, in the order in which they began.
@@ -213,7 +223,8 @@ impl Context<'_> {
             _ if !seen => ("NewStep", None),
             _ if node.name.copies() => ("Content", None),
             Some(input) => ("Input", input.step.clone()),
-            None => ("Evicted", None),
+            None if node.name.mounts_files => ("Content", None),
+            None => ("Unknown", None),
         };
         Miss { step: node.name.label.clone(), reason: reason.to_owned(), input }
     }
@@ -243,5 +254,6 @@ fn sum(steps: &[&Judged<'_>], overhead: i64) -> Insight {
         misses: steps.iter().filter_map(|step| step.miss.clone()).take(MISSES).collect(),
         ..Insight::default()
     };
-    Insight { hit_percent: (100 * insight.cached).checked_div(insight.steps()), ..insight }
+    let saved_ms = if insight.is_first_build() { insight.saved_ms.max(0) } else { insight.saved_ms };
+    Insight { hit_percent: (100 * insight.cached).checked_div(insight.steps()), saved_ms, ..insight }
 }

@@ -128,8 +128,9 @@ impl Bench {
 fn expect(build: &FinishedBuild, steps: [i32; 5], ms: [i64; 3]) -> anyhow::Result<&Insight> {
     let got = build.insight.as_deref().with_context(|| format!("no insight: {build:?}"))?;
     ensure!([got.cached, got.executed, got.shared, got.failed, got.skipped] == steps, "want {steps:?}: {build:#?}");
-    // Clients shift the times of a stream, which moves the rounding.
-    let figures = [got.executed_ms, got.avoided_ms, got.saved_ms + got.waited_ms];
+    // Clients shift the times of a stream, which moves the rounding. The first build is not charged its wait.
+    let charged = if got.cached == 0 { 0 } else { got.waited_ms };
+    let figures = [got.executed_ms, got.avoided_ms, got.saved_ms + charged];
     ensure!(figures.iter().zip(ms).all(|(got, want)| got.abs_diff(want) <= 1), "want {ms:?}: {build:#?}");
     ensure!(build.by.as_ref().is_some_and(|by| by.provider == "bearer"), "{build:#?}");
     Ok(got)

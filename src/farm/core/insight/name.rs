@@ -46,6 +46,8 @@ pub(super) struct Name {
     /// Hash of the name without `i/n`, which changes when another step is added.
     pub(super) unnumbered: [u8; 32],
     pub(super) label: Option<String>,
+    /// Whether it is a `RUN` that reads files of the context or of another stage.
+    pub(super) mounts_files: bool,
 }
 
 impl Name {
@@ -64,7 +66,13 @@ impl Name {
         };
         words.pop_if(|word| is_position(word));
         let unnumbered = Sha256::digest(format!("[{}] {command}", words.join(" "))).into();
-        Self { kind, exact: Sha256::digest(name).into(), unnumbered, label: label(name) }
+        Self {
+            kind,
+            exact: Sha256::digest(name).into(),
+            unnumbered,
+            label: label(name),
+            mounts_files: mounts_files(command),
+        }
     }
 
     pub(super) fn copies(&self) -> bool {
@@ -78,6 +86,16 @@ impl Name {
         // A Dockerfile with a single stage does not name it.
         stages.is_empty() || stage.is_none_or(|stage| stages.split(',').any(|name| name.eq_ignore_ascii_case(stage)))
     }
+}
+
+/// A mount without a type is a bind mount. The other types are no part of the cache's key.
+fn mounts_files(command: &str) -> bool {
+    let words = command.strip_prefix("RUN ").unwrap_or_default().split_whitespace();
+    let mut mounts = words.take_while(|word| word.starts_with("--")).filter_map(|flag| flag.strip_prefix("--mount="));
+    mounts.any(|mount| {
+        let kind = mount.split([',', '"', '\'']).find_map(|field| field.strip_prefix("type="));
+        kind.is_none_or(|kind| kind.eq_ignore_ascii_case("bind"))
+    })
 }
 
 fn is_position(word: &str) -> bool {

@@ -164,7 +164,7 @@ fn command(project: &Summary) -> Option<String> {
 }
 
 fn advised(step: StepRow) -> Advised {
-    let why = step.reason.as_deref().map(|reason| words::miss(reason, step.input.as_deref()));
+    let why = step.reason.as_deref().map(|reason| words::miss(&step.name, reason, step.input.as_deref()));
     // `.dockerignore` has no say in what comes from another stage.
     let reason = step.reason.as_deref().filter(|reason| *reason != "Content" || !step.name.contains(" --from="));
     Advised { why, advice: reason.and_then(words::advice), step }

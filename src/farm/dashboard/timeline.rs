@@ -143,7 +143,7 @@ impl Row {
         let staged = step.stage.as_ref().and_then(|stage| step.name.strip_prefix(&format!("[{stage} ")));
         let own = step.name.strip_prefix("[internal] ").unwrap_or(&step.name);
         let label = staged.map_or_else(|| own.to_owned(), |rest| format!("[{rest}"));
-        let why = step.miss.as_deref().map(|reason| words::miss(reason, step.missed_input.as_deref()));
+        let why = step.miss.as_deref().map(|reason| words::miss(&step.name, reason, step.missed_input.as_deref()));
         Self { step, label, why }
     }
 }

@@ -1,5 +1,6 @@
 //! Why a daemon is warm or waits, why a step missed the cache, and what to do about either. Pure.
 
+use bko_farm_core::insight;
 use bko_farm_core::provisioner::project::{KeptBy, Phase};
 use bko_farm_history_core::mirror::Project;
 
@@ -64,18 +65,28 @@ pub(crate) fn attend(reason: &str, project: &Project) -> String {
     }
 }
 
-/// Why a step missed the cache.
-pub(crate) fn miss(reason: &str, input: Option<&str>) -> String {
+/// Why the step of this name missed the cache. What is not proved is not worded as a fact.
+pub(crate) fn miss(name: &str, reason: &str, input: Option<&str>) -> String {
     match (reason, input) {
         ("NoCache", _) => "The client asked for no cache".into(),
         ("FirstBuild", _) => "First build on this cache".into(),
-        ("NewStep", _) => "Its command, an argument, an earlier step or the base image changed".into(),
+        ("NewStep", Some(_)) => "Its heredoc changed".into(),
+        ("NewStep", None) => {
+            "It has not succeeded on this cache with this command, base image and earlier steps".into()
+        }
+        ("Variable", Some(names)) => format!("An argument or a variable changed: {names}"),
+        ("Variable", None) => "An argument or a variable was removed".into(),
+        ("Content", _) if is_run(name) => "The files that it mounts changed, or the cache dropped it".into(),
         ("Content", _) => "The files that it copies changed, or the cache dropped it".into(),
         ("Input", Some(input)) => format!("An earlier step missed: {input}"),
         ("Input", None) => "An earlier step missed".into(),
-        ("Evicted", _) => "Its result was evicted, or a variable changed".into(),
+        ("Unknown" | "Evicted", _) => "The cause of its miss is unknown".into(),
         (other, _) => other.into(),
     }
+}
+
+fn is_run(name: &str) -> bool {
+    insight::label(name).is_some_and(|label| label.ends_with("] RUN"))
 }
 
 /// How a step that misses often for this reason would miss less.
@@ -83,9 +94,10 @@ pub(crate) fn advice(reason: &str) -> Option<&'static str> {
     Some(match reason {
         "NoCache" => "Drop `--no-cache`, or limit it to one stage with `--no-cache-filter`.",
         "NewStep" => "Keep values that change with each build out of early commands, and pin base images.",
-        "Content" => "Copy only what the next step needs, and list the rest in `.dockerignore`.",
+        "Content" => "Copy or mount only what the next step needs, and list the rest in `.dockerignore`.",
         "Input" => "Move it above the step that changes, or give it a `--mount=type=cache`.",
-        "Evicted" => "Give the cache more room, and declare each `ARG` that changes as late as you can.",
+        "Variable" => "Declare each `ARG` that changes as late as you can.",
+        "Unknown" | "Evicted" => "If the cache is full, give it more room.",
         _ => return None,
     })
 }
@@ -140,7 +152,21 @@ mod tests {
 
     #[test]
     fn a_miss_names_its_input_and_an_unknown_reason_is_shown_as_it_is() {
-        assert!(miss("Input", Some("[build 2/5] COPY")).ends_with(": [build 2/5] COPY"));
-        assert_eq!((miss("Later", None).as_str(), advice("Later"), advice("FirstBuild")), ("Later", None, None));
+        assert!(miss("", "Input", Some("[build 2/5] COPY")).ends_with(": [build 2/5] COPY"));
+        assert_eq!((miss("", "Later", None).as_str(), advice("Later"), advice("FirstBuild")), ("Later", None, None));
+    }
+
+    #[test]
+    fn a_miss_names_what_has_changed_or_is_called_unknown() {
+        for (name, reason, input, want) in [
+            ("[2/3] RUN --mount=target=. make", "Content", None, "files that it mounts"),
+            ("[2/3] COPY . .", "Content", None, "files that it copies"),
+            ("[2/3] RUN <<EOT (make...)", "NewStep", Some("heredoc"), "heredoc changed"),
+            ("[2/3] RUN make", "Variable", Some("SHA"), "changed: SHA"),
+            ("[2/3] RUN make", "Unknown", None, "is unknown"),
+            ("[2/3] RUN make", "Evicted", None, "is unknown"),
+        ] {
+            assert!(miss(name, reason, input).contains(want), "{reason} of {name}");
+        }
     }
 }

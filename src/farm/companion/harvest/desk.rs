@@ -152,7 +152,10 @@ impl Desk {
         let Some(mut open) = self.open.remove(reference) else { return };
         open.end_log(&mut self.spool, reference);
         let appraisal = judged.appraisal.or_else(|| open.draft.review(timings));
-        let appraisal = appraisal.map(|own| Appraisal { insight: judged.insight.unwrap_or(own.insight), ..own });
+        let mut appraisal = appraisal.map(|own| Appraisal { insight: judged.insight.unwrap_or(own.insight), ..own });
+        if let Some(appraisal) = &mut appraisal {
+            open.draft.explain(appraisal, &ending.provenance, self.spool.fingerprints());
+        }
         self.spool.finish(open.draft.end(ending, appraisal));
     }
 

@@ -9,6 +9,7 @@
 //! | `options`, `arguments` | what its client has asked for, and which of that is secret |
 //! | `log` | turns output into lines |
 //! | `steps` | turns the verdicts of [`bko_farm_core::insight`] into steps |
+//! | `recipes` | what has changed in a step that its name does not show |
 //! | `failure`, `provenance` | what BuildKit keeps of a build that has ended |
 
 mod arguments;
@@ -17,6 +18,7 @@ mod failure;
 mod log;
 mod options;
 mod provenance;
+mod recipes;
 mod steps;
 #[cfg(test)]
 mod tests;

@@ -212,9 +212,10 @@ pub struct Step {
     pub usual_ms: Option<i64>,
     /// Whether it lies on the longest path.
     pub is_critical: bool,
-    /// Why it missed the cache: `NoCache`, `FirstBuild`, `NewStep`, `Content`, `Input` or `Evicted`.
+    /// Why it missed the cache: `NoCache`, `FirstBuild`, `NewStep`, `Content`, `Input`, `Variable` or `Unknown`.
+    /// Earlier releases have stored `Evicted` for `Unknown`.
     pub miss: Option<String>,
-    /// With `Input`, the first input that missed.
+    /// The input that missed, the variables that changed, or `heredoc`.
     pub missed_input: Option<String>,
     /// The processor time that it has used, where BuildKit has recorded that.
     pub cpu_ms: Option<i64>,

@@ -1,4 +1,4 @@
-//! Whether the value of a build argument has changed. Pure.
+//! Whether the value of a build argument has changed, or the recipe of a step. Pure.
 
 use std::collections::BTreeMap;
 
@@ -6,21 +6,33 @@ use jiff::Timestamp;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 
+use super::recipes::{Change, Recipe, Recipes};
+
 /// The names whose last value is remembered.
 const NAMES: usize = 1000;
 
-/// Keyed hashes of the last value of each argument.
+/// Keyed hashes of the last value of each argument, and of the recipes of steps.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Fingerprints {
     key: [u8; 32],
     /// By name: the hash, and the begin of the first build that had this value.
     last: BTreeMap<String, (String, Timestamp)>,
+    #[serde(default)]
+    recipes: Recipes,
 }
 
 impl Fingerprints {
     /// None yet. The key must be random.
     pub fn new(key: [u8; 32]) -> Self {
-        Self { key, last: BTreeMap::new() }
+        Self { key, ..Self::default() }
+    }
+
+    /// Notes what a step is made of, and says what has changed in it.
+    pub(super) fn note_step(&mut self, step: &str, recipe: &Recipe) -> Change {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &self.key);
+        self.recipes.note(step, recipe, |text| {
+            hmac::sign(&key, text.as_bytes()).as_ref().first_chunk().copied().map_or(0, u32::from_le_bytes)
+        })
     }
 
     /// Notes a value, and says whether it has changed. That is unknown for a build that is harvested out of turn.

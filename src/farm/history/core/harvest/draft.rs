@@ -1,7 +1,7 @@
 //! One build from its begin to its end. Pure.
 
 use bko_base::mask::{Masker, head};
-use bko_farm_core::insight::{self, Appraisal, Stream, Timings, Vertex};
+use bko_farm_core::insight::{self, Appraisal, Miss, Stream, Timings, Vertex};
 use bko_farm_core::observation::Build;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -11,6 +11,7 @@ use super::failure::Fault;
 use super::log::{Log, Tally};
 use super::options::Options;
 use super::provenance::Provenance;
+use super::recipes::{Change, Recipe};
 use super::steps::{Moment, Names};
 use crate::report::{Image, Line, Report, State, Status, Summary, Warning};
 
@@ -155,6 +156,43 @@ impl Draft {
     /// The same, and what a later reader needs.
     pub fn checkpoint(&mut self, timings: &Timings, now: Timestamp) -> Checkpoint {
         Checkpoint { report: self.report(timings, now), digests: self.names.digests(), at: now }
+    }
+
+    /// Names the causes of misses that only the provenance shows, and notes each step's recipe for later builds.
+    pub fn explain(&self, appraisal: &mut Appraisal, provenance: &Provenance, known: &mut Fingerprints) {
+        let Appraisal { insight, vertices } = appraisal;
+        for (place, key) in self.names.keys(vertices).iter().enumerate() {
+            let verdict = &vertices[place];
+            let Some(recipe) = provenance.recipes.get(&verdict.digest) else { continue };
+            let change = known.note_step(key, recipe);
+            let follows_miss =
+                verdict.inputs.iter().filter_map(|input| vertices.get(*input)).any(|it| it.miss.is_some());
+            let is_open =
+                |miss: &&Miss| !follows_miss && ["NewStep", "Content", "Unknown"].contains(&miss.reason.as_str());
+            let Some(miss) = verdict.miss.as_ref().filter(is_open) else { continue };
+            let Some((reason, input)) = self.cause(&verdict.digest, recipe, change) else { continue };
+            let exact = Miss { step: miss.step.clone(), reason: reason.to_owned(), input };
+            if let Some(listed) = insight.misses.iter_mut().find(|listed| **listed == *miss) {
+                listed.clone_from(&exact);
+            }
+            vertices[place].miss = Some(exact);
+        }
+    }
+
+    /// The reason of a miss, and what it names.
+    fn cause(&self, digest: &str, recipe: &Recipe, change: Change) -> Option<(&'static str, Option<String>)> {
+        let names = match change {
+            Change::Same => return None,
+            Change::Script => return Some(("NewStep", self.names.has_heredoc(digest).then(|| "heredoc".to_owned()))),
+            Change::Variables(names) => names,
+            // A step's name shows the values of the arguments that it expands, so with another value it seems new.
+            Change::Unseen => {
+                let changed = self.summary.arguments.iter().filter(|argument| argument.has_changed == Some(true));
+                let names = changed.map(|argument| argument.name.clone()).filter(|name| recipe.expands(name));
+                Some(Vec::from_iter(names)).filter(|names| !names.is_empty())?
+            }
+        };
+        Some(("Variable", (!names.is_empty()).then(|| self.masker.short(&names.join(", "), TEXT))))
     }
 
     /// The final report.

@@ -1,10 +1,12 @@
-//! What the provenance of a successful build adds: what its steps have used, and the commit of a Git context. Pure.
+//! What the provenance of a successful build adds: what its steps are made of and have used, and the commit of a Git
+//! context. Pure.
 
 use std::collections::HashMap;
 
 use serde::Deserialize;
 
 use super::options;
+use super::recipes::Recipe;
 
 /// The facts of a build's provenance, of all its platforms.
 #[derive(Debug, Default)]
@@ -12,6 +14,8 @@ pub struct Provenance {
     pub(super) commit: Option<String>,
     /// By the digest of a vertex.
     pub(super) usage: HashMap<String, Usage>,
+    /// Likewise, of each `RUN` and of each copy of a heredoc.
+    pub(super) recipes: HashMap<String, Recipe>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,7 +54,59 @@ struct Graph {
 #[serde(default, rename_all = "camelCase")]
 struct Operation {
     id: String,
+    /// Each is `ID:OUTPUT`.
+    inputs: Vec<String>,
+    op: Definition,
     resource_usage: Samples,
+}
+
+/// Only what makes a recipe is read. Older daemons give the last operation `null`.
+#[derive(Default, Deserialize)]
+struct Definition {
+    #[serde(rename = "Op")]
+    kind: Option<Kind>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Kind {
+    exec: Exec,
+    file: File,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Exec {
+    meta: Process,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Process {
+    args: Vec<String>,
+    env: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct File {
+    actions: Vec<Action>,
+}
+
+#[derive(Deserialize)]
+struct Action {
+    #[serde(rename = "Action")]
+    kind: Option<ActionKind>,
+}
+
+#[derive(Deserialize)]
+struct ActionKind {
+    mkfile: Option<Document>,
+}
+
+#[derive(Deserialize)]
+struct Document {
+    data: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -87,11 +143,29 @@ impl Provenance {
         let commit = predicate.config_source.digest.get("sha1").and_then(|id| options::commit(id));
         self.commit = self.commit.take().or(commit);
         let Graph { llb_definition, digest_mapping } = predicate.build_config;
-        let by_id: HashMap<_, _> =
-            llb_definition.into_iter().map(|step| (step.id, step.resource_usage.usage())).collect();
-        self.usage.extend(digest_mapping.into_iter().filter_map(|(digest, id)| Some((digest, *by_id.get(&id)?))));
+        let by_id: HashMap<_, _> = llb_definition.iter().map(|step| (step.id.as_str(), step)).collect();
+        for (digest, id) in digest_mapping {
+            let Some(step) = by_id.get(id.as_str()) else { continue };
+            self.recipes.extend(step.recipe(&by_id).map(|recipe| (digest.clone(), recipe)));
+            self.usage.insert(digest, step.resource_usage.usage());
+        }
         let nested = [predicate.build_definition, predicate.external_parameters, predicate.internal_parameters];
         nested.into_iter().flatten().for_each(|part| self.take(*part));
+    }
+}
+
+impl Operation {
+    fn recipe(&self, by_id: &HashMap<&str, &Self>) -> Option<Recipe> {
+        let Process { args, env } = &self.op.kind.as_ref()?.exec.meta;
+        let command = args.last().map(String::as_str);
+        let inputs = self.inputs.iter().filter_map(|input| by_id.get(input.split(':').next()?));
+        let script = Vec::from_iter(command.into_iter().chain(inputs.filter_map(|input| input.document())));
+        (!script.is_empty()).then(|| Recipe { script: script.join("\n"), variables: env.clone() })
+    }
+
+    /// The content of the file that it makes of a heredoc.
+    fn document(&self) -> Option<&str> {
+        self.op.kind.as_ref()?.file.actions.first()?.kind.as_ref()?.mkfile.as_ref()?.data.as_deref()
     }
 }
 

@@ -138,14 +138,25 @@ impl Names {
         named.into_iter().map(|(.., place)| place).collect()
     }
 
-    /// Those of the vertices that have a number, as they are read. Their lines are not counted here.
-    pub(super) fn steps(&self, verdicts: &[Verdict], moment: Moment, provenance: &Provenance) -> Vec<Step> {
+    /// Whether a step's name shows that it has a heredoc.
+    pub(super) fn has_heredoc(&self, digest: &str) -> bool {
+        self.names.get(digest).is_some_and(|name| name.shown.contains("<<"))
+    }
+
+    /// What identifies each vertex across builds.
+    pub(super) fn keys(&self, verdicts: &[Verdict]) -> Vec<String> {
         let mut keys = Vec::<String>::new();
         for verdict in verdicts {
             let inputs = verdict.inputs.iter().filter_map(|place| keys.get(*place)).map(String::as_str);
             let key = insight::key(self.names.get(&verdict.digest).map_or("", |name| name.hash.as_str()), inputs);
             keys.push(key);
         }
+        keys
+    }
+
+    /// Those of the vertices that have a number, as they are read. Their lines are not counted here.
+    pub(super) fn steps(&self, verdicts: &[Verdict], moment: Moment, provenance: &Provenance) -> Vec<Step> {
+        let keys = self.keys(verdicts);
         let at = |place: usize| {
             let verdict = &verdicts[place];
             let ran = verdict.twin.as_ref().filter(|twin| self.known(twin).is_some()).unwrap_or(&verdict.digest);

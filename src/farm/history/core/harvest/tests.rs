@@ -1,6 +1,6 @@
 //! Whole builds: a recorded one, and constructed ones.
 
-use bko_farm_core::insight::{Stream, Timings, Vertex, appraise};
+use bko_farm_core::insight::{Stream, Timings, Vertex, appraise, appraise_vertices};
 use bko_farm_core::observation::Build;
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
@@ -264,4 +264,61 @@ fn a_copy_after_a_miss_names_that_step_and_not_its_own_files() {
     let steps = draft.end(ending, appraisal).steps;
     let misses = Vec::from_iter(steps.iter().map(|step| (step.miss.as_deref(), step.missed_input.as_deref())));
     assert_eq!(misses, [(Some("Content"), None), (Some("Input"), Some("[1/2] COPY"))]);
+}
+
+/// The first miss of each of these builds of one step. Each is its name, its script, its variables and a document.
+fn causes(builds: &[[&str; 4]]) -> Vec<String> {
+    let (mut timings, mut known, mut told) = (Timings::default(), Fingerprints::default(), Vec::new());
+    for (&[name, script, variables, document], began) in builds.iter().zip((0..).step_by(100)) {
+        let arguments = variables.split(' ').filter_map(|variable| variable.split_once('='));
+        let options = arguments.map(|(name, value)| (format!("build-arg:{name}"), value.to_owned()));
+        let mut draft = Draft::begin(build(at(began)), &Options::from_iter(options), &mut known);
+        let (step, mut stream) = (ran(&announced("a", name, &[]), began, Some(began + 5)), Stream::default());
+        stream.update(step.clone());
+        draft.update(step);
+        let mut appraisal = appraise_vertices(&build(at(began)), stream, &mut timings).unwrap();
+        // `LATE` is declared below the step.
+        let env = Vec::from_iter(variables.split(' ').filter(|variable| !variable.starts_with("LATE=")));
+        let graph = json!({"digestMapping": {"a": "step1"}, "llbDefinition": [
+            {"id": "step0", "op": {"Op": {"file": {"actions": [{"Action": {"mkfile": {"data": document}}}]}}}},
+            {"id": "step1", "inputs": ["step0:0"], "op": {"Op": {"exec": {"meta": {"args": ["sh", script], "env": env}}}}},
+            {"id": "step2", "op": {"Op": null}},
+        ]});
+        let mut provenance = Provenance::default();
+        provenance.add(json!({"buildConfig": graph}).to_string().as_bytes());
+        draft.explain(&mut appraisal, &provenance, &mut known);
+        let report =
+            draft.end(Ending { at: at(began + 9), images: Vec::new(), fault: None, provenance }, Some(appraisal));
+        let (step, listed) = (&report.steps[0], &report.summary.insight.as_ref().unwrap().misses[0]);
+        assert_eq!((step.miss.as_ref(), &step.missed_input), (Some(&listed.reason), &listed.input));
+        assert!(!json!(known).to_string().contains(SECRET));
+        told.push(format!("{} {}", listed.reason, listed.input.as_deref().unwrap_or("-")));
+    }
+    told.split_off(1)
+}
+
+#[test]
+fn a_changed_heredoc_or_variable_is_named_and_the_rest_is_unknown() {
+    let (name, token) = ("[1/1] RUN <<EOT (first...)", format!("A=2 TOKEN={SECRET}"));
+    let told = causes(&[
+        [name, "first second", "A=1 LATE=1", ""],
+        [name, "first third", "A=1 LATE=1", ""],
+        [name, "first third", "A=1 LATE=1", "YQ=="],
+        [name, "first third", "A=1 LATE=2", "YQ=="],
+        [name, "first third", &token, "YQ=="],
+    ]);
+    assert_eq!(told, ["NewStep heredoc", "NewStep heredoc", "Unknown -", "Variable A, TOKEN"]);
+}
+
+#[test]
+fn an_argument_is_blamed_only_by_a_step_that_has_it() {
+    let mount = "[1/1] RUN --mount=target=. make";
+    let told = causes(&[
+        [mount, "make", "A=1 LATE=1", ""],
+        [mount, "make", "A=1 LATE=2", ""],
+        [mount, "make", "A=2 LATE=3", ""],
+        ["[1/1] RUN echo 3", "echo $A", "A=3 LATE=4", ""],
+        ["[1/1] RUN true", "true", "A=4 LATE=5", ""],
+    ]);
+    assert_eq!(told, ["Content -", "Variable A", "Variable A", "NewStep -"]);
 }

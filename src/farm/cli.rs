@@ -7,6 +7,7 @@ pub mod certs;
 pub mod companion;
 pub mod credentials;
 pub mod dashboard;
+pub mod erase_log;
 pub mod host;
 pub mod key;
 pub mod pause;
@@ -46,6 +47,8 @@ pub enum Command {
     Dashboard(Box<dashboard::DashboardArgs>),
     /// Print what the daemon of a project on this host has said
     Logs(Box<host::LogsArgs>),
+    /// Erase the log of a build from the history, as after it has shown a secret
+    EraseLog(Box<erase_log::EraseLogArgs>),
     /// Send the daemon of a project on this host to zero before its time; its cache stays
     Stop(Box<host::StopArgs>),
     /// Remove a project on this host with its cache and snapshots
@@ -88,6 +91,7 @@ impl Run for Command {
             Self::Up(command) => up::run(*command, global),
             Self::Dashboard(args) => dashboard::run(&args, global),
             Self::Logs(args) => host::logs(&args),
+            Self::EraseLog(args) => erase_log::run(&args, global),
             Self::Stop(args) => host::stop(&args, global),
             Self::Rm(args) => host::rm(&args, global),
             Self::Prune(args) => host::prune(&args, global),

@@ -45,7 +45,7 @@ pub(crate) async fn act(call: Call, Request { act, because }: Request) -> Outcom
     Ok(Done { act, because, message: state.0.act(&project, act).await? })
 }
 
-fn reason(given: &str) -> Outcome<String> {
+pub(crate) fn reason(given: &str) -> Outcome<String> {
     if !(1..=LONGEST_REASON).contains(&given.trim().chars().count()) {
         let error = format!("because: want a reason of 1 to {LONGEST_REASON} characters");
         return Err(Problem::new(Reason::Invalid, error).hint("say why, for whoever reads the audit trail"));

@@ -7,7 +7,7 @@ use bko_farm_history_core::report::Line;
 use futures::FutureExt as _;
 use schemars::SchemaGenerator;
 
-use crate::{acts, builds, csv, log, one_build, overview, projects};
+use crate::{acts, builds, csv, erase, log, one_build, overview, projects};
 
 /// The farm's operations, in a cluster and on one host.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -66,6 +66,7 @@ fn of_builds() -> Vec<Endpoint> {
 
 fn of_logs() -> Vec<Endpoint> {
     let lines = Content::Lines(SchemaGenerator::subschema_for::<Line>);
+    let (manage, erases) = (Need::Platform(Right::ManagePlatform), "Erases a build's log for good, with a reason.");
     vec![
         get("/api/farm/builds/{build}/log", "getFarmBuildLog", "Gives up to 2,000 lines of a build's log.")
             .with_query::<log::WindowQuery>()
@@ -76,6 +77,9 @@ fn of_logs() -> Vec<Endpoint> {
         get("/api/farm/builds/{build}/log.txt", "downloadFarmBuildLog", "Gives a build's log so far, as a file.")
             .with_query::<log::StreamQuery>()
             .with(Content::Nothing, Content::File(log::MEDIA), |call, _| log::as_text(call).boxed()),
+        Route::new(Method::POST, "/api/farm/builds/{build}/log/erase", "eraseFarmBuildLog", manage, erases)
+            .audited_as("Erase a build's log")
+            .takes(erase::erase),
     ]
 }
 

@@ -9,6 +9,7 @@ mod chart;
 mod csv;
 mod download;
 mod endpoints;
+mod erase;
 mod fallback;
 #[cfg(test)]
 mod fixture;
@@ -26,6 +27,7 @@ use include_dir::include_dir;
 
 pub use backend::{Act, Backend, State};
 pub use endpoints::endpoints;
+pub use erase::{Erased, erase_log};
 
 /// The pages of the group Builds.
 pub static PAGES: Folder = ("src/farm/dashboard/pages", include_dir!("$CARGO_MANIFEST_DIR/pages"));

@@ -46,6 +46,8 @@ pub(crate) struct View {
     build: Option<Shown>,
     /// Without `build`, those that belong or may belong to the route.
     builds: Vec<BuildRow>,
+    /// The first of `builds` that has failed, if they all belong to the route, as the targets of a bake do.
+    failed: Option<Shown>,
 }
 
 /// A build with a page of its steps.
@@ -71,8 +73,14 @@ struct Shown {
 
 pub(crate) async fn show(call: Call) -> Outcome<View> {
     let (state, StepsQuery { page }) = (call.state::<State>()?, call.query()?);
-    let mut view = View::new(find(&state, id(&call)?).await?, page.unwrap_or(1), Timestamp::now());
-    if let Some(shown) = &mut view.build
+    let (found, now) = (find(&state, id(&call)?).await?, Timestamp::now());
+    let failed = match found.as_ref().and_then(first_failure) {
+        Some(row) => find(&state, &row.id).await?.and_then(|found| found.build),
+        None => None,
+    };
+    let failed = failed.map(|build| Shown::new(build, 1, now));
+    let mut view = View { failed, ..View::new(found, page.unwrap_or(1), now) };
+    if let Some(shown) = view.build.as_mut().or(view.failed.as_mut())
         && let Some(step) = shown.summary.error.as_ref().and_then(|error| error.step)
     {
         let log = Log { build: shown.row.id.clone(), step: Some(step), limit: Some(LAST_OUTPUT), ..Log::default() };
@@ -81,10 +89,20 @@ pub(crate) async fn show(call: Call) -> Outcome<View> {
     Ok(view)
 }
 
+/// The one that has ended first, since its client then ends the others.
+fn first_failure(found: &Found) -> Option<&BuildRow> {
+    let failed = found.builds.iter().filter(|row| !found.is_ambiguous && row.status == Status::Failed);
+    failed.min_by_key(|row| row.started.as_millisecond().saturating_add(row.duration_ms.unwrap_or(0)))
+}
+
 /// The id in the path. It is safe in the name of a file.
 pub(crate) fn id(call: &Call) -> Outcome<&str> {
+    checked(call.parameter("build"))
+}
+
+pub(crate) fn checked(id: &str) -> Outcome<&str> {
     let is_hash = |hash: &str| hash.len() == 20 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
-    Some(call.parameter("build")).filter(|id| id.strip_prefix(['b', 'r']).is_some_and(is_hash)).ok_or_else(unknown)
+    Some(id).filter(|id| id.strip_prefix(['b', 'r']).is_some_and(is_hash)).ok_or_else(unknown)
 }
 
 pub(crate) fn is_route(id: &str) -> bool {
@@ -119,6 +137,7 @@ impl View {
                 route: None,
                 build: None,
                 builds,
+                failed: None,
             };
         };
         let (status, why) = match &found.build {
@@ -128,7 +147,8 @@ impl View {
         let is_live = is_live(&found, now);
         let Found { project, route, build, builds, .. } = found;
         let cure = project.as_ref().filter(|_| ["blocked", "waiting"].contains(&status)).and_then(words::cure);
-        Self { status, is_live, why, cure, project, route, build: build.map(|it| Shown::new(it, page, now)), builds }
+        let build = build.map(|it| Shown::new(it, page, now));
+        Self { status, is_live, why, cure, project, route, build, builds, failed: None }
     }
 }
 
@@ -146,6 +166,10 @@ fn without_build(found: &Found) -> (&'static str, Option<String>) {
     let (status, why) = match &found.project {
         _ if found.is_ambiguous => {
             ("several", "Routes of this project overlapped, so some of these builds may be another's.".into())
+        }
+        _ if first_failure(found).is_some() => {
+            let failed = found.builds.iter().filter(|row| row.status == Status::Failed).count();
+            ("several", format!("{failed} of the {} builds over this route failed.", found.builds.len()))
         }
         _ if !found.builds.is_empty() => ("several", "Several builds were made over this route.".into()),
         _ if is_released => ("released", "The route was released, and no build of it is known so far.".into()),

@@ -7,10 +7,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use bko_base::error::failed;
+use bko_base::error::{Problem, failed};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::project::{Page, Summary};
+use bko_farm_dashboard::Erased;
 use futures::{Stream, StreamExt as _, stream};
 use http::{Method, StatusCode};
 use jiff::Timestamp;
@@ -74,6 +75,15 @@ pub async fn remove(layout: &Layout, key: &ProjectKey, cut_builds: bool, wait: D
 /// Gives a project to the next verified repository of its name.
 pub async fn accept(layout: &Layout, key: &ProjectKey) -> Result<Accepted, Failure> {
     ask(&layout.control(), Method::POST, &format!("/projects/{key}/accept"), CONTROL_TIMEOUT).await.map_err(refused)
+}
+
+/// Erases the log of a build, or those of a route.
+pub(crate) async fn erase_log(layout: &Layout, build: &str, because: &str) -> Result<Erased, Failure> {
+    let because = String::from_iter(because.bytes().map(|byte| format!("%{byte:02x}")));
+    let path = format!("/builds/{build}/erase?because={because}");
+    let answer: Result<Erased, Problem> =
+        ask(&layout.control(), Method::POST, &path, PRUNE_TIMEOUT).await.map_err(refused)?;
+    answer.map_err(bko_api_client::failure)
 }
 
 /// Empties a project's cache.

@@ -139,3 +139,41 @@ async fn only_an_act_that_is_offered_and_has_a_reason_is_done() {
     assert!(text(act("prewarm", "release day").await).await.unwrap().contains("\"because\":\"release day\""));
     assert_eq!(*farm.asked.lock().unwrap(), [json!("prewarm")]);
 }
+
+fn bake(is_ambiguous: bool) -> Value {
+    let target = |number: u8, status: &str, took: u8| {
+        row(json!({"id": format!("b{number:020}"), "status": status, "durationMs": took}))
+    };
+    let builds = [target(1, "succeeded", 1), target(2, "failed", 9), target(3, "failed", 5)];
+    json!(found(json!({"builds": builds, "isAmbiguous": is_ambiguous})))
+}
+
+#[tokio::test]
+async fn a_bake_shows_the_error_and_the_output_of_the_target_that_failed_first() {
+    let mut failed = json!(found(json!({"build": stored("failed")})));
+    failed["build"]["summary"]["error"] = json!({"message": "exit code: 7", "step": 7, "lines": []});
+    let shown = async |farm: &Arc<Farm>| -> Value {
+        serde_json::from_str(&text(call(farm, "getFarmBuild", "").await).await.unwrap()).unwrap()
+    };
+    let certain = farm(&[bake(false), failed, window(&[1], None, true)]);
+    let view = shown(&certain).await;
+    assert_eq!(view["why"], "2 of the 3 builds over this route failed.");
+    assert_eq!(view["failed"]["summary"]["error"]["message"], "exit code: 7");
+    assert_eq!(view["failed"]["lastOutput"][0]["text"], "a");
+    assert_eq!(certain.asked.lock().unwrap()[1]["build"], format!("b{:020}", 3));
+    assert_eq!(shown(&farm(&[bake(true)])).await["failed"], Value::Null, "it may be another's");
+}
+
+#[tokio::test]
+async fn a_route_erases_the_logs_of_its_builds_only_with_a_reason_and_if_all_are_its_own() {
+    let erase = async |farm: &Arc<Farm>, because: &str| {
+        call(farm, "eraseFarmBuildLog", &json!({"because": because}).to_string()).await
+    };
+    assert_eq!(erase(&farm(&[bake(false)]), " ").await.unwrap_err().reason, Reason::Invalid);
+    assert_eq!(erase(&farm(&[bake(true)]), "a token").await.unwrap_err().reason, Reason::Refused);
+    assert_eq!(erase(&farm(&[json!(found(json!({})))]), "a token").await.unwrap_err().reason, Reason::NotFound);
+    let certain = farm(&[bake(false), json!("p1"), json!("p1"), json!("p1")]);
+    assert!(text(erase(&certain, "a token").await).await.unwrap().contains("3 logs are erased"));
+    let erased = [1, 2, 3].map(|number| json!({"erase": format!("b{number:020}")}));
+    assert_eq!(certain.asked.lock().unwrap()[1..], erased);
+}

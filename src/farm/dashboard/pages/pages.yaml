@@ -82,3 +82,10 @@
       when: (it.isLive or last) and not (query.from or query.line or query.before)
     template: lines.html
     id: line.number
+
+- path: /builds/{build}/erase
+  template: erase.html
+  reads:
+    it: getFarmBuild
+  action:
+    call: {operation: eraseFarmBuildLog, body: {because: form.because}}

@@ -1,14 +1,16 @@
-//! The dashboard of this farm, and the call of the control socket that gives links into it.
+//! The dashboard of this farm, and the calls of the control socket that give links into it and erase logs.
 
 use std::sync::Arc;
 
+use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use axum::routing::post;
 use axum::{Json, Router};
 use bko_api::Endpoint;
 use bko_dashboard::Section;
 use bko_dashboard::host::{Config, Dashboard, LINK_LIFETIME};
-use bko_farm_dashboard::{Backend, State};
+use bko_farm_dashboard::{Backend, State, erase_log};
+use serde::Deserialize;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -55,6 +57,20 @@ pub(super) fn calls(dashboard: Option<Dashboard>) -> Router {
     let new_link =
         move || std::future::ready(link(&dashboard).map(Json).map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why)));
     Router::new().route("/dashboard/link", post(new_link))
+}
+
+#[derive(Deserialize)]
+struct Erasure {
+    because: String,
+}
+
+/// For the control socket too. A farm without a dashboard has a history all the same.
+pub(super) fn erasures(backend: Arc<dyn Backend>) -> Router {
+    let erase = move |Path(build): Path<String>, Query(Erasure { because }): Query<Erasure>| {
+        let state = State(backend.clone());
+        async move { Json(erase_log(&state, &build, &because).await) }
+    };
+    Router::new().route("/builds/{build}/erase", post(erase))
 }
 
 #[cfg(test)]

@@ -96,7 +96,7 @@ pub(super) async fn serve(
         calls.merge(admin::routes(registry.clone(), readiness.clone())).merge(dashboard::calls(dashboard.clone()));
     tokio::spawn(http::run(
         control,
-        calls.merge(monitoring::rules()),
+        calls.merge(monitoring::rules()).merge(dashboard::erasures(history.backend(&info))),
         Bounds::control(),
         None,
         CancellationToken::new(),

@@ -1,0 +1,77 @@
+//! `bko-install erase-log`: over the control socket of a farm on this host, or else at the console.
+
+use bko_base::error::{failed, usage};
+use bko_base::printable::printable;
+use bko_engine::cli::exit::Failure;
+use bko_engine::cli::{Global, OutputArgs, block_on, report};
+use bko_farm_dashboard::Erased;
+use clap::Args;
+use serde_json::json;
+
+use super::{host, print};
+use crate::host::args::StateArgs;
+use crate::ops::host as ops;
+
+/// Erase the log of a build from the history, as after it has shown a secret.
+#[derive(Debug, Args)]
+pub struct EraseLogArgs {
+    /// Address of the build's page, or the id at its end
+    #[arg(value_parser = id)]
+    build: String,
+    /// Why; the audit trail keeps it
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// Where the farm is.
+    #[command(flatten)]
+    state: StateArgs,
+    /// How to print.
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+fn id(given: &str) -> Result<String, &'static str> {
+    let last = given.split(['?', '#']).next().and_then(|path| path.trim_end_matches('/').rsplit('/').next());
+    let is_hash = |hash: &str| hash.len() == 20 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let id = last.filter(|id| id.strip_prefix(['b', 'r']).is_some_and(is_hash));
+    id.map(str::to_owned).ok_or("want the address that `build` has printed, or the id at its end")
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// There is no farm to ask, or it refuses.
+pub fn run(args: &EraseLogArgs, global: &Global) -> Result<(), Failure> {
+    let erased = block_on(erase(args, global));
+    report::failed(args.output.output, &erased);
+    let erased = erased?;
+    print::result(args.output, global, &json!(erased), &printable(&erased.message))
+}
+
+async fn erase(EraseLogArgs { build, reason, state, .. }: &EraseLogArgs, global: &Global) -> Result<Erased, Failure> {
+    if let Some((layout, _)) = host::preferred(state, global).await? {
+        return ops::erase_log(&layout, build, reason).await;
+    }
+    let sign_in = "sign in with `bko-install login URL`, or set SHPYRD_URL and SHPYRD_TOKEN";
+    if global.kubeconfig.is_some() || global.context.is_some() {
+        return Err(usage("this command asks the console, so --kubeconfig and --context do not apply").hint(sign_in));
+    }
+    let console = bko_api_client::find()?.ok_or_else(|| {
+        failed("no farm runs on this host, and you are not signed in to a console")
+            .hint(format!("name the folder of `up` with --state-dir; for a cluster, {sign_in}"))
+    })?;
+    console.post(&["farm", "builds", build, "log", "erase"]).json(&json!({"because": reason})).send().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_build_is_named_by_its_id_or_by_the_address_of_its_page() {
+        let own = format!("r{:020}", 7);
+        for given in [own.clone(), format!("https://example.org/ui/builds/{own}/?step=3#output")] {
+            assert_eq!(id(&given).as_ref(), Ok(&own));
+        }
+        assert!(["", "p41bd34a2227aca39", "https://example.org/ui/builds"].iter().all(|given| id(given).is_err()));
+    }
+}

@@ -1,0 +1,79 @@
+//! An administrator erases the log of a build. IO: the history, and the backend, which wakes that build's daemon.
+
+use bko_api::{Call, Outcome, Problem, Reason};
+use bko_farm_core::provisioner::project::Phase;
+use bko_farm_history_core::answer::Found;
+use bko_farm_history_core::question::Question;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::backend::{Act, State};
+use crate::{acts, one_build};
+
+/// The erasure of a log.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "FarmEraseRequest")]
+pub(crate) struct Request {
+    /// Why, in at most 200 characters. The audit trail keeps it.
+    because: String,
+}
+
+/// Logs that were erased.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[schemars(rename = "FarmErased")]
+pub struct Erased {
+    /// The ids of their builds.
+    pub builds: Vec<String>,
+    /// Why, as the audit trail has it.
+    pub because: String,
+    /// What became of them.
+    pub message: String,
+}
+
+pub(crate) async fn erase(call: Call, Request { because }: Request) -> Outcome<Erased> {
+    erase_log(&*call.state::<State>()?, call.parameter("build"), &because).await
+}
+
+/// Erases the log of a build, or by the id of a route those of all its builds. The caller has checked the right.
+///
+/// # Errors
+/// There is no such build, it still runs, or it may be another route's.
+pub async fn erase_log(state: &State, id: &str, because: &str) -> Outcome<Erased> {
+    let because = acts::reason(because)?;
+    let found = one_build::find(state, one_build::checked(id)?).await?;
+    let Found { build, builds, is_ambiguous, .. } = found.ok_or_else(one_build::unknown)?;
+    if is_ambiguous {
+        return Err(Problem::new(Reason::Refused, "routes overlapped, so some builds of this one may be another's")
+            .hint("its page lists them; erase each by its own address"));
+    }
+    let rows = Vec::from_iter(build.map(|build| build.row).into_iter().chain(builds));
+    let key = rows.first().ok_or_else(one_build::unknown)?.key.clone();
+    let builds = Vec::from_iter(rows.into_iter().map(|row| row.id));
+    for build in &builds {
+        state.ask::<Option<String>>(Question::Erase(build.clone())).await?.ok_or_else(one_build::unknown)?;
+        // One host has no audit trail but its log.
+        tracing::info!(project.key = key, build, because, "an administrator has erased the log of a build");
+    }
+    let what = if builds.len() == 1 { "The log is".to_owned() } else { format!("{} logs are", builds.len()) };
+    let message = format!("{what} erased from the history. {}", reach_daemon(state, &key).await);
+    Ok(Erased { builds, because, message })
+}
+
+/// The cache's volume has copies, which only a daemon that runs can drop. Says when that will be.
+async fn reach_daemon(state: &State, key: &str) -> &'static str {
+    const LATER: &str = "The builder drops its own copies when its daemon next runs.";
+    let project = match state.0.project(key).await {
+        Ok(Some(project)) => project.summary,
+        Ok(None) => return "Its builder no longer exists.",
+        Err(_) => return LATER,
+    };
+    let may_wake = project.phase == Phase::Idle && state.0.acts(&project).contains(&Act::Prewarm);
+    match project.phase {
+        Phase::Warm => "The builder is told to drop its own copies.",
+        _ if may_wake && state.0.act(&project, Act::Prewarm).await.is_ok() => {
+            "The builder is woken to drop its own copies."
+        }
+        _ => LATER,
+    }
+}

@@ -13,6 +13,7 @@ use tokio::time::sleep_until;
 
 use super::builder::Command;
 use super::clock::now;
+use super::leaks::Lookout;
 use super::output::Progress;
 use crate::environment::Surroundings;
 
@@ -53,6 +54,8 @@ pub(super) struct Ended {
     pub(super) stopped: Option<Stop>,
     /// The progress read from its output, if that was piped through us.
     pub(super) progress: Option<Progress>,
+    /// The secrets that were seen in it.
+    pub(super) lookout: Lookout,
 }
 
 fn process(command: &Command, surroundings: &Surroundings) -> Process {
@@ -68,23 +71,24 @@ fn process(command: &Command, surroundings: &Surroundings) -> Process {
 pub(super) async fn attached(
     command: &Command,
     surroundings: &Surroundings,
-    watched: bool,
+    watched: Option<Lookout>,
     stops: &mut Stops,
 ) -> Result<Ended, ExecuteError> {
     let mut process = process(command, surroundings);
-    if watched {
+    if watched.is_some() {
         process.stderr(Stdio::piped());
     }
     let mut child =
         process.spawn().map_err(|source| ExecuteError::Start { command: shell::command_line(command), source })?;
-    let passing = child.stderr.take().map(|stderr| tokio::spawn(pass_through(stderr)));
+    let passing = child.stderr.take().zip(watched).map(|(stderr, lookout)| tokio::spawn(pass_through(stderr, lookout)));
     let (code, stopped) = wait(&mut child, stops).await.map_err(ExecuteError::Wait)?;
-    let progress = match passing {
+    let passed = match passing {
         // A child of the builder may keep the pipe open.
         Some(task) => tokio::time::timeout(Duration::from_secs(2), task).await.ok().and_then(Result::ok),
         None => None,
     };
-    Ok(Ended { code, stopped, progress })
+    let (progress, lookout) = passed.unzip();
+    Ok(Ended { code, stopped, progress, lookout: lookout.unwrap_or_default() })
 }
 
 /// Runs a builder that needs no daemon, with its own output; returns its exit code.
@@ -93,7 +97,7 @@ pub(super) async fn attached(
 /// It does not start, or cannot be waited for.
 pub async fn plainly(command: &Command, surroundings: &Surroundings) -> Result<u8, ExecuteError> {
     let mut stops = Stops::listen().map_err(ExecuteError::Wait)?;
-    Ok(attached(command, surroundings, false, &mut stops).await?.code)
+    Ok(attached(command, surroundings, None, &mut stops).await?.code)
 }
 
 async fn wait(child: &mut Child, stops: &mut Stops) -> io::Result<(u8, Option<Stop>)> {
@@ -124,19 +128,20 @@ async fn wait(child: &mut Child, stops: &mut Stops) -> io::Result<(u8, Option<St
     }
 }
 
-async fn pass_through(mut stderr: ChildStderr) -> Progress {
+async fn pass_through(mut stderr: ChildStderr, mut lookout: Lookout) -> (Progress, Lookout) {
     let mut progress = Progress::default();
     let mut buffer = vec![0; 16 * 1024];
     let mut ours = tokio::io::stderr();
     while let Ok(n @ 1..) = stderr.read(&mut buffer).await {
         let bytes = buffer.get(..n).unwrap_or_default();
         progress.read(bytes);
+        lookout.read(bytes);
         // Ignore a closed output: the builder goes on.
         let _ = ours.write_all(bytes).await;
         let _ = ours.flush().await;
     }
     progress.end();
-    progress
+    (progress, lookout)
 }
 
 /// Runs a short command whose output nobody needs if it succeeds.

@@ -18,6 +18,7 @@ use super::dial::{self, DialError, Endpoint};
 use super::error::BuildError;
 use super::execute::{self, Ended, ExecuteError};
 use super::gateway::GatewayOverride;
+use super::leaks::Lookout;
 use super::output::{self, Progress};
 use super::progress::{Notice, ProgressPrinter};
 use super::retry::{Next, RetryState, reason};
@@ -47,6 +48,8 @@ pub struct Build {
     pub requests: Vec<RouteRequest>,
     /// The builder's job.
     pub job: Job,
+    /// The job's secrets, which must not appear in its output.
+    pub lookout: Lookout,
     /// The client's certificate.
     pub certificates: Certificates,
     /// The folder for temporary files of the build.
@@ -147,6 +150,7 @@ impl Build {
             narrator.warn(&error.to_string());
         }
         let ended = ended.map_err(BuildError::Execute)?;
+        ended.lookout.warnings(&narrator.pages()).iter().for_each(|warning| narrator.warn(warning));
         if ended.code != 0 && ended.stopped.is_none() {
             let progress = self.judge(ended.progress, &nodes).await?;
             if output::repeats(&progress, repeated, self.retries) {
@@ -174,10 +178,12 @@ impl Build {
         };
         tokio::select! {
             biased;
-            stop = stops.next() => return Ok(Ended { code: stop.code(), stopped: Some(stop), progress: None }),
+            stop = stops.next() => {
+                return Ok(Ended { code: stop.code(), stopped: Some(stop), progress: None, lookout: Lookout::default() });
+            }
             created = create => created?,
         }
-        execute::attached(&commands.build, surroundings, watched, stops).await
+        execute::attached(&commands.build, surroundings, watched.then(|| self.lookout.clone()), stops).await
     }
 
     /// Finds out how far a failed build got. Output to a terminal is not captured, so then the

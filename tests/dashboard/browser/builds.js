@@ -1,7 +1,8 @@
 // The owner of one host signs in, watches real builds, and sees every page of the farm.
 
 import assert from "node:assert/strict";
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 
 import { everyPageWasChecked } from "./kit/coverage.js";
 import { crowd } from "./kit/crowd.js";
@@ -153,6 +154,7 @@ await tell({
     mentions(await owner.visit(`/projects/${key}`), "Most missed steps", "RUN sh -e /compile.sh");
     lacks("the project's page", await owner.text(), "rootless", "--target=default");
     mentions(await owner.visit(`/projects/${key}/stop`), "What will happen");
+    mentions(await owner.visit(`${failed}/erase`), "What will happen");
     mentions(await owner.visit("/builds"), "Failed", "Succeeded");
     mentions(await owner.visit("/cluster"), farm.state);
     await owner.open("/builds/nothing", 404);
@@ -213,6 +215,88 @@ await tell({
     await viewers.see('data-status="succeeded"', "ended at 42");
     await eventually("one has run it for both", async () => (await states()) === "executed,shared");
     viewers.leave();
+  },
+
+  async "a changed mounted file, heredoc or argument is named as the cause of a miss"() {
+    const Dockerfile = (word) => `${BASE}RUN --mount=source=list.txt,target=/list.txt cat /list.txt
+ARG COMMIT_SHA
+RUN <<EOT
+echo first
+echo ${word}
+EOT
+`;
+    for (const [files, commit, causes] of [
+      [{ Dockerfile: Dockerfile("second"), "list.txt": "a" }, 1, "FirstBuild FirstBuild FirstBuild"],
+      [{ Dockerfile: Dockerfile("third") }, 1, "NewStep:heredoc"],
+      [{}, 2, "Variable:COMMIT_SHA"],
+      [{ "list.txt": "bb" }, 3, "Content Input:[base 2/3] RUN"],
+    ]) {
+      farm.write("causes", files);
+      const build = farm.build("causes", `--build-arg=COMMIT_SHA=${commit}`);
+      await build.ends();
+      await owner.open(await build.page());
+      await reaches(owner, "succeeded");
+      const { timeline } = await record(owner, await build.page());
+      const missed = timeline.stages.flatMap(({ rows }) => rows).filter(({ miss }) => miss);
+      assert.equal(missed.map(({ miss, missedInput }) => (missedInput ? `${miss}:${missedInput}` : miss)).join(" "), causes);
+      mentions(await owner.text("#steps"), ...missed.map(({ why }) => why));
+    }
+  },
+
+  async "a first bake that fails shows its error, names its targets and loses no time"() {
+    const target = (command) => ({ context: "baked", "dockerfile-inline": `${BASE}RUN ${command}` });
+    const targets = { good: target("echo good"), bad: target("sleep 3; echo no luck; exit 7") };
+    farm.write("baked", { "bake.json": JSON.stringify({ target: targets }) });
+    const bake = farm.run("bake", "--repo=github.com/acme/baked", "--file=baked/bake.json", "good", "bad");
+    await bake.ends("failure");
+    const [, address] = await bake.prints(/watch this build at (http\S+)\n/);
+    const builds = await eventually("both have ended", async () => {
+      const { builds } = JSON.parse(await owner.get(`/api/farm/builds/${address.split("/").at(-1)}`));
+      return builds.length === 2 && builds.every(({ status }) => status !== "running") && builds;
+    });
+    assert.equal(builds.filter(({ waitedMs }) => waitedMs !== null).length, 1);
+    for (const { id, savedMs } of builds) {
+      const { misses } = (await record(owner, id)).summary.insight;
+      assert.ok(savedMs >= 0 && misses.every(({ reason }) => reason === "FirstBuild"), JSON.stringify([savedMs, misses]));
+    }
+    mentions(await owner.visit(address), "1 of the 2 builds over this route failed");
+    mentions(await owner.text("#state > :first-child"), "exit code: 7", "no luck");
+    mentions(String(await owner.texts("tbody th")), "RUN echo good", "RUN sleep 3");
+  },
+
+  async "a secret in the output is warned of, and its log is erased by the verb or on the page"() {
+    const secret = "correct-horse-battery";
+    const step = 'RUN --mount=type=secret,id=token,env=TOKEN echo "refused: $TOKEN"; exit 1';
+    farm.write("leaky", { Dockerfile: `${BASE}${step}\n` });
+    const leaky = await farm.key("leaky");
+    const kept = () => readdirSync(`${farm.state}/caches/${leaky}`, { recursive: true });
+    const byTheVerb = async (address) => {
+      await farm.run("stop", leaky).ends();
+      await farm.run("erase-log", address, "--reason=100% a token & more").ends();
+      await farm.process.prints(/100% a token & more/);
+    };
+    const onThePage = async () => {
+      await owner.follow("Erase the log");
+      await owner.submit("Erase the log", { because: "it shows a token" });
+      await owner.sees("Done");
+    };
+    for (const [progress, erase] of [["plain", onThePage], ["rawjson", byTheVerb]]) {
+      const build = farm.build("leaky", `--secret=token=${secret}`, `--progress=${progress}`);
+      await build.ends("failure");
+      const address = await build.page();
+      mentions(build.printed, "the secret `token` appears in the output", `erase-log ${address}`);
+      await owner.open(address);
+      await reaches(owner, "failed");
+      await owner.sees(secret, "#last-output");
+      const isSpooled = () => kept().some((file) => /\.bko-history\..*\.log$/.test(file));
+      assert.ok(isSpooled());
+      await erase(address);
+      const text = await owner.visit(address);
+      mentions(text, "An administrator has erased this log", "exit code: 1");
+      lacks("the build", text + JSON.stringify(await record(owner, address)), secret);
+      await eventually("the spool has lost it", () => !isSpooled());
+      await eventually("BuildKit has lost it", () => spawnSync("grep", ["-rqF", secret, farm.state]).status === 1);
+    }
   },
 
   async "signing out ends the session"() {

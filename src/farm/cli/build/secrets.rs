@@ -1,6 +1,6 @@
 //! Secrets of a build: values become files, so that no command line holds one.
 //! No error shows any of what was given: it may be a value in the wrong place.
-#![expect(clippy::disallowed_methods, reason = "looks whether files and variables that are named are there")]
+#![expect(clippy::disallowed_methods, reason = "reads the files and variables that are named")]
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,8 @@ use bko_base::error::usage;
 use bko_engine::cli::exit::Failure;
 
 use super::args::SecretArgs;
-use crate::client::builder;
+use crate::client::Lookout;
+use crate::client::builder::{self, Job};
 use crate::environment;
 
 /// Longest secret name. Names appear on the builder's command line, and a line of base64 is longer than this.
@@ -81,6 +82,31 @@ pub(crate) fn secrets(
     Ok(told)
 }
 
+/// Looks out for the values of a job's secrets. One that is no text, or cannot be read here, is left out.
+pub(crate) fn lookout(job: &Job) -> Lookout {
+    let given = match job {
+        Job::Build(spec) => &spec.secrets,
+        Job::Bake(bake) => &bake.secrets,
+    };
+    let mut lookout = Lookout::default();
+    for (id, value) in given.iter().map(String::as_str).filter_map(value) {
+        lookout.add(&id, &value);
+    }
+    lookout
+}
+
+/// The id and the value of a secret in the builders' own form.
+fn value(text: &str) -> Option<(String, String)> {
+    let Source { id, file, variable } = Source::of(text).ok()?;
+    let of_file = |path: &str| bko_runtime::file::read(Path::new(path)).and_then(bko_base::text::of_file).ok();
+    let value = match (variable, file) {
+        (Some(name), _) => std::env::var(name).ok(),
+        (None, Some(path)) => of_file(&path),
+        (None, None) => std::env::var(&id).ok().or_else(|| of_file(&id)),
+    }?;
+    Some((id, value))
+}
+
 fn refuse(place: &str, fault: SecretFault) -> Failure {
     usage(format!("{place} {fault}")).hint(
         "want NAME=VALUE, with a NAME of letters, digits, _ . and -; in the variable one on each line. A secret of several \
@@ -125,22 +151,36 @@ fn is_name(id: &str) -> bool {
         && id.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
 }
 
+/// Where a secret in the builders' own form has its value.
+struct Source {
+    id: String,
+    file: Option<String>,
+    variable: Option<String>,
+}
+
+impl Source {
+    fn of(text: &str) -> Result<Self, SecretFault> {
+        let (mut id, mut kind, mut source, mut variable) = (None, String::new(), None, None);
+        for field in fields(text) {
+            match field.split_once('=') {
+                Some(("id", value)) if is_name(value) => id = Some(value.to_owned()),
+                Some(("type", value @ ("file" | "env"))) => value.clone_into(&mut kind),
+                Some(("src" | "source", value)) => source = Some(value.to_owned()),
+                Some(("env", value)) => variable = Some(value.to_owned()),
+                _ => return Err(SecretFault::NoSecret),
+            }
+        }
+        let id = id.ok_or(SecretFault::NoSecret)?;
+        if kind == "env" {
+            variable = variable.or(source.take());
+        }
+        Ok(Self { id, file: source, variable })
+    }
+}
+
 /// The builders' own form: it goes to their command line as it is.
 fn reference(text: &str, flag: bool) -> Result<Secret<'_>, SecretFault> {
-    let (mut id, mut kind, mut source, mut variable) = (None, String::new(), None, None);
-    for field in fields(text) {
-        match field.split_once('=') {
-            Some(("id", value)) if is_name(value) => id = Some(value.to_owned()),
-            Some(("type", value @ ("file" | "env"))) => value.clone_into(&mut kind),
-            Some(("src" | "source", value)) => source = Some(value.to_owned()),
-            Some(("env", value)) => variable = Some(value.to_owned()),
-            _ => return Err(SecretFault::NoSecret),
-        }
-    }
-    let id = id.ok_or(SecretFault::NoSecret)?;
-    if kind == "env" {
-        variable = variable.or(source.take());
-    }
+    let Source { id, file: source, variable } = Source::of(text)?;
     let file = |path: &str| Path::new(path).is_file();
     let set = |name: &str| !name.is_empty() && std::env::var_os(name).is_some();
     match (source, variable) {
@@ -239,6 +279,17 @@ mod tests {
             assert!(matches!(of_line(text), Ok(Secret::Reference { id, .. }) if id == "x"), "{text}");
         }
         assert!(matches!(read("id=PATH", true), Ok(Secret::Reference { .. })), "as Docker has it");
+    }
+
+    #[test]
+    fn the_value_of_a_reference_is_read_where_the_builder_reads_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let (file, path) = (folder.path().join("a,b"), std::env::var("PATH").unwrap());
+        std::fs::write(&file, "hunter22").unwrap();
+        assert_eq!(value(&builder::secret_file("x", &file)), Some(("x".into(), "hunter22".into())));
+        for text in ["id=PATH", "id=x,env=PATH", "type=env,id=x,src=PATH"] {
+            assert_eq!(value(text).unwrap().1, path, "{text}");
+        }
     }
 
     proptest! {

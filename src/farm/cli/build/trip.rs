@@ -16,7 +16,7 @@ use jiff::Timestamp;
 
 use super::args::{AccessArgs, RouteArgs, RunArgs};
 use super::origin::repository;
-use super::{fail, revision};
+use super::{fail, revision, secrets};
 use crate::cli::access::{self, value};
 use crate::cli::{host, key};
 use crate::client::builder::{Builder, Commands, Job, Node, platform};
@@ -88,6 +88,7 @@ impl Trip<'_> {
         Ok(Build {
             api,
             requests,
+            lookout: secrets::lookout(&job),
             job,
             certificates,
             private,

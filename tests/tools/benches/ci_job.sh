@@ -71,6 +71,8 @@ rust_job() {
     (cd "$work/fetch" && cargo vendor --quiet >/dev/null)
     mv "$work/fetch/vendor/toml-cli" "$checkout"
     (cd "$checkout" && cargo vendor --quiet --locked >/dev/null)
+    # Most of it is libraries for Windows, which a job on Linux would not fetch.
+    rm -rf "$checkout"/vendor/win*/lib
     mkdir -p "$checkout/.cargo"
     printf '[source.crates-io]\nreplace-with = "here"\n[source.here]\ndirectory = "vendor"\n' >"$checkout/.cargo/config.toml"
 
@@ -78,7 +80,7 @@ rust_job() {
     cp "$toolchain"/bin/{cargo,rustc} "$root/usr/local/bin"
     cp -r "$toolchain/lib" "$root/usr/local"
     # rustc links by means of cc.
-    local programs=("$(realpath /usr/bin/cc)" /usr/bin/ld "$(cc -print-prog-name=collect2)")
+    local programs=("$(realpath /usr/bin/cc)" /usr/bin/ld "$(cc -print-prog-name=collect2)" "$(cc -print-prog-name=lto-wrapper)")
     files_into "$root" "${programs[@]}"
     ln -s "${programs[0]}" "$root/usr/bin/cc"
     libraries_into "$root" "${programs[@]}" "$toolchain"/bin/{cargo,rustc}

@@ -60,6 +60,8 @@ pub struct Harvest {
     desk: SharedDesk,
     ledger: watch::Sender<Ledger>,
     is_busy: watch::Sender<bool>,
+    /// Its daemon, once it runs.
+    source: watch::Sender<Option<Source>>,
 }
 
 impl std::fmt::Debug for Harvest {
@@ -71,14 +73,15 @@ impl std::fmt::Debug for Harvest {
 impl Harvest {
     /// It touches nothing until it runs, and its daemon has answered.
     pub fn new(place: Place) -> Self {
-        let (desk, ledger, is_busy) = Default::default();
-        Self { place, desk, ledger, is_busy }
+        let (desk, ledger, is_busy, source) = Default::default();
+        Self { place, desk, ledger, is_busy, source }
     }
 
     /// Runs the observer, and harvests what that sees.
     pub async fn run(self, observer: Observer) {
-        let Self { place, desk, ledger, is_busy } = self;
+        let Self { place, desk, ledger, is_busy, source } = self;
         let reader = Reader { source: Source::new(observer.daemon.connect_again()), desk, ledger: ledger.clone() };
+        source.send_replace(Some(reader.source.clone()));
         let schedule = schedule::run(reader, place, observer.observation.subscribe(), is_busy);
         let _schedule = AbortOnDropHandle::new(tokio::spawn(schedule));
         observer.run_with(Some(ledger)).await;
@@ -105,6 +108,16 @@ impl Feed for Harvest {
     async fn log(&self, reference: &str, from: u32) -> Result<Vec<Line>, String> {
         let reference = reference.to_owned();
         self.desk.with(move |desk| desk.spool.log(&reference, from)).await.map_err(unreadable)
+    }
+
+    /// BuildKit's record goes first, since a spool that is lost is filled from it.
+    async fn erase(&self, reference: &str) -> Result<(), String> {
+        let source = self.source.borrow().clone().ok_or("its daemon has not started")?;
+        let (is_gone, reference) = (source.forget(reference).await, reference.to_owned());
+        let erased = self.desk.with(move |desk| desk.spool.erase_log(&reference)).await;
+        erased.map_err(|error| format!("cannot erase it from the spool: {error}"))?;
+        let is_gone = is_gone.map_err(|error| error.to_string())?;
+        is_gone.then_some(()).ok_or_else(|| "BuildKit holds its own record until it restarts".to_owned())
     }
 }
 

@@ -146,6 +146,7 @@ fn row(project: &Summary, reference: &str, started: Timestamp) -> BuildRow {
         steps_done: 0,
         step: None,
         error: None,
+        makes: None,
     }
 }
 

@@ -1,7 +1,7 @@
 //! The collector: it carries projects, routes and builds into the store, in a cluster and on one host.
 //!
 //! In: every version of every project, and the feeds of the daemons that run. Out: answers to questions. IO: the store
-//! and those feeds. It writes nothing to the farm, and what the farm calls here never waits.
+//! and those feeds. Beyond erasing a log it changes nothing in the farm, and what the farm calls here never waits.
 
 mod ledger;
 mod metrics;
@@ -172,10 +172,17 @@ impl Collector {
     /// The store's answer.
     ///
     /// # Errors
-    /// `Invalid` for a wrong question, and else `Unavailable`.
+    /// `Invalid` for a wrong question, `Refused` for the erasure of a log that goes on, and else `Unavailable`.
     pub async fn ask<T: DeserializeOwned>(&self, question: Question) -> Result<T, Problem> {
         let store = self.store.borrow().clone()?;
+        let erases = matches!(question, Question::Erase(_));
         let answer = store.ask(question).await.map_err(|error| error.problem())?;
+        if erases
+            && let Ok(key) = serde_json::from_slice::<String>(&answer)
+            && let Some(daemon) = lock(&self.daemons).get(&key)
+        {
+            daemon.routed.notify_one();
+        }
         serde_json::from_slice(&answer).map_err(|error| store::Error::from(error).problem())
     }
 

@@ -12,7 +12,7 @@ use bko_farm_history_core::feed::{ANSWER_BYTES, Feed, LOG_PATH, OFFERS_PATH, Off
 use bko_farm_history_core::report::{Line, Report};
 use bko_runtime::http_client::{self, Proxy, read_bounded, tls};
 use bko_runtime::lock;
-use reqwest::{Client, Url};
+use reqwest::{Client, Method, Url};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
@@ -47,13 +47,13 @@ impl RemoteFeed {
         builder.connect_timeout(CONNECT).build().map_err(|error| error.to_string())
     }
 
-    async fn get<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<T, String> {
+    async fn ask<T: DeserializeOwned>(&self, method: Method, path: &str, query: &[(&str, &str)]) -> Result<T, String> {
         let kept = lock(&self.client).take();
         let client = kept.map_or_else(|| self.connect(), Ok)?;
         let url = format!("https://{}:{}{path}", self.name, self.address.port());
         let url = Url::parse_with_params(&url, query).map_err(|error| error.to_string())?;
         let failed = |error: reqwest::Error| format!("{:#}", anyhow::Error::new(error.without_url()));
-        let mut response = client.get(url).send().await.map_err(failed)?;
+        let mut response = client.request(method, url).send().await.map_err(failed)?;
         let body = read_bounded(&mut response, ANSWER_BYTES).await.map_err(failed)?;
         if body.len() > ANSWER_BYTES {
             return Err(format!("an answer has more than {ANSWER_BYTES} bytes"));
@@ -99,15 +99,19 @@ fn identity(folder: &Path) -> anyhow::Result<ClientConfig> {
 #[async_trait]
 impl Feed for RemoteFeed {
     async fn offers(&self) -> Result<Vec<Offer>, String> {
-        self.get(OFFERS_PATH, &[]).await
+        self.ask(Method::GET, OFFERS_PATH, &[]).await
     }
 
     async fn report(&self, reference: &str) -> Result<Option<Report>, String> {
-        self.get(REPORT_PATH, &[("reference", reference)]).await
+        self.ask(Method::GET, REPORT_PATH, &[("reference", reference)]).await
     }
 
     async fn log(&self, reference: &str, from: u32) -> Result<Vec<Line>, String> {
-        self.get(LOG_PATH, &[("reference", reference), ("from", &from.to_string())]).await
+        self.ask(Method::GET, LOG_PATH, &[("reference", reference), ("from", &from.to_string())]).await
+    }
+
+    async fn erase(&self, reference: &str) -> Result<(), String> {
+        self.ask(Method::DELETE, LOG_PATH, &[("reference", reference)]).await
     }
 }
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `file`, `schema.sql`, `sql` | the file, its tables, and what becomes of a full or corrupt one |
 //! | `entry`, `chunk` | an untrusted report and its lines, bounded and packed |
-//! | `projects`, `routes`, `builds`, `logs`, `sums` | the tables |
+//! | `projects`, `routes`, `builds`, `logs`, `erased`, `sums` | the tables |
 //! | `live` | what running builds have told since the last write |
 //! | `copy` | copies of the file, for backups |
 //! | `retention` | the bounds |
@@ -14,6 +14,7 @@ mod builds;
 mod chunk;
 mod copy;
 mod entry;
+mod erased;
 mod error;
 mod file;
 mod found;
@@ -85,6 +86,9 @@ impl Store {
 
     /// The same, but a hint stays apart from its message.
     pub(crate) async fn ask(&self, question: Question) -> Result<Vec<u8>> {
+        if let Question::Erase(id) = question {
+            return Ok(to_vec(&self.write(move |it| it.erase(&id)).await?)?);
+        }
         let (database, turn) = (self.database.clone(), self.readers.clone().acquire_owned().await);
         blocking(move || {
             let _turn = turn;
@@ -138,6 +142,12 @@ impl Store {
         self.write(|it| it.database.read(builds::running)).await
     }
 
+    /// The references of a project's builds whose logs were erased.
+    pub(crate) async fn erased(&self, key: &str) -> Result<Vec<String>> {
+        let key = key.to_owned();
+        self.write(move |it| it.database.read(|db| erased::of_project(db, &key))).await
+    }
+
     /// Marks a running build as lost. A later report takes that back.
     pub async fn lose(&self, key: &str, reference: &str) -> Result<()> {
         let id = id::of_build(key, reference);
@@ -149,13 +159,14 @@ impl Store {
         self.write(Writer::maintain).await
     }
 
-    /// Takes a copy that lies in the store's folder in place of all that it has, if that copy is sound.
+    /// Takes a copy that lies in the store's folder in place of all that it has, if that copy is sound. Erased logs stay so.
     pub async fn replace(&self, copy: PathBuf) -> Result<()> {
         self.write(move |it| {
             check(&copy)?;
+            let erased = it.database.read(erased::all)?;
             it.database.replace(&copy)?;
             *it = Writer::new(it.database.clone());
-            Ok(())
+            if erased.is_empty() { Ok(()) } else { it.erase_all(&erased) }
         })
         .await
     }
@@ -185,6 +196,7 @@ fn answer(database: &Database, question: &Question) -> Result<Vec<u8>> {
             Question::Build(id) => to_vec(&found::find(db, live, id)?),
             Question::Log(asked) => to_vec(&window::window(db, live, asked)?),
             Question::State => to_vec(&database.state(db)?),
+            Question::Erase(_) => return Err(Error::Invalid("only the writer erases".into())),
         }?)
     })
 }

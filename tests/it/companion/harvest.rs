@@ -154,6 +154,30 @@ async fn a_harvested_build_can_still_be_removed_from_buildkit_s_history() {
 }
 
 #[tokio::test]
+async fn an_erased_log_leaves_the_spool_and_buildkit_and_is_not_harvested_again() {
+    let daemon = Buildkitd::start().await;
+    let is_on_the_volume =
+        || Command::new("grep").args(["-rqF", "leak-42"]).arg(daemon.store()).status().unwrap().success();
+    let first = Harvester::start(&daemon);
+    for script in ["echo leak-$((6 * 7))", "echo kept"] {
+        daemon.build(&["sh", "-c", script]).await.succeeds().await;
+    }
+    let (leaky, kept) = (first.ended(0).await, first.ended(1).await);
+    assert!(first.log(&leaky).await == ["1 leak-42"] && is_on_the_volume());
+    for _ in 0..2 {
+        first.feed.erase(&leaky.summary.reference).await.unwrap();
+    }
+    assert_eq!((first.log(&leaky).await, first.ended(0).await), (vec![], leaky));
+    until("BuildKit has collected its copy", async || !is_on_the_volume()).await;
+    first.stop().await;
+
+    std::fs::remove_dir_all(daemon.store().join(".bko-history.p1")).unwrap();
+    let second = Harvester::start(&daemon);
+    assert_eq!(second.ended(0).await.summary.reference, kept.summary.reference);
+    assert_eq!(second.log(&kept).await, ["1 kept"]);
+}
+
+#[tokio::test]
 async fn a_copy_of_a_cache_has_no_argument_of_its_project_and_still_has_hits() {
     for is_in_pod in [true, false] {
         let mut daemon = Buildkitd::on_disk().await;

@@ -71,10 +71,12 @@ fn router(feed: Arc<dyn Feed>) -> Router {
     let log = |State(feed): Shared, Query(asked): Query<Asked>| async move {
         answer(feed.log(&asked.reference, asked.from).await)
     };
+    let erase =
+        |State(feed): Shared, Query(asked): Query<Asked>| async move { answer(feed.erase(&asked.reference).await) };
     Router::new()
         .route(OFFERS_PATH, get(offers))
         .route(REPORT_PATH, get(report))
-        .route(LOG_PATH, get(log))
+        .route(LOG_PATH, get(log).delete(erase))
         .with_state(feed)
 }
 

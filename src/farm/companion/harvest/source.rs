@@ -8,6 +8,7 @@ use bko_farm_history_core::report::Image;
 use bollard_buildkit_proto::google::rpc::Status as RpcStatus;
 use bollard_buildkit_proto::moby::buildkit::v1::{
     BuildHistoryEventType, BuildHistoryRecord, BuildHistoryRequest, Descriptor, StatusRequest, StatusResponse,
+    UpdateBuildHistoryRequest,
 };
 use http::uri::PathAndQuery;
 use jiff::Timestamp;
@@ -86,6 +87,16 @@ impl Source {
         })
         .await?;
         Ok(last)
+    }
+
+    /// Deletes a build's record with its log, and says whether that is gone.
+    pub(super) async fn forget(&self, reference: &str) -> Result<bool, AskDaemon> {
+        if self.record(reference).await?.is_none() {
+            return Ok(true);
+        }
+        let request = UpdateBuildHistoryRequest { r#ref: reference.to_owned(), delete: true, ..Default::default() };
+        self.0.call("UpdateBuildHistory", DEADLINE, self.0.control().update_build_history(request)).await?;
+        Ok(self.record(reference).await?.is_none())
     }
 
     async fn history(&self, request: BuildHistoryRequest, mut told: impl FnMut(Record)) -> Result<(), AskDaemon> {

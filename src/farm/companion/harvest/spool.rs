@@ -192,9 +192,26 @@ impl Spool {
         if held.len() > HELD {
             self.remove(&held[0].reference.clone());
         }
-        if self.index.builds.iter().filter(|entry| entry.state.is_final).count() > BUILDS && self.evict() {
-            self.save_index();
+        if self.index.builds.iter().filter(|entry| entry.state.is_final).count() > BUILDS {
+            self.evict();
         }
+        // It has the recipes of this build's steps.
+        self.save_index();
+    }
+
+    /// Removes the log of a build that has ended. Its report stays, so the build is not read again.
+    pub(super) fn erase_log(&mut self, reference: &str) -> io::Result<()> {
+        if self.state(reference).is_some_and(|state| !state.is_final) {
+            return Err(io::Error::other("the build is still being read"));
+        }
+        self.folder.remove(&file(reference, LOG));
+        if self.folder.size(&file(reference, LOG)) > 0 {
+            return Err(io::Error::other("its file cannot be removed"));
+        }
+        if let Some(state) = self.state_mut(reference) {
+            (state.log_bytes, state.cursor) = (0, Cursor::default());
+        }
+        Ok(())
     }
 
     pub(super) fn remove(&mut self, reference: &str) {

@@ -71,6 +71,8 @@ struct Puller {
     open: HashMap<String, Progress>,
     /// What the store has as running; none until it was asked.
     running: Option<HashSet<String>>,
+    /// How often the daemon was asked to erase each log. One that is gone counts as [`TRIES`].
+    erasures: HashMap<String, u32>,
     pulls: u64,
     log_bytes: usize,
     report_bytes: usize,
@@ -101,9 +103,9 @@ pub(super) async fn follow(
     gone.run_until_cancelled(async { opened.wait_for(Result::is_ok).await.is_ok() }).await;
     let Ok(store) = opened.borrow().clone() else { return };
     let is_fork = key.parse::<ProjectKey>().is_ok_and(|key| key.is_fork());
-    let (done, open, running, pulls, log_bytes, report_bytes) = Default::default();
+    let (done, open, running, erasures, pulls, log_bytes, report_bytes) = Default::default();
     let mut puller =
-        Puller { collector, store, key, feed, is_fork, done, open, running, pulls, log_bytes, report_bytes };
+        Puller { collector, store, key, feed, is_fork, done, open, running, erasures, pulls, log_bytes, report_bytes };
     gone.run_until_cancelled(puller.keep_pulling(&routed)).await;
     // What this misses stays in the spool, and the collector's maintenance ends what stays running.
     let _ = timeout(LAST, puller.pull()).await;
@@ -166,6 +168,7 @@ impl Puller {
         // One that is passed over would otherwise run for as long as its daemon.
         offered.retain(|reference| self.open.get(*reference).is_none_or(|progress| progress.failures < TRIES));
         self.lose(&offered).await?;
+        self.erase(&offers).await?;
         let mut lacking = self.lacking(&offers).await?;
         lacking.sort_by_key(|(offer, _)| self.open.get(&offer.reference).map_or(0, |progress| progress.turn));
         let some = |is_final: bool| lacking.iter().filter(move |(offer, _)| offer.is_final == is_final).take(BUILDS);
@@ -185,6 +188,25 @@ impl Puller {
             }
         }
         fault.map_or(Ok(lacking.iter().any(|(offer, _)| !self.done.contains(&offer.reference))), Err)
+    }
+
+    /// Has the daemon drop its copies of erased logs. Each of its runs is asked, since a snapshot can bring them back.
+    async fn erase(&mut self, offers: &[Offer]) -> Result<(), store::Error> {
+        for reference in self.store.erased(&self.key).await? {
+            let tries = self.erasures.entry(reference.clone()).or_default();
+            if *tries >= TRIES || offers.iter().any(|offer| offer.reference == reference && !offer.is_final) {
+                continue;
+            }
+            *tries += 1;
+            match answer(self.feed.erase(&reference)).await {
+                Ok(()) => *tries = TRIES,
+                Err(error) if *tries == TRIES => {
+                    tracing::warn!(project.key = self.key, %error, "a daemon keeps an erased log until its next start");
+                }
+                Err(_) => {}
+            }
+        }
+        Ok(())
     }
 
     fn is_spent(&self) -> bool {
@@ -305,7 +327,20 @@ impl Puller {
             return known;
         }
         let seen = lock(&self.collector.ledger).routes(&self.key).map(|routes| routes.origin(reference, began));
-        seen.filter(|seen| !seen.routes.is_empty() || known.by.is_none()).unwrap_or(known)
+        let origin = seen.filter(|seen| !seen.routes.is_empty() || known.by.is_none()).unwrap_or(known);
+        match &origin.routes[..] {
+            [route] if self.is_charged(route, reference).await => Origin { waited_ms: None, ..origin },
+            _ => origin,
+        }
+    }
+
+    /// Whether another build of a route has its wait already. The targets of a bake have waited once, together.
+    async fn is_charged(&self, route: &str, reference: &str) -> bool {
+        let own = id::of_build(&self.key, reference);
+        let found = self.collector.ask::<Option<Found>>(Question::Build(route.to_owned())).await.ok().flatten();
+        found.filter(|found| !found.is_ambiguous).is_some_and(|Found { build, builds, .. }| {
+            builds.into_iter().chain(build.map(|build| build.row)).any(|row| row.id != own && row.waited_ms.is_some())
+        })
     }
 
     /// What an earlier collector, or this one for an earlier daemon, has found.

@@ -29,6 +29,7 @@ struct Played {
     builds: Mutex<Vec<(String, Report)>>,
     is_dead: AtomicBool,
     reports: AtomicUsize,
+    erased: Mutex<Vec<String>>,
     /// How long each report takes.
     delay: Duration,
 }
@@ -78,6 +79,11 @@ impl Feed for Played {
             .take(2)
             .map(|number| Line { number, step: 1, at_ms: 0, text: format!("line {number}") })
             .collect())
+    }
+
+    async fn erase(&self, reference: &str) -> Result<(), String> {
+        lock(&self.erased).push(reference.to_owned());
+        Ok(())
     }
 }
 
@@ -155,6 +161,40 @@ async fn a_build_is_followed_from_its_route_to_its_end() {
     assert_eq!(farm.log("one", 21).await, Vec::from_iter(1..=21));
     assert_eq!((row.by.unwrap().subject.as_str(), row.branch.as_deref()), (SUBJECT, Some("main")));
     assert_eq!((row.repo.as_str(), row.waited_ms), ("acme/shop", Some(0)));
+}
+
+#[tokio::test]
+async fn the_builds_of_one_route_are_charged_its_wait_once() {
+    let (folder, feed) = (tempfile::tempdir().unwrap(), Arc::<Played>::default());
+    let mut farm = Farm::start(folder.path(), Some(&feed));
+    farm.route("a").await;
+    for status in [Status::Running, Status::Succeeded] {
+        ["one", "two", "three"].into_iter().for_each(|reference| feed.tell(reference, status.as_str(), 0));
+        let has_all = |found: &Found| found.builds.iter().filter(|row| row.status == status).count() == 3;
+        let found = farm.until(Question::Build(id::of_route("a")), |it: &Option<Found>| it.iter().any(has_all)).await;
+        assert_eq!(found.unwrap().builds.iter().filter_map(|row| row.waited_ms).count(), 1);
+    }
+}
+
+#[tokio::test]
+async fn each_run_of_a_daemon_is_asked_once_to_drop_an_erased_log() {
+    let (folder, feed) = (tempfile::tempdir().unwrap(), Arc::<Played>::default());
+    ["kept", "leaky"].into_iter().for_each(|reference| feed.tell(reference, "failed", 3));
+    let mut farm = Farm::start(folder.path(), Some(&feed));
+    farm.build(id::of_build(KEY, "leaky"), Status::Failed).await;
+    let erased = farm.collector.ask::<String>(Question::Erase(id::of_build(KEY, "leaky"))).await;
+    assert_eq!(erased.unwrap(), KEY);
+    let next = Arc::new(Played { builds: Mutex::new(lock(&feed.builds).clone()), ..Played::default() });
+    farm.route("a").await;
+    for (run, feed) in [feed, next].iter().enumerate() {
+        farm.runs(Some(feed));
+        for build in ["a", "b"].map(|build| format!("{build}{run}")) {
+            feed.tell(&build, "succeeded", 0);
+            farm.build(id::of_build(KEY, &build), Status::Succeeded).await;
+        }
+        assert_eq!(*lock(&feed.erased), ["leaky"]);
+    }
+    assert_eq!((farm.log("kept", 3).await, farm.log("leaky", 3).await), (vec![1, 2, 3], vec![]));
 }
 
 #[tokio::test]

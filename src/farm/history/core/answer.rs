@@ -171,7 +171,7 @@ pub struct StepRow {
     pub total_ms: i64,
     /// The most frequent reason of its misses.
     pub reason: Option<String>,
-    /// With `Input`, the input that missed last.
+    /// What that reason named last: an input, variables, or `heredoc`.
     pub input: Option<String>,
 }
 
@@ -215,7 +215,7 @@ pub struct BuildRow {
     pub target: Option<String>,
     /// Who built; none if it is unattributed.
     pub by: Option<Caller>,
-    /// How long its route waited for the daemon.
+    /// How long its route waited for the daemon. Of several builds of one route, only one has that.
     pub waited_ms: Option<i64>,
     /// The share of its steps that the cache answered.
     pub hit_percent: Option<i64>,
@@ -231,6 +231,8 @@ pub struct BuildRow {
     pub step: Option<String>,
     /// The beginning of its error.
     pub error: Option<String>,
+    /// What tells it from the other builds of a bake: its image, its Dockerfile, or else its last step.
+    pub makes: Option<String>,
 }
 
 /// What an id leads to.
@@ -263,7 +265,7 @@ pub struct Build {
     pub steps: Vec<Step>,
     /// Whether its steps were dropped for room.
     pub are_steps_dropped: bool,
-    /// Whether its log was dropped, for its age or for room.
+    /// Whether its log was dropped: for its age, for room, or because it was erased.
     pub is_log_dropped: bool,
 }
 
@@ -282,8 +284,11 @@ pub struct Window {
     pub later: Option<u32>,
     /// Whether the build has ended, so that no line will be added.
     pub is_final: bool,
-    /// Whether the log was dropped, for its age or for room.
+    /// Whether the log was dropped: for its age, for room, or because it was erased.
     pub is_dropped: bool,
+    /// Whether an administrator has erased it.
+    #[serde(default)]
+    pub is_erased: bool,
 }
 
 /// The store itself.

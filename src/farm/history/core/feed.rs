@@ -1,4 +1,4 @@
-//! How the builds of one daemon are read. Reading changes nothing, and is no activity of that daemon.
+//! How the builds of one daemon are read. Reading changes nothing, and no call is an activity of that daemon.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ pub const READER: &str = "bko://server";
 pub const OFFERS_PATH: &str = "/v1/offers";
 /// Where it serves [`Feed::report`]. The query has `reference`.
 pub const REPORT_PATH: &str = "/v1/report";
-/// Where it serves [`Feed::log`]. The query has `reference` and `from`.
+/// Where it serves [`Feed::log`]. The query has `reference` and `from`. `DELETE` is [`Feed::erase`].
 pub const LOG_PATH: &str = "/v1/log";
 
 /// No answer is larger. A report of 5,000 steps with the longest names has about 7 MiB.
@@ -39,4 +39,9 @@ pub trait Feed: Send + Sync {
 
     /// The next lines of its log, from the one with this number; none at its present end. A line keeps its number.
     async fn log(&self, reference: &str, from: u32) -> Result<Vec<Line>, String>;
+
+    /// Removes the log of a build that has ended, from the spool and from BuildKit's own history.
+    async fn erase(&self, _reference: &str) -> Result<(), String> {
+        Err("this feed cannot erase a log".to_owned())
+    }
 }

@@ -1,4 +1,4 @@
-//! What a viewer may ask of the store. The answer is the JSON of a type in [`crate::answer`]. Pure.
+//! What the dashboard may ask of the store. The answer is the JSON of a type in [`crate::answer`]. Pure.
 
 use bko_farm_core::provisioner::project::Phase;
 use jiff::Timestamp;
@@ -33,6 +33,9 @@ pub enum Question {
     Log(Log),
     /// Gives a `StoreState`.
     State,
+    /// Erases the log of the build with this id. It is the only question that changes something. Gives the key of its
+    /// project as an `Option<String>`, which is none for an unknown build.
+    Erase(String),
 }
 
 /// Which projects.

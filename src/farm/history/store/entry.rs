@@ -115,8 +115,6 @@ fn bound_summary(summary: &mut Summary, waited_ms: Option<i64>, now: i64) {
     }
     summary.insight = summary.insight.take().filter(|insight| has_ended && is_plausible(insight));
     if let (Some(insight), Some(waited_ms)) = (&mut summary.insight, waited_ms) {
-        // A wait that was charged already is not charged twice.
-        insight.saved_ms += insight.waited_ms;
         insight.charge_wait(waited_ms);
     }
 }
@@ -208,5 +206,14 @@ fn row(key: String, summary: &Summary, steps: &[Step], origin: &Origin) -> Build
         steps_done: count(counted().filter(is_done).count()),
         step: at_work.min_by_key(|step| step.started_ms).map(|step| label(&step.name)),
         error: summary.error.as_ref().map(|error| label(&error.message)),
+        makes: makes(summary, steps).map(label),
     }
+}
+
+/// BuildKit does not learn the names of a bake's targets.
+fn makes<'a>(summary: &'a Summary, steps: &'a [Step]) -> Option<&'a str> {
+    let image = summary.images.iter().find_map(|image| image.name.as_deref());
+    let file = steps.iter().find_map(|step| step.name.strip_prefix("[internal] load build definition from "));
+    let last = steps.iter().rfind(|step| step.kind == Kind::Step).map(|step| step.name.as_str());
+    image.or(file.filter(|file| *file != "Dockerfile")).or(last)
 }

@@ -8,12 +8,14 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Mutex, PoisonError, RwLock};
 
 use bko_base::clock::Clock;
+use bko_base::error::{Problem, Reason};
 use bko_farm_history_core::answer::StoreState;
 use bko_farm_history_core::bounds::Bounds;
 use jiff::Timestamp;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 
+use super::erased;
 use super::error::{Error, Result};
 use super::live::Live;
 use super::retention::{self, PAGE_BYTES};
@@ -31,6 +33,8 @@ const LARGEST_RESERVE: u64 = 16 << 20;
 const SMALLEST_FILE: u64 = 1 << 20;
 /// Free pages that stay in the file, so that it does not shrink and grow all the time.
 const SPARE_PAGES: u64 = 4096;
+/// Clears what is deleted or moved within the pages that are written anyway. More would not fit into the reserve.
+const CLEAR_CELLS: &str = "PRAGMA secure_delete = FAST";
 
 pub(super) struct Database {
     folder: PathBuf,
@@ -97,6 +101,30 @@ impl Database {
             }
             done
         })
+    }
+
+    /// Deletes so that neither free pages, nor the journal, nor a file that was set aside keep what is deleted.
+    pub(super) fn wipe(&self, delete: impl Fn(&Connection) -> Result<()>) -> Result<()> {
+        self.write(|db| {
+            db.execute_batch("PRAGMA secure_delete = ON")?;
+            let deleted = delete(db);
+            db.execute_batch(CLEAR_CELLS)?;
+            deleted
+        })?;
+        while self.write(|db| self.shrink(db, 0))? {}
+        if self.set_aside().is_some() {
+            fs::remove_dir_all(self.folder.join(CORRUPT))?;
+        }
+        let is_busy = self.with(|open| {
+            let db = open.writer.lock().unwrap_or_else(PoisonError::into_inner);
+            sql::value::<bool>(&db, "PRAGMA wal_checkpoint(TRUNCATE)", [])
+        })?;
+        if is_busy == Some(true) {
+            let held =
+                Problem::new(Reason::Unavailable, "the log is erased, but a reader keeps it in the history's file");
+            return Err(Error::Wrong(held.hint("a backup may be running; erase it again when that has ended")));
+        }
+        Ok(())
     }
 
     /// Gives free pages and an old corrupt file back to the disk.
@@ -210,6 +238,8 @@ impl Database {
             let schema = format!("{}PRAGMA user_version = {FORMAT}", include_str!("schema.sql"));
             transact(&mut db, |db| Ok(db.execute_batch(&schema)?))?;
         }
+        db.execute_batch(CLEAR_CELLS)?;
+        db.execute_batch(erased::TABLE)?;
         self.limit(&db)?;
         Ok(db)
     }

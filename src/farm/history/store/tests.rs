@@ -2,6 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "tests look at the store's files")]
 
 mod builds;
+mod erased;
 mod files;
 mod logs;
 mod projects;

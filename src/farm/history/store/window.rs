@@ -9,7 +9,7 @@ use rusqlite::Connection;
 
 use super::error::Result;
 use super::live::Live;
-use super::{chunk, logs, sql};
+use super::{chunk, erased, logs, sql};
 
 /// A window ends before its text exceeds this, unless it is empty.
 const MOST_BYTES: usize = 1 << 20;
@@ -22,7 +22,8 @@ pub(super) fn window(db: &Connection, live: &Live, asked: &Log) -> Result<Option
     let tail = &tail[tail.partition_point(|line| line.number <= written.lines)..];
     let total = tail.last().map_or(written.lines, |line| line.number);
     if written.is_dropped {
-        return Ok(Some(Window { total, is_final, is_dropped: true, ..Window::default() }));
+        let is_erased = erased::has(db, &asked.build)?;
+        return Ok(Some(Window { total, is_final, is_dropped: true, is_erased, ..Window::default() }));
     }
     let search = Search { db, chunks: candidates(db, asked, &text)?, tail, step: asked.step, text: &text };
     let wanted = asked.from.unwrap_or(1)..asked.before.unwrap_or(u32::MAX);
@@ -34,7 +35,7 @@ pub(super) fn window(db: &Connection, live: &Live, asked: &Log) -> Result<Option
     };
     let earlier = search.lines(&(1..seen.start), false, 1)?.first().map(|line| line.number + 1);
     let later = search.lines(&(seen.end..u32::MAX), true, 1)?.first().map(|line| line.number);
-    Ok(Some(Window { lines, total, earlier, later, is_final, is_dropped: false }))
+    Ok(Some(Window { lines, total, earlier, later, is_final, is_dropped: false, is_erased: false }))
 }
 
 /// The rows of the chunks that may have a match, with the numbers of their lines, in order.

@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bko_base::error::{Problem, Reason};
 use bko_farm_history_core::answer::Build;
 use bko_farm_history_core::mirror::Origin;
 use bko_farm_history_core::report::{Line, Report, State, Status};
 
 use super::builds::{self, Standing};
 use super::entry::{self, Entry, LONGEST_MS, Told};
-use super::error::Result;
+use super::error::{Error, Result};
 use super::file::Database;
 use super::sql::{self, DAY};
-use super::{chunk, found, logs, projects, retention, routes};
+use super::{chunk, erased, found, logs, projects, retention, routes};
 
 /// The projects that one transaction rolls up.
 const AT_ONCE: usize = 200;
@@ -103,6 +104,27 @@ impl Writer {
         let origin = Origin { routes, by: row.by, waited_ms: row.waited_ms };
         let lost = Entry::new(Told { key: row.key, report: Report { summary, steps }, origin }, database.now())?;
         self.save(&[&Entry { is_final: false, ..lost }])
+    }
+
+    /// Erases the log of a build that has ended, and gives the key of its project.
+    pub(super) fn erase(&self, id: &str) -> Result<Option<String>> {
+        let database = &self.database;
+        let Some(Build { row, summary, .. }) = database.read(|db| found::build(db, &database.live, id))? else {
+            return Ok(None);
+        };
+        if row.status == Status::Running {
+            let runs =
+                Problem::new(Reason::Refused, "the build still runs").hint("cancel it, or wait until it has ended");
+            return Err(Error::Wrong(runs));
+        }
+        self.erase_all(&[(row.key.clone(), summary.reference)])?;
+        Ok(Some(row.key))
+    }
+
+    /// By the keys and the references of their builds.
+    pub(super) fn erase_all(&self, logs: &[(String, String)]) -> Result<()> {
+        let now = self.database.now();
+        self.database.wipe(|db| logs.iter().try_for_each(|(key, reference)| erased::add(db, key, reference, now)))
     }
 
     /// Retention comes first, since it makes the room for the rest.

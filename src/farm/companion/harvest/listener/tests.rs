@@ -28,6 +28,10 @@ impl Feed for Echo {
     async fn log(&self, reference: &str, from: u32) -> Result<Vec<Line>, String> {
         Ok(vec![Line { number: from, step: 0, at_ms: 0, text: reference.to_owned() }])
     }
+
+    async fn erase(&self, reference: &str) -> Result<(), String> {
+        Err(format!("cannot erase {reference}"))
+    }
 }
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
@@ -48,6 +52,10 @@ fn leaf(authority: &Authority, uri: Option<&str>) -> Leaf {
 
 /// Empty if the client is refused.
 async fn ask(address: SocketAddr, farm: &Authority, client: Option<&Leaf>, path: &str) -> String {
+    send(address, farm, client, &format!("GET {path}")).await
+}
+
+async fn send(address: SocketAddr, farm: &Authority, client: Option<&Leaf>, request: &str) -> String {
     let mut roots = RootCertStore::empty();
     roots.add(farm.der().clone()).unwrap();
     let config = match client {
@@ -61,7 +69,7 @@ async fn ask(address: SocketAddr, farm: &Authority, client: Option<&Leaf>, path:
     let connected = TlsConnector::from(Arc::new(config)).connect("localhost".try_into().unwrap(), stream).await;
     if let Ok(mut stream) = connected {
         let _ =
-            stream.write_all(format!("GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").as_bytes()).await;
+            stream.write_all(format!("{request} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").as_bytes()).await;
         let _ = stream.read_to_end(&mut answer).await;
     }
     String::from_utf8(answer).unwrap()
@@ -82,8 +90,11 @@ async fn only_the_readers_certificate_of_a_present_authority_is_answered() {
         let answer = ask(address, &farm, Some(&reader), "/v1/log?reference=a%2Fb&from=7").await;
         assert!(answer.ends_with(r#"[{"number":7,"step":0,"atMs":0,"text":"a/b"}]"#), "{answer}");
         assert!(ask(address, &farm, Some(&reader), "/v1/report?reference=a").await.ends_with("null"));
+        let erase = "DELETE /v1/log?reference=a";
+        assert!(send(address, &farm, Some(&reader), erase).await.ends_with("cannot erase a"));
         for other in [None, Some(&daemon), Some(&leaf(&farm, Some("bko://server2"))), Some(&next_reader)] {
             assert_eq!(ask(address, &farm, other, OFFERS_PATH).await, "");
+            assert_eq!(send(address, &farm, other, erase).await, "");
         }
         write("ca.pem", next.pem());
         assert!(ask(address, &farm, Some(&next_reader), OFFERS_PATH).await.starts_with("HTTP/1.1 503"));

@@ -259,3 +259,20 @@ async fn callers_are_found_by_the_words_that_pages_have_for_them() {
         assert_eq!(it.listed(Builds { who: Some(who.into()), ..Builds::default() }).await, wanted);
     }
 }
+
+#[tokio::test]
+async fn a_row_names_its_image_or_its_dockerfile_or_its_last_step() {
+    let it = Fixture::new().await;
+    for (image, file, want) in [
+        (Some("acme/api:1"), "api.Dockerfile", "acme/api:1"),
+        (None, "api.Dockerfile", "api.Dockerfile"),
+        (None, "Dockerfile", "RUN last"),
+    ] {
+        let mut told = built("p", want, NOW - HOUR);
+        let names = [&format!("[internal] load build definition from {file}"), "RUN first", "RUN last"];
+        told.report.steps = names.map(|name| step(name, "executed", 1, None)).into();
+        told.report.summary.images = serde_json::from_value(json!([{"name": image, "digest": ""}])).unwrap();
+        it.record([told]).await;
+        assert_eq!(it.build(want).await.unwrap().row.makes.as_deref(), Some(want));
+    }
+}

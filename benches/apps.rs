@@ -85,7 +85,7 @@ async fn measure(cluster: &Cluster) -> Result<()> {
     let [ours, theirs] = alone.map(|all| each(&all, |one| one.median * 1e3));
     table.row("a deploy, until its Deployment changes", "ms", &ours, PATCHING, &theirs)?;
 
-    let all = in_turn(rounds(3), async |side| deploy(cluster, sides(at_once)[side]).await).await?;
+    let all: [_; 2] = in_turn(rounds(3), async |side| deploy(cluster, sides(at_once)[side]).await).await?;
     let mut row = |work: &str, unit, figure: fn(&Deploys) -> f64| {
         table.row(work, unit, &each(&all[0], figure), PATCHING, &each(&all[1], figure))
     };
@@ -193,7 +193,7 @@ struct Deploys {
 
 /// Changes all at once, watches their Deployments, and waits until the change is live.
 async fn deploy(cluster: &Cluster, side: Side<'_>) -> Result<Deploys> {
-    let (platform, (Side::Apps(projects) | Side::Bare(projects))) = (Platform::shared(cluster).await?, side);
+    let (platform, Side::Apps(projects) | Side::Bare(projects)) = (Platform::shared(cluster).await?, side);
     let (tag, mut generations) = (token(), BTreeMap::new());
     let image = platform.image("bench", &tag).await?;
     for project in projects {

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
+use bko_farm_core::key::Project;
 use bko_testkit::host::{self, Farm, ROOM, Who};
 use bko_testkit::process::{Process, answers, output};
 use bko_testkit::s3::{BUCKET, CREDENTIALS, S3};
@@ -85,7 +86,8 @@ impl Daemon {
 
 /// Runs `stop` or `rm` on the job's project, and waits until its daemon has ended.
 async fn end(farm: &mut Farm, verb: &str, job: &Job) -> Result<()> {
-    output(farm.prepared(verb, &[job.key()?.as_str()])).await?;
+    let key = Project::new(&job.repo, "", "", jobs::arch(), false)?.key();
+    output(farm.prepared(verb, &[key.as_str()])).await?;
     farm.until("the daemon has ended", |farm| Ok(farm.daemons().is_empty())).await
 }
 

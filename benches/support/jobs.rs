@@ -5,7 +5,6 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_farm_core::key::{self, ProjectKey};
 use bko_testkit::host::ROOM;
 use bko_testkit::process::{combined_output, output};
 use bko_testkit::tools::Tools;
@@ -97,10 +96,6 @@ impl Job {
         let mut job = Self { project, repo, images, checkout, programs, original, commit: 0 };
         job.change()?;
         Ok(job)
-    }
-
-    pub(crate) fn key(&self) -> Result<ProjectKey> {
-        Ok(key::Project::new(&self.repo, "", "", arch(), false)?.key())
     }
 
     /// Makes the next commit.

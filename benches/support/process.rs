@@ -19,12 +19,6 @@ impl Process {
         Ok(value.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
     }
 
-    /// Those three as cells.
-    pub(crate) fn memory(&self) -> Result<String> {
-        let [resident, own, peak] = ["VmRSS", "RssAnon", "VmHWM"].map(|field| self.mebibytes(field));
-        Ok(format!("{:.1} | {:.1} | {:.1}", resident?, own?, peak?))
-    }
-
     fn read(&self, file: &str) -> Result<String> {
         let mut folders = std::fs::read_dir("/proc")?.flatten().map(|entry| entry.path());
         let folder = folders

@@ -78,7 +78,7 @@ mod tests {
             Arc::new(serde_json::from_value::<Machine>(node).unwrap())
         };
         let nodes = [("amd64", ""), ("arm64", "NoExecute"), ("arm64", "PreferNoSchedule"), ("s390x", "NoSchedule")];
-        let Architectures { all, open } = Architectures::of(&nodes.map(node));
+        let Architectures { all, open, .. } = Architectures::of(&nodes.map(node));
         assert_eq!([all.join(" "), open.join(" ")], ["arm64 amd64 s390x", "arm64 amd64"]);
     }
 }

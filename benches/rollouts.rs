@@ -24,12 +24,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::project;
 use bko_testkit::{Node, eventually, in_time, load_balancer};
-use futures::TryStreamExt as _;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::Service;
 use kube::Api;
-use kube::api::{Patch, PatchParams, PostParams, WatchEvent, WatchParams};
+use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -189,19 +188,19 @@ async fn bare_job(world: &World, mark: &str) -> Result<Value> {
 
 /// Runs a Job until its container has succeeded. The Job itself says so only seconds later.
 async fn run(world: &World, job: Value) -> Result<()> {
-    let (client, namespace) = (world.node.client(), project::namespace(MIGRATING));
-    let own = WatchParams::default().labels(&format!("job-name={}", name(&job)));
-    let jobs = Api::<Job>::namespaced(client.clone(), &namespace);
+    let namespace = project::namespace(MIGRATING);
+    let path = format!("/api/v1/namespaces/{namespace}/pods?labelSelector=job-name%3D{}", name(&job));
+    let jobs = Api::<Job>::namespaced(world.node.client(), &namespace);
     jobs.create(&PostParams::default(), &serde_json::from_value(job)?).await?;
-    let mut events = Box::pin(Api::<Pod>::namespaced(client, &namespace).watch(&own, "0").await?);
     loop {
-        if let WatchEvent::Added(pod) | WatchEvent::Modified(pod) =
-            events.try_next().await?.context("no more events")?
-            && let Some(code) = json!(pod)["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"].as_i64()
+        let pods = world.get(&path).await?;
+        if let Some(code) =
+            pods["items"][0]["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"].as_i64()
         {
             ensure!(code == 0, "the bare Job has ended with code {code}");
             return Ok(());
         }
+        sleep(PAUSE).await;
     }
 }
 

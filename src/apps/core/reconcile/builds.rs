@@ -52,10 +52,7 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
         let (newer, mut status) = (newer_of_its_kind(pass, build), build.status.clone().unwrap_or_default());
         let is_cancelled = cancel::names_build(pass, build.spec.number);
         let (phase, message) = match build.phase() {
-            phase if phase.has_ended() => {
-                prune(pass, build, newer);
-                continue;
-            }
+            phase if phase.has_ended() => continue,
             _ if is_cancelled => (BuildPhase::Superseded, "it was cancelled".into()),
             BuildPhase::Queued if newer > 0 => (BuildPhase::Superseded, "a newer build came while it waited".into()),
             _ if is_overtaken(pass, build) => (BuildPhase::Superseded, "a newer deploy has ended it".into()),
@@ -86,6 +83,11 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
         if build.status.as_ref() != Some(&status) {
             pass.write(Write::status(&Build { status: Some(status), ..build.clone() }));
         }
+    }
+    // After a deletion the project is read again, for which a build that starts must not wait.
+    let is_idle = pass.plan.writes.is_empty();
+    for build in pass.builds.clone().into_iter().filter(|build| build.phase().has_ended()) {
+        prune(pass, build, is_idle);
     }
     Ok(())
 }
@@ -285,13 +287,14 @@ fn last_attempt<'a>(pods: &[&'a Pod]) -> Option<&'a Pod> {
     pods.iter().copied().find(|pod| job::last_exit(&[*pod], CONTAINER) == exit)
 }
 
-fn prune(pass: &mut Pass<'_>, build: &Build, newer: usize) {
-    if newer >= pass.config.keep.max(1) {
+fn prune(pass: &mut Pass<'_>, build: &Build, is_idle: bool) {
+    let newer = newer_of_its_kind(pass, build);
+    if is_idle && newer >= pass.config.keep.max(1) {
         pass.delete(build);
     } else if let Some(job) = pass.job_of(&build.metadata) {
         // One that has told a digest is about to end, and has the log.
         let is_stray = job::end(job).is_none() && build.status.as_ref().is_some_and(|status| status.digest.is_none());
-        if is_stray || newer >= JOBS as usize {
+        if is_stray || (is_idle && newer >= JOBS as usize) {
             pass.delete(job);
         }
     }
@@ -302,12 +305,44 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::api::BuildSpec;
+    use crate::reconcile::{Observed, Settings};
 
     fn pod(exit_code: i32, finished_at: &str) -> Pod {
         let state = json!({"terminated": {"exitCode": exit_code, "finishedAt": finished_at}});
         let container =
             json!({"name": CONTAINER, "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state});
         serde_json::from_value(json!({"metadata": {}, "status": {"containerStatuses": [container]}})).unwrap()
+    }
+
+    #[test]
+    fn an_old_build_goes_only_when_the_new_one_has_its_job() {
+        let owned = |name: &str, owner: &str| {
+            let owner = json!({"apiVersion": "", "kind": "", "name": owner, "uid": owner});
+            json!({"name": name, "uid": name, "ownerReferences": [owner]})
+        };
+        let build = |number, phase: &str| Build {
+            metadata: serde_json::from_value(owned(&format!("b{number}"), "app")).unwrap(),
+            spec: BuildSpec { number, ..BuildSpec::default() },
+            status: serde_json::from_value(json!({"phase": phase})).unwrap(),
+        };
+        let (mut observed, mut settings) = (Observed::default(), Settings::default());
+        (observed.app.metadata.uid, settings.config.keep) = (Some("app".into()), 1);
+        (observed.answers.turn, observed.answers.pods) = (Some(true), Some(Vec::new()));
+        let deletes = |observed: &Observed| {
+            let mut pass = Pass::new(observed, &settings, jiff::Timestamp::UNIX_EPOCH);
+            assert!(follow(&mut pass).is_ok());
+            Vec::from_iter(pass.plan.writes.iter().map(|write| matches!(write, Write::Delete(_))))
+        };
+        observed.builds = vec![build(1, "Failed"), build(2, "Queued")];
+        assert_eq!(deletes(&observed), [false]);
+
+        observed.builds[1] = build(2, "Fetching");
+        observed.jobs.push(serde_json::from_value(json!({"metadata": owned("job", "b2")})).unwrap());
+        let mut pass = Pass::new(&observed, &settings, jiff::Timestamp::UNIX_EPOCH);
+        assert!(follow(&mut pass).is_ok());
+        observed.builds[1] = serde_json::from_value(pass.plan.writes[0].object().clone()).unwrap();
+        assert_eq!(deletes(&observed), [true]);
     }
 
     #[test]

@@ -53,7 +53,7 @@ const REQUESTS: usize = 10;
 /// The median of the milliseconds from a request to the end of its answer. It leaves out connecting.
 async fn millis(flags: &[String], url: &str) -> Result<f64> {
     let mut curl = Command::new("curl");
-    curl.args(["--silent", "--show-error", "--fail", "--fail-early", "--noproxy", "*"]).args(flags);
+    curl.args(["--silent", "--show-error", "--fail", "--fail-early", "--http1.1", "--noproxy", "*"]).args(flags);
     curl.args(["--write-out", "%{time_pretransfer} %{time_total}\n"]);
     curl.args([["--output", "/dev/null", url]; REQUESTS].concat());
     let printed = bko_testkit::process::output(curl).await?;
@@ -99,6 +99,8 @@ async fn measure(cluster: &Cluster) -> Result<()> {
     // It would only compete for the processors.
     platform.kill();
     followers::measure(&mut setup, &mut table).await?;
+    // It would still be furnishing the new namespaces while the API server is timed.
+    cluster.control_plane().controller_manager.kill()?;
     dashboard::measure(cluster, &mut table).await?;
 
     let (model, apps) = (projects[0].get("App", followers::APPS[0]).await?, APPS / divisor() as usize);

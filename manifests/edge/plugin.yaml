@@ -58,8 +58,8 @@ data:
       return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
     }
 ---
-# Traefik's forwardAuth asks about each request, and keeps only two connections for that. This plugin decides nothing: it
-# stands before and after that check, and repeats for half a second what the console has said of the same credentials.
+# Traefik's forwardAuth asks about each request. This plugin decides nothing: it stands before and after that check, and
+# repeats for half a second what the console has said of the same credentials.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -123,6 +123,14 @@ data:
       ends    time.Time
       passes  map[string]*pass
     )
+
+    // ForwardAuth has no setting for its connections. It uses Go's default transport, which keeps only two to a host, so
+    // a third question at a time would resolve the console's name and connect. This runs before any route exists.
+    func init() {
+      if transport, ok := http.DefaultTransport.(*http.Transport); ok {
+        transport.MaxIdleConnsPerHost = transport.MaxIdleConns
+      }
+    }
 
     // New is called for each router, at each reload. So a pass counts neither at another route, nor at a changed one.
     func New(_ context.Context, next http.Handler, config *Config, _ string) (http.Handler, error) {

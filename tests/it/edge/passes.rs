@@ -1,12 +1,12 @@
 //! The edge's memory of a sign-in: stock Traefik with the rendered middlewares, before a played console and app.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use axum::extract::{RawQuery, State};
+use axum::extract::{ConnectInfo, RawQuery, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
@@ -17,6 +17,7 @@ use futures::future::join_all;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
+use tokio::sync::Barrier;
 
 use super::file;
 use crate::apps::{apps, body};
@@ -25,16 +26,28 @@ use crate::{reserved, until};
 /// What the console leaves to the edge of the two seconds in which a lost role must be refused.
 const LIFETIME: Duration = Duration::from_millis(500);
 const ANA: (&str, &str) = ("cookie", "session=ana");
+const CROWD: usize = 16;
 
-#[derive(Default)]
 struct Console {
+    connections: Mutex<BTreeSet<SocketAddr>>,
+    /// Holds the questions about `/together` until a crowd has come.
+    together: Barrier,
     questions: AtomicUsize,
     refuses: AtomicBool,
 }
 
 /// Names a visitor by the host and the credential, and leaves the app the cookies after the first.
-async fn check(State(console): State<Arc<Console>>, RawQuery(mode): RawQuery, headers: HeaderMap) -> Response {
+async fn check(
+    State(console): State<Arc<Console>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    RawQuery(mode): RawQuery,
+    headers: HeaderMap,
+) -> Response {
     console.questions.fetch_add(1, Ordering::SeqCst);
+    console.connections.lock().unwrap().insert(peer);
+    if headers["x-forwarded-uri"] == "/together" {
+        console.together.wait().await;
+    }
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap());
     let shown = text("x-shpyrd-token").or_else(|| text("authorization")).or_else(|| text("cookie"));
     match shown {
@@ -67,10 +80,16 @@ struct Edge {
 impl Edge {
     /// `shop` and `blog` are hosts of one closed route, and `open` is `identified`.
     async fn start() -> Self {
-        let (console, listener) = (Arc::new(Console::default()), TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let console = Arc::new(Console {
+            connections: Mutex::default(),
+            together: Barrier::new(CROWD),
+            questions: AtomicUsize::new(0),
+            refuses: AtomicBool::new(false),
+        });
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let played = format!("http://{}", listener.local_addr().unwrap());
         let routes = Router::new().route("/edge/auth", get(check)).fallback(app).with_state(Arc::clone(&console));
-        tokio::spawn(async { axum::serve(listener, routes).await });
+        tokio::spawn(async { axum::serve(listener, routes.into_make_service_with_connect_info::<SocketAddr>()).await });
 
         let (rendered, folder, (_held, address)) = (apps(&[]), tempfile::tempdir().unwrap(), reserved());
         for (name, module) in [("request-headers-v1", "requestheaders"), ("passes-v1", "passes")] {
@@ -157,10 +176,20 @@ async fn a_pass_is_repeated_only_for_its_host_and_credentials_and_not_for_long()
     let visit = async |cookie: String| {
         edge.questions("shop", "/", &[("cookie", &cookie)], named(&format!("shop {cookie}"))).await
     };
-    join_all((0..16).map(|number| visit(format!("session={number}")))).await;
+    join_all((0..CROWD).map(|number| visit(format!("session={number}")))).await;
 
     assert_eq!(edge.ask("shop", "/", &[ANA]).await, named("shop session=ana"));
     edge.console.refuses.store(true, Ordering::SeqCst);
     tokio::time::sleep(LIFETIME).await;
     assert_eq!(edge.ask("shop", "/", &[ANA]).await, 403);
+}
+
+#[tokio::test]
+async fn questions_at_the_same_time_keep_their_connections() {
+    let edge = Edge::start().await;
+    for _ in 0..5 {
+        assert_eq!(join_all((0..CROWD).map(|_| edge.ask("shop", "/together", &[]))).await, [403; CROWD]);
+    }
+    let connections = edge.console.connections.lock().unwrap().len();
+    assert!(connections < 2 * CROWD, "{connections}");
 }

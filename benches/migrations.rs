@@ -93,7 +93,8 @@ async fn seconds_until(
     wanted: impl Fn(&Value) -> bool,
     act: impl Future<Output = Result<()>>,
 ) -> Result<f64> {
-    let (mut events, begun) = (api.watch(&which, "0").await?.boxed(), Instant::now());
+    let from = api.list(&ListParams::default().limit(1)).await?.metadata.resource_version.unwrap_or_default();
+    let (mut events, begun) = (api.watch(&which, &from).await?.boxed(), Instant::now());
     act.await?;
     while let Some(event) = events.try_next().await? {
         match event {

@@ -124,8 +124,9 @@ async fn until_pods(
     write: impl AsyncFn(usize) -> Result<()>,
 ) -> Result<f64> {
     fleet.settle().await?;
-    let mut jobs =
-        fleet.delivery.objects("Job", "c0").watch(&WatchParams::default().labels(selector), "0").await?.boxed();
+    let api = fleet.delivery.objects("Job", "c0");
+    let from = api.list(&ListParams::default().limit(1)).await?.metadata.resource_version.unwrap_or_default();
+    let mut jobs = api.watch(&WatchParams::default().labels(selector), &from).await?.boxed();
     let (begun, mut active) = (Instant::now(), BTreeSet::new());
     let watch = async {
         while active.len() < count {

@@ -19,6 +19,7 @@ use kube::api::{DeleteParams, ListParams};
 use serde_json::{json, to_string};
 use tokio::time::sleep;
 
+use crate::api_server::ApiServer;
 use crate::load::{BUILD, SPAN, once_each};
 use crate::{Bench, Figures, LIMIT, key, projects, repo};
 
@@ -78,10 +79,9 @@ struct Known {
     version: String,
 }
 
-async fn send(bench: &Bench, method: &str, (path, body): &Write, project: &Known) -> Result<Known> {
-    let request = http::Request::builder().method(method).uri(path).header("content-type", "application/json");
+async fn send(api: &ApiServer, method: &str, (path, body): &Write, project: &Known) -> Result<Known> {
     let body = body.replacen(UID, &project.uid, 1).replacen(VERSION, &project.version, 1);
-    let answer = bench.cluster.client().request_text(request.body(body.into_bytes())?).await?;
+    let answer = api.send(method, path, &body).await?;
     let field = |name: &str| Some(answer.split_once(name)?.1.split_once('"')?.0.to_owned());
     let (uid, version) = field(r#""uid":""#).zip(field(r#""resourceVersion":""#)).context("no metadata")?;
     Ok(Known { uid, version })
@@ -89,10 +89,11 @@ async fn send(bench: &Bench, method: &str, (path, body): &Write, project: &Known
 
 pub(crate) async fn measure(bench: &Bench) -> Result<Figures> {
     let bodies = (0..projects()).map(|n| Bodies::new(bench, n)).collect::<Result<Vec<_>>>()?;
+    let api = &ApiServer::new()?;
     let create = async |bodies: &Bodies| {
-        let project = send(bench, "POST", &bodies.project, &Known::default()).await?;
+        let project = send(api, "POST", &bodies.project, &Known::default()).await?;
         for write in [&bodies.service, &bodies.set, &bodies.budget] {
-            send(bench, "POST", write, &project).await?;
+            send(api, "POST", write, &project).await?;
         }
         anyhow::Ok(project)
     };
@@ -107,7 +108,7 @@ pub(crate) async fn measure(bench: &Bench) -> Result<Figures> {
         Ok((known, begun.elapsed().as_secs_f64()))
     };
     let (known, cold) = bench.counted("a new project", cold).await?;
-    let warm = stream::iter(bodies.iter().zip(&known)).map(|(bodies, known)| send(bench, "PUT", &bodies.ended, known));
+    let warm = stream::iter(bodies.iter().zip(&known)).map(|(bodies, known)| send(api, "PUT", &bodies.ended, known));
     let known: Vec<_> = warm.buffered(AT_ONCE).try_collect().await?;
     let budgets = bench.api::<PodDisruptionBudget>();
     budgets.delete_collection(&DeleteParams::default(), &ListParams::default()).await?;
@@ -116,10 +117,10 @@ pub(crate) async fn measure(bench: &Bench) -> Result<Figures> {
         let mut routes = Vec::new();
         while let Some(n) = next() {
             let sent = Instant::now();
-            let project = send(bench, "PUT", &bodies[n].begun, &known[n]).await?;
+            let project = send(api, "PUT", &bodies[n].begun, &known[n]).await?;
             routes.push(sent.elapsed().as_secs_f64() * 1e3);
-            tokio::join!(send(bench, "POST", &bodies[n].budget, &project), sleep(BUILD)).0?;
-            send(bench, "PUT", &bodies[n].ended, &project).await?;
+            tokio::join!(send(api, "POST", &bodies[n].budget, &project), sleep(BUILD)).0?;
+            send(api, "PUT", &bodies[n].ended, &project).await?;
         }
         Ok(routes)
     });
@@ -131,7 +132,7 @@ pub(crate) async fn measure(bench: &Bench) -> Result<Figures> {
     let (begun, mut builds) = (Instant::now(), 0.0);
     while begun.elapsed() < SPAN {
         for write in [&bodies[0].begun, &bodies[0].ended] {
-            project = send(bench, "PUT", write, &project).await?;
+            project = send(api, "PUT", write, &project).await?;
         }
         builds += 1.0;
     }

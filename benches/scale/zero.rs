@@ -2,6 +2,7 @@
 //! StatefulSet, Service and claim, written straight into etcd: the API server would take many minutes.
 //! That project has finished no build; one that has takes more memory.
 
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
@@ -46,7 +47,7 @@ pub(crate) async fn measure(bench: &Bench) -> anyhow::Result<()> {
     let (seconds, memory) = (|it: &Restart| it.seconds, |it: &Restart| it.memory);
     let mut table = Table::new("farm-idle");
     let work = format!("a restart with {count} idle projects, until each is reconciled");
-    table.row(&work, "s", &each(&full, seconds), "listing their objects", &each(&lists, seconds))?;
+    table.row(&work, "s", &each(&full, seconds), "`kubectl get --raw` of their objects", &each(&lists, seconds))?;
     table.row("the server's memory then", "MiB", &each(&full, memory), "with no project", &each(&empty, memory))?;
     table.print();
     Ok(())
@@ -78,14 +79,19 @@ async fn restart(bench: &Bench, namespace: &str, projects: usize) -> anyhow::Res
 
 /// The least that a restart can take: the API server sends all objects, and nobody parses them.
 async fn bare_lists(bench: &Bench) -> anyhow::Result<Duration> {
-    let (client, begun) = (&bench.cluster.client(), Instant::now());
+    let begun = Instant::now();
     let paths = [
         bench.api::<BuildProject>().resource_url().to_owned(),
         bench.api::<StatefulSet>().resource_url().to_owned(),
         bench.api::<Service>().resource_url().to_owned(),
         bench.api::<PersistentVolumeClaim>().resource_url().to_owned(),
     ];
-    let list = |path| async move { anyhow::Ok(client.request_text(http::Request::get(path).body(Vec::new())?).await?) };
+    let list = async |path: String| {
+        let mut kubectl = tokio::process::Command::from(bench.cluster.tools().command("kubectl"));
+        kubectl.args(["get", "--disable-compression", "--raw", &path]).stdout(Stdio::null());
+        ensure!(kubectl.status().await?.success(), "kubectl does not list {path}");
+        Ok(())
+    };
     try_join_all(paths.map(list)).await?;
     Ok(begun.elapsed())
 }

@@ -74,7 +74,7 @@ async fn answered(world: &World) -> Result<f64> {
 
 async fn round(world: &World) -> Result<[Costs; 2]> {
     let (first, before, begun) = (answered(world).await?, processes(world).await?, Instant::now());
-    let requests = Requests::during(world, Duration::from_secs(60 / report::divisor().min(60))).await?;
+    let requests = Requests::during(world, Duration::from_secs(30 / report::divisor().min(30))).await?;
     let (mut sides, seconds) = (processes(world).await?, begun.elapsed().as_secs_f64());
     for (side, before) in sides.iter_mut().zip(before) {
         side.processor = (side.processor - before.processor) * 1e3 / seconds;

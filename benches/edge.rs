@@ -75,6 +75,8 @@ async fn create(world: &World, apps: impl Iterator<Item = String>, replicas: u8)
         world.sh("", &format!("bko-install app create {app}")).await?;
         let (image, web) = (format!("{}/{ECHO}", world.node.registry_address()), json!({"replicas": replicas}));
         change(world, &app, json!({"image": image, "processes": {"web": web}, "rollout": {"watch": "0s"}})).await?;
+        // Looking often would only slow it down.
+        sleep(Duration::from_secs(3)).await;
         eventually(&format!("{app} is live"), async || {
             let status = world.app(&app).await?["status"].take();
             ensure!(status["liveRelease"] == 1 && status["domains"][0]["served"] == true, "{status}");
@@ -82,7 +84,7 @@ async fn create(world: &World, apps: impl Iterator<Item = String>, replicas: u8)
         })
         .await
     };
-    stream::iter(apps).map(one).buffer_unordered(16).try_collect().await
+    stream::iter(apps).map(one).buffer_unordered(24).try_collect().await
 }
 
 async fn scale_edge(world: &World, replicas: u8) -> Result<()> {
@@ -154,9 +156,12 @@ struct Load {
 async fn load(world: &World, side: &Side<'_>, cookie: &str) -> Result<Load> {
     let cpu = || side.processes.iter().map(Process::cpu).sum::<Result<f64>>();
     let headers = format!("-H 'Host: {}' -H 'Cookie: {cookie}'", host(side.app));
-    let script = format!("wrk -t 1 -c 16 -d 3s --latency {headers} {} https://{}/ok", side.flags, side.proxy);
+    let wrk = format!("wrk -t 1 -c 16 --latency {headers} {}", side.flags);
+    let run = async |seconds: u8| world.sh("", &format!("{wrk} -d {seconds}s https://{}/ok", side.proxy)).await;
+    // This side warms up, and the one before it comes to rest.
+    run(1).await?;
     let before = cpu()?;
-    let report = world.sh("", &script).await?;
+    let report = run(2).await?;
     let seconds = cpu()? - before;
     ensure!(!report.contains("Non-2xx") && !report.contains("Socket errors"), "{report}");
     let after = |label: &str| {

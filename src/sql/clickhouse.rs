@@ -14,6 +14,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bko_sql_core::history::Table;
 use bko_sql_core::{Entry, Outcome, Problem, Query, Snapshot, fingerprint};
+use jiff::Timestamp;
 
 use self::http::{Exception, Http, literal};
 use crate::engine::unreadable;
@@ -73,6 +74,8 @@ pub(crate) struct ClickHouse {
     prepared: bool,
     /// Ours; 0 without the lock.
     epoch: u64,
+    /// A column that only the table of our lock has.
+    seal: String,
 }
 
 impl ClickHouse {
@@ -93,8 +96,8 @@ impl ClickHouse {
         let sql = format!("SELECT name FROM system.settings WHERE name IN ({names}, {OTHER_SETTINGS})");
         http.settings = http.select::<1>(&sql).await?.into_flattened();
         let facts = Facts { id: fingerprint(&server), version, server };
-        let mut it =
-            Self { http, facts, sharing: Sharing::Single, options: Options::new(""), prepared: false, epoch: 0 };
+        let (sharing, options) = (Sharing::Single, Options::new(""));
+        let mut it = Self { http, facts, sharing, options, prepared: false, epoch: 0, seal: String::new() };
         it.sharing = match engine.as_str() {
             "Replicated" => it.demand_one_shard().await.map(|()| Sharing::Replicated)?,
             "Shared" => Sharing::Shared,
@@ -106,6 +109,28 @@ impl ClickHouse {
     /// Each epoch has a session of its own, so nobody revives that of another.
     fn session(&self, epoch: u64) -> String {
         format!("bko-{}-{epoch}", fingerprint(&self.http.target.database))
+    }
+
+    /// Asks in our epoch's session, which begins if there is none.
+    async fn open_session(&self, sql: &str) -> Result<http::Answer, Problem> {
+        let (id, timeout) = (self.session(self.epoch), SESSION.as_secs().to_string());
+        for round in ROUNDS {
+            match self.http.post(sql, &[("session_id", &id), ("session_timeout", &timeout)], PATIENCE).await? {
+                Err(Exception { code: SESSION_IS_LOCKED, .. }) => pause(round).await,
+                answer => return Ok(answer),
+            }
+        }
+        Err(unreachable())
+    }
+
+    /// A look that lists no tables. On a single host, whoever takes over drops our table before it reads the ledger.
+    /// The seal tells ours from one that was created again, or on another host.
+    async fn is_sealed(&self) -> Result<bool, Problem> {
+        if self.sharing != Sharing::Single || self.epoch == 0 {
+            return Ok(false);
+        }
+        let columns = self.open_session(&format!("DESCRIBE TABLE _bko_lock_{}", self.epoch)).await?;
+        Ok(columns.is_ok_and(|columns| columns.contains(&self.seal)))
     }
 
     /// Sends a statement that the server takes only while the epoch's session lives.
@@ -151,11 +176,12 @@ impl Engine for ClickHouse {
         if !self.prepared {
             self.create_ledger().await?;
         }
+        let seal = format!("seal_{}", fingerprint(&format!("{} {}", options.holder, Timestamp::now())));
         // The table of an old epoch can be created again once it was dropped.
-        if !self.create_lock(epoch).await? || self.latest_lock().await?.0 != epoch {
+        if !self.create_lock(epoch, &seal).await? || self.latest_lock().await?.0 != epoch {
             return Ok(false);
         }
-        (self.epoch, self.options) = (epoch, options.clone());
+        (self.epoch, self.seal, self.options) = (epoch, seal, options.clone());
         self.drop_old_locks().await?;
         self.mark(ledger::LOCKED).await?;
         Ok(true)
@@ -188,24 +214,18 @@ impl Engine for ClickHouse {
     }
 
     async fn look(&mut self) -> Result<(), Problem> {
-        let (id, timeout) = (self.session(self.epoch), SESSION.as_secs().to_string());
+        if self.is_sealed().await? {
+            return Ok(());
+        }
         let server = format!("SELECT {SERVER} FROM system.databases WHERE name = currentDatabase()");
         let sql = format!("SELECT max({}), ({server}) FROM {}", ledger::EPOCH, self.locks());
         self.sync_tables().await?;
-        for round in ROUNDS {
-            match self.http.post(&sql, &[("session_id", &id), ("session_timeout", &timeout)], PATIENCE).await? {
-                Err(Exception { code: SESSION_IS_LOCKED, .. }) => pause(round).await,
-                Err(exception) => return Err(self.http.explain(&exception)),
-                Ok(text) => {
-                    let [epoch, server] = http::rows(&text)?.pop().ok_or_else(unreadable)?;
-                    if server != self.facts.server {
-                        return Err(Problem::new("Unreachable", "another host answers; make the load balancer sticky"));
-                    }
-                    return if epoch == self.epoch.to_string() { Ok(()) } else { Err(lock_lost()) };
-                }
-            }
+        let text = self.open_session(&sql).await?.map_err(|exception| self.http.explain(&exception))?;
+        let [epoch, server] = http::rows(&text)?.pop().ok_or_else(unreadable)?;
+        if server != self.facts.server {
+            return Err(Problem::new("Unreachable", "another host answers; make the load balancer sticky"));
         }
-        Err(unreachable())
+        if epoch == self.epoch.to_string() { Ok(()) } else { Err(lock_lost()) }
     }
 
     async fn send(&mut self, query: &Query, row: &Entry, timeout: Duration) -> Result<Outcome, Problem> {

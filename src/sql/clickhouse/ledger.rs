@@ -171,18 +171,20 @@ impl ClickHouse {
         epoch.parse().ok().zip(time(&since)).ok_or_else(unreadable)
     }
 
-    pub(super) async fn create_lock(&self, epoch: u64) -> Result<bool, Problem> {
+    pub(super) async fn create_lock(&self, epoch: u64, seal: &str) -> Result<bool, Problem> {
         // There is no such table. A user who may create but not drop would leave one behind at each try.
         self.http.run("DROP TABLE IF EXISTS _bko_lock_0", &[("distributed_ddl_task_timeout", "0")]).await?;
         let table = format!("_bko_lock_{epoch}");
-        let engine = match &self.sharing {
+        let shape = match &self.sharing {
             // All ask for the same replica name, and Keeper gives it to one.
             Sharing::Keeper(path) => {
-                format!("ReplicatedMergeTree({}, 'holder') ORDER BY one", literal(&format!("{path}/{table}")))
+                let path = literal(&format!("{path}/{table}"));
+                format!("(one UInt8) ENGINE = ReplicatedMergeTree({path}, 'holder') ORDER BY one")
             }
-            _ => "Null".to_owned(),
+            Sharing::Single => format!("(one UInt8, {seal} UInt8) ENGINE = Null"),
+            Sharing::Replicated | Sharing::Shared => "(one UInt8) ENGINE = Null".to_owned(),
         };
-        let sql = format!("CREATE TABLE {table} (one UInt8) ENGINE = {engine}");
+        let sql = format!("CREATE TABLE {table} {shape}");
         match self.http.post(&sql, &[("distributed_ddl_task_timeout", "0")], PATIENCE).await? {
             Ok(_) => Ok(true),
             // The table, or the replica, exists.

@@ -183,3 +183,20 @@ pub(crate) async fn a_setting_holds_for_its_file_also_after_a_stop(database: Dat
     assert_eq!(seen, "7\n9\ndefault");
     Ok(())
 }
+
+pub(crate) async fn a_look_lists_no_tables_and_knows_its_own_lock(database: Database) -> Result<()> {
+    let ((proxy, proxied), options) = (database.proxied().await?, &database.options);
+    let (mut first, mut second) = (connect(&database.target).await?, connect(&proxied.target).await?);
+    ensure!(first.acquire(1, options).await?);
+    first.look().await?;
+    ensure!(second.acquire(2, options).await?);
+    ensure!(first.look().await.is_err_and(|problem| problem.reason == "LockLost"));
+    // A late rival of the same name creates the table of the first epoch again.
+    ensure!(!second.acquire(1, options).await? && database.sql("EXISTS TABLE _bko_lock_1").await? == "1");
+    ensure!(first.look().await.is_err_and(|problem| problem.reason == "LockLost"));
+    let trap = proxy.trap("system.", 0, Moment::BeforeSend);
+    tokio::select! {
+        _ = trap => bail!("the look reads a system table"),
+        looked = second.look() => Ok(looked?),
+    }
+}

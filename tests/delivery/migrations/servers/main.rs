@@ -47,6 +47,7 @@ fn main() -> ExitCode {
     let all = [Postgres, Pooled, Old, Current];
     let tests = [
         soaked(on!([Old], clickhouse::a_host_that_is_down_is_waited_for)),
+        on!([Old, Current], clickhouse::a_look_lists_no_tables_and_knows_its_own_lock),
         on!([Old], clickhouse::a_mutation_is_waited_for),
         on!([Old, Current], clickhouse::a_setting_holds_for_its_file_also_after_a_stop),
         on!([Old], clickhouse::a_body_that_is_cut_short_does_not_run),

@@ -111,26 +111,39 @@ impl ClickHouse {
         format!("bko-{}-{epoch}", fingerprint(&self.http.target.database))
     }
 
-    /// Asks in our epoch's session, which begins if there is none.
-    async fn open_session(&self, sql: &str) -> Result<http::Answer, Problem> {
+    /// Fails unless the highest lock is ours and our host answers. Only this opens the epoch's session.
+    async fn look_at_all(&self) -> Result<(), Problem> {
         let (id, timeout) = (self.session(self.epoch), SESSION.as_secs().to_string());
+        let server = format!("SELECT {SERVER} FROM system.databases WHERE name = currentDatabase()");
+        let sql = format!("SELECT max({}), ({server}) FROM {}", ledger::EPOCH, self.locks());
+        self.sync_tables().await?;
         for round in ROUNDS {
-            match self.http.post(sql, &[("session_id", &id), ("session_timeout", &timeout)], PATIENCE).await? {
+            match self.http.post(&sql, &[("session_id", &id), ("session_timeout", &timeout)], PATIENCE).await? {
                 Err(Exception { code: SESSION_IS_LOCKED, .. }) => pause(round).await,
-                answer => return Ok(answer),
+                Err(exception) => return Err(self.http.explain(&exception)),
+                Ok(text) => {
+                    let [epoch, server] = http::rows(&text)?.pop().ok_or_else(unreadable)?;
+                    if server != self.facts.server {
+                        return Err(Problem::new("Unreachable", "another host answers; make the load balancer sticky"));
+                    }
+                    return if epoch == self.epoch.to_string() { Ok(()) } else { Err(lock_lost()) };
+                }
             }
         }
         Err(unreachable())
     }
 
     /// A look that lists no tables. On a single host, whoever takes over drops our table before it reads the ledger.
-    /// The seal tells ours from one that was created again, or on another host.
+    /// The seal tells our table from one that was created again.
     async fn is_sealed(&self) -> Result<bool, Problem> {
-        if self.sharing != Sharing::Single || self.epoch == 0 {
-            return Ok(false);
+        let sql = format!("DESCRIBE TABLE _bko_lock_{}", self.epoch);
+        for round in ROUNDS {
+            match self.fenced(self.epoch, &sql, &[], &BTreeMap::new(), PATIENCE).await? {
+                Err(Exception { code: SESSION_IS_LOCKED, .. }) => pause(round).await,
+                answer => return Ok(answer.is_ok_and(|columns| columns.contains(&self.seal))),
+            }
         }
-        let columns = self.open_session(&format!("DESCRIBE TABLE _bko_lock_{}", self.epoch)).await?;
-        Ok(columns.is_ok_and(|columns| columns.contains(&self.seal)))
+        Ok(false)
     }
 
     /// Sends a statement that the server takes only while the epoch's session lives.
@@ -197,11 +210,11 @@ impl Engine for ClickHouse {
         let (sql, quorum) = (ledger::insert(row, &format!("{:?}", row.state).to_lowercase()), self.quorum().await?);
         let with = [("async_insert", "0"), ("insert_quorum", &quorum), ("insert_quorum_timeout", "20000")];
         if row.sequence == 1 {
-            self.look().await?;
+            self.look_at_all().await?;
         }
         for round in ROUNDS {
             match self.fenced(self.epoch, &sql, &with, &BTreeMap::new(), PATIENCE).await? {
-                Err(Exception { code: SESSION_NOT_FOUND, .. }) => self.look().await?,
+                Err(Exception { code: SESSION_NOT_FOUND, .. }) => self.look_at_all().await?,
                 Err(Exception { code: SESSION_IS_LOCKED, .. }) => pause(round).await,
                 answer => return answer.map(drop).map_err(|exception| self.http.explain(&exception)),
             }
@@ -214,18 +227,10 @@ impl Engine for ClickHouse {
     }
 
     async fn look(&mut self) -> Result<(), Problem> {
-        if self.is_sealed().await? {
+        if self.sharing == Sharing::Single && self.epoch > 0 && self.is_sealed().await? {
             return Ok(());
         }
-        let server = format!("SELECT {SERVER} FROM system.databases WHERE name = currentDatabase()");
-        let sql = format!("SELECT max({}), ({server}) FROM {}", ledger::EPOCH, self.locks());
-        self.sync_tables().await?;
-        let text = self.open_session(&sql).await?.map_err(|exception| self.http.explain(&exception))?;
-        let [epoch, server] = http::rows(&text)?.pop().ok_or_else(unreadable)?;
-        if server != self.facts.server {
-            return Err(Problem::new("Unreachable", "another host answers; make the load balancer sticky"));
-        }
-        if epoch == self.epoch.to_string() { Ok(()) } else { Err(lock_lost()) }
+        self.look_at_all().await
     }
 
     async fn send(&mut self, query: &Query, row: &Entry, timeout: Duration) -> Result<Outcome, Problem> {

@@ -194,6 +194,8 @@ pub(crate) async fn a_look_lists_no_tables_and_knows_its_own_lock(database: Data
     // A late rival of the same name creates the table of the first epoch again.
     ensure!(!second.acquire(1, options).await? && database.sql("EXISTS TABLE _bko_lock_1").await? == "1");
     ensure!(first.look().await.is_err_and(|problem| problem.reason == "LockLost"));
+    // The first look opens the session.
+    second.look().await?;
     let trap = proxy.trap("system.", 0, Moment::BeforeSend);
     tokio::select! {
         _ = trap => bail!("the look reads a system table"),

@@ -163,10 +163,11 @@ impl Store {
     pub async fn replace(&self, copy: PathBuf) -> Result<()> {
         self.write(move |it| {
             check(&copy)?;
-            let erased = it.database.read(erased::all)?;
+            // Before the swap, since the present file alone knows of them.
+            copy::erase(&copy, &it.database.read(erased::all)?, it.database.now())?;
             it.database.replace(&copy)?;
             *it = Writer::new(it.database.clone());
-            if erased.is_empty() { Ok(()) } else { it.erase_all(&erased) }
+            Ok(())
         })
         .await
     }

@@ -6,7 +6,7 @@ use rusqlite::{Connection, OpenFlags};
 
 use super::error::{Error, Result};
 use super::file::{FILES, FORMAT};
-use super::sql;
+use super::{erased, sql};
 
 fn open(file: &Path) -> Result<Connection> {
     let db = Connection::open_with_flags(file, OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
@@ -36,6 +36,21 @@ pub fn check(file: &Path) -> Result<()> {
         found if found > FORMAT => Err(Error::Newer { path: file.to_owned(), found }),
         _ => Err(Error::Corrupt("it is another database".into())),
     }
+}
+
+/// Erases logs in a copy, by the keys and the references of their builds. If that fails, the copy is of no use.
+pub(super) fn erase(file: &Path, logs: &[(String, String)], now: i64) -> Result<()> {
+    if logs.is_empty() {
+        return Ok(());
+    }
+    let mut db =
+        Connection::open_with_flags(file, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
+    // A journal would hold the logs, and could outlive the copy.
+    db.execute_batch("PRAGMA temp_store = MEMORY; PRAGMA journal_mode = OFF; PRAGMA secure_delete = ON")?;
+    let transaction = db.transaction()?;
+    transaction.execute_batch(erased::TABLE)?;
+    logs.iter().try_for_each(|(key, reference)| erased::add(&transaction, key, reference, now))?;
+    Ok(transaction.commit()?)
 }
 
 /// The format of a file whose pages are in order.

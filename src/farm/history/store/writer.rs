@@ -117,14 +117,8 @@ impl Writer {
                 Problem::new(Reason::Refused, "the build still runs").hint("cancel it, or wait until it has ended");
             return Err(Error::Wrong(runs));
         }
-        self.erase_all(&[(row.key.clone(), summary.reference)])?;
+        database.wipe(|db| erased::add(db, &row.key, &summary.reference, database.now()))?;
         Ok(Some(row.key))
-    }
-
-    /// By the keys and the references of their builds.
-    pub(super) fn erase_all(&self, logs: &[(String, String)]) -> Result<()> {
-        let now = self.database.now();
-        self.database.wipe(|db| logs.iter().try_for_each(|(key, reference)| erased::add(db, key, reference, now)))
     }
 
     /// Retention comes first, since it makes the room for the rest.

@@ -42,6 +42,9 @@ use source::Source;
 /// How long the end of a daemon waits for its last builds to be spooled.
 const SETTLE: Duration = Duration::from_secs(2);
 
+/// How long an erasure waits for the daemon. The spool must have its turn before the collector gives the call up.
+const FORGET: Duration = Duration::from_secs(5);
+
 /// Where the builds of a daemon are spooled.
 #[derive(Clone, Debug)]
 pub struct Place {
@@ -113,10 +116,10 @@ impl Feed for Harvest {
     /// BuildKit's record goes first, since a spool that is lost is filled from it.
     async fn erase(&self, reference: &str) -> Result<(), String> {
         let source = self.source.borrow().clone().ok_or("its daemon has not started")?;
-        let (is_gone, reference) = (source.forget(reference).await, reference.to_owned());
+        let (is_gone, reference) = (tokio::time::timeout(FORGET, source.forget(reference)).await, reference.to_owned());
         let erased = self.desk.with(move |desk| desk.spool.erase_log(&reference)).await;
         erased.map_err(|error| format!("cannot erase it from the spool: {error}"))?;
-        let is_gone = is_gone.map_err(|error| error.to_string())?;
+        let is_gone = is_gone.map_err(|_| "its daemon does not answer")?.map_err(|error| error.to_string())?;
         is_gone.then_some(()).ok_or_else(|| "BuildKit holds its own record until it restarts".to_owned())
     }
 }

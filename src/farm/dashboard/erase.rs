@@ -50,13 +50,22 @@ pub async fn erase_log(state: &State, id: &str, because: &str) -> Outcome<Erased
     let rows = Vec::from_iter(build.map(|build| build.row).into_iter().chain(builds));
     let key = rows.first().ok_or_else(one_build::unknown)?.key.clone();
     let builds = Vec::from_iter(rows.into_iter().map(|row| row.id));
+    // A fault of one must not keep the others readable, and it may come after its log has gone.
+    let mut fault = None;
     for build in &builds {
-        state.ask::<Option<String>>(Question::Erase(build.clone())).await?.ok_or_else(one_build::unknown)?;
+        let answer = state.ask::<Option<String>>(Question::Erase(build.clone())).await;
+        let problem = answer.and_then(|key| key.ok_or_else(one_build::unknown)).err();
+        let error = problem.as_ref().map(|problem| problem.error.as_str());
         // One host has no audit trail but its log.
-        tracing::info!(project.key = key, build, because, "an administrator has erased the log of a build");
+        tracing::info!(project.key = key, build, because, error, "an administrator erases the log of a build");
+        fault = fault.or(problem);
+    }
+    let copies = reach_daemon(state, &key).await;
+    if let Some(problem) = fault {
+        return Err(problem);
     }
     let what = if builds.len() == 1 { "The log is".to_owned() } else { format!("{} logs are", builds.len()) };
-    let message = format!("{what} erased from the history. {}", reach_daemon(state, &key).await);
+    let message = format!("{what} erased from the history. {copies}");
     Ok(Erased { builds, because, message })
 }
 

@@ -176,4 +176,7 @@ async fn a_route_erases_the_logs_of_its_builds_only_with_a_reason_and_if_all_are
     assert!(text(erase(&certain, "a token").await).await.unwrap().contains("3 logs are erased"));
     let erased = [1, 2, 3].map(|number| json!({"erase": format!("b{number:020}")}));
     assert_eq!(certain.asked.lock().unwrap()[1..], erased);
+    let failing = farm(&[bake(false)]);
+    assert_eq!(erase(&failing, "a token").await.unwrap_err().reason, Reason::Unavailable);
+    assert_eq!(failing.asked.lock().unwrap()[1..], erased, "the fault of one has kept the others");
 }

@@ -68,6 +68,8 @@ async fn ways(world: &World) -> Result<[Way; 3]> {
     eventually("the console serves", async || world.sh("", &format!("{} true", console.in_pipes)).await).await?;
     let pods = world.pods(APP, "web").await?;
     let kubectl = format!("kubectl -n app-{APP} exec -i {}", name(pods.first().context("the app has no pod")?));
+    // Its first call fills its cache of the API's kinds.
+    world.sh("", &format!("{kubectl} -- true")).await?;
     Ok([Way { in_pipes: format!("{kubectl} --"), at_a_terminal: format!("{kubectl} -t --") }, console, Way::shell("")])
 }
 

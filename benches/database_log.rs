@@ -22,7 +22,7 @@ use bko_testkit::{ADDRESS, Tier, eventually};
 use job::{LOG, Server};
 use report::{Table, in_turn};
 
-const SECONDS: u64 = 15;
+const SECONDS: u64 = 25;
 /// The slot stays at the start of the segment that was last stored, so this is one more being sent.
 const BEHIND: u64 = 48 << 20;
 

@@ -59,7 +59,8 @@ async fn compare(servers: &Servers) -> Result<()> {
         runs += 1;
         let mut job = servers.job(DATABASE, &format!("run{runs}")).await?;
         let folder = job.folder.display().to_string();
-        let recipient = sh(&format!("age-keygen -o {folder}/key; age-keygen -y {folder}/key")).await?.trim().to_owned();
+        let recipient =
+            sh(&format!("age-keygen -o {folder}/identity; age-keygen -y {folder}/identity")).await?.trim().to_owned();
         (job.order.place.recipients, job.order.name) = (vec![recipient.clone()], Some("20260301-020000".into()));
         let run = if side == 0 { backup(&job).await? } else { by_hand(servers, &job, &recipient).await? };
         std::fs::remove_dir_all(folder)?;
@@ -89,7 +90,7 @@ async fn by_hand(servers: &Servers, job: &Job, recipient: &str) -> Result<Run> {
     let (pipe, begun) = (format!("pg_dump -Fc '{url}' | age -r {recipient} >{folder}/plain.age"), Instant::now());
     sh(&format!("/usr/bin/time -f %M -o {folder}/theirs sh -c \"{pipe}\"")).await?;
     let (stored, copy) = (begun.elapsed().as_secs_f64(), url.replace(DATABASE, "copy"));
-    sh(&format!("age -d -i {folder}/key {folder}/plain.age | pg_restore --exit-on-error -O -d '{copy}'")).await?;
+    sh(&format!("age -d -i {folder}/identity {folder}/plain.age | pg_restore --exit-on-error -O -d '{copy}'")).await?;
     let proved = begun.elapsed().as_secs_f64();
     servers.postgres.sql("postgres", "DROP DATABASE copy").await?;
     Ok(Run { stored, proved, mebibytes: peak(job, "theirs")? })

@@ -112,8 +112,32 @@ async fn streams_of(inside: tokio::net::TcpListener, to: SocketAddr) {
             continue;
         };
         tokio::spawn(async move {
-            let mut far = TcpStream::connect(to).await?;
+            let mut far = connect_for(&near, to).await?;
             copy_bidirectional(&mut near, &mut far).await
         });
+    }
+}
+
+/// Opens the far side of a connection. Both sides send at once: otherwise the rest of a request or an answer waits for
+/// its first part to be acknowledged, which the receiver delays by 40 ms.
+async fn connect_for(near: &TcpStream, to: SocketAddr) -> io::Result<TcpStream> {
+    let far = TcpStream::connect(to).await?;
+    near.set_nodelay(true)?;
+    far.set_nodelay(true)?;
+    Ok(far)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn neither_side_of_a_relayed_connection_holds_bytes_back() {
+        let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let _client = TcpStream::connect(address).await.unwrap();
+        let (near, _) = listener.accept().await.unwrap();
+        let far = connect_for(&near, address).await.unwrap();
+        assert_eq!((near.nodelay().unwrap(), far.nodelay().unwrap()), (true, true));
     }
 }

@@ -416,7 +416,8 @@ mod tests {
         let room = Room::on_volume(1 << 30, None);
         let pod = template(&validate(&project).unwrap(), &settings, &Base::default(), room).spec.unwrap();
         let first = pod.init_containers.unwrap();
-        assert_eq!(first.len(), 2, "each costs a round of the kubelet");
+        let names: Vec<_> = first.iter().map(|container| container.name.as_str()).collect();
+        assert_eq!(names, ["companion", "prepare-cache"], "each costs a round, but released servers look only here");
         assert!(first.iter().chain(&pod.containers).all(|container| container.startup_probe.is_none()));
         let hook = pod.containers[0].lifecycle.clone().and_then(|hooks| hooks.post_start?.exec?.command).unwrap();
         assert!(hook.windows(2).any(|words| words == ["companion", "started"]), "{hook:?}");

@@ -26,7 +26,7 @@ use bko_farm_companion::daemon::Daemon;
 pub(super) const START: Duration = Duration::from_secs(60);
 
 /// The first and the longest poll interval for a starting daemon.
-const LOOK: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
+const LOOK: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(25));
 
 /// The first and the longest pause after a failed start.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));

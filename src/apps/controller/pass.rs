@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bko_apps_core::api::App;
-use bko_apps_core::reconcile::{self, Answers, Observed, Plan, Question, Settings};
+use bko_apps_core::reconcile::{self, Observed, Plan, Question, Settings};
 use bko_runtime::queue::{Key, Next};
 use bko_runtime::requests::Error;
 use jiff::Timestamp;
@@ -157,13 +157,19 @@ impl Pass<'_> {
                 let notices = reconcile::notices(&reading.observed, &self.settings, self.context.server.clock.now());
                 self.context.notices.want(self.key, notices);
                 if is_busy || plan.again.is_some_and(|pause| pause <= Duration::from_secs(1)) {
-                    reading.observed.answers = Answers::default();
                     self.context.readings.keep(self.key, reading);
                 }
                 return Ok(plan.again.into());
             }
             (self.reading, is_busy) = (Some(reading), true);
             self.write(&plan).await?;
+            // Kubernetes has its work now, so the apps that still wait for theirs come first.
+            if plan.writes.last().is_some_and(|write| write.kind() == "Deployment") {
+                if let Some(reading) = self.reading.take() {
+                    self.context.readings.keep(self.key, reading);
+                }
+                break;
+            }
         }
         Ok(Next::After(Duration::ZERO))
     }

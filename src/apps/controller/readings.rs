@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_apps_core::reconcile::Observed;
+use bko_apps_core::reconcile::{Answers, Observed};
 use bko_runtime::lock;
 use bko_runtime::queue::Key;
 use kube::core::ObjectMeta;
@@ -74,7 +74,9 @@ impl Readings {
         state.kept.remove(key).filter(|reading| reading.is_young() && news.is_subset(&reading.versions))
     }
 
-    pub(crate) fn keep(&self, key: &Key, reading: Reading) {
+    /// Ends a pass. The answers to its questions are not kept, since no watch tells when they change.
+    pub(crate) fn keep(&self, key: &Key, mut reading: Reading) {
+        reading.observed.answers = Answers::default();
         let kept = &mut lock(&self.0).kept;
         if kept.len() < MOST {
             kept.insert(key.clone(), reading);
@@ -123,5 +125,13 @@ mod tests {
             assert!(!outlasts(&[news], Duration::ZERO).await, "{news:?}");
         }
         assert!(!outlasts(&[], LIFETIME).await);
+    }
+
+    #[test]
+    fn the_next_pass_gets_no_answer_of_the_last() {
+        let (readings, key) = (Readings::default(), Key::new("app-a", "a"));
+        let answers = Answers { pods: Some(Vec::new()), ..Answers::default() };
+        readings.keep(&key, Reading::new(Observed { answers, ..Observed::default() }));
+        assert!(readings.take(&key).unwrap().observed.answers.pods.is_none());
     }
 }

@@ -52,7 +52,20 @@ fn run(pass: &mut Pass<'_>) -> Step {
     if let Some(at) = writes.iter().position(|write| matches!(write, Write::Create(_)) && write.kind() == "Release") {
         writes.truncate(at + 1);
     }
+    end_with_rollout(pass);
     Ok(())
+}
+
+/// Ends a plan with the Deployment that begins a rollout, if the rest only tells of that or prunes Releases. The next
+/// plan has that rest, and other apps may have their turn before it.
+fn end_with_rollout(pass: &mut Pass<'_>) {
+    let is_follow_up = |write: &Write| ["Release", "App", "Event"].contains(&write.kind());
+    let Some(at) = pass.plan.writes.iter().rposition(|write| !is_follow_up(write)) else { return };
+    let (Write::Create(new) | Write::Update(new)) = &pass.plan.writes[at] else { return };
+    let is_behind = workloads::live(pass, new).is_none_or(|live| workloads::differ_in_release(live, new));
+    if new["kind"] == "Deployment" && is_behind && pass.status.rolling_since.is_some() {
+        pass.plan.writes.truncate(at + 1);
+    }
 }
 
 /// Commits the count of a release, together with the next decision if that is due.

@@ -31,6 +31,12 @@ fn is_same(one: &Value, other: &Value) -> bool {
     one["kind"] == other["kind"] && one["metadata"]["name"] == other["metadata"]["name"]
 }
 
+/// Whether two Deployments make pods of different releases.
+pub(super) fn differ_in_release(one: &Value, other: &Value) -> bool {
+    let [one, other] = [one, other].map(|it| &it["spec"]["template"]["metadata"]["labels"][label::RELEASE]);
+    one != other
+}
+
 /// What the target release consists of, and what the App asks of it in vain.
 pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>, Option<Problem>)> {
     let mut objects = Vec::new();

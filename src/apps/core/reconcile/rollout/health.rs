@@ -49,8 +49,7 @@ pub(super) fn judge<'a>(pass: &mut Pass<'a>, workloads: &[Value]) -> Step<Health
 
 /// Whether a workload has yet to get the release that rolls, which so has no pod.
 fn is_before_rollout(pass: &Pass<'_>, live: &Value, wanted: &Value) -> bool {
-    let [old, new] = [live, wanted].map(|it| &it["spec"]["template"]["metadata"]["labels"][label::RELEASE]);
-    pass.status.rolling_since.is_some() && old != new
+    pass.status.rolling_since.is_some() && workloads::differ_in_release(live, wanted)
 }
 
 /// The pods of a process that are of the target release and stay. Notes how many are ready.

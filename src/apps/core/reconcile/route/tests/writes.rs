@@ -30,8 +30,22 @@ fn a_deploy_writes_four_times_before_its_deployment_and_lists_no_pods() {
     assert_eq!(status.phase, Some(AppPhase::Deploying));
 
     assert_eq!(plan(&world.observed, &world.settings, Timestamp::UNIX_EPOCH).err(), None);
-    assert_eq!(world.settle(), ["Deployment", "Release", "App"]);
+    assert_eq!(step(&mut world), ["Deployment"]);
+    assert_eq!(world.settle(), ["Release", "App"]);
     assert_eq!(world.observed.releases[1].phase(), ReleasePhase::RollingOut);
+}
+
+#[test]
+fn a_deployment_that_is_changed_again_and_again_holds_back_no_status() {
+    let mut world = running();
+    world.edit(json!({"image": image("2")}));
+    for kind in ["App", "Release", "Secret", "App", "Deployment"] {
+        assert_eq!(step(&mut world), [kind]);
+    }
+    let mut changed = world.object("Deployment", "shop-web");
+    changed["metadata"]["generation"] = json!(9);
+    world.put(changed);
+    assert_eq!(step(&mut world), ["Deployment", "Release", "App"]);
 }
 
 #[test]

@@ -128,6 +128,11 @@ fn steps(pass: &mut Pass<'_>) -> Step {
     releases::prune(pass)?;
     volumes::keep(pass);
     builds::count_new(pass);
+    // Once the Releases show which is live, the next plan would replace this status.
+    let is_live = pass.status.live_release == pass.status.latest_release;
+    if !are_releases_current && is_live && pass.plan.writes.iter().all(|write| write.kind() == "Release") {
+        return Ok(());
+    }
     // A release that is coming may end the trouble, but one that is held can wait for days.
     let course = match secret.or(limit).map(State::from) {
         Some(trouble) if course.reason == WAITING_FOR_ACCEPTANCE => {

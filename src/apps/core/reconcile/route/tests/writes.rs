@@ -49,6 +49,16 @@ fn a_deployment_that_is_changed_again_and_again_holds_back_no_status() {
 }
 
 #[test]
+fn a_complete_rollout_writes_the_status_twice() {
+    let mut world = running();
+    world.edit(json!({"image": image("2")}));
+    world.settle();
+    world.converge();
+    assert_eq!(world.settle(), ["App", "Release", "Release", "App", "Event"]);
+    assert_eq!((world.status().live_release, world.status().phase), (Some(2), Some(AppPhase::Running)));
+}
+
+#[test]
 fn an_outdated_app_leads_to_no_release_and_no_workload() {
     let mut world = running();
     let outdated = world.observed.app.clone();

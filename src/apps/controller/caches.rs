@@ -1,12 +1,13 @@
 //! What is watched in the whole cluster. IO: lists and watches.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bko_apps_core::api::{Access, App, Build, MANAGER, ProcessStatus, Release, Review, Volume, label};
 use bko_apps_core::config::{Config, RoutingMode};
 use bko_apps_core::reconcile::KINDS;
 use bko_apps_core::{edge, kinds, project};
+use bko_runtime::lock;
 use bko_runtime::queue::Key;
 use bko_runtime::watches::{Cache, Metadata, Source, Watch};
 use k8s_openapi::api::batch::v1::Job;
@@ -95,6 +96,38 @@ impl From<Build> for Ticket {
     }
 }
 
+/// An object that the controller has made. A cache drops its `apiVersion` and kind, which its first use puts back.
+#[derive(Deserialize)]
+#[serde(from = "Value")]
+pub(crate) struct Owned {
+    pub(crate) namespace: Option<String>,
+    object: Mutex<Arc<Value>>,
+}
+
+impl From<Value> for Owned {
+    fn from(object: Value) -> Self {
+        let namespace = object["metadata"]["namespace"].as_str().map(str::to_owned);
+        Self { namespace, object: Mutex::new(Arc::new(object)) }
+    }
+}
+
+impl Owned {
+    /// It may lack its `apiVersion` and kind.
+    pub(crate) fn value(&self) -> Arc<Value> {
+        lock(&self.object).clone()
+    }
+
+    fn with_kind(&self, api_version: &str, kind: &str) -> Arc<Value> {
+        let mut held = lock(&self.object);
+        let shared: &mut Arc<Value> = &mut held;
+        if shared["apiVersion"] != api_version || shared["kind"] != kind {
+            let object = Arc::make_mut(shared);
+            (object["apiVersion"], object["kind"]) = (api_version.into(), kind.into());
+        }
+        Arc::clone(shared)
+    }
+}
+
 /// The caches of one term.
 pub(crate) struct Caches {
     pub(crate) apps: Cache<Outline>,
@@ -107,7 +140,7 @@ pub(crate) struct Caches {
     pub(crate) quotas: Cache<ResourceQuota>,
     pub(crate) limit_ranges: Cache<LimitRange>,
     /// With `apiVersion` and kind, which a cache does not keep.
-    pub(crate) owned: Vec<(&'static str, &'static str, Cache<Value>)>,
+    pub(crate) owned: Vec<(&'static str, &'static str, Cache<Owned>)>,
 }
 
 /// Selects what the controller has made.
@@ -191,13 +224,10 @@ impl Caches {
         self.typed(|cache| names.iter().filter_map(|name| cache.get(edge::NAMESPACE, name)).collect())
     }
 
-    fn typed(&self, find: impl Fn(&Cache<Value>) -> Vec<Arc<Value>>) -> Vec<Arc<Value>> {
+    fn typed(&self, find: impl Fn(&Cache<Owned>) -> Vec<Arc<Owned>>) -> Vec<Arc<Value>> {
         let mut objects = Vec::new();
         for (api_version, kind, cache) in &self.owned {
-            for mut object in find(cache).into_iter().map(Arc::unwrap_or_clone) {
-                (object["apiVersion"], object["kind"]) = ((*api_version).into(), (*kind).into());
-                objects.push(Arc::new(object));
-            }
+            objects.extend(find(cache).iter().map(|owned| owned.with_kind(api_version, kind)));
         }
         objects
     }
@@ -206,7 +236,7 @@ impl Caches {
     pub(crate) fn lags(&self, sent: &Value) -> Option<bool> {
         let (.., cache) = self.owned.iter().find(|(_, kind, _)| sent["kind"] == *kind)?;
         let metadata = &sent["metadata"];
-        let cached = cache.get(metadata["namespace"].as_str()?, metadata["name"].as_str()?);
+        let cached = cache.get(metadata["namespace"].as_str()?, metadata["name"].as_str()?).map(|it| it.value());
         Some(is_replaced(cached.as_deref().map_or(&Value::Null, |it| &it["metadata"]), metadata))
     }
 }
@@ -216,6 +246,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn all_plans_share_one_copy_of_a_cached_object() {
+        let metadata = json!({"name": "shop-web", "namespace": "app-shop"});
+        let owned: Owned = serde_json::from_value(json!({"metadata": metadata})).unwrap();
+        let (first, second) = (owned.with_kind("v1", "Service"), owned.with_kind("v1", "Service"));
+        assert_eq!(*first, json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata}));
+        assert!(Arc::ptr_eq(&first, &second) && Arc::ptr_eq(&first, &owned.value()));
+        assert_eq!(owned.namespace.as_deref(), Some("app-shop"));
+    }
 
     #[test]
     fn a_cache_lags_until_it_shows_the_creation_the_update_or_the_deletion() {

@@ -93,7 +93,7 @@ impl Context {
         self.within(&caches.quotas, |object| object.metadata.namespace.as_deref());
         self.within(&caches.limit_ranges, |object| object.metadata.namespace.as_deref());
         for (.., cache) in &caches.owned {
-            self.within(cache, |object| object["metadata"]["namespace"].as_str());
+            self.within(cache, |owned| owned.namespace.as_deref());
         }
         *lock(&self.architectures) = Architectures::of(&caches.nodes.all());
         for app in caches.apps.all() {

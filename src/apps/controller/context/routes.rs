@@ -14,7 +14,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use serde_json::Value;
 
 use super::Context;
-use crate::caches::{Outline, app_of, is_project};
+use crate::caches::{Outline, Owned, app_of, is_project};
 use crate::edge::{addresses, record};
 
 fn key_of(app: &str) -> Key {
@@ -39,11 +39,14 @@ impl Context {
         self.caches.apps.subscribe(self, Self::access_changed);
         for (_, kind, cache) in &self.caches.owned {
             let kind = *kind;
-            cache.all().iter().for_each(|object| self.route_changed(kind, None, Some(object)));
-            cache.subscribe(self, move |context, old, new| context.route_changed(kind, old, new));
-            if kind == "EndpointSlice" {
-                cache.subscribe(self, Self::endpoints_changed);
-            }
+            cache.all().iter().for_each(|owned| self.route_changed(kind, None, Some(owned.value().as_ref())));
+            cache.subscribe(self, move |context, old, new| {
+                let (old, new) = (old.map(Owned::value), new.map(Owned::value));
+                context.route_changed(kind, old.as_deref(), new.as_deref());
+                if kind == "EndpointSlice" {
+                    context.endpoints_changed(old.as_deref(), new.as_deref());
+                }
+            });
         }
         self.edge.config_maps.subscribe(self, Self::config_map_changed);
         self.edge.services.subscribe(self, Self::service_changed);

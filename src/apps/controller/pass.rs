@@ -146,6 +146,7 @@ impl Pass<'_> {
         if !is_busy {
             self.reading = Some(Reading::new(self.read().await?));
         }
+        let begun = self.context.server.clock.now();
         for _ in 0..PLANS {
             let Some(mut reading) = self.reading.take() else { break };
             let plan = self.plan(&mut reading.observed, reconcile::plan).await?;
@@ -169,6 +170,10 @@ impl Pass<'_> {
                     self.context.readings.keep(self.key, reading);
                 }
                 break;
+            }
+            let age = self.context.server.clock.now().duration_since(begun);
+            if let Some(reading) = self.reading.as_mut().filter(|_| !observe::pods_outlast(&plan, age)) {
+                reading.observed.answers.pods = None;
             }
         }
         Ok(Next::After(Duration::ZERO))

@@ -1,14 +1,17 @@
 //! Gathers what a plan needs: the project's lists, the caches, and the answers to its questions.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bko_apps_core::api::{API_VERSION, App, AppStatus, label};
 use bko_apps_core::bindings::AddonKind;
-use bko_apps_core::reconcile::{Answers, Observed, Plan, Question};
+use bko_apps_core::reconcile::{Answers, Observed, Plan, Question, Write};
 use bko_apps_core::stores;
 use bko_runtime::lock;
 use bko_runtime::requests::{Answer, Error, path};
+use jiff::SignedDuration;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::Pass;
 use crate::{caches, root};
@@ -16,6 +19,8 @@ use crate::{caches, root};
 const LOG_RETRIES: usize = 6;
 const LOG_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const LONGEST_LOG: usize = 256 << 10;
+/// In a pass that is older, each plan lists pods for itself.
+const FRESH: SignedDuration = SignedDuration::from_secs(1);
 
 fn may_have_builds(app: &App) -> bool {
     let tells = |status: &AppStatus| status.latest_build.is_some() || status.dry_run.is_some();
@@ -26,6 +31,20 @@ fn may_have_builds(app: &App) -> bool {
 fn may_have_jobs(app: &App) -> bool {
     let has_schedule = |status: &AppStatus| status.processes.values().any(|process| process.schedule.is_some());
     app.status.as_ref().is_none_or(|status| status.started_release.is_some() || has_schedule(status))
+}
+
+/// Whether the pods that a plan has seen can serve the next one, in a pass of this age.
+pub(super) fn pods_outlast(plan: &Plan, age: SignedDuration) -> bool {
+    age < FRESH && plan.writes.iter().all(|write| matches!(write, Write::Status(_) | Write::Event(_)))
+}
+
+/// Takes in the project's objects, and drops the last plan's answers but for the add-ons and the pods. Pods must not be
+/// older than the Deployment that is judged by them, so they stay only while no object changes.
+fn renew(observed: &mut Observed, objects: Vec<Arc<Value>>) {
+    let Answers { addons, pods, .. } = std::mem::take(&mut observed.answers);
+    let pods = pods.filter(|_| observed.objects == objects);
+    observed.answers = Answers { addons, pods, ..Answers::default() };
+    observed.objects = objects;
 }
 
 impl Pass<'_> {
@@ -68,10 +87,10 @@ impl Pass<'_> {
         Ok(Observed { app, builds, releases, jobs, secrets, ..Observed::default() })
     }
 
-    /// Renews all that is not of a reading, but for the add-ons, which a pass lists once.
+    /// Renews all that is not of a reading, but for the answers that [`renew`] keeps.
     pub(super) fn look_into_caches(&self, observed: &mut Observed) {
         let (caches, namespace) = (&self.context.caches, &self.key.namespace);
-        observed.objects = caches.objects(namespace);
+        renew(observed, caches.objects(namespace));
         observed.volumes = caches.volumes.list(namespace);
         observed.claims = caches.claims.list(namespace);
         observed.quotas = caches.quotas.list(namespace);
@@ -83,7 +102,6 @@ impl Pass<'_> {
             observed.edge = self.context.edge.view(self.key, caches.route(self.key));
         }
         observed.forge_trouble = self.context.notices.trouble(self.key);
-        observed.answers = Answers { addons: observed.answers.addons.take(), ..Answers::default() };
     }
 
     /// Ends the background work for what a plan has not asked. One that writes may have ended early, and so ends only
@@ -182,5 +200,36 @@ impl Pass<'_> {
             log = read().await;
         }
         String::from_utf8_lossy(&log).into_owned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn pods_outlast_only_statuses_in_a_young_pass() {
+        let outlast = |last: Write, age: SignedDuration| {
+            pods_outlast(&Plan { writes: vec![Write::Status(json!({})), last], again: None }, age)
+        };
+        assert!(outlast(Write::Event(json!({})), SignedDuration::ZERO));
+        assert!(!outlast(Write::Event(json!({})), FRESH));
+        for write in [Write::Create(json!({})), Write::Update(json!({})), Write::Delete(json!({}))] {
+            assert!(!outlast(write, SignedDuration::ZERO));
+        }
+    }
+
+    #[test]
+    fn pods_are_listed_again_when_a_deployment_has_changed() {
+        let objects = |ready: u32| vec![Arc::new(json!({"kind": "Deployment", "status": {"readyReplicas": ready}}))];
+        let answers = Answers { pods: Some(Vec::new()), turn: Some(true), ..Answers::default() };
+        let mut observed = Observed { objects: objects(0), answers, ..Observed::default() };
+        renew(&mut observed, objects(0));
+        assert!(observed.answers.pods.is_some() && observed.answers.turn.is_none());
+        renew(&mut observed, objects(1));
+        assert!(observed.answers.pods.is_none());
+        assert_eq!(observed.objects, objects(1));
     }
 }

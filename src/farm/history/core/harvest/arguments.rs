@@ -28,9 +28,9 @@ impl Fingerprints {
     }
 
     /// Notes what a step is made of, and says what has changed in it.
-    pub(super) fn note_step(&mut self, step: &str, recipe: &Recipe) -> Change {
+    pub(super) fn note_step(&mut self, step: &str, slot: &str, recipe: &Recipe) -> Change {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &self.key);
-        self.recipes.note(step, recipe, |text| {
+        self.recipes.note(step, slot, recipe, |text| {
             hmac::sign(&key, text.as_bytes()).as_ref().first_chunk().copied().map_or(0, u32::from_le_bytes)
         })
     }

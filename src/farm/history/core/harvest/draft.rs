@@ -12,7 +12,7 @@ use super::log::{Log, Tally};
 use super::options::Options;
 use super::provenance::Provenance;
 use super::recipes::{Change, Recipe};
-use super::steps::{Moment, Names};
+use super::steps::{Moment, Names, missed_inputs};
 use crate::report::{Image, Line, Report, State, Status, Summary, Warning};
 
 /// The bytes of a summary as JSON.
@@ -161,12 +161,12 @@ impl Draft {
     /// Names the causes of misses that only the provenance shows, and notes each step's recipe for later builds.
     pub fn explain(&self, appraisal: &mut Appraisal, provenance: &Provenance, known: &mut Fingerprints) {
         let Appraisal { insight, vertices } = appraisal;
-        for (place, key) in self.names.keys(vertices).iter().enumerate() {
+        let (keys, missed) = (self.names.keys(vertices), missed_inputs(vertices));
+        for (place, key) in keys.iter().enumerate() {
             let verdict = &vertices[place];
             let Some(recipe) = provenance.recipes.get(&verdict.digest) else { continue };
-            let change = known.note_step(key, recipe);
-            let follows_miss =
-                verdict.inputs.iter().filter_map(|input| vertices.get(*input)).any(|it| it.miss.is_some());
+            let change = known.note_step(key, &self.names.slot(verdict, &keys), recipe);
+            let follows_miss = missed[place].is_some();
             let is_open =
                 |miss: &&Miss| !follows_miss && ["NewStep", "Content", "Unknown"].contains(&miss.reason.as_str());
             let Some(miss) = verdict.miss.as_ref().filter(is_open) else { continue };
@@ -185,7 +185,7 @@ impl Draft {
             Change::Same => return None,
             Change::Script => return Some(("NewStep", self.names.has_heredoc(digest).then(|| "heredoc".to_owned()))),
             Change::Variables(names) => names,
-            // A step's name shows the values of the arguments that it expands, so with another value it seems new.
+            // With another value of an argument that it expands, a step that has also moved seems new.
             Change::Unseen => {
                 let changed = self.summary.arguments.iter().filter(|argument| argument.has_changed == Some(true));
                 let names = changed.map(|argument| argument.name.clone()).filter(|name| recipe.expands(name));

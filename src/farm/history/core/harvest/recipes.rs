@@ -56,34 +56,41 @@ pub(super) enum Change {
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Recipes(VecDeque<Hashed>);
 
-#[derive(PartialEq, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct Hashed {
     step: String,
+    /// Where the step stands. It is empty if that is unknown.
+    #[serde(default)]
+    slot: String,
     script: u32,
     variables: BTreeSet<u32>,
 }
 
 impl Recipes {
-    /// Notes the recipe of a step, and compares it with the most similar earlier one.
-    pub(super) fn note(&mut self, step: &str, recipe: &Recipe, hash: impl Fn(&str) -> u32) -> Change {
+    /// Notes the recipe of a step, and compares it with the most similar earlier one. A name shows the values of
+    /// arguments and the first line of a heredoc, so a step that seems new is compared with those that had its slot.
+    pub(super) fn note(&mut self, step: &str, slot: &str, recipe: &Recipe, hash: impl Fn(&str) -> u32) -> Change {
         if recipe.variables.len() > VARIABLES {
             return Change::Unseen;
         }
         let variables = recipe.variables.iter().map(|variable| hash(variable)).collect();
-        let now = Hashed { step: step.to_owned(), script: hash(&recipe.script), variables };
+        let now = Hashed { step: step.to_owned(), slot: slot.to_owned(), script: hash(&recipe.script), variables };
         let distance = |known: &&Hashed| {
             usize::from(known.script != now.script) + known.variables.symmetric_difference(&now.variables).count()
         };
-        let change = match self.0.iter().rev().filter(|known| known.step == step).min_by_key(distance) {
+        let own = self.0.iter().rev().filter(|known| known.step == step).min_by_key(distance);
+        let in_slot = self.0.iter().rev().filter(|known| !slot.is_empty() && known.slot == slot);
+        let nearest = own.or_else(|| in_slot.min_by_key(|known| (known.script != now.script, distance(known))));
+        let change = match nearest {
             None => Change::Unseen,
-            Some(known) if *known == now => Change::Same,
             Some(known) if known.script != now.script => Change::Script,
+            Some(known) if known.variables == now.variables => Change::Same,
             Some(known) => {
                 let new = recipe.variables.iter().filter(|variable| !known.variables.contains(&hash(variable)));
                 Change::Variables(new.map(|variable| name_of(variable).to_owned()).collect())
             }
         };
-        self.0.retain(|known| *known != now);
+        self.0.retain(|known| known.step != step || known.script != now.script || known.variables != now.variables);
         self.0.push_back(now);
         let surplus = self.0.iter().enumerate().rev().filter(|(_, known)| known.step == step).nth(OF_A_STEP);
         if let Some(place) = surplus.map(|(place, _)| place).or((self.0.len() > RECIPES).then_some(0)) {
@@ -117,20 +124,27 @@ mod tests {
             ("make", "OS=b", named("")),
             ("make all", "OS=b", Change::Script),
         ] {
-            assert_eq!(known.note("step", &recipe(script, variables), hash), want, "{script} {variables}");
+            assert_eq!(known.note("step", "", &recipe(script, variables), hash), want, "{script} {variables}");
         }
+    }
+
+    #[test]
+    fn a_recipe_that_was_stored_without_a_slot_is_still_compared() {
+        let stored = serde_json::json!([{"step": "step", "script": hash("make"), "variables": []}]);
+        let mut known: Recipes = serde_json::from_value(stored).unwrap();
+        assert_eq!((known.note("step", "slot", &recipe("make", ""), hash), known.0.len()), (Change::Same, 1));
     }
 
     #[test]
     fn a_step_that_always_changes_pushes_out_no_other() {
         let mut known = Recipes::default();
-        known.note("calm", &recipe("make", ""), hash);
+        known.note("calm", "", &recipe("make", ""), hash);
         for build in 0..2 * RECIPES {
-            known.note("busy", &recipe("make", &format!("SHA={build}")), hash);
+            known.note("busy", "", &recipe("make", &format!("SHA={build}")), hash);
         }
-        assert_eq!((known.note("calm", &recipe("make", ""), hash), known.0.len()), (Change::Same, OF_A_STEP + 1));
+        assert_eq!((known.note("calm", "", &recipe("make", ""), hash), known.0.len()), (Change::Same, OF_A_STEP + 1));
         for step in 0..2 * RECIPES {
-            known.note(&step.to_string(), &recipe("make", ""), hash);
+            known.note(&step.to_string(), "", &recipe("make", ""), hash);
         }
         assert_eq!(known.0.len(), RECIPES);
     }

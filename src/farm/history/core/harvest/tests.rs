@@ -318,7 +318,43 @@ fn an_argument_is_blamed_only_by_a_step_that_has_it() {
         [mount, "make", "A=1 LATE=2", ""],
         [mount, "make", "A=2 LATE=3", ""],
         ["[1/1] RUN echo 3", "echo $A", "A=3 LATE=4", ""],
-        ["[1/1] RUN true", "true", "A=4 LATE=5", ""],
+        ["[1/2] RUN echo 4", "echo $A", "A=4 LATE=5", ""],
+        ["[1/3] RUN true", "true", "A=5 LATE=6", ""],
     ]);
-    assert_eq!(told, ["Content -", "Variable A", "Variable A", "NewStep -"]);
+    assert_eq!(told, ["Content -", "Variable A", "NewStep -", "Variable A", "NewStep -"]);
+}
+
+#[test]
+fn a_change_that_shows_in_the_name_of_a_step_is_named() {
+    let told = causes(&[
+        ["[1/1] RUN echo plain", "echo $A", "A=plain", ""],
+        ["[1/1] RUN echo spicy", "echo $A", "A=spicy", ""],
+        ["[1/1] RUN <<EOT (one)", "one", "A=spicy", ""],
+        ["[1/1] RUN <<EOT (two)", "two", "A=spicy", ""],
+        ["[1/2] RUN <<EOT (inserted)", "inserted", "A=spicy", ""],
+    ]);
+    assert_eq!(told, ["Variable A", "NewStep -", "NewStep heredoc", "NewStep -"]);
+}
+
+#[test]
+fn of_an_edited_step_and_those_after_it_only_the_first_is_new() {
+    let (mut earlier, mut timings) = (Stream::default(), Timings::default());
+    earlier.update(ran(&announced("a", "[1/4] RUN old", &[]), 0, Some(5)));
+    appraise(&build(at(0)), earlier, &mut timings).unwrap();
+    let graph = [
+        announced("a", "[1/4] RUN edited", &[]),
+        announced("b", "[2/4] RUN same", &["a"]),
+        announced("merge", "[3/4] LINK COPY --link c /", &["b"]),
+        announced("d", "[4/4] RUN last", &["merge"]),
+    ];
+    let mut draft = begin(at(1000));
+    for (vertex, began) in graph.iter().zip((1010..).step_by(10)) {
+        draft.update(vertex.clone());
+        draft.update(ran(vertex, began, Some(began + 5)));
+    }
+    let appraisal = draft.review(&timings);
+    let ending = Ending { at: at(2000), images: Vec::new(), fault: None, provenance: Provenance::default() };
+    let steps = draft.end(ending, appraisal).steps;
+    let misses = steps.iter().filter_map(|step| Some((step.miss.as_deref()?, step.missed_input.as_deref())));
+    assert_eq!(Vec::from_iter(misses), [("NewStep", None), ("Input", Some("[1/4] RUN")), ("Input", Some("[2/4] RUN"))]);
 }

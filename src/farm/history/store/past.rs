@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use bko_farm_core::insight;
 use bko_farm_history_core::answer::{BuildRow, ProjectHistory, StepRow};
 use bko_farm_history_core::bounds::Bounds;
 use bko_farm_history_core::question::Builds;
@@ -43,12 +44,26 @@ fn steps(db: &Connection, builds: &[BuildRow]) -> Result<Vec<Step>> {
     let mut steps = Vec::new();
     for build in builds.iter().filter(|build| build.status != Status::Running) {
         let packed = "SELECT data FROM builds JOIN steps USING (seq) WHERE id = ?";
-        steps.extend(entry::unpack(&sql::value::<Vec<u8>>(db, packed, [&build.id])?.unwrap_or_default())?);
+        let mut own = entry::unpack(&sql::value::<Vec<u8>>(db, packed, [&build.id])?.unwrap_or_default())?;
+        key_by_name(&mut own);
+        steps.extend(own);
         if steps.len() >= MOST_STEPS {
             break;
         }
     }
     Ok(steps)
+}
+
+/// A stored key changes with every earlier step. To a reader, a step is its stage and its command, and which of the
+/// steps with these it is in its build.
+fn key_by_name(steps: &mut [Step]) {
+    let mut seen: BTreeMap<String, usize> = BTreeMap::new();
+    for step in steps.iter_mut().filter(|step| step.kind == Kind::Step) {
+        let name = insight::key(&step.name, []);
+        let count = seen.entry(name.clone()).or_default();
+        *count += 1;
+        step.key = format!("{name} {count}");
+    }
 }
 
 /// One row for each key, out of steps with the newest first.

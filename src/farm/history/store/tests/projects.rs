@@ -130,3 +130,16 @@ async fn steps_are_ranked_by_their_time_and_by_their_misses() {
     let history = it.history().await;
     assert_eq!((history.slowest, history.most_missed), (vec![run.clone(), copy.clone()], vec![copy, run]));
 }
+
+#[tokio::test]
+async fn a_step_has_one_row_whatever_has_changed_before_it() {
+    let it = Fixture::new().await;
+    let builds = [["[app 1/2] RUN make", "[app 2/2] RUN make"], ["[app 2/3] RUN make", "[app 3/3] RUN make"]];
+    for (at, [first, second]) in (1..).zip(builds) {
+        let steps = vec![step(first, "executed", 9, Some("Input")), step(second, "executed", 1, Some("Input"))];
+        it.record([changed(built("p", &at.to_string(), NOW - at * HOUR), |it| it.report.steps = steps)]).await;
+    }
+    let history = it.history().await;
+    let rows = Vec::from_iter(history.slowest.iter().map(|row| (row.name.as_str(), row.misses, row.builds)));
+    assert_eq!(rows, [("[app 1/2] RUN make", 2, 2), ("[app 2/2] RUN make", 2, 2)]);
+}

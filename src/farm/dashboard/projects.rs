@@ -165,9 +165,8 @@ fn command(project: &Summary) -> Option<String> {
 
 fn advised(step: StepRow) -> Advised {
     let why = step.reason.as_deref().map(|reason| words::miss(&step.name, reason, step.input.as_deref()));
-    // `.dockerignore` has no say in what comes from another stage.
-    let reason = step.reason.as_deref().filter(|reason| *reason != "Content" || !step.name.contains(" --from="));
-    Advised { why, advice: reason.and_then(words::advice), step }
+    let advice = step.reason.as_deref().and_then(|reason| words::advice(&step.name, reason, step.input.as_deref()));
+    Advised { why, advice, step }
 }
 
 /// The project first, then its clones, then its forks.

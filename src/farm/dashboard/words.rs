@@ -89,13 +89,17 @@ fn is_run(name: &str) -> bool {
     insight::label(name).is_some_and(|label| label.ends_with("] RUN"))
 }
 
-/// How a step that misses often for this reason would miss less.
-pub(crate) fn advice(reason: &str) -> Option<&'static str> {
+/// How the step of this name would miss less, if it misses often for this reason.
+pub(crate) fn advice(name: &str, reason: &str, input: Option<&str>) -> Option<&'static str> {
     Some(match reason {
         "NoCache" => "Drop `--no-cache`, or limit it to one stage with `--no-cache-filter`.",
+        "NewStep" if input.is_some() => "Put a heredoc that changes often as late as you can.",
         "NewStep" => "Keep values that change with each build out of early commands, and pin base images.",
+        // `.dockerignore` has no say in what is copied or mounted from another stage.
+        "Content" if name.contains("from=") => return None,
         "Content" => "Copy or mount only what the next step needs, and list the rest in `.dockerignore`.",
-        "Input" => "Move it above the step that changes, or give it a `--mount=type=cache`.",
+        "Input" if is_run(name) => "Move it above the step that changes, or give it a `--mount=type=cache`.",
+        "Input" => "Move it above the step that changes, unless it needs that one.",
         "Variable" => "Declare each `ARG` that changes as late as you can.",
         "Unknown" | "Evicted" => "If the cache is full, give it more room.",
         _ => return None,
@@ -153,7 +157,17 @@ mod tests {
     #[test]
     fn a_miss_names_its_input_and_an_unknown_reason_is_shown_as_it_is() {
         assert!(miss("", "Input", Some("[build 2/5] COPY")).ends_with(": [build 2/5] COPY"));
-        assert_eq!((miss("", "Later", None).as_str(), advice("Later"), advice("FirstBuild")), ("Later", None, None));
+        assert_eq!(miss("", "Later", None), "Later");
+        assert_eq!([advice("", "Later", None), advice("", "FirstBuild", None)], [None, None]);
+    }
+
+    #[test]
+    fn advice_fits_the_instruction_and_what_has_changed() {
+        let names = ["[2/3] RUN make", "[2/3] COPY a /", "[2/3] WORKDIR /a"];
+        assert_eq!(names.map(|name| advice(name, "Input", None).unwrap().contains("--mount")), [true, false, false]);
+        let pins = |input| advice("[2/3] RUN <<EOT", "NewStep", input).unwrap().contains("pin base images");
+        assert_eq!([pins(None), pins(Some("heredoc"))], [true, false]);
+        assert_eq!(advice("[2/3] RUN --mount=from=base,target=/b make", "Content", None), None);
     }
 
     #[test]

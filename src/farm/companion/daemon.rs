@@ -319,6 +319,12 @@ impl Daemon {
         self.removed(PruneRequest { all: true, filter, ..Default::default() }, within).await
     }
 
+    /// Removes the blobs to which nothing refers. Every prune does that, so this is one that matches no record.
+    pub(super) async fn collect_garbage(&self, within: Duration) -> Result<(), AskDaemon> {
+        let filter = vec!["id==none".to_owned()];
+        self.removed(PruneRequest { filter, ..Default::default() }, within).await.map(drop)
+    }
+
     async fn removed(&self, request: PruneRequest, within: Duration) -> Result<Pruned, AskDaemon> {
         let mut client = self.control();
         self.call("Prune", within, async move {

@@ -120,7 +120,7 @@ impl Feed for Harvest {
         let erased = self.desk.with(move |desk| desk.spool.erase_log(&reference)).await;
         erased.map_err(|error| format!("cannot erase it from the spool: {error}"))?;
         let is_gone = is_gone.map_err(|_| "its daemon does not answer")?.map_err(|error| error.to_string())?;
-        is_gone.then_some(()).ok_or_else(|| "BuildKit holds its own record until it restarts".to_owned())
+        is_gone.then_some(()).ok_or_else(|| "BuildKit has put off the deletion of its own record".to_owned())
     }
 }
 

@@ -178,6 +178,24 @@ async fn an_erased_log_leaves_the_spool_and_buildkit_and_is_not_harvested_again(
 }
 
 #[tokio::test]
+async fn a_log_is_erased_from_buildkit_after_a_client_has_asked_for_its_record_and_the_cache_stays() {
+    let daemon = Buildkitd::start().await;
+    let is_on_the_volume =
+        || Command::new("grep").args(["-rqF", "leak-42"]).arg(daemon.store()).status().unwrap().success();
+    let (harvester, step) = (Harvester::start(&daemon), ["sh", "-c", "echo leak-$((6 * 7))"]);
+    daemon.build(&step).await.succeeds().await;
+    let reference = harvester.ended(0).await.summary.reference;
+    // This names the record, as buildx does for a metadata file.
+    let mut asked = Command::new(tool("buildctl"));
+    asked.args(["--addr", &daemon.address(), "debug", "logs", "--trace", &reference]).output().unwrap();
+    assert!(is_on_the_volume());
+    harvester.feed.erase(&reference).await.unwrap();
+    until("BuildKit has collected its copy", async || !is_on_the_volume()).await;
+    daemon.build(&step).await.succeeds().await;
+    assert_eq!(states(&harvester.ended(1).await), [State::Cached; 2]);
+}
+
+#[tokio::test]
 async fn a_copy_of_a_cache_has_no_argument_of_its_project_and_still_has_hits() {
     for is_in_pod in [true, false] {
         let mut daemon = Buildkitd::on_disk().await;

@@ -20,6 +20,10 @@ use crate::daemon::{self, AskDaemon, Daemon};
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
+/// How often, and after which pause, the daemon is asked whether it has carried out a deletion.
+const LOOKS: u8 = 40;
+const PAUSE: Duration = Duration::from_millis(25);
+
 /// How many of the builds that ended while nobody followed are read.
 const BACKLOG: u8 = 200;
 
@@ -75,8 +79,8 @@ impl Source {
         Ok(all.split_off(all.len().saturating_sub(BACKLOG.into())))
     }
 
-    /// None if the daemon knows no such build. Once a request has named a build in `ref`, BuildKit does not delete its
-    /// record any more until it restarts. So this is a filter, which older daemons ignore.
+    /// None if the daemon knows no such build. Once a request has named a build in `ref`, a plain deletion only hides
+    /// its record. So this is a filter, which older daemons ignore.
     pub(super) async fn record(&self, reference: &str) -> Result<Option<Record>, AskDaemon> {
         let is_plain = reference.bytes().all(|byte| byte.is_ascii_alphanumeric());
         let (filter, mut last) = (Vec::from_iter(is_plain.then(|| format!("ref=={reference}"))), None);
@@ -92,11 +96,44 @@ impl Source {
     /// Deletes a build's record with its log, and says whether that is gone.
     pub(super) async fn forget(&self, reference: &str) -> Result<bool, AskDaemon> {
         if self.record(reference).await?.is_none() {
-            return Ok(true);
+            return self.is_gone(reference).await;
         }
-        let request = UpdateBuildHistoryRequest { r#ref: reference.to_owned(), delete: true, ..Default::default() };
-        self.0.call("UpdateBuildHistory", DEADLINE, self.0.control().update_build_history(request)).await?;
-        Ok(self.record(reference).await?.is_none())
+        self.delete(reference).await?;
+        for _ in 0..LOOKS {
+            if self.is_gone(reference).await? {
+                // A deletion that was put off leaves its blobs on the disk.
+                return self.0.collect_garbage(DEADLINE).await.map(|()| true);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        Ok(false)
+    }
+
+    /// BuildKit puts off the deletion of a record that a request has ever named in `ref`, as buildx does for a metadata
+    /// file, until the last such request ends. It refuses new ones from then on, so one has to be open beforehand.
+    async fn delete(&self, reference: &str) -> Result<(), AskDaemon> {
+        let deleted = async {
+            let named = BuildHistoryRequest { r#ref: reference.to_owned(), ..Default::default() };
+            let mut listener = self.0.control().listen_build_history(named).await?.into_inner();
+            // The first event proves that the request counts.
+            listener.message().await?;
+            let request = UpdateBuildHistoryRequest { r#ref: reference.to_owned(), delete: true, ..Default::default() };
+            self.0.control().update_build_history(request).await?;
+            drop(listener);
+            Ok(())
+        };
+        self.0.call("UpdateBuildHistory", DEADLINE, deleted).await
+    }
+
+    /// A record whose deletion is put off is in no list, but its log is still served. Only its name gives it away.
+    async fn is_gone(&self, reference: &str) -> Result<bool, AskDaemon> {
+        let (named, mut is_listed) = (BuildHistoryRequest { r#ref: reference.to_owned(), ..Default::default() }, false);
+        let listed = self.history(named, |_| is_listed = true).await;
+        match listed {
+            Ok(()) => Ok(!is_listed),
+            Err(AskDaemon::Refused(.., message)) if message.contains("is deleted") => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     async fn history(&self, request: BuildHistoryRequest, mut told: impl FnMut(Record)) -> Result<(), AskDaemon> {

@@ -34,7 +34,7 @@ pub(crate) struct View {
     status: &'static str,
     /// Whether it can still change.
     is_live: bool,
-    /// Without `build`, why there is none.
+    /// Without `build`, why there is none. With a canceled one, the likely cause, if one is known.
     why: Option<String>,
     /// What mends the fault of the daemon that it waits for.
     cure: Option<String>,
@@ -80,6 +80,12 @@ pub(crate) async fn show(call: Call) -> Outcome<View> {
     };
     let failed = failed.map(|build| Shown::new(build, 1, now));
     let mut view = View { failed, ..View::new(found, page.unwrap_or(1), now) };
+    if view.build.as_ref().is_some_and(|shown| shown.row.status == Status::Canceled)
+        && let Some(route) = &view.route
+        && find(&state, &route.id).await?.is_some_and(|all| first_failure(&all).is_some())
+    {
+        view.why = Some("Another build of its route has failed. A bake then cancels its other targets.".into());
+    }
     if let Some(shown) = view.build.as_mut().or(view.failed.as_mut())
         && let Some(step) = shown.summary.error.as_ref().and_then(|error| error.step)
     {

@@ -165,6 +165,15 @@ async fn a_bake_shows_the_error_and_the_output_of_the_target_that_failed_first()
 }
 
 #[tokio::test]
+async fn a_canceled_target_names_the_failure_of_another_only_if_that_is_of_its_route() {
+    for (is_ambiguous, is_named) in [(false, true), (true, false)] {
+        let history = farm(&[json!(found(json!({"build": stored("canceled")}))), bake(is_ambiguous)]);
+        let view = text(call(&history, "getFarmBuild", "").await).await.unwrap();
+        assert_eq!(view.contains("Another build of its route has failed"), is_named, "{view}");
+    }
+}
+
+#[tokio::test]
 async fn a_route_erases_the_logs_of_its_builds_only_with_a_reason_and_if_all_are_its_own() {
     let erase = async |farm: &Arc<Farm>, because: &str| {
         call(farm, "eraseFarmBuildLog", &json!({"because": because}).to_string()).await

@@ -231,7 +231,7 @@ pub struct BuildRow {
     pub step: Option<String>,
     /// The beginning of its error.
     pub error: Option<String>,
-    /// What tells it from the other builds of a bake: its image, its Dockerfile, or else its last step.
+    /// What tells it from the other builds of a bake: its image, its Dockerfile, or else its failed or last step.
     pub makes: Option<String>,
 }
 

@@ -214,6 +214,9 @@ fn row(key: String, summary: &Summary, steps: &[Step], origin: &Origin) -> Build
 fn makes<'a>(summary: &'a Summary, steps: &'a [Step]) -> Option<&'a str> {
     let image = summary.images.iter().find_map(|image| image.name.as_deref());
     let file = steps.iter().find_map(|step| step.name.strip_prefix("[internal] load build definition from "));
-    let last = steps.iter().rfind(|step| step.kind == Kind::Step).map(|step| step.name.as_str());
+    // Beside a status, the name of a step reads as the one at which the build has ended.
+    let reached = || steps.iter().filter(|step| step.kind == Kind::Step && step.state != State::Skipped);
+    let failed = reached().find(|step| step.state == State::Failed);
+    let last = failed.or_else(|| reached().next_back()).map(|step| step.name.as_str());
     image.or(file.filter(|file| *file != "Dockerfile")).or(last)
 }

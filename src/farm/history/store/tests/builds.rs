@@ -276,3 +276,16 @@ async fn a_row_names_its_image_or_its_dockerfile_or_its_last_step() {
         assert_eq!(it.build(want).await.unwrap().row.makes.as_deref(), Some(want));
     }
 }
+
+#[tokio::test]
+async fn a_row_names_the_step_that_failed_and_none_that_never_ran() {
+    let it = Fixture::new().await;
+    for (state, want) in [("failed", "RUN first"), ("executed", "RUN beside")] {
+        let mut told = built("p", state, NOW - HOUR);
+        let steps = [("RUN first", state), ("RUN beside", "canceled"), ("RUN never", "skipped")];
+        told.report.steps = steps.map(|(name, state)| step(name, state, 1, None)).into();
+        told.report.summary.images.clear();
+        it.record([told]).await;
+        assert_eq!(it.build(state).await.unwrap().row.makes.as_deref(), Some(want));
+    }
+}

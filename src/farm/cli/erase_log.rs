@@ -4,7 +4,7 @@ use bko_base::error::{failed, usage};
 use bko_base::printable::printable;
 use bko_engine::cli::exit::Failure;
 use bko_engine::cli::{Global, OutputArgs, block_on, report};
-use bko_farm_dashboard::Erased;
+use bko_farm_dashboard::{Erased, LONGEST_REASON};
 use clap::Args;
 use serde_json::json;
 
@@ -18,7 +18,7 @@ pub struct EraseLogArgs {
     /// Address of the build's page, or the id at its end
     #[arg(value_parser = id)]
     build: String,
-    /// Why; the audit trail keeps it
+    /// Why, in at most 200 characters; the audit trail keeps it
     #[arg(long, value_name = "TEXT")]
     reason: String,
     /// Where the farm is.
@@ -36,6 +36,16 @@ fn id(given: &str) -> Result<String, &'static str> {
     id.map(str::to_owned).ok_or("want the address that `build` has printed, or the id at its end")
 }
 
+/// The farm checks it too, but names it as its API does.
+fn check_reason(given: &str) -> Result<(), Failure> {
+    let length = given.trim().chars().count();
+    if (1..=LONGEST_REASON).contains(&length) {
+        return Ok(());
+    }
+    let error = format!("--reason: want 1 to {LONGEST_REASON} characters, not {length}");
+    Err(usage(error).hint("say why, for whoever reads the audit trail"))
+}
+
 /// Runs the command.
 ///
 /// # Errors
@@ -48,6 +58,7 @@ pub fn run(args: &EraseLogArgs, global: &Global) -> Result<(), Failure> {
 }
 
 async fn erase(EraseLogArgs { build, reason, state, .. }: &EraseLogArgs, global: &Global) -> Result<Erased, Failure> {
+    check_reason(reason)?;
     if let Some((layout, _)) = host::preferred(state, global).await? {
         return ops::erase_log(&layout, build, reason).await;
     }
@@ -65,6 +76,15 @@ async fn erase(EraseLogArgs { build, reason, state, .. }: &EraseLogArgs, global:
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reason_that_is_blank_or_too_long_is_refused_under_the_name_of_its_flag() {
+        assert!(check_reason(&"é".repeat(200)).is_ok());
+        for (given, length) in [(" ".to_owned(), 0), ("é".repeat(201), 201)] {
+            let refusal = format!("{:?}", check_reason(&given).unwrap_err());
+            assert!(refusal.contains(&format!("--reason: want 1 to 200 characters, not {length}")), "{refusal}");
+        }
+    }
 
     #[test]
     fn a_build_is_named_by_its_id_or_by_the_address_of_its_page() {

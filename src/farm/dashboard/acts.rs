@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::backend::{Act, State};
 
 /// In characters. It has to fit into an entry of the audit trail.
-const LONGEST_REASON: usize = 200;
+pub const LONGEST_REASON: usize = 200;
 
 /// An act on a project of the farm.
 #[derive(Deserialize, JsonSchema)]

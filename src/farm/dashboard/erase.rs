@@ -2,8 +2,8 @@
 
 use bko_api::{Call, Outcome, Problem, Reason};
 use bko_farm_core::provisioner::project::Phase;
-use bko_farm_history_core::answer::Found;
-use bko_farm_history_core::question::Question;
+use bko_farm_history_core::answer::{Found, Window};
+use bko_farm_history_core::question::{Log, Question};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +50,8 @@ pub async fn erase_log(state: &State, id: &str, because: &str) -> Outcome<Erased
     let rows = Vec::from_iter(build.map(|build| build.row).into_iter().chain(builds));
     let key = rows.first().ok_or_else(one_build::unknown)?.key.clone();
     let builds = Vec::from_iter(rows.into_iter().map(|row| row.id));
+    // It is erased again all the same, since the first call may have been cut short.
+    let is_repeat = are_erased(state, &builds).await;
     // A fault of one must not keep the others readable, and it may come after its log has gone.
     let mut fault = None;
     for build in &builds {
@@ -57,16 +59,39 @@ pub async fn erase_log(state: &State, id: &str, because: &str) -> Outcome<Erased
         let problem = answer.and_then(|key| key.ok_or_else(one_build::unknown)).err();
         let error = problem.as_ref().map(|problem| problem.error.as_str());
         // One host has no audit trail but its log.
-        tracing::info!(project.key = key, build, because, error, "an administrator erases the log of a build");
+        tracing::info!(
+            project.key = key,
+            build,
+            because,
+            is_repeat,
+            error,
+            "an administrator erases the log of a build"
+        );
         fault = fault.or(problem);
     }
     let copies = reach_daemon(state, &key).await;
     if let Some(problem) = fault {
         return Err(problem);
     }
-    let what = if builds.len() == 1 { "The log is".to_owned() } else { format!("{} logs are", builds.len()) };
+    let what = match (builds.len(), is_repeat) {
+        (1, false) => "The log is".to_owned(),
+        (1, true) => "The log was already".to_owned(),
+        (count, false) => format!("{count} logs are"),
+        (count, true) => format!("{count} logs were already"),
+    };
     let message = format!("{what} erased from the history. {copies}");
     Ok(Erased { builds, because, message })
+}
+
+async fn are_erased(state: &State, builds: &[String]) -> bool {
+    for build in builds {
+        let log = Log { build: build.clone(), limit: Some(1), ..Log::default() };
+        let window = state.ask::<Option<Window>>(Question::Log(log)).await;
+        if !matches!(window, Ok(Some(Window { is_erased: true, .. }))) {
+            return false;
+        }
+    }
+    true
 }
 
 /// The cache's volume has copies, which only a daemon that runs can drop. Says when that will be.

@@ -25,6 +25,7 @@ mod words;
 use bko_api::Folder;
 use include_dir::include_dir;
 
+pub use acts::LONGEST_REASON;
 pub use backend::{Act, Backend, State};
 pub use endpoints::endpoints;
 pub use erase::{Erased, erase_log};

@@ -181,11 +181,15 @@ async fn a_route_erases_the_logs_of_its_builds_only_with_a_reason_and_if_all_are
     assert_eq!(erase(&farm(&[bake(false)]), " ").await.unwrap_err().reason, Reason::Invalid);
     assert_eq!(erase(&farm(&[bake(true)]), "a token").await.unwrap_err().reason, Reason::Refused);
     assert_eq!(erase(&farm(&[json!(found(json!({})))]), "a token").await.unwrap_err().reason, Reason::NotFound);
-    let certain = farm(&[bake(false), json!("p1"), json!("p1"), json!("p1")]);
+    let certain = farm(&[bake(false), window(&[1], None, true), json!("p1"), json!("p1"), json!("p1")]);
     assert!(text(erase(&certain, "a token").await).await.unwrap().contains("3 logs are erased"));
     let erased = [1, 2, 3].map(|number| json!({"erase": format!("b{number:020}")}));
-    assert_eq!(certain.asked.lock().unwrap()[1..], erased);
+    assert_eq!(certain.asked.lock().unwrap()[2..], erased);
     let failing = farm(&[bake(false)]);
     assert_eq!(erase(&failing, "a token").await.unwrap_err().reason, Reason::Unavailable);
-    assert_eq!(failing.asked.lock().unwrap()[1..], erased, "the fault of one has kept the others");
+    assert_eq!(failing.asked.lock().unwrap()[2..], erased, "the fault of one has kept the others");
+    let gone = json!({"lines": [], "total": 1, "isFinal": true, "isDropped": true, "isErased": true});
+    let again = farm(&[json!(found(json!({"build": stored("failed")}))), gone, json!("p1")]);
+    assert!(text(erase(&again, "a token").await).await.unwrap().contains("The log was already erased"));
+    assert_eq!(again.asked.lock().unwrap()[2], erased[0]);
 }

@@ -171,7 +171,7 @@ impl Trip<'_> {
         };
         let gateway = access.api.gateway(access.gateway_port.flatten());
         let mut text =
-            "# Values in <> are not known yet. The daemon's address is the usual one; /route gives the real one.\n"
+            "# Values in <> are not known yet. The daemon's address assumes a cluster; /route gives the real one.\n"
                 .to_owned();
         let (mut nodes, mut ends) = (Vec::new(), String::new());
         for request in &requests {

@@ -191,7 +191,7 @@ async fn a_log_is_erased_from_buildkit_after_a_client_has_asked_for_its_record_a
     assert!(is_on_the_volume());
     harvester.feed.erase(&reference).await.unwrap();
     until("BuildKit has collected its copy", async || !is_on_the_volume()).await;
-    daemon.build(&step).await.succeeds().await;
+    daemon.build_again(&step).await.succeeds().await;
     assert_eq!(states(&harvester.ended(1).await), [State::Cached; 2]);
 }
 

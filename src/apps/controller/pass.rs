@@ -181,8 +181,13 @@ impl Pass<'_> {
 
     async fn plan(&self, observed: &mut Observed, planner: Planner) -> Result<Plan, Stop> {
         self.look_into_caches(observed);
+        let mut kept_since = observed.answers.pods.is_some().then(|| self.context.server.clock.now());
         for _ in 0..QUESTIONS {
-            match planner(observed, &self.settings, self.context.server.clock.now()) {
+            let now = self.context.server.clock.now();
+            if kept_since.take_if(|since| now.duration_since(*since) >= observe::FRESH).is_some() {
+                observed.answers.pods = None;
+            }
+            match planner(observed, &self.settings, now) {
                 Ok(plan) => return Ok(plan),
                 Err(question) => self.answer(*question, observed).await?,
             }

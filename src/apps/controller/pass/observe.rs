@@ -19,8 +19,8 @@ use crate::{caches, root};
 const LOG_RETRIES: usize = 6;
 const LOG_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const LONGEST_LOG: usize = 256 << 10;
-/// In a pass that is older, each plan lists pods for itself.
-const FRESH: SignedDuration = SignedDuration::from_secs(1);
+/// In a pass that is older, each plan lists pods for itself. So does a plan that has waited this long for answers.
+pub(super) const FRESH: SignedDuration = SignedDuration::from_secs(1);
 
 fn may_have_builds(app: &App) -> bool {
     let tells = |status: &AppStatus| status.latest_build.is_some() || status.dry_run.is_some();

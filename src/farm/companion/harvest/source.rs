@@ -95,10 +95,9 @@ impl Source {
 
     /// Deletes a build's record with its log, and says whether that is gone.
     pub(super) async fn forget(&self, reference: &str) -> Result<bool, AskDaemon> {
-        if self.record(reference).await?.is_none() {
-            return self.is_gone(reference).await;
+        if self.record(reference).await?.is_some() {
+            self.delete(reference).await?;
         }
-        self.delete(reference).await?;
         for _ in 0..LOOKS {
             if self.is_gone(reference).await? {
                 // A deletion that was put off leaves its blobs on the disk.

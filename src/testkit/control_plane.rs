@@ -175,6 +175,8 @@ fn api_server(tools: &Tools, flags: &[&str]) -> Command {
         &format!("--proxy-client-key-file={pki}/front-proxy-client.key"),
         &format!("--audit-policy-file={ROOT}/audit.yaml"),
         &format!("--audit-log-path={}", super::audit::LOG),
+        // In megabytes. Tests count requests in this file, so it must not rotate.
+        "--audit-log-maxsize=2000",
     ]);
     command
 }

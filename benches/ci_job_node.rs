@@ -167,7 +167,7 @@ async fn changed_lines(cluster: &Cluster<'_>, job: &mut Job, bare: SocketAddr, t
 
 /// Both volumes hold the same builds.
 async fn wakes(cluster: &Cluster<'_>, job: &Job, bare: &Pod, table: &mut Table) -> Result<()> {
-    let [woken, started] = in_turn(rounds(7), async |side| {
+    let [woken, started] = in_turn(rounds(5), async |side| {
         any_moment().await;
         if side == 0 {
             let held = cluster.hold(job).await?;

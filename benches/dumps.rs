@@ -20,7 +20,7 @@ use report::{Table, each, in_turn};
 
 /// With its index, a row takes about 205 bytes.
 const ROWS_PER_MB: u64 = 4900;
-const MEGABYTES: u64 = 300;
+const MEGABYTES: u64 = 100;
 const DATABASE: &str = "measured";
 
 impl Tier for Servers {

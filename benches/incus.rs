@@ -70,7 +70,7 @@ async fn measure(tools: &Tools) -> anyhow::Result<()> {
         number += 1;
         round(&incus, &mut farms[side], number).await
     };
-    let [containers, processes] = in_turn(rounds(5), side).await?;
+    let [containers, processes] = in_turn(rounds(3), side).await?;
     let mut table = Table::new("incus");
     for (row, work) in ROWS.iter().enumerate() {
         let [ours, theirs] = [&containers, &processes].map(|rounds| each(rounds, |took| took[row]));

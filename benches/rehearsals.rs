@@ -34,7 +34,7 @@ use world::{CLIENTS, World, items, text, write};
 const APP: &str = "shop";
 /// The node's volumes are in memory, and count against the server's.
 const FLAGS: &str = "--values backup.yaml --set 'apps.sizes.roomy={cpu: \"2\", cpuRequest: 50m, memory: 3Gi}'";
-const MEGABYTES: u64 = 500;
+const MEGABYTES: u64 = 100;
 const ROWS_IN_A_MEGABYTE: u64 = 6700;
 const TABLE: &str = "CREATE TABLE orders (id bigint PRIMARY KEY, email text NOT NULL, amount int NOT NULL, note text)";
 /// It writes the table and its index anew, under a lock against reads.

@@ -221,7 +221,7 @@ async fn set_up(world: &World) -> Result<Forge<'_>> {
 
 async fn measure(world: &World) -> Result<()> {
     let _forge = Box::pin(set_up(world)).await?;
-    let (rounds, mut done) = (report::rounds(7), [0_u32; SIDES.len()]);
+    let (rounds, mut done) = (report::rounds(5), [0_u32; SIDES.len()]);
     let step = Duration::from_secs(1) / u32::try_from(rounds)?;
     let one = async |side: usize| {
         let mark = format!("side-{side}-round-{}-end", done[side]);

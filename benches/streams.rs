@@ -31,7 +31,7 @@ use world::{HOME, World, name, write};
 const APP: &str = "shop";
 const CONSOLE: &str = "shpyrd.apps.example.com";
 /// Of a stream.
-const MEGABYTES: u32 = 200;
+const MEGABYTES: u32 = 100;
 const KEYS: usize = 40;
 /// Between two keys of a fast typist.
 const PAUSE: Duration = Duration::from_millis(50);

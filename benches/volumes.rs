@@ -28,7 +28,7 @@ use job::{Job, TRUSTED, shell};
 use peaks::Peaks;
 use report::{Table, each, in_turn};
 
-const FILES: u64 = 25_000;
+const FILES: u64 = 10_000;
 /// The mean size of a file.
 const BYTES: usize = 20_000;
 

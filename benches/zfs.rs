@@ -76,7 +76,7 @@ async fn fork(tools: &Tools, state: PathBuf, storage: &str, files: u64) -> anyho
 }
 
 async fn measure(tools: &Tools) -> anyhow::Result<()> {
-    let (top, files, mut number) = (pool(tools, "bench", 4 << 30).await?, 300 / divisor(), 0);
+    let (top, files, mut number) = (pool(tools, "bench", 4 << 30).await?, 100 / divisor(), 0);
     let side = async |side: usize| {
         number += 1;
         fork(tools, top.join(format!("farm{number}")), ["zfs", "dir"][side], files).await

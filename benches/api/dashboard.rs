@@ -29,7 +29,7 @@ use crate::{as_admin, millis};
 
 /// Every fourth project is found by the search, so each query gives a full page in both farms.
 const SMALL: usize = 400;
-const LARGE: usize = 4000;
+const LARGE: usize = 2000;
 const BUILDS_EACH: usize = 5;
 const TOKEN: &str = "the-token-of-insight";
 const QUERIES: [(&str, &str); 3] =

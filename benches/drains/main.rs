@@ -167,7 +167,7 @@ async fn install(node: &Node) -> Result<()> {
 
 async fn measure(node: &Node) -> Result<()> {
     let (project, mut hanging) = (Project::create(node).await?, Vec::new());
-    let [ours, theirs] = in_turn(rounds(5), async |side| match side {
+    let [ours, theirs] = in_turn(rounds(3), async |side| match side {
         0 => {
             hanging.push(project.hang().await?);
             project.forward().await

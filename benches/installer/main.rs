@@ -23,7 +23,7 @@ use bundle::Synthetic;
 use measure::Measured;
 use report::{Table, each, in_turn};
 
-const OBJECTS: u64 = 500;
+const OBJECTS: u64 = 200;
 /// In this order, and whether one object has another value.
 const STEPS: [(&str, bool); 3] = [("a first install", false), ("no change", false), ("one change", true)];
 

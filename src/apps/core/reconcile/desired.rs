@@ -267,7 +267,7 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
         actor: said(annotation::ACTOR),
         note: said(annotation::RELEASE_NOTE),
         rollout: Some(rollout(pass)),
-        awaits_pull_secrets: may_be_first_on_its_node(pass),
+        awaits_pull_secrets: may_be_first_on_its_node(pass, &spec),
         subject: said(annotation::SUBJECT).or_else(|| has_new_credentials(pass, &spec).then(|| renewal(pass, &public))),
         ..spec
     };
@@ -281,10 +281,14 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
     rollout::preparing(number)
 }
 
-/// A node that runs a pod of the app has its pull secrets already.
-fn may_be_first_on_its_node(pass: &Pass<'_>) -> bool {
+/// A node has the pull secrets of the pods that it runs. A pod with a volume may end before its successor is made.
+fn may_be_first_on_its_node(pass: &Pass<'_>, spec: &ReleaseSpec) -> bool {
+    let live = pass.release(pass.status.live_release);
+    let has_new_secret =
+        live.is_none_or(|live| live.spec.pull_secret != spec.pull_secret) && spec.pull_secret.is_some();
+    let has_volume = spec.processes.values().any(|process| !process.volumes.is_empty());
     let runs = |object: &Value| object["kind"] == "Deployment" && object["status"]["readyReplicas"].as_u64() > Some(0);
-    pass.observed.nodes > 1 || !pass.observed.objects.iter().any(|object| runs(object))
+    has_new_secret || has_volume || pass.observed.nodes > 1 || !pass.observed.objects.iter().any(|object| runs(object))
 }
 
 fn public_variables(pass: &Pass<'_>, spec: &ReleaseSpec) -> Vec<String> {

@@ -39,3 +39,22 @@ fn a_later_pod_waits_only_if_its_node_may_run_no_other_of_the_app() {
     deploy(&mut world, "4");
     assert_eq!(volumes(&world)[0]["name"], "bko-pull", "no instance runs");
 }
+
+#[test]
+fn a_pod_waits_for_a_pull_secret_that_no_running_pod_names() {
+    let mut world = World::running(json!({}));
+    world.edit(json!({"imagePullSecret": "login"}));
+    deploy(&mut world, "2");
+    assert_eq!(volumes(&world)[0]["projected"]["sources"][1]["secret"]["name"], "login");
+    deploy(&mut world, "3");
+    assert!(volumes(&world).is_null(), "the release before it names the same");
+}
+
+#[test]
+fn a_pod_with_a_volume_waits_since_the_one_before_it_has_ended() {
+    let mut world = World::running(
+        json!({"processes": {"web": {"volumes": [{"name": "data", "path": "/data"}]}}, "volumes": {"data": {"size": "1Gi"}}}),
+    );
+    deploy(&mut world, "2");
+    assert_eq!((world.status().live_release, &volumes(&world)[1]["name"]), (Some(2), &json!("bko-pull")));
+}

@@ -77,11 +77,12 @@ impl Savings {
         if let Some(percent) = insight.coverage_percent {
             self.coverage.observe(f64::from(percent) / 100.0);
         }
+        // A counter cannot fall, so the overhead is counted apart.
+        let charged = if insight.is_first_build() { 0 } else { insight.overhead_ms };
         for (seconds, ms) in [
             (&self.executed, insight.executed_ms),
             (&self.avoided, insight.avoided_ms),
-            // A counter cannot fall, so the overhead is counted apart.
-            (&self.saved, insight.saved_ms.saturating_add(insight.overhead_ms)),
+            (&self.saved, insight.saved_ms.saturating_add(charged)),
             (&self.overhead, insight.overhead_ms),
         ] {
             seconds.inc_by(Duration::from_millis(u64::try_from(ms).unwrap_or(0)).as_secs_f64());
@@ -92,5 +93,23 @@ impl Savings {
         for (state, steps) in STATES.into_iter().zip(steps) {
             self.steps.get_or_create(&[("state", state)]).inc_by(steps.unsigned_abs().into());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_farm_core::insight::{Insight, Miss};
+
+    use super::*;
+
+    #[test]
+    fn the_export_of_a_first_build_is_no_saving() {
+        let savings = Savings::default();
+        for (reason, saved_ms) in [("FirstBuild", 0), ("Content", -58_000)] {
+            let misses = vec![Miss { step: None, reason: reason.into(), input: None }];
+            let insight = Insight { saved_ms, overhead_ms: 60_000, misses, ..Insight::default() };
+            savings.add(&Build { insight: Some(Box::new(insight)), ..Build::default() });
+        }
+        assert_eq!(format!("{} {}", savings.saved.get(), savings.overhead.get()), "2 120");
     }
 }

@@ -93,7 +93,7 @@ impl Insight {
     }
 
     /// Such a build fills the cache, and is charged neither a wait nor an overhead.
-    fn is_first_build(&self) -> bool {
+    pub fn is_first_build(&self) -> bool {
         self.misses.iter().any(|miss| miss.reason == "FirstBuild")
     }
 }

@@ -85,6 +85,7 @@ pub struct Collector {
 struct Followed {
     feed: Arc<dyn Feed>,
     routed: Arc<Notify>,
+    erasures: Arc<pull::Erasures>,
     _gone: DropGuard,
 }
 
@@ -139,8 +140,16 @@ impl Collector {
             let same = before.remove(&key).filter(|known| Arc::ptr_eq(&known.feed, &feed));
             let followed = same.unwrap_or_else(|| {
                 let (routed, gone) = (Arc::new(Notify::new()), CancellationToken::new());
-                self.pulls.spawn(pull::follow(self.clone(), key.clone(), feed.clone(), routed.clone(), gone.clone()));
-                Followed { feed, routed, _gone: gone.drop_guard() }
+                let erasures = Arc::<pull::Erasures>::default();
+                self.pulls.spawn(pull::follow(
+                    self.clone(),
+                    key.clone(),
+                    feed.clone(),
+                    routed.clone(),
+                    erasures.clone(),
+                    gone.clone(),
+                ));
+                Followed { feed, routed, erasures, _gone: gone.drop_guard() }
             });
             daemons.insert(key, followed);
         }
@@ -181,6 +190,7 @@ impl Collector {
             && let Ok(key) = serde_json::from_slice::<String>(&answer)
             && let Some(daemon) = lock(&self.daemons).get(&key)
         {
+            lock(&daemon.erasures).retain(|_, tries| tries.is_none());
             daemon.routed.notify_one();
         }
         serde_json::from_slice(&answer).map_err(|error| store::Error::from(error).problem())

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hasher as _};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bko_farm_core::key::ProjectKey;
@@ -59,6 +59,9 @@ enum PullError {
     Store(#[from] store::Error),
 }
 
+/// How often a daemon was asked in vain to erase each log; none if that is gone. A new erasure renews the tries.
+pub(super) type Erasures = Mutex<HashMap<String, Option<u32>>>;
+
 struct Puller {
     collector: Arc<Collector>,
     store: Store,
@@ -71,8 +74,7 @@ struct Puller {
     open: HashMap<String, Progress>,
     /// What the store has as running; none until it was asked.
     running: Option<HashSet<String>>,
-    /// How often the daemon was asked to erase each log. One that is gone counts as [`TRIES`].
-    erasures: HashMap<String, u32>,
+    erasures: Arc<Erasures>,
     pulls: u64,
     log_bytes: usize,
     report_bytes: usize,
@@ -97,13 +99,14 @@ pub(super) async fn follow(
     key: String,
     feed: Arc<dyn Feed>,
     routed: Arc<Notify>,
+    erasures: Arc<Erasures>,
     gone: CancellationToken,
 ) {
     let mut opened = collector.store.subscribe();
     gone.run_until_cancelled(async { opened.wait_for(Result::is_ok).await.is_ok() }).await;
     let Ok(store) = opened.borrow().clone() else { return };
     let is_fork = key.parse::<ProjectKey>().is_ok_and(|key| key.is_fork());
-    let (done, open, running, erasures, pulls, log_bytes, report_bytes) = Default::default();
+    let (done, open, running, pulls, log_bytes, report_bytes) = Default::default();
     let mut puller =
         Puller { collector, store, key, feed, is_fork, done, open, running, erasures, pulls, log_bytes, report_bytes };
     gone.run_until_cancelled(puller.keep_pulling(&routed)).await;
@@ -193,14 +196,14 @@ impl Puller {
     /// Has the daemon drop its copies of erased logs. Each of its runs is asked, since a snapshot can bring them back.
     async fn erase(&mut self, offers: &[Offer]) -> Result<(), store::Error> {
         for reference in self.store.erased(&self.key).await? {
-            let tries = self.erasures.entry(reference.clone()).or_default();
-            if *tries >= TRIES || offers.iter().any(|offer| offer.reference == reference && !offer.is_final) {
+            let Some(tries) = lock(&self.erasures).get(&reference).copied().unwrap_or(Some(0)) else { continue };
+            if tries >= TRIES || offers.iter().any(|offer| offer.reference == reference && !offer.is_final) {
                 continue;
             }
-            *tries += 1;
+            lock(&self.erasures).insert(reference.clone(), Some(tries + 1));
             match answer(self.feed.erase(&reference)).await {
-                Ok(()) => *tries = TRIES,
-                Err(error) if *tries == TRIES => {
+                Ok(()) => _ = lock(&self.erasures).insert(reference, None),
+                Err(error) if tries + 1 == TRIES => {
                     tracing::warn!(project.key = self.key, %error, "a daemon keeps an erased log until its next start");
                 }
                 Err(_) => {}

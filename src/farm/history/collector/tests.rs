@@ -30,6 +30,7 @@ struct Played {
     is_dead: AtomicBool,
     reports: AtomicUsize,
     erased: Mutex<Vec<String>>,
+    keeps_logs: AtomicBool,
     /// How long each report takes.
     delay: Duration,
 }
@@ -83,7 +84,7 @@ impl Feed for Played {
 
     async fn erase(&self, reference: &str) -> Result<(), String> {
         lock(&self.erased).push(reference.to_owned());
-        Ok(())
+        if self.keeps_logs.load(Ordering::SeqCst) { Err("it is watched".into()) } else { Ok(()) }
     }
 }
 
@@ -195,6 +196,26 @@ async fn each_run_of_a_daemon_is_asked_once_to_drop_an_erased_log() {
         assert_eq!(*lock(&feed.erased), ["leaky"]);
     }
     assert_eq!((farm.log("kept", 3).await, farm.log("leaky", 3).await), (vec![1, 2, 3], vec![]));
+}
+
+#[tokio::test]
+async fn a_daemon_that_has_kept_an_erased_log_is_asked_again_when_the_erasure_is_repeated() {
+    let (folder, feed) =
+        (tempfile::tempdir().unwrap(), Arc::new(Played { keeps_logs: true.into(), ..Played::default() }));
+    feed.tell("leaky", "failed", 3);
+    let mut farm = Farm::start(folder.path(), Some(&feed));
+    farm.build(id::of_build(KEY, "leaky"), Status::Failed).await;
+    farm.route("a").await;
+    for (round, asked) in [(0, 3), (1, 4)] {
+        farm.collector.ask::<String>(Question::Erase(id::of_build(KEY, "leaky"))).await.unwrap();
+        // Each build takes a pull of its own.
+        for build in (0..5).map(|build| format!("b{round}{build}")) {
+            feed.tell(&build, "succeeded", 0);
+            farm.build(id::of_build(KEY, &build), Status::Succeeded).await;
+        }
+        assert_eq!(lock(&feed.erased).len(), asked);
+        feed.keeps_logs.store(false, Ordering::SeqCst);
+    }
 }
 
 #[tokio::test]

@@ -72,7 +72,7 @@ pub(super) fn socket(control: &Path) -> PathBuf {
 /// daemon, so that the first readiness probe passes.
 ///
 /// The kubelet does nothing else for the pod meanwhile. So this waits only seconds for a daemon that loads its cache,
-/// or for the companion, and leaves both to that probe.
+/// which it leaves to that probe, or for the companion, which then cannot read the memory of this run.
 ///
 /// # Errors
 /// The daemon does not listen, or the guard cannot be started. Nothing is left behind then.

@@ -146,6 +146,17 @@ fn each_target_of_a_first_bake_is_a_first_build_and_loses_no_time() {
 }
 
 #[test]
+fn no_target_of_a_bake_on_an_imported_cache_is_a_first_build() {
+    let base = announced("a", "[1/2] RUN base", &[]);
+    let own = |command: &str| ran(&announced("b", &format!("[2/2] RUN {command}"), &["a"]), 5, 9);
+    for (first, reason) in [(cached(&base, 2), "NewStep"), (ran(&base, 2, 4), "FirstBuild")] {
+        let mut timings = Timings::default();
+        judge(&mut timings, 0, vec![first, own("one")]);
+        assert_eq!(reasons(&judge(&mut timings, 1, vec![cached(&base, 4), own("two")])), [reason]);
+    }
+}
+
+#[test]
 fn work_of_an_overlapping_build_counts_once() {
     let own = [
         announced("a", "[1/3] RUN make", &[]),

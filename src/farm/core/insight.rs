@@ -156,10 +156,13 @@ fn chained<'a>(name: &Name, inputs: impl IntoIterator<Item = &'a str>) -> String
 }
 
 /// Whether nothing had run on the cache when the build began. Several can begin so, as the targets of a bake do, and
-/// then one may find the steps of another.
+/// then one may find the steps of another. A hit on any other step shows a cache that was imported.
 fn is_first(nodes: &[Node], timings: &Timings, began: i64) -> bool {
-    let has_hit = || nodes.iter().any(|node| node.name.kind == Kind::Step && node.cached);
-    if timings.is_empty() { !has_hit() } else { timings.is_empty_before(began) }
+    let has_older_hit = || {
+        let judged = Context { began, no_cache: None, first_build: false, is_review: true, timings }.judge_all(nodes);
+        steps(&judged).iter().any(|step| step.node.cached && !timings.knows(&step.key))
+    };
+    timings.is_empty_before(began) && !has_older_hit()
 }
 
 /// The steps, in the order in which they began.

@@ -21,8 +21,8 @@ const MAX_AGE: i64 = 90 * 86_400 * 1_000_000;
 pub struct Timings(BTreeMap<String, Vec<(i64, i64)>>);
 
 impl Timings {
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    pub(super) fn knows(&self, key: &str) -> bool {
+        self.0.contains_key(key)
     }
 
     pub(super) fn is_empty_before(&self, moment: i64) -> bool {

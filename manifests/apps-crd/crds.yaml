@@ -2009,9 +2009,6 @@ spec:
                 app:
                   description: "Its App."
                   type: "string"
-                awaitsPullSecrets:
-                  description: "Whether its pods wait until their node can read the pull secrets."
-                  type: "boolean"
                 basis:
                   description: "What the App said when it was made."
                   properties:
@@ -2619,9 +2616,6 @@ spec:
                     app:
                       description: "Its App."
                       type: "string"
-                    awaitsPullSecrets:
-                      description: "Whether its pods wait until their node can read the pull secrets."
-                      type: "boolean"
                     basis:
                       description: "What the App said when it was made."
                       properties:

@@ -7,7 +7,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Binding, DefaultEnv, Image, Process, Rollout, RunAs, is_default};
+use super::{Binding, DefaultEnv, Image, Process, Rollout, RunAs, annotation, is_default};
 
 /// What runs. The controller makes it, and it cannot change.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -29,9 +29,6 @@ pub struct ReleaseSpec {
     /// The Secret for an image of another registry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pull_secret: Option<String>,
-    /// Whether its pods wait until their node can read the pull secrets.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub awaits_pull_secrets: bool,
     /// The build that made the image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub build: Option<u32>,
@@ -200,5 +197,15 @@ impl Release {
     /// Its phase. A new release is pending.
     pub fn phase(&self) -> ReleasePhase {
         self.status.as_ref().and_then(|status| status.phase).unwrap_or_default()
+    }
+
+    /// Whether its pods wait until their node can read the pull secrets.
+    pub fn awaits_pull_secrets(&self) -> bool {
+        self.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(annotation::AWAITS_PULL_SECRETS))
+    }
+
+    /// Makes them wait.
+    pub fn await_pull_secrets(&mut self) {
+        self.metadata.annotations.get_or_insert_default().insert(annotation::AWAITS_PULL_SECRETS.into(), "true".into());
     }
 }

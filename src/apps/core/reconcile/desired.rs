@@ -267,7 +267,6 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
         actor: said(annotation::ACTOR),
         note: said(annotation::RELEASE_NOTE),
         rollout: Some(rollout(pass)),
-        awaits_pull_secrets: may_be_first_on_its_node(pass, &spec),
         subject: said(annotation::SUBJECT).or_else(|| has_new_credentials(pass, &spec).then(|| renewal(pass, &public))),
         ..spec
     };
@@ -277,7 +276,11 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
         metadata.annotations.get_or_insert_default().insert(crate::bindings::PUBLIC_VARS.into(), public.join(","));
     }
     rehearsals::stamp(pass, &spec, &mut metadata);
-    pass.write(Write::create(&Release { metadata, spec, status: None }));
+    let mut release = Release { metadata, spec, status: None };
+    if may_be_first_on_its_node(pass, &release.spec) {
+        release.await_pull_secrets();
+    }
+    pass.write(Write::create(&release));
     rollout::preparing(number)
 }
 

@@ -74,7 +74,7 @@ pub(super) fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMe
     mount(&mut pod, process, identity::volume_group(spec));
     identity::apply(&mut pod, spec);
     // That volume is a tmpfs, which Linux maps into a user namespace only from 6.3.
-    if spec.awaits_pull_secrets && pod.host_users != Some(false) {
+    if release.awaits_pull_secrets() && pod.host_users != Some(false) {
         pull::await_secrets(&mut pod);
     }
     let pairs =

@@ -20,7 +20,9 @@ pub fn plan(rehearsal: &Rehearsal, observed: &Observed, config: &Config, now: Ti
     if rehearsal.phase().has_ended() {
         return Ok(Plan::default());
     }
-    let new = Release { spec: rehearsal.spec.candidate.clone(), ..Release::default() };
+    let mut new = Release { spec: rehearsal.spec.candidate.clone(), ..Release::default() };
+    // Its pods may be the app's first on their node.
+    new.await_pull_secrets();
     let live = observed.releases.iter().find(|release| Some(release.spec.number) == rehearsal.spec.live);
     let status = rehearsal.status.clone().unwrap_or_default();
     let mut stage = Stage { rehearsal, observed, config, now, new: &new, live, status, plan: Plan::default() };

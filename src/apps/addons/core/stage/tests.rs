@@ -138,7 +138,8 @@ fn no_job_has_a_way_to_anything_real() {
         if job["metadata"]["namespace"] == world::PROJECT {
             let labels = json!({"shpyrd.io/rehearsal": "3", "app.kubernetes.io/managed-by": "bko-addons"});
             assert_eq!((&spec["template"]["metadata"]["labels"], &pod["dnsPolicy"]), (&labels, &json!("None")));
-            assert!(pod["volumes"].as_array().into_iter().flatten().all(|one| one["emptyDir"].is_object()), "{pod}");
+            let is_empty = |one: &Value| one["emptyDir"].is_object() || one["name"] == "bko-pull";
+            assert!(pod["volumes"].as_array().into_iter().flatten().all(is_empty), "{pod}");
         }
     }
     let url = world.get("Secret", "rehearsal-")["stringData"]["url"].clone();

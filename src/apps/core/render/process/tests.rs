@@ -171,7 +171,8 @@ fn a_run_waits_only_on_a_node_that_can_run_our_image() {
 #[test]
 fn a_pod_in_a_user_namespace_gets_no_tmpfs_for_its_pull_secrets() {
     for (is_mapped, want) in [(false, json!("bko-pull")), (true, Value::Null)] {
-        let more = json!({"runAs": {"uid": 0, "userNamespace": is_mapped}, "awaitsPullSecrets": true});
-        assert_eq!(rendered(more, "worker", Pace::OneByOne)["template"]["spec"]["volumes"][0]["name"], want);
+        let mut release = release(json!({"runAs": {"uid": 0, "userNamespace": is_mapped}}));
+        release.await_pull_secrets();
+        assert_eq!(json!(pod(&release, "worker", &Process::default()).1)["volumes"][0]["name"], want);
     }
 }

@@ -16,6 +16,9 @@ pub const PREDECESSOR_MANAGER: &str = "buildd";
 /// Field manager of everything the installer applies.
 pub const INSTALLER_MANAGER: &str = "bko-install";
 
+/// Field manager of what backups and restores write.
+pub const BACKUP_MANAGER: &str = "bko-backup";
+
 /// The pod that tries whether a node can pull our image, and its pull Secret.
 pub const IMAGE_TRIAL: &str = "bko-install-image-trial";
 

@@ -80,6 +80,16 @@ fn a_component_says_what_becomes_of_its_fields() {
 }
 
 #[test]
+fn a_restore_gives_up_the_fields_that_we_change_and_keeps_the_others() {
+    let restored = |labels| live(labels, vec![entry("bko-backup", "Update", None, json!({}))]);
+    let ours = restored(json!({"app.kubernetes.io/managed-by": "bko-install"}));
+    let conflicts = [conflict("bko-backup", ".metadata.labels.app.kubernetes.io/version")];
+    assert!(resolve(&ours, &wanted(), &conflicts, &[], Consent::default()).unwrap().force);
+    assert_eq!(predecessors(&ours), [""; 0]);
+    assert!(resolve(&restored(json!({})), &wanted(), &conflicts, &[], Consent::default()).is_err());
+}
+
+#[test]
 fn secret_data_is_not_shown_by_a_conflict() {
     let secret = |value: &str| json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "data": {"token": value}});
     let contested =

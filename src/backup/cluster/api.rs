@@ -2,15 +2,13 @@
 
 use anyhow::{Context as _, Result, anyhow};
 use bko_base::error::Failure;
+pub(crate) use bko_base::names::BACKUP_MANAGER as MANAGER;
 use http::{Method, Request};
 use kube::Client;
 use serde_json::Value;
 
 /// Objects in one answer.
 const PAGE: usize = 200;
-
-/// The field manager of what backups and restores write.
-pub(crate) const MANAGER: &str = "bko-backup";
 
 /// The object at a path such as `/api/v1/namespaces/shop`, if it is there.
 ///

@@ -6,6 +6,7 @@
 //! | a predecessor (kubectl's client-side apply, Helm, the reference's controller) | taken with all its fields, if the object carries our label or adoption was asked for |
 //! | what applied our export by server-side apply (kubectl, Flux, Argo CD), until we have applied the object ourselves | the same |
 //! | an autoscaler, of `spec.replicas`; an injector, of `caBundle` | left to it |
+//! | a restore, which puts back objects of the archive's release | taken alone, if the object carries our label |
 //! | anybody else | as the component's policy says: `fail` by default |
 //! | Argo CD or Flux, of the object | refused |
 
@@ -17,7 +18,7 @@ use serde_json::{Map, Value, json};
 use super::diff_excerpt::{alone, excerpts};
 use super::difference::{MASK, is_secret};
 use super::fields;
-use crate::names::{INSTALLATION, INSTALLER_MANAGER, PREDECESSOR_MANAGER};
+use crate::names::{BACKUP_MANAGER, INSTALLATION, INSTALLER_MANAGER, PREDECESSOR_MANAGER};
 use crate::object::{Live, ObjectId};
 
 /// What becomes of a field that another manager owns.
@@ -261,6 +262,8 @@ pub fn resolve(
         let inherited = old.contains(&conflict.manager);
         let policy = match policy(live, kind, conflict, policies) {
             _ if consent.force || conflict.manager == INSTALLER_MANAGER || (inherited && adoption) => Policy::Take,
+            // A restore is no predecessor: what else it has put back, such as a Secret's data, must stay.
+            Policy::Fail if conflict.manager == BACKUP_MANAGER && is_ours(live) => Policy::Take,
             policy => policy,
         };
         match policy {

@@ -68,7 +68,7 @@ pub(super) async fn restore(
     if journal.is_fresh && installation.rendered.families.contains("backup") {
         plan.notes.push(format!(
             "this cluster will write and delete the backups of apps in {}; if another one still does, as in a \
-             rehearsal, give this one its own place with --set backup.url=…",
+             rehearsal, give this one its own backup location with --set backup.url=…",
             installation.text("backup.url")
         ));
     }

@@ -132,7 +132,7 @@ async fn drain(world: &World, node: &str) -> Result<()> {
     let ended = in_time("the drain ends", drain.wait()).await??;
     ensure!(ended.success(), "{}", world.sh("", "cat drain.log").await?);
     all_is_ready(world).await?;
-    traffic.has_lost_nothing().await?;
+    traffic.has_outlived_a_drain().await?;
     world.sh("", &format!("kubectl uncordon {node}")).await.map(drop)
 }
 

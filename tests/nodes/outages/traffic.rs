@@ -3,6 +3,7 @@
 //! That is the sandbox's kube-proxy. It sends a new connection to a ready pod of the edge, as a cloud's does whose
 //! targets are pods. It checks no health itself and repeats nothing, so it uses a dead pod until Kubernetes misses it.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -19,11 +20,15 @@ pub(super) const APP: &str = "shop";
 const PATIENCE: Duration = Duration::from_secs(20);
 /// So many requests in a row show that every way to the app is whole.
 const IN_A_ROW: usize = 250;
+/// The share of new connections that a drain may leave without an answer in IPv6.
+const KNOWN_LOSS_PERCENT: usize = 2;
 
 pub(super) struct Traffic {
     load: Load<()>,
     /// For each request that was sent, whether it has been answered well.
     answered: Arc<Mutex<Vec<bool>>>,
+    /// How many were answered with another status than 200.
+    wrong: Arc<AtomicUsize>,
 }
 
 impl Traffic {
@@ -38,20 +43,22 @@ impl Traffic {
         // An ending edge closes idle connections, and a request may cross that.
         let client = world.internet.visitor()?.pool_max_idle_per_host(0).timeout(PATIENCE);
         let (client, answered) = (client.build()?, Arc::<Mutex<Vec<bool>>>::default());
-        let noted = Arc::clone(&answered);
+        let wrong = Arc::<AtomicUsize>::default();
+        let (noted, counted) = (Arc::clone(&answered), Arc::clone(&wrong));
         let load = Load::start(move |number| {
             let request = client.post(format!("https://{APP}.{DOMAIN}/?delay=100ms")).body(number.to_string());
-            let noted = Arc::clone(&noted);
+            let (noted, counted) = (Arc::clone(&noted), Arc::clone(&counted));
             noted.lock().unwrap().push(false);
             async move {
                 let answer = request.send().await?;
                 let (status, body) = (answer.status(), answer.text().await?);
+                counted.fetch_add(usize::from(status != 200), Ordering::Relaxed);
                 ensure!(status == 200, "{status}: {body}");
                 noted.lock().unwrap()[number] = true;
                 Ok(())
             }
         });
-        Ok(Self { load, answered })
+        Ok(Self { load, answered, wrong })
     }
 
     /// Waits until the edge has connections to the instances.
@@ -79,5 +86,19 @@ impl Traffic {
     pub(super) async fn has_lost_nothing(self) -> Result<()> {
         self.flows().await?;
         self.load.stop().await.map(drop)
+    }
+
+    /// The same, but for the limit of IPv6 in `docs/operate/nodes.md`: there, a few requests may get no answer at all.
+    pub(super) async fn has_outlived_a_drain(self) -> Result<()> {
+        if Family::chosen() == Family::V4 {
+            return self.has_lost_nothing().await;
+        }
+        self.flows().await?;
+        let Err(failures) = self.load.stop().await else { return Ok(()) };
+        let answered = self.answered.lock().unwrap();
+        let (lost, all) = (answered.iter().filter(|well| !**well).count(), answered.len());
+        ensure!(self.wrong.load(Ordering::Relaxed) == 0 && lost * 100 <= all * KNOWN_LOSS_PERCENT, failures);
+        eprintln!("KNOWN LIMIT: in IPv6, {lost} of {all} requests have no answer: {failures}");
+        Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! An idle app goes to zero, and its next requests are held and answered.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -8,6 +9,7 @@ use bko_apps_core::edge::{NAMESPACE, SleepState, annotation, route_name};
 use bko_testkit::{await_condition, eventually, in_time};
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::{Api, ResourceExt as _};
+use reqwest::Client;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -77,7 +79,10 @@ async fn many_requests_cause_one_wake(app: Project<'_>) -> Result<()> {
     for number in 0..FIRST_REQUESTS {
         requests.spawn(post(client.clone(), app.url("/"), format!("{number:>20}").repeat(1000)));
     }
-    let answers = requests.join_all().await;
+    let answers = tokio::select! {
+        answers = requests.join_all() => answers,
+        never = keep_awake(app, &client) => match never {},
+    };
     let failed: Vec<_> = answers.iter().filter_map(|it| it.as_ref().err()).map(|it| format!("{it:#}")).collect();
     ensure!(failed.is_empty(), "{} have failed: {:#?}", failed.len(), &failed[..failed.len().min(10)]);
     // Each wake makes a pod with a new name.
@@ -87,6 +92,15 @@ async fn many_requests_cause_one_wake(app: Project<'_>) -> Result<()> {
     let status = app.world.app(app.name).await?["status"].take();
     ensure!(status["latestRelease"] == 1, "sleep has made a release: {status}");
     Ok(())
+}
+
+/// Only a request that has ended counts as traffic, and on a busy machine the held ones outlast the idle time.
+async fn keep_awake(app: Project<'_>, client: &Client) -> Infallible {
+    let mut requests = JoinSet::new();
+    loop {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        requests.spawn(ask(client.get(app.url("/"))));
+    }
 }
 
 async fn a_request_meets_the_change(app: Project<'_>, moment: SleepState) -> Result<()> {

@@ -47,11 +47,16 @@ for profile in default apps delivery; do
     same export --profile $profile --dir out --image registry.example.org/bko-install:1 \
         --set 'images.architectures=[amd64,arm64]'
 done
-same image --output image.tar --executable "$own=$native" --executable "$other=$tree/bko-install"
 
-# Without being named, the executable finds itself and its architecture.
-"qemu-$cpu" "$tree/bko-install" image --output "$scratch/own.tar" --executable "$own=$native" >/dev/null
-cmp "$scratch/own.tar" "$scratch/native/image.tar"
+# Without being named, the emulated executable finds itself and its architecture, and its checksum makes the tag.
+# Docker's manifest.json is left out, since it tags the image of the machine that wrote the archive.
+tag=$version-$(sha256sum <"$tree/bko-install" | cut -c1-12)
+unpack() { mkdir "$1" && tar --extract --directory "$1" --exclude manifest.json; }
+"qemu-$cpu" "$tree/bko-install" image --output - --executable "$own=$native" | unpack "$scratch/image-$other"
+"$native" image --output - --reference "bko-install:$tag" --executable "$other=$tree/bko-install" | unpack "$scratch/image-$own"
+diff --recursive "$scratch"/image-{"$own","$other"} >&2 ||
+    fail "the image differs between $own and $other" 'were both built from the same commit?'
+echo "the same on $own and $other: the image of both"
 
 mkdir "$scratch/man"
 "$native" man "$scratch/man"

@@ -87,7 +87,10 @@ async fn the_builder_s_exit_code_is_ours() {
 #[tokio::test(flavor = "multi_thread")]
 async fn further_arguments_reach_the_builder() {
     let farm = Farm::start().await;
-    let printed = ends_with(125, farm.build(&["--", "--no-such-flag"])).await;
+    // It is 125 through Docker's command, and 1 from buildx alone.
+    let refusal = ends(farm.docker_buildx(&["build", "--no-such-flag"])).await.status.code().unwrap();
+    assert_ne!(refusal, 0);
+    let printed = ends_with(refusal, farm.build(&["--", "--no-such-flag"])).await;
     assert!(printed.contains("unknown flag: --no-such-flag"), "{printed}");
     ends_with(0, farm.build(&["--output", "type=local,dest=out", ".", "--", "--build-context", "other=."])).await;
     farm.is_clean();

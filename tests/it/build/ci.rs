@@ -224,6 +224,8 @@ async fn gitlab(name: &str) {
     // The package manager of the job's image, which has nothing to install here.
     std::fs::write(ci.farm.path("bin/apk"), "#!/bin/sh\n[ \"$1\" = add ]\n").unwrap();
     bko_testkit::executable::make_runnable(ci.farm.path("bin/apk")).unwrap();
+    // The image is Alpine, whose wget is BusyBox's.
+    ci.farm.tool("wget", &which("busybox"));
     let pipeline = example(name);
     let (_, job) = pipeline.as_mapping().unwrap().iter().next().unwrap();
     let lines = ["before_script", "script"].map(|part| job[part].as_sequence().unwrap().clone()).concat();

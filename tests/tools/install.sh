@@ -53,7 +53,7 @@ logged() { # COMMAND…: shows its output only when it fails
     return 1
 }
 
-# What is wanted of each package, so that machines without dpkg can be told too.
+# What is wanted of each package, so that machines without dpkg can be told too: a program, a path or PYTHON:MODULE.
 packages() {
     [[ $mode != all && $mode != lint && $mode != test && $mode != bases ]] || command -v micromamba >/dev/null || printf '%s\n' 'nodejs node' 'npm npm'
     [ "$mode" != ci ] || { echo rsync rsync; return; }
@@ -65,9 +65,9 @@ packages() {
         return
     }
     [ "$mode" != csi ] || { echo xfsprogs mkfs.xfs; return; }
-    [ "$mode" != lint ] || { printf '%s\n' 'shellcheck shellcheck' 'python3-venv python3'; return; }
+    [ "$mode" != lint ] || { printf '%s\n' 'shellcheck shellcheck' 'python3-venv python3:ensurepip'; return; }
     [ "$mode" != bases ] || {
-        printf '%s\n' 'nodejs /usr/bin/node' 'python3 /usr/bin/python3' 'python3-venv python3' \
+        printf '%s\n' 'nodejs /usr/bin/node' 'python3 /usr/bin/python3' 'python3-venv /usr/bin/python3:ensurepip' \
             'nginx-light /usr/sbin/nginx' 'passwd /usr/sbin/useradd'
         return
     }
@@ -107,7 +107,7 @@ procps /bin/kill
 zsh zsh
 fish fish
 groff-base groff
-python3-venv python3
+python3-venv python3:ensurepip
 strace strace
 zstd zstd
 age age
@@ -142,6 +142,7 @@ debian_packages() {
     local missing=() package program
     while read -r package program; do
         case $program in
+        *:*) "${program%:*}" -c "import ${program#*:}" 2>/dev/null || missing+=("$package") ;;
         /*) [ -e "$program" ] || missing+=("$package") ;;
         *) command -v "$program" >/dev/null || missing+=("$package") ;;
         esac

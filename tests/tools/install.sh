@@ -114,6 +114,8 @@ age age
 LIST
     [ "$mode" != all ] || cat <<'LIST'
 skopeo skopeo
+jq jq
+xz-utils xz
 time /usr/bin/time
 btrfs-progs mkfs.btrfs
 xfsprogs mkfs.xfs

@@ -25,6 +25,7 @@ pub use self::log::{LOG, has_failed as has_log_failed, trouble as log_trouble};
 use self::schedule::{FAILED, OVERDUE, RUNNING, schedule};
 pub use self::streamer::{LOG_OF, ROLE, Streamers};
 use crate::dump::job::{LISTED, Order, Report};
+use crate::dump::listing::{self, Listing};
 use crate::dump::{self, PROVED, UNPROVED};
 use crate::pass::{Pass, Phase, State, Write};
 use crate::whereabouts;
@@ -34,6 +35,8 @@ const BACKUPS: &str = "Backups";
 /// The reason of the condition of a database that no schedule backs up, since it goes with its pull request.
 const OF_PREVIEW: &str = "Preview";
 const NO_PLACE: &str = "the installation has no backup location; hint: an administrator sets the value backup.url";
+/// Time for the first deploy to create its tables, which a restore of the cluster would not create again.
+const FIRST_DUMP_DELAY: SignedDuration = SignedDuration::from_mins(3);
 
 /// What is wrong with a schedule, a retention or the disk space.
 pub fn check(backups: &Backups) -> Result<(), String> {
@@ -176,10 +179,24 @@ fn wanted(
     if status.backups.is_empty() && whereabouts::moved_at(&status.addon.conditions).is_some() {
         return Some(None);
     }
+    let listing = || pass.project.secret(listing::SECRET).and_then(Listing::of).unwrap_or_default();
+    let due = first_dump(database, status, listing).map_or(due, |first| first.min(due));
     if due > now {
         pass.again(due.duration_since(now).unsigned_abs());
     }
     (due <= now).then_some(None)
+}
+
+/// When a new database without a log gets its first dump, since nothing else could restore it before the night.
+fn first_dump(database: &Postgres, status: &PostgresStatus, listing: impl FnOnce() -> Listing) -> Option<Timestamp> {
+    if !status.backups.is_empty() || status.log.is_some() || status.provider.as_deref() == Some("external") {
+        return None;
+    }
+    // An empty successor must not become the newest dump of a database that was just deleted by mistake.
+    let name = database.metadata.name.as_ref()?;
+    let source = database.spec.recovery.as_ref().map(|recovery| &recovery.from);
+    let has_dumps = source.map_or_else(|| !listing().backups(name, Vec::new()).is_empty(), |source| source == name);
+    database.metadata.creation_timestamp.as_ref().filter(|_| !has_dumps)?.0.checked_add(FIRST_DUMP_DELAY).ok()
 }
 
 /// Two backups never have one name, so the second of one second waits for the next pass.
@@ -303,6 +320,24 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+
+    #[test]
+    fn a_database_that_nothing_could_restore_is_dumped_after_three_minutes() {
+        let first = |spec: Value, status: Value, dumps: usize| {
+            let metadata = json!({"name": "db", "creationTimestamp": "2026-01-01T12:00:00Z"});
+            let database = serde_json::from_value(json!({"metadata": metadata, "spec": spec})).unwrap();
+            let databases = [("db".to_owned(), vec![DatabaseBackup::default(); dumps])].into();
+            let listing = || Listing { databases, ..Listing::default() };
+            first_dump(&database, &serde_json::from_value(status).unwrap(), listing).map(|time| time.to_string())
+        };
+        let from = |name: &str| json!({"recovery": {"from": name}});
+        assert_eq!(first(json!({}), json!({"provider": "cnpg"}), 0).unwrap(), "2026-01-01T12:03:00Z");
+        assert_eq!(first(from("other"), json!({}), 1).unwrap(), "2026-01-01T12:03:00Z");
+        assert_eq!(first(from("db"), json!({}), 0), None);
+        assert_eq!(first(json!({}), json!({}), 1), None);
+        assert_eq!(first(json!({}), json!({"log": {}}), 0), None);
+        assert_eq!(first(json!({}), json!({"provider": "external"}), 0), None);
+    }
 
     #[test]
     fn a_backup_is_due_by_the_schedule_after_the_last_good_one_or_the_creation() {

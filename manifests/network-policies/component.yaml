@@ -1,5 +1,6 @@
 description: Who may talk to the daemons, the server and the gateway, and to whom the daemons may
 family: farm
+runlevel: rc1
 needs: [namespaces]
 enabled: networkPolicy.enabled
 values:

@@ -8,6 +8,7 @@ mod defaults;
 mod levels;
 mod names;
 mod nest;
+mod omitted;
 mod own_image;
 mod remembered;
 mod set;
@@ -142,15 +143,20 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
     values.add_pull_secret();
     values.imply(bundle);
     values.bring(bundle, &mut faults);
-    compose(&mut runlevels, bundle, &values);
+    let omitted = omitted::find(bundle, &runlevels);
+    compose(&mut runlevels, bundle, &values, &omitted);
+    for component in omitted.iter().filter_map(|name| bundle.components.get(name)) {
+        let warning = omitted::place_or_report(component, &chain.name, &mut runlevels, &values);
+        values.warnings.extend(warning);
+    }
     values.begin_with_defaults(runlevels.values().flatten().filter_map(|name| bundle.components.get(name)));
     let profile = Profile { name: chain.name, description: chain.description, runlevels };
     unless(faults, (profile, values))
 }
 
 /// Adds the components that name their own level, and removes those of families that are off.
-fn compose(runlevels: &mut BTreeMap<Runlevel, Vec<String>>, bundle: &Bundle, values: &Values) {
-    for component in bundle.components.values() {
+fn compose(runlevels: &mut BTreeMap<Runlevel, Vec<String>>, bundle: &Bundle, values: &Values, except: &[String]) {
+    for component in bundle.components.values().filter(|component| !except.contains(&component.name)) {
         let is_placed = runlevels.values().flatten().any(|name| *name == component.name);
         if component.switch().is_some_and(|switch| values.get(&switch) != Some(&Value::Bool(true))) {
             runlevels.values_mut().for_each(|names| names.retain(|name| *name != component.name));

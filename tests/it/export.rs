@@ -7,6 +7,8 @@
     reason = "a test fails by panicking, and looks at files"
 )]
 
+mod runlevels;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Output};

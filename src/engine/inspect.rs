@@ -102,7 +102,10 @@ pub async fn inspect(cluster: &Cluster, request: Request<'_>) -> Result<Inspecti
 async fn installed(cluster: &Cluster, request: Request<'_>) -> Result<Installed, Failure> {
     let namespace = request.namespace;
     let (record, ends, is_exported) = match record::load_with_ends(cluster, namespace).await.map_err(unread)? {
-        Some((record, ends)) => (record, ends, false),
+        Some((record, ends)) => match exported::newer_recipe(cluster, namespace).await.map_err(unread)? {
+            Some(recipe) => (recipe.into_record(), Ends::new(), true),
+            None => (record, ends, false),
+        },
         None => match exported::find(cluster, namespace).await.map_err(unread)? {
             Some(Exported::From(recipe)) => (recipe.into_record(), Ends::new(), true),
             _ => {

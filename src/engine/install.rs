@@ -41,7 +41,7 @@ use bko_core::plan::{Desired, Origin, Plan, Record, plan};
 
 use crate::cluster::lock::{self, LockError};
 use crate::cluster::observe::{self, DryRunCache};
-use crate::cluster::{Cluster, Event, record};
+use crate::cluster::{Cluster, Event, exported, record};
 pub use adopt::{AdoptError, Release, release_charts, unadopt};
 pub use error::InstallError;
 pub use failpoint::{Failpoint, ParseStopPoint};
@@ -78,10 +78,22 @@ async fn prepare_again(
     dry_runs: &DryRunCache,
 ) -> Result<PreparedRun, InstallError> {
     let namespace = &wanted.rendered.operator_namespace;
-    let installed = record::load(cluster, namespace).await.map_err(InstallError::Record)?;
+    let mut installed = record::load(cluster, namespace).await.map_err(InstallError::Record)?;
+    let mut takes_over = false;
+    if let Some(record) = &mut installed
+        && let Some(recipe) = exported::newer_recipe(cluster, namespace).await.map_err(InstallError::Record)?
+    {
+        // The inventory stays, so that this run prunes what earlier runs applied and the export does not have.
+        record.run = recipe.into_record().run;
+        takes_over = true;
+    }
     let mut desired = desired::desired(cluster, &wanted.rendered).await?;
     desired::leave_out(&mut desired, installed.as_ref(), |component| wanted.options.leaves(component));
-    decide(cluster, wanted, desired, installed, dry_runs).await
+    let mut prepared = decide(cluster, wanted, desired, installed, dry_runs).await?;
+    if takes_over {
+        prepared.plan.record = Some("an export is taken over".into());
+    }
+    Ok(prepared)
 }
 
 /// Decides how to get to what is desired.

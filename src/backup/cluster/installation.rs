@@ -17,7 +17,7 @@ use bko_core::plan::{Record, Settings};
 use bko_core::profile::{Values, kept_defaults};
 use bko_engine::cli::Global;
 use bko_engine::cli::bundle::{self, BundleArgs, Recorded};
-use bko_engine::cluster::{Cluster, Limits, record};
+use bko_engine::cluster::{Cluster, Limits, exported, record};
 use http::HeaderValue;
 use kube::Client;
 use serde_json::Value;
@@ -142,15 +142,25 @@ pub(crate) struct Found {
     pub(crate) record: Record,
 }
 
-/// The installation that `cluster init` has made, or else an export.
+/// The installation that `cluster init` has made or an export, whichever is newer. An export over a record keeps the
+/// id of that record, so that its archives stay together.
 pub(crate) async fn find(client: &Client, global: &Global, namespace: Option<&str>) -> Result<Option<Found>, Failure> {
     let (cluster, asked) = (cluster(client), namespace.unwrap_or(OPERATOR_NAMESPACE));
     let located = record::locate(&cluster, asked).await?;
     let name = if located.is_some() { record::NAME } else { Recipe::CONFIG_MAP };
-    let namespace = located.unwrap_or_else(|| asked.to_owned());
+    let namespace = match located {
+        Some(namespace) => namespace,
+        None => {
+            let recipe = exported::recipe_map(&cluster, asked).await?;
+            recipe.as_ref().and_then(|map| Live(map).namespace()).unwrap_or(asked).to_owned()
+        }
+    };
     let path = format!("/api/v1/namespaces/{namespace}/configmaps/{name}");
     let Some(map) = api::get(client, &path).await? else { return Ok(None) };
-    let record = record::load(&cluster, &namespace).await?.or_else(|| Recipe::of(&map).map(Recipe::into_record));
+    let record = match exported::newer_recipe(&cluster, &namespace).await? {
+        Some(recipe) => Some(recipe.into_record()),
+        None => record::load(&cluster, &namespace).await?.or_else(|| Recipe::of(&map).map(Recipe::into_record)),
+    };
     let mut record = record.ok_or_else(|| anyhow!("ConfigMap {namespace}/{name} does not say what is installed"))?;
     let has = |component: &str| record.inventory.iter().any(|entry| entry.component == component);
     record.run.settings.defaults = kept_defaults(bundle::bundle(global)?, &record.run.settings.defaults, has);

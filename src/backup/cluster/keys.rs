@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, bail};
-use bko_base::object::Live;
-use bko_core::manifest::Rendered;
+use bko_base::object::{Live, ObjectId};
+use bko_core::manifest::{Declarations, Rendered};
 use bko_core::plan::Record;
 use bko_core::profile::Values;
 use serde_json::Value;
@@ -13,6 +13,10 @@ use serde_json::Value;
 use crate::api;
 use crate::contract::Saved;
 use crate::installation::Installation;
+
+/// How an exported installation goes on without a Secret that is lost.
+const EXPORT_REMEDY: &str = "delete the export's bootstrap Job and apply it again to make a new one; if the CA's key is \
+                             kept outside the cluster, export with certs.mode=provided";
 
 /// The installation's own namespaces: those in which its programs have accounts or rights, or its keys lie. The
 /// namespaces of clients are not, since their certificates are issued anew.
@@ -28,20 +32,25 @@ pub fn homes<'a>(rendered: &'a Rendered, values: &Values) -> BTreeSet<&'a str> {
     used.chain(declared).chain([rendered.operator_namespace.as_str()]).collect()
 }
 
-/// Reads them. One that the installer has made and that is gone fails the backup, because a restore would make
-/// another in silence.
+/// Reads them. One that the installer or an export has made and that is gone fails the backup, because a restore
+/// would make another in silence.
 pub(crate) async fn collect(installation: &Installation, record: &Record, saved: &[&Saved]) -> Result<Vec<Value>> {
     let (rendered, values) = (&installation.rendered, installation.values.tree());
     let random = rendered.generated.iter().chain(&rendered.expected).map(|secret| (&secret.namespace, &secret.name));
     let declared: Vec<_> =
         random.chain(rendered.certificates.iter().map(|spec| (&spec.namespace, &spec.secret))).collect();
+    let (made, remedy) = if record.inventory.is_empty() {
+        (made_by_export(installation).await?, EXPORT_REMEDY)
+    } else {
+        let inventory = record.inventory.iter().map(|entry| entry.id.clone());
+        (inventory.collect(), "let `bko-install cluster init` make a new one")
+    };
     let mut keys = Vec::new();
     for home in homes(rendered, &installation.values) {
         let secrets = api::list(&installation.client, &format!("/api/v1/namespaces/{home}/secrets")).await?;
-        let made = record.inventory.iter().map(|entry| &entry.id);
-        let mut made = made.filter(|id| id.kind == "Secret" && id.namespace.as_deref() == Some(home));
+        let mut made = made.iter().filter(|id| id.kind == "Secret" && id.namespace.as_deref() == Some(home));
         if let Some(id) = made.find(|id| secrets.iter().all(|secret| Live(secret).name() != Some(&id.name))) {
-            bail!("{id} is missing: put it back, or let `bko-install cluster init` make a new one");
+            bail!("{id} is missing: put it back, or {remedy}");
         }
         let here = |object: &&Value| Live(object).namespace() == Some(home);
         let installed = rendered.objects.iter().map(|object| &*object.body);
@@ -58,6 +67,19 @@ pub(crate) async fn collect(installation: &Installation, record: &Record, saved:
         keys.extend(secrets.into_iter().filter(|secret| is_named(secret) && !is_token(secret)));
     }
     Ok(keys)
+}
+
+/// The Secrets that an export's bootstrap Job makes. The declarations in the cluster come first, because a newer
+/// executable may declare Secrets that this installation never had.
+async fn made_by_export(installation: &Installation) -> Result<Vec<ObjectId>> {
+    let namespace = &installation.rendered.operator_namespace;
+    let path = format!("/api/v1/namespaces/{namespace}/configmaps/{}", Declarations::CONFIG_MAP);
+    let map = api::get(&installation.client, &path).await?.unwrap_or_default();
+    let applied = map["data"][Declarations::KEY].as_str().and_then(|text| serde_json::from_str(text).ok());
+    let mut declared: Declarations = applied.unwrap_or_else(|| installation.rendered.declarations());
+    // These are never made where the authority's key is kept outside the cluster.
+    declared.certificates.retain(|spec| !spec.optional);
+    Ok(declared.places().map(|(namespace, name)| ObjectId::core("Secret", Some(&namespace), &name)).collect())
 }
 
 fn texts<'a>(value: &'a Value, all: &mut BTreeSet<&'a str>) {

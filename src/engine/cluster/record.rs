@@ -72,6 +72,12 @@ pub enum RecordError {
         /// The cause.
         source: serde_json::Error,
     },
+    /// An export was applied after the record was written, and its profile and values cannot be read.
+    #[error("ConfigMap {namespace}/bko-install-export is newer than the installer's record, and cannot be read")]
+    MalformedExport {
+        /// Namespace of the ConfigMap.
+        namespace: String,
+    },
     /// One of its parts cannot be read.
     #[error("the record of the installation in namespace \"{namespace}\" is damaged: {source}")]
     Damaged {
@@ -106,6 +112,7 @@ impl RecordError {
                     "restore it, or delete it and run again: `kubectl --namespace {namespace} delete configmap {NAME}`"
                 )
             }
+            Self::MalformedExport { .. } => "apply the export again, or delete that ConfigMap to use the record".into(),
             Self::Newer { .. } => "use the newer bko-install that wrote it".into(),
             Self::Several { .. } => {
                 "say which one is meant: `--namespace NAME`, or `--set namespaces.operator=NAME` for init and plan"

@@ -3,7 +3,7 @@
 //! In: the command's options. Out: events, reports and an exit code. IO: the API server, local
 //! files and the terminal.
 
-mod bundle;
+pub(super) mod bundle;
 mod check;
 pub(crate) mod consents;
 mod derived;
@@ -186,7 +186,7 @@ async fn open_briefly(global: &Global) -> Result<Cluster, Failure> {
 pub(super) fn recorded(args: &BundleArgs, global: &Global) -> Result<Recorded, Failure> {
     let found = block_on(async {
         let cluster = open_briefly(global).await?;
-        bundle::Source::new(&cluster, global, args)?.record().await
+        bundle::Source::new(&cluster, global, args)?.current().await
     })?;
     let Some(record) = found else {
         return Err(not_ready("nothing is installed in this cluster").hint("leave --installed out"));

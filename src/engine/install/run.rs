@@ -11,7 +11,7 @@ use super::{PreparedRun, adopt, prune, work};
 use crate::cluster::apply::{self, Mode};
 use crate::cluster::leader::Handover;
 use crate::cluster::record::{self, Snapshot};
-use crate::cluster::{Cluster, Event, PRUNED, Verb, wait};
+use crate::cluster::{Cluster, Event, PRUNED, Verb, exported, wait};
 
 /// What is noted while a plan is carried out.
 pub(super) struct Journal<'a> {
@@ -66,6 +66,7 @@ pub(super) async fn carry_out(
     let snapshot: Snapshot = record::snapshot(&desired.objects);
     record::save(cluster, namespace, &mut record, Some(&snapshot)).await.map_err(InstallError::Record)?;
     drop(snapshot);
+    exported::mark_taken_over(cluster, namespace).await.map_err(InstallError::Apply)?;
     failpoint::stop_at(options.stop_after, Failpoint::Intent);
     let result = write(cluster, wanted, &plan, &mut record).await;
     record.outcome(result.as_ref().err().map(ToString::to_string), now());

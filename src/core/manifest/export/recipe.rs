@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::VERSION;
 use crate::manifest::{Rendered, common_labels};
-use crate::object::{BOOTSTRAP, Object, ObjectId};
+use crate::object::{BOOTSTRAP, Live, Object, ObjectId};
 use crate::plan::{FORMAT, Progress, Record, Run, Settings};
 
 /// The profile and values of an export.
@@ -58,11 +58,52 @@ impl Recipe {
         serde_json::from_str(live["data"][Self::KEY].as_str()?).ok()
     }
 
+    /// Whether the live ConfigMap of a recipe was applied after that of the installer's record was last written.
+    ///
+    /// The installer removes [`LABEL`](Self::LABEL) when it takes an export over, and applying the export again puts
+    /// it back. Earlier releases left the label in place, so the API server's times are compared too.
+    pub fn supersedes(recipe: &Value, record: &Value) -> bool {
+        Live(recipe).label(Self::LABEL).is_some() && data_written_at(recipe) >= data_written_at(record)
+    }
+
     /// The record of a run that was asked for the same. It has neither inventory nor history.
     pub fn into_record(self) -> Record {
         let Self { version, settings } = self;
         let started = Timestamp::UNIX_EPOCH;
         let run = Run { state: Progress::Installed, message: None, version, settings, started, finished: None };
         Record { format: FORMAT, run, inventory: Vec::new(), history: Vec::new() }
+    }
+}
+
+/// When a manager of the ConfigMap's data last changed it, to the second. Managers of only metadata do not count.
+fn data_written_at(map: &Value) -> Option<Timestamp> {
+    let metadata = &map["metadata"];
+    let managers = metadata["managedFields"].as_array().into_iter().flatten();
+    let writes = managers.filter(|entry| entry["fieldsV1"].get("f:data").is_some()).map(|entry| &entry["time"]);
+    writes.chain([&metadata["creationTimestamp"]]).filter_map(|time| time.as_str()?.parse::<Timestamp>().ok()).max()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A ConfigMap that was created at one second, and whose fields were written at others.
+    fn map(created: u8, writes: &[(&str, u8)]) -> Value {
+        let time = |second: u8| format!("2030-01-01T00:00:{second:02}Z");
+        let managers: Vec<Value> =
+            writes.iter().map(|&(field, second)| json!({"fieldsV1": {field: {}}, "time": time(second)})).collect();
+        let labels = json!({Recipe::LABEL: ""});
+        json!({"metadata": {"creationTimestamp": time(created), "labels": labels, "managedFields": managers}})
+    }
+
+    #[test]
+    fn the_later_of_recipe_and_record_counts() {
+        let record = map(10, &[("f:data", 20)]);
+        assert!(Recipe::supersedes(&map(20, &[]), &record));
+        assert!(Recipe::supersedes(&map(5, &[("f:data", 30)]), &record));
+        assert!(!Recipe::supersedes(&map(15, &[("f:data", 15), ("f:metadata", 30)]), &record));
+        let mut taken_over = map(20, &[]);
+        taken_over["metadata"]["labels"] = json!({});
+        assert!(!Recipe::supersedes(&taken_over, &record));
     }
 }

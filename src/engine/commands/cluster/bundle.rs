@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bko_base::arch::Arch;
-use bko_base::error::refused;
+use bko_base::error::{not_ready, refused};
 use bko_core::derive::NODES;
 use bko_core::manifest::Rendered;
 use bko_core::manifest::export::Recipe;
@@ -24,6 +24,13 @@ use crate::{collect, install};
 
 /// Said of [`Exported::Unknown`].
 pub(super) const UNKNOWN_EXPORT: &str = "an export is installed that does not record its profile and values";
+
+/// The hint for an export that does not record its profile and values.
+pub(crate) const REPEAT_VALUES: &str =
+    "pass the --profile, --values and --set that it was made with, or `--profile default` if it had none";
+
+/// Said where the record is out of date.
+pub(super) const NEWER_EXPORT: &str = "an export was applied after the last run of the installer";
 
 /// The value that says where the record is.
 const OPERATOR: &str = "namespaces.operator";
@@ -65,6 +72,38 @@ impl<'a> Source<'a> {
         record::find(self.cluster, &self.namespace).await.map_err(session::record)
     }
 
+    /// The recipe of an export that was applied over the record, and so replaces its profile and values.
+    pub(super) async fn newer_recipe(&self) -> Result<Option<Recipe>, Failure> {
+        let Some(namespace) = self.locate().await? else { return Ok(None) };
+        exported::newer_recipe(self.cluster, &namespace).await.map_err(session::record)
+    }
+
+    /// Refuses a command that works from the record's inventory, which lacks whatever a later export has added.
+    pub(super) async fn require_current_record(&self) -> Result<(), Failure> {
+        if self.newer_recipe().await?.is_none() {
+            return Ok(());
+        }
+        Err(refused(format!("{NEWER_EXPORT}, so its record is out of date"))
+            .hint("change the installation in its repository, or let `bko-install cluster init` take it over first"))
+    }
+
+    /// What is installed now: the record or an export's recipe, whichever is newer.
+    pub(super) async fn current(&self) -> Result<Option<Record>, Failure> {
+        if let Some(recipe) = self.newer_recipe().await? {
+            return Ok(Some(recipe.into_record()));
+        }
+        if let Some(record) = self.record().await? {
+            return Ok(Some(record));
+        }
+        match self.exported().await? {
+            Some(Exported::From(recipe)) => Ok(Some(recipe.into_record())),
+            Some(Exported::Unknown) => {
+                Err(not_ready(UNKNOWN_EXPORT).hint("export it again with this version, and apply that"))
+            }
+            None => Ok(None),
+        }
+    }
+
     /// What the command line asks for, on top of the record. With `adopt`, a
     /// first installation begins from the values of a predecessor's release.
     pub(super) async fn wanted(&self, adopt: bool) -> Result<Wanted, Failure> {
@@ -95,14 +134,21 @@ impl<'a> Source<'a> {
         Ok(Wanted { release: (!values.is_empty()).then_some(ReleaseValues { release, values, open }), ..wanted })
     }
 
-    /// What the command line asks for, on top of this record.
+    /// What the command line asks for, on top of this record or of an export that was applied over it.
     pub(super) async fn on_top_of(&self, record: Option<Record>) -> Result<Wanted, Failure> {
+        if let Some(record) = &record
+            && let Some(recipe) = self.newer_recipe().await?
+        {
+            let record = Record { run: recipe.clone().into_record().run, ..record.clone() };
+            let wanted = self.on_top_of_export(Exported::From(recipe)).await?;
+            return Ok(Wanted { record: Some(record), ..wanted });
+        }
         let inventory = record.as_ref().map_or(&[][..], |record| record.inventory.as_slice());
         let installed = self.families(|component| inventory.iter().any(|entry| entry.component == component))?;
         self.derive(record, Recorded::default(), installed).await
     }
 
-    /// The export that is installed. It counts only where there is no record.
+    /// The export that is installed. Where there is a record, ask [`Self::newer_recipe`] instead.
     pub(super) async fn exported(&self) -> Result<Option<Exported>, Failure> {
         exported::find(self.cluster, &self.namespace).await.map_err(session::record)
     }
@@ -115,15 +161,8 @@ impl<'a> Source<'a> {
         let (beside, installed) = (Recorded { defaults, ..Recorded::default() }, self.families(has)?);
         let warn = |message: &str| self.cluster.report(Event::Warning { message: message.to_owned() });
         let Exported::From(recipe) = exported else {
-            let BundleArgs { profile, files, set, set_string, bundle, .. } = self.args;
-            let names_profile = profile.is_some() || bundle.is_some();
-            // Where it is, and which image it shall have, say nothing of its values.
-            let aside = ["namespaces.", &format!("{IMAGE}="), REPOSITORY, MAKE_PULL_SECRET];
-            let is_aside = |set: &String| aside.iter().any(|name| set.starts_with(name));
-            if !names_profile && files.is_empty() && set.iter().chain(set_string).all(is_aside) {
-                let hint = "pass the --profile, --values and --set that it was made with, or `--profile default` if it \
-                            had none";
-                return Err(refused(UNKNOWN_EXPORT).hint(hint));
+            if !names_values(self.args) {
+                return Err(refused(UNKNOWN_EXPORT).hint(REPEAT_VALUES));
             }
             warn(&format!("{UNKNOWN_EXPORT}: values that are not given now return to those of the profile"));
             return self.derive(None, beside, installed).await;
@@ -239,13 +278,21 @@ impl<'a> Source<'a> {
     }
 }
 
+/// Whether the command line says what to install. Namespaces and the image do not count.
+pub(crate) fn names_values(args: &BundleArgs) -> bool {
+    let BundleArgs { profile, files, set, set_string, bundle, .. } = args;
+    let aside = ["namespaces.", &format!("{IMAGE}="), REPOSITORY, MAKE_PULL_SECRET];
+    let is_aside = |set: &String| aside.iter().any(|name| set.starts_with(name));
+    profile.is_some() || bundle.is_some() || !files.is_empty() || !set.iter().chain(set_string).all(is_aside)
+}
+
 fn only_architecture(nodes: &[Value]) -> Option<Arch> {
     let mut all = nodes.iter().filter_map(|node| node["status"]["nodeInfo"]["architecture"].as_str()?.parse().ok());
     all.next().filter(|first| all.all(|other| other == *first))
 }
 
 /// The warning for a run with another profile than the installed one.
-fn replacement(installed: &str, asked: &str) -> Option<String> {
+pub(crate) fn replacement(installed: &str, asked: &str) -> Option<String> {
     let adds = installed.split(',').all(|old| asked.split(',').any(|new| new == old));
     let advice = if adds { String::new() } else { format!(", or add another with `--profile {installed},NAME`") };
     (installed != asked).then(|| {

@@ -172,12 +172,23 @@ async fn installation(
     findings: &[Finding],
 ) -> Result<Option<Finding>, Failure> {
     let Some(record) = &wanted.record else { return Ok(None) };
+    let recipe = source.newer_recipe().await?;
+    let is_exported = recipe.is_some();
     // Another executable's image gives other objects.
-    let other = if record.run.settings.image == wanted.settings.image { None } else { source.installed().await? };
+    let other = match recipe {
+        _ if record.run.settings.image == wanted.settings.image => None,
+        Some(recipe) => Some(source.of_recipe(recipe)?),
+        None => source.installed().await?,
+    };
     let installed = other.as_ref().unwrap_or(wanted);
     let installation = Installation::of(installed.rendered.clone(), installed.settings.clone());
     Ok(Some(match install::status(cluster, &installation, record).await {
-        Ok(status) => readiness(&status),
+        Ok(mut status) => {
+            if is_exported {
+                status.drift.retain_mut(super::status::departs_from_export);
+            }
+            readiness(&status)
+        }
         Err(error) => unread(&error, findings),
     }))
 }

@@ -31,6 +31,9 @@ pub(super) async fn run(args: HistoryArgs, global: &Global) -> Result<(), Failur
     let Some(record) = source.record().await? else {
         return Err(not_ready(source.absence().await?).hint("install it with `bko-install cluster init`"));
     };
+    if source.newer_recipe().await?.is_some() {
+        report::message(global, &format!("warning: {}, and is not in this history", bundle::NEWER_EXPORT));
+    }
     match args.output.output {
         Output::Json => report::print_json(&record.history),
         Output::Text => report::print(&text(&record.history)),

@@ -80,6 +80,7 @@ async fn prepared(
     let cluster = args.run.open(global, reporter).await?.with_optional_timeout(args.wait.optional_timeout);
     let place = args.place.bundle();
     let source = bundle::Source::new(&cluster, global, &place)?;
+    source.require_current_record().await?;
     let Some(mut wanted) = source.installed().await? else {
         return Err(failed(source.absence().await?).hint("`bko-install cluster init` installs it"));
     };

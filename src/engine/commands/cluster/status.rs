@@ -16,6 +16,7 @@ use crate::cluster::exported::Exported;
 use crate::install::{self, ComponentStatus, Installation, Status};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+const DRILL: &str = "this installation is a restore drill: it makes no backups, and runs no workers or schedules";
 
 /// Print components, levels, readiness and drift.
 #[derive(Debug, Args)]
@@ -35,21 +36,26 @@ pub(super) async fn run(args: StatusArgs, global: &Global) -> Result<(), Failure
     let cluster = session::open(global, args.limits.concurrency, TIMEOUT, report::warnings(global)).await?;
     let place = args.place.bundle();
     let source = bundle::Source::new(&cluster, global, &place)?;
-    let (wanted, exported) = match source.installed().await? {
-        Some(wanted) => (wanted, false),
-        None => match source.exported().await? {
+    let (wanted, exported) = if let Some(recipe) = source.newer_recipe().await? {
+        (source.of_recipe(recipe)?, true)
+    } else if let Some(wanted) = source.installed().await? {
+        (wanted, false)
+    } else {
+        match source.exported().await? {
             Some(Exported::From(recipe)) => (source.of_recipe(recipe)?, true),
             other => return unrecorded(args.output.output, other.is_some()),
-        },
+        }
     };
     let Some(record) = wanted.record else { return Err(Failure::silent(Code::NotReady)) };
+    let drill = wanted.values.get("drill") == Some(&json!(true));
     let installation = Installation::of(wanted.rendered, wanted.settings);
     let mut status = install::status(&cluster, &installation, &record).await.map_err(session::failure)?;
     if exported {
         status.drift.retain_mut(departs_from_export);
     }
     match args.output.output {
-        Output::Json => report::print_json(&Told { status: &status, exported })?,
+        Output::Json => report::print_json(&Told { status: &status, exported, drill })?,
+        Output::Text if drill => report::print(&format!("{DRILL}\n{}", text(&status, exported)))?,
         Output::Text => report::print(&text(&status, exported))?,
     }
     if status.is_ready() { Ok(()) } else { Err(Failure::silent(Code::NotReady)) }
@@ -61,6 +67,8 @@ struct Told<'a> {
     status: &'a Status,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     exported: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    drill: bool,
 }
 
 /// The answer where nothing says what shall be there.
@@ -82,7 +90,7 @@ fn unrecorded(output: Output, exported: bool) -> Result<(), Failure> {
 }
 
 /// Leaves out the marks, labels and ownership that an export and whatever applies it add.
-fn departs_from_export(change: &mut Change) -> bool {
+pub(super) fn departs_from_export(change: &mut Change) -> bool {
     let Action::Configure { changes } = &mut change.action else { return true };
     changes.retain(|field| !field.path.starts_with(".metadata."));
     !changes.is_empty()

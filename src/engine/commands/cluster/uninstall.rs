@@ -82,6 +82,7 @@ async fn found(
     let cluster = args.run.open(global, reporter).await?;
     let place = args.place.bundle();
     let source = bundle::Source::new(&cluster, global, &place)?;
+    source.require_current_record().await?;
     let namespace = source.locate().await?;
     if namespace.is_none() && source.exported().await?.is_some() {
         report::message(

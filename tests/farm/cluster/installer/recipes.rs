@@ -61,3 +61,67 @@ pub(crate) async fn status_knows_an_export_and_init_keeps_its_values_or_refuses(
     ensure!(is_marked().await?);
     Ok(())
 }
+
+const RECIPIENTS: &str = "--set=backup.recipients=[age16k4nyayu6mtu5rffjpg52g3ncyx29hxrhg37a2d64u9f4hrmhcsqk9a7gm]";
+
+impl Farm {
+    /// A backup to a file, encrypted to the installation's recipients.
+    async fn back_up(&self) -> Result<Run> {
+        let folder = tempfile::tempdir()?;
+        self.found("backup", &["--to", &format!("{}/", folder.path().display())]).await
+    }
+
+    /// The value `server.replicas`, as `profile show --installed` has it.
+    async fn remembered_replicas(&self) -> Result<Value> {
+        let mut command = bko_install();
+        command.args(["profile", "show", "--installed", "--output=json", "--image", IMAGE, "--kubeconfig"]);
+        command.arg(self.cluster.kubeconfig()).args(self.sets());
+        let shown: Value = serde_json::from_str(&Run::of(command.output()).await?.expect(0).out)?;
+        let mut values = shown["values"].as_array().into_iter().flatten();
+        Ok(values.find(|value| value["name"] == "server.replicas").context("no such value")?["value"].clone())
+    }
+}
+
+pub(crate) async fn commands_follow_the_later_of_the_record_and_an_export(cluster: Arc<Cluster>) -> Result<()> {
+    let (farm, scratch) = (Farm::new(cluster, "moved"), tempfile::tempdir()?);
+    farm.init(&[]).await?.expect(0);
+    farm.export(scratch.path(), &["--format=kustomize", "--set=server.replicas=3", RECIPIENTS]).await?;
+    let root = scratch.path().display().to_string();
+    let as_flux = ["--force-conflicts", "--field-manager=kustomize-controller", "-k", &root];
+    farm.apply(&as_flux).await?;
+    farm.rolled_out("buildkit-operator-buildd").await?;
+
+    farm.back_up().await?.expect(0);
+    assert_eq!(farm.remembered_replicas().await?, 3);
+    let status: Value = serde_json::from_str(&farm.found("status", &["--output=json"]).await?.out)?;
+    assert_eq!((&status["exported"], &status["drift"]), (&json!(true), &json!([])));
+    let checked = farm.bare("check", &[]).await?.out;
+    ensure!(checked.contains("ready and as they were installed"), "{checked}");
+    farm.found("history", &[]).await?.expect(0).says("is not in this history");
+    for verb in ["rollback", "uninstall"] {
+        farm.found(verb, &["--dry-run"]).await?.expect(5).says("an export was applied after the last run");
+    }
+
+    farm.bare("init", &[]).await?.expect(0);
+    assert_eq!(farm.record().await?.context("no record")?["overrides"]["server.replicas"], 3);
+    farm.bare("init", &["--force-conflicts", "--set=server.replicas=2"]).await?.expect(0);
+    assert_eq!(farm.remembered_replicas().await?, 2);
+    // The very same files count again.
+    farm.apply(&as_flux).await?;
+    assert_eq!(farm.remembered_replicas().await?, 3);
+    Ok(())
+}
+
+pub(crate) async fn a_backup_of_an_export_names_a_missing_key(cluster: Arc<Cluster>) -> Result<()> {
+    let (farm, scratch) = (Farm::new(cluster, "lost-key"), tempfile::tempdir()?);
+    farm.export(scratch.path(), &["--format=kustomize", "--set=server.replicas=3", RECIPIENTS]).await?;
+    farm.apply(&["--force-conflicts", "-k", &scratch.path().display().to_string()]).await?;
+    assert_eq!(farm.remembered_replicas().await?, 3);
+    for secret in ["buildkit-operator-token", "buildkit-operator-ca"] {
+        farm.bootstrap().await?.expect(0);
+        farm.back_up().await?.expect(0);
+        farm.kubectl(&["-n", &farm.names.operator, "delete", "secret", secret]).await?.expect(0);
+        farm.back_up().await?.expect(1).says(&format!("{secret} is missing"));
+    }
+    Ok(())
+}

@@ -7,6 +7,7 @@
     reason = "a test fails by panicking, and looks at files"
 )]
 
+mod again;
 mod runlevels;
 
 use std::collections::BTreeMap;

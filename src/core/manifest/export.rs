@@ -9,6 +9,7 @@ mod earlier;
 mod flux;
 mod keep;
 mod kustomize;
+mod layout;
 mod note;
 mod plain;
 mod recipe;
@@ -23,9 +24,10 @@ use crate::certificate::Mode;
 use crate::object::{BOOTSTRAP, Object, Runlevel};
 use crate::{VERSION, emit};
 pub use argocd::Argo;
-pub use earlier::kept_defaults;
+pub use earlier::{Dropped, Earlier, RecipeError, kept_defaults};
 pub use flux::{Flux, FluxSource, ParseFluxSource};
 pub use keep::lacking_marks;
+pub use layout::earlier_format;
 pub use recipe::Recipe;
 
 /// How every exported file begins, so that an export can be told from

@@ -51,6 +51,13 @@ pub enum PruneGuard {
     },
 }
 
+impl PruneGuard {
+    /// The guard against deleting more than a third of all objects at once.
+    pub(crate) fn of_share(deleted: usize, of: usize) -> Option<Self> {
+        (deleted * 3 > of).then_some(Self::Share { deleted, of })
+    }
+}
+
 impl fmt::Display for PruneGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -130,10 +137,7 @@ impl Pruned {
     pub fn guards(&self, inventory: usize) -> Vec<(Option<ObjectId>, PruneGuard)> {
         let own = self.deletions.iter().flat_map(|d| d.guards.iter().map(|guard| (Some(d.id.clone()), guard.clone())));
         let mut all: Vec<_> = own.collect();
-        let deleted = self.deletions.len();
-        if deleted * 3 > inventory {
-            all.push((None, PruneGuard::Share { deleted, of: inventory }));
-        }
+        all.extend(PruneGuard::of_share(self.deletions.len(), inventory).map(|guard| (None, guard)));
         all
     }
 }

@@ -1,5 +1,8 @@
 //! `bko-install export`.
 
+mod layout;
+mod replace;
+
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -8,13 +11,13 @@ use bko_base::error::{refused, usage};
 use bko_base::names::dns_label;
 use bko_base::object::BOOTSTRAP;
 use bko_core::manifest::Rendered;
-use bko_core::manifest::export::{self, Argo, Flux, FluxSource, Format, Recipe};
+use bko_core::manifest::export::{self, Earlier, FluxSource, Recipe};
 use bko_core::plan::Settings;
-use bko_core::profile::{IMAGE, Source};
+use bko_core::profile::{IMAGE, Profile, Source, Values};
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 
-use crate::cli::bundle::{BundleArgs, Recorded};
+use crate::cli::bundle::BundleArgs;
 use crate::cli::exit::Failure;
 use crate::cli::report::{self, complain};
 use crate::cli::{Global, Output, OutputArgs};
@@ -22,12 +25,14 @@ use crate::image;
 
 /// Write the manifests for GitOps; needs no cluster.
 #[derive(Debug, Args)]
-#[command(mut_args(crate::cli::bundle::without_record))]
 pub struct ExportArgs {
+    // This must stay the first field: parsing each of the others removes its flag from the matches.
+    #[command(flatten)]
+    given: layout::GivenFlags,
     /// Format of the export
     #[arg(long, value_enum, default_value_t = Form::Plain)]
     format: Form,
-    /// Folder to write to: empty, missing, or an earlier export
+    /// Folder to write to: empty, missing, or an earlier export, whose format, options, profile and values are then the defaults
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
     /// Folder of the export within the repository, for flux and argocd
@@ -40,7 +45,7 @@ pub struct ExportArgs {
     #[arg(long, value_name = "NAME", default_value = "flux-system", value_parser = dns_label)]
     flux_namespace: String,
     /// URL of the repository that Argo CD reads; argocd needs it
-    #[arg(long, value_name = "URL", required_if_eq("format", "argocd"))]
+    #[arg(long, value_name = "URL")]
     repo: Option<String>,
     /// Branch, tag or commit that Argo CD reads
     #[arg(long, value_name = "REVISION", default_value = "HEAD")]
@@ -51,6 +56,10 @@ pub struct ExportArgs {
     /// Project of Argo CD's applications
     #[arg(long, value_name = "NAME", default_value = "default")]
     argocd_project: String,
+    /// Allow dropping what needs consent from an earlier export: namespaces, definitions, volumes, more than a third
+    /// of all objects
+    #[arg(long)]
+    confirm_prune: bool,
     /// What to write
     #[command(flatten)]
     bundle: BundleArgs,
@@ -60,7 +69,7 @@ pub struct ExportArgs {
 }
 
 /// The forms of an export.
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Form {
     /// One file of manifests for each component, numbered in the order of applying
     Plain,
@@ -72,31 +81,10 @@ enum Form {
     Argocd,
 }
 
-impl ExportArgs {
-    fn format(&self) -> Format {
-        match self.format {
-            Form::Plain => Format::Plain,
-            Form::Kustomize => Format::Kustomize,
-            Form::Flux => Format::Flux(Flux {
-                source: self.flux_source.clone(),
-                namespace: self.flux_namespace.clone(),
-                path: self.path.clone(),
-            }),
-            Form::Argocd => Format::Argo(Argo {
-                repository: self.repo.clone().unwrap_or_default(),
-                revision: self.revision.clone(),
-                path: self.path.clone(),
-                namespace: self.argocd_namespace.clone(),
-                project: self.argocd_project.clone(),
-            }),
-        }
-    }
-}
-
 /// Runs the command.
 ///
 /// # Errors
-/// Faults of the profile or values; a folder that holds somebody's own files.
+/// Faults of the profile or values; a folder that holds somebody's own files; dropped objects that need consent.
 pub fn run(args: ExportArgs, global: &Global) -> Result<(), Failure> {
     if args.path.split('/').any(|step| step == "..") {
         let error = format!("--path \"{}\" leads out of the repository", args.path);
@@ -108,12 +96,14 @@ pub fn run(args: ExportArgs, global: &Global) -> Result<(), Failure> {
     }
     let mut stale = Vec::new();
     earlier_files(&args.dir, &args.dir, &mut stale)?;
-    let defaults =
-        export::kept_defaults(args.bundle.bundle(global)?, stale.iter().filter_map(|path| earlier_text(path)));
-    let rendered = rendered(&args.bundle, global, Recorded { defaults, ..Recorded::default() })?;
     let earlier = |name: &str| earlier_text(&args.dir.join(name));
-    let files = export::files_over(&rendered, &args.format(), earlier);
-    if let Some(advice) = export::changeover(&args.format(), earlier) {
+    let format = layout::choose(&args, export::earlier_format(earlier), global)?;
+    let content = Earlier::read(stale.iter().filter_map(|path| earlier_text(path)));
+    let (profile, values) = replace::resolve(&args, &content, global)?;
+    let rendered = rendered(&args.bundle, global, profile, &values)?;
+    replace::guard(&args, &content.dropped_by(&rendered.objects), global)?;
+    let files = export::files_over(&rendered, &format, earlier);
+    if let Some(advice) = export::changeover(&format, earlier) {
         report::message(global, &format!("warning: this replaces an export of another layout. {advice}"));
     }
     write(&args.dir, &files, &stale)?;
@@ -152,8 +142,7 @@ fn has_password(url: &str) -> bool {
 
 /// The bundle with the step that makes what no export holds, if there is anything to make,
 /// and with what it was made from.
-fn rendered(args: &BundleArgs, global: &Global, earlier: Recorded) -> Result<Rendered, Failure> {
-    let (mut profile, values) = args.resolve(global, earlier, &args.default_image()?)?;
+fn rendered(args: &BundleArgs, global: &Global, mut profile: Profile, values: &Values) -> Result<Rendered, Failure> {
     let image = values.get(IMAGE).and_then(Value::as_str).unwrap_or_default();
     if values.image_source() == Some(&Source::Executable) && image.starts_with(image::DEFAULT_REPOSITORY) {
         let advice = "push it with `bko-install image --push REPOSITORY`, and pass the result as --image";
@@ -161,7 +150,7 @@ fn rendered(args: &BundleArgs, global: &Global, earlier: Recorded) -> Result<Ren
     }
     let (level, component) = BOOTSTRAP;
     profile.runlevels.entry(level).or_default().push(component.to_owned());
-    let mut rendered = args.render(global, &profile, &values)?;
+    let mut rendered = args.render(global, &profile, values)?;
     for warning in global.platform.of(&rendered).flat_map(|on| (on.family.warnings)(&rendered)) {
         report::message(global, &format!("warning: {warning}"));
     }
@@ -170,7 +159,7 @@ fn rendered(args: &BundleArgs, global: &Global, earlier: Recorded) -> Result<Ren
         rendered.policies.remove(component);
     }
     let settings = Settings {
-        profile: args.profile_name(&Recorded::default()).to_owned(),
+        profile: profile.name,
         overrides: values.overrides().clone(),
         defaults: values.defaults().clone(),
         image: image.to_owned(),

@@ -1,4 +1,4 @@
-//! What the files of an earlier export say about its installation.
+//! What the files of an earlier export say about its installation, and what a new export would drop from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,14 +7,111 @@ use serde_json::Value;
 use super::Recipe;
 use crate::bundle::Bundle;
 use crate::names::COMPONENT_LABEL;
+use crate::object::{BOOTSTRAP, Live, Object, ObjectId};
+use crate::plan::PruneGuard;
 use crate::{document, profile};
 
 /// The defaults that the installation of an export keeps. `texts` are its files.
 pub fn kept_defaults(bundle: &Bundle, texts: impl Iterator<Item = String>) -> BTreeMap<String, Value> {
-    let (mut recorded, mut components) = (BTreeMap::new(), BTreeSet::new());
-    for object in texts.flat_map(|text| document::parse("", &text).0).map(|document| document.value) {
-        components.extend(object["metadata"]["labels"][COMPONENT_LABEL].as_str().map(str::to_owned));
-        recorded.extend(Recipe::of(&object).into_iter().flat_map(|recipe| recipe.settings.defaults));
+    Earlier::read(texts).kept_defaults(bundle)
+}
+
+/// The content of an earlier export.
+#[derive(Debug, Default)]
+pub struct Earlier {
+    recipes: Vec<Recipe>,
+    has_damaged_recipe: bool,
+    /// The component of each object. The bootstrap step is left out, since its Job is renamed by many changes.
+    objects: BTreeMap<ObjectId, String>,
+}
+
+/// Why the profile and values of an earlier export cannot be used.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RecipeError {
+    /// Its file was edited, or has a merge conflict.
+    #[error("ConfigMap bko-install-export, which has the profile and values, cannot be read")]
+    Damaged,
+    /// The folder has files of more than one export.
+    #[error("there are several exports with different profiles or values")]
+    Several,
+}
+
+/// What a new export no longer has.
+#[derive(Debug, Default)]
+pub struct Dropped {
+    /// The number of dropped objects, by component.
+    pub components: BTreeMap<String, usize>,
+    /// The reasons why dropping them needs consent.
+    pub guards: Vec<String>,
+}
+
+impl Earlier {
+    /// Reads the texts of an export's files, in any format.
+    pub fn read(texts: impl Iterator<Item = String>) -> Self {
+        let mut earlier = Self::default();
+        for text in texts {
+            let known_recipes = earlier.recipes.len();
+            for document in document::parse("", &text).0 {
+                earlier.add(&document.value);
+            }
+            earlier.has_damaged_recipe |= text.contains(Recipe::LABEL) && earlier.recipes.len() == known_recipes;
+        }
+        earlier.recipes.dedup();
+        earlier
     }
-    profile::kept_defaults(bundle, &recorded, |component| components.contains(component))
+
+    fn add(&mut self, object: &Value) {
+        self.recipes.extend(Recipe::of(object));
+        let component = Live(object).label(COMPONENT_LABEL).filter(|component| *component != BOOTSTRAP.1);
+        if let (Ok(id), Some(component)) = (ObjectId::of(object), component) {
+            self.objects.insert(id, component.to_owned());
+        }
+    }
+
+    /// Whether it has any object of an installation.
+    pub fn has_objects(&self) -> bool {
+        !self.objects.is_empty()
+    }
+
+    /// Its profile and values. The first releases did not record them.
+    ///
+    /// # Errors
+    /// See [`RecipeError`].
+    pub fn recipe(&self) -> Result<Option<&Recipe>, RecipeError> {
+        if self.has_damaged_recipe {
+            Err(RecipeError::Damaged)
+        } else if self.recipes.len() > 1 {
+            Err(RecipeError::Several)
+        } else {
+            Ok(self.recipes.first())
+        }
+    }
+
+    /// The defaults that its installation keeps.
+    pub fn kept_defaults(&self, bundle: &Bundle) -> BTreeMap<String, Value> {
+        let recorded = self.recipes.iter().flat_map(|recipe| recipe.settings.defaults.clone()).collect();
+        profile::kept_defaults(bundle, &recorded, |component| self.objects.values().any(|name| name == component))
+    }
+
+    /// Compares it with the objects of a new export. The guards are those of the installer, but with no cluster to
+    /// look at, every namespace and definition is assumed to have content.
+    pub fn dropped_by(&self, wanted: &[Object]) -> Dropped {
+        let kept: BTreeSet<_> = wanted.iter().map(|object| object.id.to_ref()).collect();
+        let used_namespaces: BTreeSet<_> = wanted.iter().filter_map(|object| object.id.namespace.as_ref()).collect();
+        let mut dropped = Dropped::default();
+        for (id, component) in self.objects.iter().filter(|(id, _)| !kept.contains(&id.to_ref())) {
+            *dropped.components.entry(component.clone()).or_default() += 1;
+            let may_hold_data = match id.kind.as_str() {
+                "Namespace" => !used_namespaces.contains(&id.name),
+                "CustomResourceDefinition" | "PersistentVolumeClaim" => true,
+                _ => false,
+            };
+            if may_hold_data {
+                dropped.guards.push(format!("{id} may hold data"));
+            }
+        }
+        let share = PruneGuard::of_share(dropped.components.values().sum(), self.objects.len());
+        dropped.guards.extend(share.map(|guard| guard.to_string()));
+        dropped
+    }
 }

@@ -1,0 +1,100 @@
+//! Chooses the format of an export and its options: a flag wins over the earlier export, which wins over the default.
+
+use std::collections::BTreeSet;
+
+use bko_base::error::{refused, usage};
+use bko_core::manifest::export::{Argo, Flux, Format};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+
+use super::{ExportArgs, Form};
+use crate::cli::exit::Failure;
+use crate::cli::{Global, report};
+
+/// `earlier` is the format of the export in the folder, or the name of a file that could not be read.
+pub(super) fn choose(args: &ExportArgs, earlier: Result<Format, String>, global: &Global) -> Result<Format, Failure> {
+    let earlier = match earlier {
+        Ok(format) => format,
+        Err(file) => {
+            let problem = format!("cannot read the earlier export's options from {:?}", args.dir.join(file));
+            if !args.given.0.contains("format") {
+                return Err(refused(problem).hint("restore that file, or pass --format and its options again"));
+            }
+            report::message(global, &format!("warning: {problem}: those not given now return to their defaults"));
+            Format::Plain
+        }
+    };
+    let (earlier_form, flux, argo) = match &earlier {
+        Format::Plain => (Form::Plain, None, None),
+        Format::Kustomize => (Form::Kustomize, None, None),
+        Format::Flux(options) => (Form::Flux, Some(options), None),
+        Format::Argo(options) => (Form::Argocd, None, Some(options)),
+    };
+    let form = args.given.pick("format", &args.format, Some(&earlier_form));
+    if form != earlier_form && matches!(earlier_form, Form::Flux | Form::Argocd) {
+        let tool = if earlier_form == Form::Flux { "Flux" } else { "Argo CD" };
+        let advice = format!("stop {tool} from following the folder before you commit, or it may delete the workloads");
+        report::message(global, &format!("warning: --format replaces an export for {tool} and its options: {advice}"));
+    }
+    Ok(match form {
+        Form::Plain => Format::Plain,
+        Form::Kustomize => Format::Kustomize,
+        Form::Flux => Format::Flux(flux_options(args, flux)),
+        Form::Argocd => Format::Argo(argo_options(args, argo)?),
+    })
+}
+
+fn flux_options(args: &ExportArgs, earlier: Option<&Flux>) -> Flux {
+    Flux {
+        source: args.given.pick("flux_source", &args.flux_source, earlier.map(|flux| &flux.source)),
+        namespace: args.given.pick("flux_namespace", &args.flux_namespace, earlier.map(|flux| &flux.namespace)),
+        path: args.given.pick("path", &args.path, earlier.map(|flux| &flux.path)),
+    }
+}
+
+fn argo_options(args: &ExportArgs, earlier: Option<&Argo>) -> Result<Argo, Failure> {
+    let Some(repository) = args.repo.as_ref().or(earlier.map(|argo| &argo.repository)) else {
+        return Err(usage("--format argocd needs --repo").hint("pass the URL of the repository that Argo CD reads"));
+    };
+    Ok(Argo {
+        repository: repository.clone(),
+        revision: args.given.pick("revision", &args.revision, earlier.map(|argo| &argo.revision)),
+        path: args.given.pick("path", &args.path, earlier.map(|argo| &argo.path)),
+        namespace: args.given.pick("argocd_namespace", &args.argocd_namespace, earlier.map(|argo| &argo.namespace)),
+        project: args.given.pick("argocd_project", &args.argocd_project, earlier.map(|argo| &argo.project)),
+    })
+}
+
+/// The ids of the flags that are on the command line, as opposed to those that have their default.
+#[derive(Debug)]
+pub(super) struct GivenFlags(BTreeSet<String>);
+
+impl GivenFlags {
+    fn pick<T: Clone>(&self, id: &str, parsed: &T, earlier: Option<&T>) -> T {
+        earlier.filter(|_| !self.0.contains(id)).unwrap_or(parsed).clone()
+    }
+}
+
+impl FromArgMatches for GivenFlags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let ids = matches.ids().map(clap::Id::as_str);
+        let given = ids.filter(|id| matches.value_source(id) == Some(ValueSource::CommandLine));
+        Ok(Self(given.map(str::to_owned).collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.0.extend(Self::from_arg_matches(matches)?.0);
+        Ok(())
+    }
+}
+
+/// It adds no flag of its own.
+impl Args for GivenFlags {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}

@@ -17,7 +17,7 @@ use super::build::platforms::{self, EVERY_TARGET};
 use super::build::secrets::secrets;
 use super::build::trip::{self, Keep, Trip};
 use crate::client::builder::{Bake, Builder, Flag, Job, Unsupported, Wanted, find, is_remote};
-use crate::client::{self, ProgressPrinter};
+use crate::client::{self, Private, ProgressPrinter};
 
 /// Build what a bake or Compose file says on the farm: route, build with docker buildx, release.
 #[derive(Debug, Args)]
@@ -103,6 +103,7 @@ async fn bake(mut args: BakeArgs, global: &Global, narrator: &ProgressPrinter) -
         return Err(usage("--context means nothing to bake: the file names what is built")
             .hint("run it in the folder that the file's paths are relative to"));
     }
+    let _piped_copy = copy_piped_file(&mut args).await?;
     if args.definition.print || args.definition.list.is_some() {
         return show(&args, global).await;
     }
@@ -115,11 +116,31 @@ async fn bake(mut args: BakeArgs, global: &Global, narrator: &ProgressPrinter) -
 
 /// Lets buildx show the definition. No secret's value is written for that.
 async fn show(args: &BakeArgs, global: &Global) -> Result<u8, Failure> {
-    let bake = args.job(global.quiet, &mut |name, _| Ok(Path::new("<private>").join(name)))?;
+    let mut bake = args.job(global.quiet, &mut |name, _| Ok(Path::new("<private>").join(name)))?;
     let Builder::Buildx(program) = builder(global).await? else {
         return Err(super::build::fail::unsupported(Unsupported::Bake));
     };
-    Ok(client::plainly(&bake.without_daemon(&program), &trip::surroundings(global)).await?)
+    let nodes =
+        if args.definition.print { trip::several_daemons(&args.route, &bake.platforms).await? } else { Vec::new() };
+    if bake.takes_platforms_from(&nodes) {
+        let printed = trip::definition(&bake.print_definition(&program, None), global).await?;
+        bake.keep_platforms(&printed, &nodes);
+    }
+    Ok(client::plainly(&bake.as_on_daemons(&program, &nodes), &trip::surroundings(global)).await?)
+}
+
+/// With several daemons the definition is read twice, first for its platforms. So `--file -` becomes a file in the
+/// returned folder.
+async fn copy_piped_file(args: &mut BakeArgs) -> Result<Option<Private>, Failure> {
+    let Some(file) = args.definition.files.iter_mut().find(|file| file.as_os_str() == "-") else { return Ok(None) };
+    if trip::several_daemons(&args.route, &[]).await?.is_empty() {
+        return Ok(None);
+    }
+    let content = bko_runtime::file::read_from(std::io::stdin())
+        .map_err(|error| usage(format!("cannot read the definition from standard input: {error}")))?;
+    let folder = Private::new()?;
+    *file = folder.write("standard-input", &content)?;
+    Ok(Some(folder))
 }
 
 /// buildctl knows no bake files.

@@ -247,6 +247,11 @@ impl Builder {
     }
 }
 
+/// The name of the builder of buildx that [`Builder::commands`] creates.
+pub(crate) fn name(nodes: &[Node], paths: &Paths, nonce: &str) -> String {
+    buildx::name(nodes, paths, nonce)
+}
+
 /// Finds an export that buildx supports with a single daemon only.
 fn archive(job: &Job) -> Option<String> {
     let kinds = ["type=oci", "type=docker", "type=tar"];

@@ -157,9 +157,18 @@ pub async fn quietly(command: &Command, surroundings: &Surroundings) -> Result<(
 /// # Errors
 /// See [`quietly`].
 pub async fn printed(command: &Command, surroundings: &Surroundings) -> Result<Vec<u8>, ExecuteError> {
+    printed_within(SHORT, command, surroundings).await
+}
+
+/// The same, with another time limit.
+pub(crate) async fn printed_within(
+    limit: Duration,
+    command: &Command,
+    surroundings: &Surroundings,
+) -> Result<Vec<u8>, ExecuteError> {
     let shown = || shell::command_line(command);
     let mut process = process(command, surroundings);
-    let output = tokio::time::timeout(SHORT, process.stdin(Stdio::null()).output())
+    let output = tokio::time::timeout(limit, process.stdin(Stdio::null()).output())
         .await
         .map_err(|_| ExecuteError::Failed { command: shown(), said: "it does not end".into() })?
         .map_err(|source| ExecuteError::Start { command: shown(), source })?;

@@ -11,12 +11,12 @@ use futures::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::api::{Api, ApiError, RouteRequest, Routed};
-use super::builder::{Builder, Commands, Job, Node};
+use super::builder::{self, Builder, Command, Commands, Job, Node};
 use super::certificates::{Certificates, Private};
 use super::clock::now;
 use super::dial::{self, DialError, Endpoint};
 use super::error::BuildError;
-use super::execute::{self, Ended, ExecuteError};
+use super::execute::{self, Ended};
 use super::gateway::GatewayOverride;
 use super::leaks::Lookout;
 use super::output::{self, Progress};
@@ -36,6 +36,8 @@ const RELEASE_CALL: Duration = Duration::from_secs(10);
 const WARMING: Duration = Duration::from_secs(5);
 /// A route that takes longer waits for its daemon.
 const COLD: Duration = Duration::from_secs(2);
+/// How long a daemon may take to fetch the repository of a remote bake file.
+const REMOTE_DEFINITION_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// Pause after a call that we cut off.
 const SOON: Duration = Duration::from_secs(1);
 
@@ -139,17 +141,16 @@ impl Build {
             }
             Err(error) => return Err(error),
         };
-        let nonce = self.private.path("").display().to_string();
-        let commands = self.builder.commands(&self.job, &nodes, &self.certificates.paths, &nonce)?;
+        let commands = self.builder.commands(&self.job, &nodes, &self.certificates.paths, &self.nonce())?;
         let only_ours = nodes.iter().any(|node| node.cache.is_some()) && !self.job.names_s3();
         let surroundings = if only_ours { self.surroundings.without_metadata() } else { self.surroundings.clone() };
-        let ended = self.work(&commands, &surroundings, stops, !narrator.terminal()).await;
+        let ended = self.work(&commands, &nodes, &surroundings, stops, !narrator.terminal()).await;
         if let Some(remove) = &commands.remove
             && let Err(error) = execute::quietly(remove, &self.surroundings).await
         {
             narrator.warn(&error.to_string());
         }
-        let ended = ended.map_err(BuildError::Execute)?;
+        let ended = ended?;
         ended.lookout.warnings(&narrator.pages()).iter().for_each(|warning| narrator.warn(warning));
         if ended.code != 0 && ended.stopped.is_none() {
             let progress = self.judge(ended.progress, &nodes).await?;
@@ -163,27 +164,48 @@ impl Build {
         Ok(Attempt::Ended { code: ended.code, stopped: ended.stopped })
     }
 
+    fn nonce(&self) -> String {
+        self.private.path("").display().to_string()
+    }
+
+    /// The command that builds, once the builder exists. A remote bake file can only now be asked for its platforms.
+    async fn build_command(&self, commands: &Commands, nodes: &[Node]) -> Result<Command, BuildError> {
+        let (program, mut bake) = match (&self.builder, &self.job) {
+            (Builder::Buildx(program), Job::Bake(bake)) if bake.is_remote() && bake.takes_platforms_from(nodes) => {
+                (program, bake.clone())
+            }
+            _ => return Ok(commands.build.clone()),
+        };
+        let (paths, nonce) = (&self.certificates.paths, self.nonce());
+        let print = bake.print_definition(program, Some(&builder::name(nodes, paths, &nonce)));
+        let printed = execute::printed_within(REMOTE_DEFINITION_TIMEOUT, &print, &self.surroundings).await;
+        bake.keep_platforms(&printed.map_err(BuildError::Execute)?, nodes);
+        Ok(self.builder.commands(&Job::Bake(bake), nodes, paths, &nonce)?.build)
+    }
+
     async fn work(
         &self,
         commands: &Commands,
+        nodes: &[Node],
         surroundings: &Surroundings,
         stops: &mut Stops,
         watched: bool,
-    ) -> Result<Ended, ExecuteError> {
+    ) -> Result<Ended, BuildError> {
         let create = async {
             for create in &commands.create {
-                execute::quietly(create, &self.surroundings).await?;
+                execute::quietly(create, &self.surroundings).await.map_err(BuildError::Execute)?;
             }
-            Ok(())
+            self.build_command(commands, nodes).await
         };
-        tokio::select! {
+        let build = tokio::select! {
             biased;
             stop = stops.next() => {
                 return Ok(Ended { code: stop.code(), stopped: Some(stop), progress: None, lookout: Lookout::default() });
             }
             created = create => created?,
-        }
-        execute::attached(&commands.build, surroundings, watched.then(|| self.lookout.clone()), stops).await
+        };
+        let lookout = watched.then(|| self.lookout.clone());
+        execute::attached(&build, surroundings, lookout, stops).await.map_err(BuildError::Execute)
     }
 
     /// Finds out how far a failed build got. Output to a terminal is not captured, so then the

@@ -150,3 +150,69 @@ async fn a_dry_run_prints_the_lines() {
     insta::assert_snapshot!(String::from_utf8_lossy(&output.stdout));
     assert!(farm.memory.seen().calls.is_empty());
 }
+
+const MIXED_PLATFORMS: &str = r#"
+group "default" { targets = ["three", "one", "none", "heir"] }
+target "three" { platforms = ["linux/amd64", "linux/arm64", "linux/arm/v7"] }
+target "one" { platforms = ["linux/amd64"] }
+target "none" {}
+target "heir" { inherits = ["one", "none"] }
+target "linked" {
+  platforms = ["linux/arm/v7"]
+  contexts = { base = "target:none" }
+}
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn print_shows_the_platforms_that_several_daemons_would_build() {
+    let farm = Farm::start().await;
+    let file = farm.path("context/docker-bake.hcl");
+    std::fs::write(&file, MIXED_PLATFORMS).unwrap();
+    let usual = "heir: amd64; none: amd64 arm64; one: amd64; three: amd64 arm64 arm/v7";
+    for (args, want) in [
+        ("default", usual),
+        ("--file -", usual),
+        ("none", "none: amd64 arm64"),
+        ("none --set one.platform=linux/386", "none: amd64 arm64"),
+        ("none one --set one.platform=linux/386", "none: amd64 arm64; one: 386"),
+        ("none one --set one.platform+=linux/386", "none: amd64 arm64; one: 386 amd64"),
+        ("linked", "linked: arm/v7; none: amd64 arm64 arm/v7"),
+        ("one --platform linux/386", "one: 386 amd64 arm64"),
+    ] {
+        let mut command = farm.verb("bake", &["--print", "--arch", "amd64,arm64"]);
+        command.args(args.split(' ')).stdin(std::fs::File::open(&file).unwrap());
+        let output = ends(command).await;
+        assert!(output.status.success(), "{args}: {}", stderr(&output));
+        let printed: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        let targets = printed["target"].as_object().unwrap().iter().map(|(name, target)| {
+            let platforms: Vec<String> = serde_json::from_value(target["platforms"].clone()).unwrap_or_default();
+            format!("{name}: {}", platforms.join(" ").replace("linux/", ""))
+        });
+        assert_eq!(Vec::from_iter(targets).join("; "), want, "{args}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_target_is_baked_for_its_own_platforms_from_a_local_or_remote_file() {
+    let farm = Farm::behind(two_daemons("buildkitd-p2611681bb1b2345e").await).await;
+    let targets = ["three", "one", "none"];
+    let mut definition = MIXED_PLATFORMS.to_owned();
+    for name in targets {
+        let dockerfile = format!("FROM scratch\nARG TARGETARCH\nWORKDIR /{name}-$TARGETARCH-end\n");
+        definition += &format!("target {name:?} {{ dockerfile-inline = {dockerfile:?} }}\n");
+    }
+    std::fs::write(farm.path("context/docker-bake.hcl"), &definition).unwrap();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/docker-bake.hcl", listener.local_addr().unwrap());
+    let router = axum::Router::new().fallback(move || std::future::ready(definition.clone()));
+    tokio::spawn(axum::serve(listener, router).into_future());
+    for source in ["--file=docker-bake.hcl", &url] {
+        let args = [&["--arch=amd64,arm64", "--progress=plain", source][..], &targets].concat();
+        let printed = ends_with(0, farm.verb("bake", &args)).await;
+        let possible = targets.iter().flat_map(|name| ["amd64", "arm64", "arm"].map(|arch| format!("{name}-{arch}")));
+        let built: Vec<String> = possible.filter(|step| printed.contains(&format!("/{step}-end"))).collect();
+        let want = ["three-amd64", "three-arm64", "three-arm", "one-amd64", "none-amd64", "none-arm64"];
+        assert_eq!(built, want, "{source}: {printed}");
+    }
+    farm.is_clean();
+}

@@ -20,7 +20,7 @@ use super::origin::repository;
 use super::{fail, revision, secrets};
 use crate::cli::access::{self, value};
 use crate::cli::{host, key};
-use crate::client::builder::{Builder, Commands, Job, Node, platform};
+use crate::client::builder::{Builder, Command, Commands, Job, Node, platform};
 use crate::client::{
     self, Api, Build, Certificates, Endpoint, ExecuteError, Given, Paths, Private, ProgressPrinter, RouteRequest,
     Tunnel,
@@ -114,9 +114,7 @@ impl Trip<'_> {
         builder: impl AsyncFnOnce() -> Result<Builder, Failure>,
     ) -> Result<(Vec<RouteRequest>, Builder), Failure> {
         let route = self.route;
-        let typed = route.arch_typed.0 && route.arches.iter().any(|arch| !arch.trim().is_empty());
-        let native = job.platforms().iter().filter(|_| !typed).filter_map(|name| platform::native(name));
-        let native: Vec<String> = native.map(|arch| arch.to_string()).collect();
+        let native = native_arches(route, job.platforms());
         let given = if native.is_empty() { &route.arches } else { &native };
         let mut requests = requests(route, given, self.context, vouched).await?;
         let builder = builder().await?;
@@ -185,6 +183,9 @@ impl Trip<'_> {
             writeln!(ends, "# POST {base}/complete {{\"key\":\"{key}\",\"buildId\":\"<of the answer>\"}}")?;
         }
         let commands = commands(&builder, &mut job, &nodes, &paths, self.global).await?;
+        if matches!(&job, Job::Bake(bake) if bake.is_remote() && bake.takes_platforms_from(&nodes)) {
+            writeln!(text, "# A daemon reads the remote file first. Targets that name platforms there keep them.")?;
+        }
         for command in commands.create.iter().chain([&commands.build]).chain(&commands.remove) {
             writeln!(text, "{}", shell::command_line(command))?;
         }
@@ -206,19 +207,40 @@ async fn commands(
     if let (Builder::Buildctl(_), Job::Build(spec)) = (builder, &mut *job) {
         revision::add(spec).await;
     }
-    let commands = builder.commands(job, nodes, paths, "").map_err(fail::unsupported)?;
+    builder.commands(job, nodes, paths, "").map_err(fail::unsupported)?;
     // Let bake check the definition first, so that a bad one wakes no daemon.
-    if let (Builder::Buildx(program), Job::Bake(bake)) = (builder, job)
+    if let (Builder::Buildx(program), Job::Bake(bake)) = (builder, &mut *job)
         && let Some(dry_run) = bake.dry_run(program)
     {
-        let printed = client::printed(&dry_run, &surroundings(global)).await.map_err(|error| match error {
-            ExecuteError::Failed { said, .. } => usage(format!("nothing can be baked: {said}"))
-                .hint("`docker buildx bake --print` with the same files and targets says more, and needs no farm"),
-            error => error.into(),
-        })?;
+        let printed = definition(&dry_run, global).await?;
         bake.resolve(&printed);
+        bake.keep_platforms(&printed, nodes);
     }
-    Ok(commands)
+    builder.commands(job, nodes, paths, "").map_err(fail::unsupported)
+}
+
+/// Runs a command that prints the definition of a bake.
+pub(crate) async fn definition(print: &Command, global: &Global) -> Result<Vec<u8>, Failure> {
+    client::printed(print, &surroundings(global)).await.map_err(|error| match error {
+        ExecuteError::Failed { said, .. } => usage(format!("nothing can be baked: {said}"))
+            .hint("`docker buildx bake --print` with the same files and targets says more, and needs no farm"),
+        error => error.into(),
+    })
+}
+
+/// The architectures that the platforms choose. There are none if `--arch` is on the command line.
+fn native_arches(route: &RouteArgs, platforms: &[String]) -> Vec<String> {
+    let typed = route.arch_typed.0 && route.arches.iter().any(|arch| !arch.trim().is_empty());
+    let native = platforms.iter().filter(|_| !typed).filter_map(|name| platform::native(name));
+    native.map(|arch| arch.to_string()).collect()
+}
+
+/// Stand-ins for the daemons that `--arch` chooses, if it names several. Only those add to the platforms of a job.
+pub(crate) async fn several_daemons(route: &RouteArgs, platforms: &[String]) -> Result<Vec<Node>, Failure> {
+    if route.arches.len() < 2 || !native_arches(route, platforms).is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(stand_ins(&requests(route, &route.arches, ".", true).await?))
 }
 
 /// The part of our environment that builders inherit.

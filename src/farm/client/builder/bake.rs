@@ -1,5 +1,7 @@
 //! The `docker buildx bake` command for a bake or Compose file. Pure.
 
+mod platforms;
+
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -38,7 +40,7 @@ pub struct Bake {
     pub no_cache: bool,
     /// Further arguments of bake, untouched.
     pub extra: Vec<OsString>,
-    /// Platforms of every target; none means those of the file, or of several daemons.
+    /// Platforms of every target; none means those that a target names, or else those of several daemons.
     pub platforms: Vec<String>,
     /// Other flags of `docker buildx bake`.
     pub flags: Vec<Flag>,
@@ -59,10 +61,46 @@ impl Bake {
         self.run([program, &words(&["bake"])].concat(), &[])
     }
 
+    /// The same, with the platforms that a build on these daemons would have.
+    pub fn as_on_daemons(&self, program: &[OsString], nodes: &[Node]) -> Command {
+        let list = self.common_platforms(nodes).unwrap_or_default();
+        // One override for each, since buildx would print a list with commas as a single platform.
+        let each = list.split_terminator(',').map(|platform| format!("*.platform={platform}"));
+        let overrides = each.chain(self.overrides.iter().cloned()).collect();
+        Self { platforms: Vec::new(), overrides, ..self.clone() }.without_daemon(program)
+    }
+
+    /// The platforms that all targets are given, unless each has its own.
+    fn common_platforms(&self, nodes: &[Node]) -> Option<String> {
+        let is_per_target = self.platforms.is_empty() && self.overrides.iter().any(|set| platforms::is_override(set));
+        platform::list(&self.platforms, nodes).filter(|_| !is_per_target)
+    }
+
+    /// Whether these daemons supply the platforms of targets that name none, which needs [`Bake::keep_platforms`].
+    pub fn takes_platforms_from(&self, nodes: &[Node]) -> bool {
+        self.platforms.is_empty() && nodes.len() > 1
+    }
+
+    /// Keeps the platforms that the targets of a printed definition name, and gives the others those of the daemons.
+    pub fn keep_platforms(&mut self, printed: &[u8], nodes: &[Node]) {
+        if !self.takes_platforms_from(nodes) {
+            return;
+        }
+        let of_daemons = platform::list(&[], nodes).unwrap_or_default();
+        // The printed definition already has the effect of the user's overrides.
+        self.overrides.retain(|set| !platforms::is_override(set));
+        self.overrides.extend(platforms::overrides(printed, &Vec::from_iter(of_daemons.split(','))));
+    }
+
+    /// Whether the definition is in a repository, which only a daemon can read.
+    pub fn is_remote(&self) -> bool {
+        self.targets.first().is_some_and(|target| super::is_remote(target))
+    }
+
     fn run(&self, start: Command, nodes: &[Node]) -> Command {
         let parts = [
             start,
-            option("--set", platform::list(&self.platforms, nodes).map(|list| format!("*.platform={list}"))),
+            option("--set", self.common_platforms(nodes).map(|list| format!("*.platform={list}"))),
             self.definition(&self.secrets),
             option("--provenance", &self.provenance),
             option("--sbom", &self.sbom),
@@ -78,10 +116,14 @@ impl Bake {
     /// overrides. `None` for a remote file, which needs a daemon, and for a pipe, which can be read
     /// only once. Secrets are left out: their files may not exist yet.
     pub fn dry_run(&self, program: &[OsString]) -> Option<Command> {
-        let elsewhere = self.targets.first().is_some_and(|target| super::is_remote(target));
         let piped = self.files.iter().any(|file| file.as_os_str() == "-");
-        let command = [program, &words(&["bake", "--print", "--progress", "quiet"]), &self.definition(&[])].concat();
-        (!elsewhere && !piped).then(|| self.ended(command))
+        (!self.is_remote() && !piped).then(|| self.print_definition(program, None))
+    }
+
+    /// The command that prints the resolved definition. A remote one is read by this builder, or by the default one.
+    pub fn print_definition(&self, program: &[OsString], builder: Option<&str>) -> Command {
+        let print = words(&["bake", "--print", "--progress", "quiet"]);
+        self.ended([program, &print, &option("--builder", builder), &self.definition(&[])].concat())
     }
 
     /// Takes the targets from what [`Bake::dry_run`] printed.

@@ -141,3 +141,77 @@ fn the_report_tells_of_the_volume_and_of_the_key_but_not_the_key() {
     assert_eq!(Volume::new(0o2775).prepare_with(Owners::Root, None, &key), "setgid-volume\n");
     assert_eq!(Volume::new(0o777).prepare(Owners::Root), "no-bucket-key\n");
 }
+
+const FORK: &str = "forkp0123456789abcdef";
+
+impl Volume {
+    /// A cache with the log of one build, whose path is returned too. `version` ends the log's media type.
+    fn with_log(version: &str) -> (Self, PathBuf) {
+        let (volume, digest) = (Self::new(0o755), "ab".repeat(32));
+        volume.fill();
+        let log = volume.path("runc-overlayfs/content/blobs/sha256").join(&digest);
+        fs::create_dir_all(log.parent().unwrap()).unwrap();
+        fs::write(&log, "a secret").unwrap();
+        let record = format!("application/vnd.buildkit.status.{version}\x12Gsha256:{digest}");
+        fs::write(volume.path("history.db"), [b"_version\0\xff", record.as_bytes(), b"\x18\x9a\x07"].concat()).unwrap();
+        (volume, log)
+    }
+
+    /// Puts a `grep` on the path that finds nothing unless the condition holds.
+    fn let_grep_match_only_if(&self, condition: &str) {
+        let script = format!("#!/bin/sh\n{condition} || exit 1\nexec /bin/busybox grep \"$@\"");
+        // Written by a child, since another thread's fork could keep the file open and make it busy.
+        let write = ["-c", r#"echo "$0" >grep && chmod +x grep"#, &script];
+        assert!(Command::new("sh").args(write).current_dir(self.0.path()).status().unwrap().success());
+    }
+
+    fn prepare_copy(&self, key: &str) {
+        let (volume, report) = (self.path("").display().to_string(), self.0.path().join("report"));
+        let preparation = Preparation { volume: &volume, root: None, owners: Owners::Root, snapshotters: &[] };
+        let words = preparation.command_of_copy(&key.parse().unwrap());
+        assert!(!words[2].contains("$$") && !words[2].contains("$("), "the kubelet would expand it");
+        let words = words.iter().map(|word| word.replace("/dev/termination-log", report.to_str().unwrap()));
+        let path = format!("{}:/usr/bin:/bin", self.0.path().display());
+        let output = Command::new("env").args(words).env_clear().env("PATH", path).output().unwrap();
+        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+        let mut names = fs::read_dir(self.path("")).unwrap().map(|entry| entry.unwrap().file_name());
+        assert!(!names.any(|name| name.to_string_lossy().contains("discarded")));
+    }
+}
+
+#[test]
+fn a_fork_loses_the_logs_and_keeps_the_layers_where_grep_assumes_utf8_as_under_musl() {
+    let (volume, log) = Volume::with_log("v0");
+    volume.let_grep_match_only_if(r#"[ "$LC_ALL" = C ]"#);
+    volume.prepare_copy(FORK);
+    assert!(!log.exists() && volume.is_filled());
+}
+
+#[test]
+fn a_fork_starts_empty_if_the_logs_cannot_be_found() {
+    for (version, grep_works) in [("v0", "false"), ("v9", "true")] {
+        let (volume, log) = Volume::with_log(version);
+        volume.let_grep_match_only_if(grep_works);
+        volume.prepare_copy(FORK);
+        assert!(!log.exists() && !volume.is_filled() && !volume.path("history.db").exists(), "{version}");
+    }
+    let (volume, _) = Volume::with_log("v9");
+    assert!(bko_farm::companion::harvest::forget_builds(&volume.path(""), FORK).is_err());
+    fs::write(volume.path("history.db"), b"\xff_records\0_version").unwrap();
+    volume.prepare_copy(FORK);
+    assert!(volume.is_filled(), "a history without builds has no logs to find");
+}
+
+#[test]
+fn a_fork_that_an_earlier_release_prepared_is_emptied_once() {
+    for (key, keeps_cache) in [(FORK, false), ("c1p0123456789abcdef", true)] {
+        let (volume, log) = Volume::with_log("v0");
+        fs::remove_file(volume.path("history.db")).unwrap();
+        fs::write(volume.path(&format!(".bko-copy.{key}")), "").unwrap();
+        volume.prepare_copy(key);
+        assert_eq!([log.exists(), volume.is_filled()], [keeps_cache; 2], "{key}");
+        volume.fill();
+        volume.prepare_copy(key);
+        assert!(volume.is_filled(), "{key}");
+    }
+}

@@ -10,6 +10,9 @@ use super::folder::remove_inherited;
 /// How the media types of logs, traces, provenance and errors end. Layers and manifests are shared with the cache.
 const BLOBS: [&str; 4] = ["status.v0", "json.v0", "toto+json", "status+proto"];
 
+/// How the media type of a log begins. Every build has one.
+const LOG: &str = "application/vnd.buildkit.status";
+
 /// What stands between a media type and the 64 digits of its digest, in Protocol Buffers.
 const DIGEST: &str = "\x12Gsha256:";
 
@@ -17,12 +20,15 @@ const DIGEST: &str = "\x12Gsha256:";
 /// the blobs of that history even without their records.
 ///
 /// # Errors
-/// Some of it stays.
+/// Some of it stays, or the history has logs whose blobs cannot be identified.
 pub fn forget_builds(cache_dir: &Path, owner: &str) -> io::Result<()> {
     let records = cache_dir.join("history.db");
     if records.is_file() {
         let content = fs::read(&records)?;
         let content = String::from_utf8_lossy(&content);
+        if content.contains(LOG) && blobs(&content).next().is_none() {
+            return Err(io::Error::other("history.db has builds in an unknown format: use a supported BuildKit"));
+        }
         for worker in fs::read_dir(cache_dir)? {
             let folder = worker?.path().join("content/blobs/sha256");
             let files = blobs(&content).map(|digest| folder.join(digest));

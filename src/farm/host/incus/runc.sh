@@ -4,7 +4,8 @@
 set -e
 confine() {
     # A quote within a string of JSON has a backslash, so only the sets of capabilities match.
-    sed -E -i 's/("(bounding|effective|permitted|inheritable|ambient)":\[[^]]*),"CAP_NET_RAW"/\1/g' "$1"
+    # In any other locale, a pattern finds nothing in a line with invalid UTF-8 under musl.
+    LC_ALL=C sed -E -i 's/("(bounding|effective|permitted|inheritable|ambient)":\[[^]]*),"CAP_NET_RAW"/\1/g' "$1"
 }
 flag=
 for word; do

@@ -3,6 +3,8 @@
 # Only the end of a whole dump commits, so input that breaks off changes nothing.
 committed=$2 failed=$3 head=${TMPDIR:-/tmp}/import-$$
 exec 3>&1
+# Names in a dump need not be UTF-8, and in a UTF-8 locale a pattern does not match such bytes.
+sed() { env LC_ALL=C sed "$@"; }
 # A connection with unread input never closes. So this tells the client to stop, and reads what is already on its way.
 give_up() {
   echo "$failed" >&3

@@ -73,7 +73,7 @@ async fn delete(ctx: &Context) -> Outcome {
     Ok(())
 }
 
-/// A daemon waits up to an hour for what a cancelled step has left running, and this one has nothing left to save.
+/// A daemon waits up to an hour for its running builds, and this one has nothing left to save.
 async fn stop(ctx: &Context, namespace: &str, daemon: &str) -> Outcome {
     let sets = Api::<StatefulSet>::namespaced(ctx.client.clone(), namespace);
     let pods = Api::<Pod>::namespaced(ctx.client.clone(), namespace);

@@ -2,7 +2,10 @@
 //!
 //! It runs in the daemon's container, where a hook leaves it: BuildKit has no call that ends a build, and
 //! the companion sees no step. At the limit itself, cgroup v2 would end the daemon too, and tell the client nothing.
+//!
+//! For a rootless daemon it also kills the programs that a cancelled or finished step leaves running.
 
+mod leftovers;
 mod steps;
 
 use std::io;
@@ -18,9 +21,13 @@ use clap::Args;
 use super::memory::Files;
 use super::prune::Volume;
 use super::{shared_disk, upkeep};
+use leftovers::Leftovers;
+pub use leftovers::kill_container;
 
 /// Between two looks. A step allocates or writes some tens of megabytes in that time.
 const TICK: Duration = Duration::from_millis(25);
+/// Between two looks for programs that steps have left running.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// After a step was ended, until its memory is free.
 const SETTLE: Duration = Duration::from_millis(500);
 /// The share of the limit at which a step is ended, in percent. The kernel and the page cache need the rest.
@@ -56,7 +63,7 @@ pub struct GuardArgs {
 /// Leaves a guard behind that outlives this process, if there is anything to guard.
 pub(super) fn start(daemon: i32, limits: &Limits) -> io::Result<()> {
     let keep_free = if shared_disk::is_shared(&limits.cache_dir) { limits.keep_free_pct } else { 0 };
-    if keep_free == 0 && limits.memory_limit == 0 {
+    if keep_free == 0 && limits.memory_limit == 0 && Leftovers::of(daemon).is_none() {
         return Ok(());
     }
     let mut command = Command::new(std::env::current_exe()?);
@@ -74,8 +81,10 @@ pub fn run(args: &GuardArgs) {
     let (daemon, limits) = (args.daemon_pid, &args.limits);
     let (files, mut disk) = (Files::of_container(daemon), Disk { keep_free: limits.keep_free_pct, before: None });
     let process = format!("/proc/{daemon}");
+    let has_limits = limits.keep_free_pct > 0 || limits.memory_limit > 0;
+    let (mut leftovers, mut since_sweep) = (Leftovers::of(daemon), Duration::ZERO);
     while Path::new(&process).exists() {
-        let mut pause = TICK;
+        let mut pause = if has_limits { TICK } else { SWEEP_INTERVAL };
         if let Some(why) = files.with_steps().and_then(|used| out_of_memory(used, limits.memory_limit)) {
             steps::of(daemon).iter().max_by_key(|step| step.pages()).into_iter().for_each(|step| step.end(&why));
             pause = SETTLE;
@@ -86,6 +95,11 @@ pub fn run(args: &GuardArgs) {
             steps::of(daemon).iter().for_each(|step| step.end(&why));
         }
         sleep(pause);
+        since_sweep += pause;
+        if let Some(leftovers) = leftovers.as_mut().filter(|_| since_sweep >= SWEEP_INTERVAL) {
+            leftovers.sweep();
+            since_sweep = Duration::ZERO;
+        }
     }
 }
 

@@ -9,6 +9,7 @@ mod anonymous;
 mod backups;
 mod buildd;
 mod builds;
+mod cancelled;
 mod cgroups;
 mod clients;
 mod clock;
@@ -205,6 +206,8 @@ fn tests() -> Vec<Test<Machine>> {
         test!(steps::a_step_sees_and_ends_no_process_but_its_own).serial().guard(),
         test!(steps::a_step_cannot_take_the_address_of_another_project).variant().guard(),
         test!(steps::what_buildkit_fetches_for_a_build_is_kept_from_this_host_too).serial().guard(),
+        test!(cancelled::the_guard_of_a_rootless_pod_kills_what_steps_leave_running),
+        test!(cancelled::a_step_that_shares_the_hosts_processes_is_cancelled_whole).variant(),
         test!(steps::nothing_of_a_daemons_network_outlives_it).variant(),
         test!(steps::the_hosts_network_is_given_only_to_who_accepts_that).variant().guard(),
         test!(mounts::a_cache_that_cannot_be_removed_keeps_nothing_down).variant(),

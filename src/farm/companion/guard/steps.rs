@@ -14,9 +14,9 @@ const FRONTEND: &[u8] = b"BUILDKIT_SESSION_ID=";
 const ROUNDS: usize = 3;
 
 #[derive(Clone, Debug, PartialEq)]
-struct Process {
-    pid: i32,
-    parent: i32,
+pub(super) struct Process {
+    pub(super) pid: i32,
+    pub(super) parent: i32,
     name: String,
     /// Resident.
     pages: u64,
@@ -31,9 +31,13 @@ pub(super) struct Step {
 /// The steps of a daemon.
 pub(super) fn of(daemon: i32) -> Vec<Step> {
     let all = processes();
-    let runcs = all.iter().filter(|process| process.parent == daemon && process.name.ends_with("runc"));
-    let steps = runcs.map(|runc| Step { runc: runc.pid, processes: below(runc.pid, &all) });
+    let steps = runcs(daemon, &all).map(|runc| Step { runc, processes: below(runc, &all) });
     steps.filter(|step| step.processes.first().is_some_and(|first| !is_frontend(first.pid))).collect()
+}
+
+/// The `runc` processes that a daemon has started.
+pub(super) fn runcs(daemon: i32, all: &[Process]) -> impl Iterator<Item = i32> {
+    all.iter().filter(move |process| process.parent == daemon && process.name.ends_with("runc")).map(|runc| runc.pid)
 }
 
 impl Step {
@@ -45,16 +49,21 @@ impl Step {
     /// Stops it, tells its log why, and kills it. Its processes may have ended by themselves meanwhile.
     pub(super) fn end(&self, why: &str) {
         signal(&self.processes, Signal::STOP);
-        for _ in 0..ROUNDS {
-            signal(&below(self.runc, &processes()), Signal::STOP);
-        }
+        freeze(self.runc);
         let log = OpenOptions::new().append(true).open(format!("/proc/{}/fd/2", self.runc));
         let _ = log.and_then(|mut log| log.write_all(format!("\n{ENDED}{why}\n").as_bytes()));
         signal(&below(self.runc, &processes()), Signal::KILL);
     }
 }
 
-fn signal(processes: &[Process], signal: Signal) {
+/// Stops the descendants of a process, so that they start no others.
+pub(super) fn freeze(root: i32) {
+    for _ in 0..ROUNDS {
+        signal(&below(root, &processes()), Signal::STOP);
+    }
+}
+
+pub(super) fn signal(processes: &[Process], signal: Signal) {
     for pid in processes.iter().filter_map(|process| Pid::from_raw(process.pid)) {
         let _ = kill_process(pid, signal);
     }
@@ -65,7 +74,7 @@ fn is_frontend(pid: i32) -> bool {
     variables.split(|byte| *byte == 0).any(|variable| variable.starts_with(FRONTEND))
 }
 
-fn processes() -> Vec<Process> {
+pub(super) fn processes() -> Vec<Process> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let numbered = entries.filter(|entry| entry.file_name().to_str().is_some_and(|name| name.parse::<i32>().is_ok()));
     let lines = numbered.filter_map(|entry| std::fs::read(entry.path().join("stat")).ok());
@@ -82,7 +91,7 @@ fn parse(line: &str) -> Option<Process> {
 }
 
 /// The descendants of a process, parents first. `runc` adopts the orphans of its step.
-fn below(root: i32, all: &[Process]) -> Vec<Process> {
+pub(super) fn below(root: i32, all: &[Process]) -> Vec<Process> {
     let (mut found, mut parents) = (Vec::new(), vec![root]);
     let mut left: Vec<_> = all.iter().filter(|process| process.pid != root).cloned().collect();
     while !parents.is_empty() {

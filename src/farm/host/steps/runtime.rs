@@ -8,6 +8,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use bko_farm_companion::guard::kill_container;
 use clap::Args;
 use serde_json::Value;
 
@@ -36,11 +37,19 @@ pub enum RunError {
 /// Raw sockets would let a step forge packets and overhear others on its network, such as the daemon.
 const TAKEN: [&str; 1] = ["CAP_NET_RAW"];
 
-/// Never returns when all went well: this process has become runc.
+/// Becomes runc, except to kill a step that shares this host's processes: runc would kill only the first of them.
 ///
 /// # Errors
 /// See [`RunError`].
 pub fn run(args: &RunArgs) -> Result<(), RunError> {
+    if let [.., verb, container, signal] = args.words.as_slice()
+        && verb == "kill"
+        && signal == "9"
+        && let Ok(daemon) = i32::try_from(std::os::unix::process::parent_id())
+        && kill_container(daemon, &container.to_string_lossy())
+    {
+        return Ok(());
+    }
     if let Some(file) = description(&args.words) {
         rewrite(&file).map_err(|error| RunError::Confine(file, error))?;
     }

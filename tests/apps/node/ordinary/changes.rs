@@ -26,9 +26,9 @@ struct Hanging {
     step: String,
 }
 
-/// It looks for the step's shell. A rootless BuildKit ends only that, and not its children.
-async fn runs(step: &str, want: bool) -> Result<()> {
-    let line = format!("/bin/sh\0-c\0{step}\0");
+/// It looks for a child of the step's shell, which a rootless BuildKit alone would leave running.
+async fn runs(script: &str, want: bool) -> Result<()> {
+    let line = format!("/bin/sh\0-c\0{script}\0");
     eventually(if want { "the step runs" } else { "the step has ended" }, async || {
         let mut processes = std::fs::read_dir("/proc")?.flatten();
         let runs = processes.any(|it| std::fs::read(it.path().join("cmdline")).is_ok_and(|it| it == line.as_bytes()));
@@ -40,7 +40,9 @@ async fn runs(step: &str, want: bool) -> Result<()> {
 impl Hanging {
     async fn start(project: &Project<'_>, what: &str) -> Result<Self> {
         let step = format!("echo \"fet\"ching {what}; sleep 86400; echo done");
-        project.commit_site("never", &[("Dockerfile", &format!("{DOCKERFILE}RUN {step}\n"))]).await?;
+        project
+            .commit_site("never", &[("Dockerfile", &format!("{DOCKERFILE}RUN /bin/sh -c '{step}'; echo end\n"))])
+            .await?;
         let mut deploy = project.start("deploy", "")?;
         deploy.prints(&format!("fetching {what}")).await?;
         runs(&step, true).await?;

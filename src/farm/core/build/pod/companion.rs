@@ -106,7 +106,7 @@ fn keep_free(percent: u8) -> Option<String> {
     (percent > 0).then(|| format!("--keep-free-pct={percent}"))
 }
 
-/// The flags with which the `postStart` hook leaves a guard in the daemon's container; none without a limit.
+/// The limits for the guard that the `postStart` hook leaves in the daemon's container.
 pub(super) fn guard_flags(confinement: Confinement<'_>, keep_free_percent: u8, memory: Option<u64>) -> Vec<String> {
     let disk = keep_free(keep_free_percent).map(|flag| [flag, format!("--cache-dir={}", confinement.data_dir())]);
     disk.into_iter().flatten().chain(memory.map(|bytes| format!("--memory-limit={bytes}"))).collect()

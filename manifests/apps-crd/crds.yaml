@@ -908,7 +908,7 @@ spec:
                                   type: "string"
                               type: "object"
                             home:
-                              description: "The home of a named user, unless the image sets `HOME`."
+                              description: "The home of a named user, unless the image sets `HOME`. For root, the `HOME` that it sets."
                               type: "string"
                             offered:
                               description: "The process types that buildpacks offer, and that no Procfile names."
@@ -1828,7 +1828,7 @@ spec:
                               type: "string"
                           type: "object"
                         home:
-                          description: "The home of a named user, unless the image sets `HOME`."
+                          description: "The home of a named user, unless the image sets `HOME`. For root, the `HOME` that it sets."
                           type: "string"
                         offered:
                           description: "The process types that buildpacks offer, and that no Procfile names."
@@ -2174,7 +2174,7 @@ spec:
                               type: "string"
                           type: "object"
                         home:
-                          description: "The home of a named user, unless the image sets `HOME`."
+                          description: "The home of a named user, unless the image sets `HOME`. For root, the `HOME` that it sets."
                           type: "string"
                         offered:
                           description: "The process types that buildpacks offer, and that no Procfile names."
@@ -2783,7 +2783,7 @@ spec:
                                   type: "string"
                               type: "object"
                             home:
-                              description: "The home of a named user, unless the image sets `HOME`."
+                              description: "The home of a named user, unless the image sets `HOME`. For root, the `HOME` that it sets."
                               type: "string"
                             offered:
                               description: "The process types that buildpacks offer, and that no Procfile names."

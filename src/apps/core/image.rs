@@ -48,6 +48,11 @@ pub fn describe(reference: String, config: &Value, architectures: Vec<String>) -
     let usable = processes.into_iter().filter(|(name, _)| validate::process_type(name).is_ok());
     let user = printable::line(config["config"]["User"].as_str().unwrap_or_default(), 64);
     (read.uid, read.gid) = user::numbers(&user);
+    if user.is_empty() || read.uid == Some(0) {
+        // The platform may replace this user, and must then know which folder was the home.
+        let home = settings::variable(&config["config"], "HOME").map(|home| home.trim_end_matches('/'));
+        read.home = home.filter(|home| home.starts_with('/')).map(|home| printable::line(home, 256));
+    }
     let processes = usable.take(MOST_PROCESSES).collect();
     Image { reference, user, architectures, processes, config: Some(read), declared: None }
 }

@@ -23,6 +23,7 @@
 //! | [`stores`] | what buildpacks keep from build to build |
 //! | [`image`], [`validate`] | an image's process types; what is wrong with a spec |
 //! | `command`, [`root`] | how a line is started; as whom an image runs |
+//! | [`mounts`] | volumes that lie where the program does not write |
 //! | [`procfile`] | a Procfile's bytes → process types |
 //! | [`settings_file`] | `shpyrd.yaml` → the settings of an App |
 //! | [`switches`] | which variables a change of bindings would move to other data |
@@ -49,6 +50,7 @@ pub mod fork;
 pub mod image;
 pub mod job;
 pub mod kinds;
+pub mod mounts;
 pub mod preview;
 pub mod procfile;
 pub mod project;

@@ -19,9 +19,9 @@ const ENFORCE_VERSION: &str = "pod-security.kubernetes.io/enforce-version";
 /// From this version of Kubernetes, `restricted` admits root in a user namespace. It admits no further capability.
 const RELAXED_MINOR: u32 = 35;
 /// The user of an image that names none.
-const USER: u32 = 1000;
+pub(crate) const USER: u32 = 1000;
 /// No image keeps files here that a mount would hide.
-const HOME: &str = "/run/home";
+pub(crate) const HOME: &str = "/run/home";
 
 /// What a cluster offers to a project's image that needs root.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use bko_apps_core::api::{App, Mount, Process, Release, ReleaseSpec};
+use bko_apps_core::mounts;
 use bko_apps_core::validate::{RELEASE, WEB};
 
 use super::hidden;
@@ -21,7 +22,7 @@ pub(crate) fn warnings(release: &ReleaseSpec) -> Vec<String> {
         })?;
         Some(format!("{who} runs without {lacking}, and what it writes is lost: {cure} in the process that mounts it"))
     });
-    one_offs.chain(unmounted(release)).collect()
+    one_offs.chain(unmounted(release)).chain(mounts::warnings(release)).collect()
 }
 
 /// The same of an app's latest release, and the variables of `env` that its add-ons hide.

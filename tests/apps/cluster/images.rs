@@ -17,6 +17,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_named_user_is_found_in_the_topmost_layer_that_has_the_file).variant(),
         test!(root_waits_for_consent_and_ends_with_it).guard(),
+        test!(a_volume_in_the_home_of_a_replaced_root_stops_the_deploy),
         test!(an_app_without_the_defaults_of_images_keeps_port_and_size).variant(),
     ]
 }
@@ -111,6 +112,25 @@ async fn root_waits_for_consent_and_ends_with_it(cluster: Arc<Cluster>) -> Resul
         other => anyhow::bail!("{other:?}"),
     };
     bko_testkit::eventually("a pod with root is refused", refused).await
+}
+
+async fn a_volume_in_the_home_of_a_replaced_root_stops_the_deploy(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::running(&cluster, "moved-home", json!({})).await?;
+    let mounting = |path: &str| json!({"web": {"volumes": [{"name": "flows", "path": path}]}});
+    project.put("Volume", "flows", json!({"spec": {"size": "1Gi"}})).await?;
+    let image = push(&project, "no-user", json!({}), &[]).await?;
+    project.deploy(json!({"image": image, "processes": mounting("/root/.flows")})).await?;
+    let status = project.fails("VolumeMisplaced", &["/root/.flows", "build.root: true", "app allow-root"]).await?;
+    ensure!(status["latestRelease"] == 1, "{status}");
+
+    // What runs can still be changed, and `HOME` alone does not open /root.
+    project.configure("HOME", "/root").await?;
+    ensure!(project.release_is(2, "Live").await?["spec"]["processes"]["web"]["volumes"].is_null());
+    project.reaches("VolumeMisplaced").await?;
+
+    project.deploy(json!({"processes": mounting("/root")})).await?;
+    ensure!(project.live(3).await?["spec"]["runAs"] == json!({"uid": 1000, "gid": 1000}));
+    Ok(())
 }
 
 async fn an_app_without_the_defaults_of_images_keeps_port_and_size(cluster: Arc<Cluster>) -> Result<()> {

@@ -39,6 +39,8 @@ sections:
       AddonMissing, AddonFailed, AddonNotReady: >-
         Create or fix the add-on that the message names, or detach it. The release then goes on.
       VolumeMissing: A process mounts a volume that does not exist. Run `app volumes create NAME --size 1Gi`.
+      VolumeMisplaced: >-
+        The program would not write to a volume, because its home or its folder is elsewhere. The message has the fix.
       VolumeZone: A process can only mount volumes of one zone.
       WaitingForData, DataMissing: A volume is still being filled from its backup, or could not be filled.
       HostTaken: Another app had that domain first.

@@ -15,7 +15,7 @@ pub struct ImageConfig {
     /// That of its group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gid: Option<u32>,
-    /// The home of a named user, unless the image sets `HOME`.
+    /// The home of a named user, unless the image sets `HOME`. For root, the `HOME` that it sets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home: Option<String>,
     /// Its `ENV PORT`.

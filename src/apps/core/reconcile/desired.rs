@@ -21,7 +21,7 @@ use super::{
 use crate::api::{Basis, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
 use crate::quantity::seconds;
 use crate::validate::{self, Past, Problem};
-use crate::{project, promotion, render, root};
+use crate::{mounts, project, promotion, render, root};
 
 /// Between two looks at a namespace, which nothing watches, while an image waits for consent.
 const CONSENT_SECONDS: u64 = 60;
@@ -62,6 +62,12 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
     };
     Ok(Some(match identity::decide(pass, spec)? {
         Ok(spec) => create_if_filled(pass, spec),
+        // No request for an image would stay open, so a release without the new mount would count as the answer.
+        Err(problem)
+            if problem.reason == mounts::MISPLACED && latest.is_some_and(|old| old.basis.image == basis.image) =>
+        {
+            problem.into()
+        }
         Err(problem) => {
             // The request stays open, so that consent alone lets it go on.
             pass.again(CONSENT_SECONDS);

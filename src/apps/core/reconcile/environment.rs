@@ -120,6 +120,11 @@ impl Environment {
         kept.chain(made).find(|found| found.hash(pass) == hash)
     }
 
+    /// The values that are text.
+    pub(super) fn texts(&self) -> Vec<&str> {
+        self.all.values().filter_map(|value| str::from_utf8(&value.0).ok()).collect()
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<&[u8]> {
         self.all.get(name).map(|value| value.0.as_slice())
     }

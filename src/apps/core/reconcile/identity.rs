@@ -1,15 +1,24 @@
 //! As whom a new release runs.
 
 use super::context::{Pass, Step, ask};
+use super::environment::Environment;
 use super::{Question, environment};
 use crate::api::ReleaseSpec;
-use crate::root;
 use crate::validate::Problem;
+use crate::{mounts, root};
 
 const HOME: &str = "HOME";
 
 /// Completes a release whose `run_as` tells only whether it needs root. Consent is looked at for each release.
-pub(super) fn decide(pass: &Pass<'_>, mut spec: ReleaseSpec) -> Step<Result<ReleaseSpec, Problem>> {
+/// It refuses a release whose program, as that user, would not write to one of its volumes.
+pub(super) fn decide(pass: &Pass<'_>, spec: ReleaseSpec) -> Step<Result<ReleaseSpec, Problem>> {
+    let latest = pass.releases.last().map(|release| &release.spec);
+    let variables = Environment::wanted(pass, &environment::config_vars(pass));
+    Ok(with_user(pass, spec)?
+        .and_then(|spec| mounts::check(pass.name, &spec, latest, &variables.texts()).map(|()| spec)))
+}
+
+fn with_user(pass: &Pass<'_>, mut spec: ReleaseSpec) -> Step<Result<ReleaseSpec, Problem>> {
     if spec.run_as.as_ref().is_some_and(|user| user.uid == 0) {
         let Some(offer) = pass.observed.answers.root else { return ask(Question::Root) };
         return Ok(root::grant(pass.name, &spec.image, offer).map(|root| ReleaseSpec { run_as: Some(root), ..spec }));

@@ -7,6 +7,16 @@ use crate::api::label;
 use crate::reconcile::context::label;
 
 const EXECUTABLE: &str = "make the file executable with `chmod +x`, commit that, and deploy again";
+/// What programs say when their user has too few rights. s6-overlay has words of its own.
+const NEEDS_ROOT: [&str; 7] = [
+    "permission denied",
+    "eacces",
+    "operation not permitted",
+    "must be run as root",
+    "must be root",
+    "belongs to uid 0",
+    "s6-overlay-suexec: fatal",
+];
 /// A database or an SSH server that says no. Root would not help.
 const DENIED_ELSEWHERE: [&str; 3] = ["permission denied for ", "permission denied to ", "permission denied ("];
 
@@ -76,7 +86,7 @@ pub(super) fn of_exit(pod: &Pod, tail: &str) -> String {
     let context = pod.spec.as_ref().and_then(|spec| spec.security_context.as_ref());
     let is_unprivileged = context.is_some_and(|context| context.run_as_non_root == Some(true));
     let is_denied = |line: &str| {
-        ["permission denied", "eacces", "operation not permitted"].iter().any(|words| line.contains(words))
+        NEEDS_ROOT.iter().any(|words| line.contains(words))
             && !DENIED_ELSEWHERE.iter().any(|words| line.contains(words))
     };
     let lacks_interpreter = |line: &str| line.starts_with("exec ") && line.ends_with("no such file or directory");

@@ -25,7 +25,7 @@ use bko_apps_core::foreign_files::{self, Format};
 use self::folder::{Folder, Load};
 use self::node::Node;
 pub(crate) use self::note::{Note, report};
-use self::plan::Plan;
+use self::plan::{Plan, Volume};
 use self::source::Source;
 
 /// Compose lays the first of these over its file.
@@ -58,6 +58,8 @@ pub(crate) struct Imported {
     pub(crate) required: Vec<String>,
     /// What runs, if nothing is built.
     pub(crate) image: Option<String>,
+    /// Whether the file asks for root.
+    pub(crate) needs_root: bool,
 }
 
 /// None if there is no foreign file. `load` gives a file by its path from the current folder.

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use bko_apps_core::validate;
+use bko_apps_core::{root, validate};
 use clap::Args;
 use serde_json::json;
 
@@ -72,14 +72,20 @@ fn write(name: &str, text: &str) -> Outcome {
     written.map_err(|error| failed(format!("cannot write {PATH}: {error}")))
 }
 
-fn show(cli: &Cli, Imported { name, read, unread, notes, required, image, .. }: &Imported) -> Outcome {
+fn show(cli: &Cli, Imported { name, read, unread, notes, required, image, needs_root, .. }: &Imported) -> Outcome {
     let mut text = format!("Read {}.\n", read.join(" and "));
     text += &choice::of_files(unread);
     text += &import::report(notes);
     text += &format!("\nWrote {PATH}. Commit it, and run:\n");
+    if *needs_root || !required.is_empty() {
+        text += "  bko-install app create\n";
+    }
+    if *needs_root {
+        text += &format!("  {}\n", root::consent(name));
+    }
     if !required.is_empty() {
         let pairs = Vec::from_iter(required.iter().map(|name| format!("{name}=…")));
-        text += &format!("  bko-install app create\n  bko-install app config set {}\n", pairs.join(" "));
+        text += &format!("  bko-install app config set {}\n", pairs.join(" "));
     }
     text += "  bko-install app deploy";
     text.extend(image.iter().map(|image| format!(" --image {image}")));

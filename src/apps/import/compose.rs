@@ -3,19 +3,25 @@
 mod addons;
 mod build;
 mod environment;
+mod exposure;
 mod hosts;
 mod interpolation;
+mod jobs;
 mod links;
 mod merged;
 mod ports;
 mod probe;
 mod process;
+mod routes;
 mod service;
 #[cfg(test)]
 mod tests;
+mod user;
 mod volumes;
 
+use exposure::Reach;
 use interpolation::Dotenv;
+use jobs::Role;
 use merged::Merged;
 use service::Service;
 
@@ -58,6 +64,7 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
     let servers = addons::used(&servers, &own, &others);
     let processes = process::read(&own, &all, folder, &dotenv, plan);
     let variables = wiring::shared(links::variables(&processes, &servers, &all));
+    environment::name_copied(&top.get("services"), &processes, &variables);
     let addons = Vec::from_iter(servers.iter().filter_map(|server| addons::of(server)));
     for (server, name) in servers.iter().zip(wiring::write(plan, &addons, &variables)) {
         addons::settings(server, &name);
@@ -66,7 +73,8 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
     Ok(())
 }
 
-/// The service whose image is the app: one that is built here, uses a database and listens, if there is one.
+/// The service whose image is the app: the one that visitors reach, and of several one that is built here and uses
+/// a database.
 fn main<'s, 'a>(
     all: &'s [Service<'a>],
     wanted: Option<&str>,
@@ -82,19 +90,31 @@ fn main<'s, 'a>(
     if apps.is_empty() && !has_addons {
         return Err(format!("no service has `build` or `image`; {}", service::FLATTEN));
     }
-    let candidates = apps.into_iter().filter(|one| one.is_built() || !one.is_tool() || !has_addons);
+    // A tool such as phpMyAdmin is the app of a file that builds nothing and gives it a domain.
+    let builds = apps.iter().any(|one| one.is_built());
+    let is_helper = |one: &Service<'_>| one.is_tool() && (builds || one.route.is_none() || one.is_proxy());
+    let candidates = apps.iter().copied().filter(|one| one.is_built() || !is_helper(one) || !has_addons);
     Ok(candidates.min_by_key(|one| {
         let uses_addon = all.iter().any(|other| other.addon.is_some() && one.uses(other));
-        let listens = one.keys.get("ports").exists() || one.keys.get("expose").exists();
-        let is_job = process::is_job(one, all);
+        let is_backend = apps.iter().any(|other| other.name != one.name && !other.is_proxy() && other.uses(one));
+        let is_job = jobs::role(one, all, dotenv) != Role::Lasting;
+        // One's own code comes before a pulled image, in whatever way its port is published.
+        let reach = match exposure::reach(one, dotenv) {
+            Reach::Published | Reach::Local if one.is_built() => Reach::Routed,
+            reach => reach,
+        };
         (
-            one.is_tool(),
-            !one.is_started(None, dotenv),
+            is_helper(one) || (is_job && !one.is_built()),
+            !one.is_started(None, dotenv) || jobs::is_off(one, dotenv),
             is_job,
+            reach,
+            one.is_tool(),
             !one.is_built(),
+            one.route.is_some_and(|route| route.is_guarded),
             !uses_addon,
-            !listens,
+            !ports::serves(one, dotenv),
             !one.has_usual_name(),
+            is_backend && reach != Reach::Routed,
         )
     }))
 }

@@ -10,8 +10,8 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use bko_apps_core::procfile;
 use bko_apps_core::validate::{RELEASE, WEB};
+use bko_apps_core::{mounts, procfile};
 
 use super::{Folder, Node, Plan};
 
@@ -49,6 +49,12 @@ fn has_service(types: &Types) -> bool {
 fn set_variable(entry: &Node<'_>, value: &str, plan: &mut Plan) {
     if value.contains(".herokuapp.com") {
         entry.remark("it names a host at Heroku; change it to the new one, also in the config vars that you copy");
+    }
+    // It is not rewritten, because it may be the path of a URL, or of an image that a Dockerfile describes.
+    if mounts::names_path(value, "/app") && !value.contains("://app") {
+        entry.remark(
+            "buildpacks put the app in /workspace here; if they build it and this names its files, change /app",
+        );
     }
     plan.variable(entry, entry.key(), value);
 }

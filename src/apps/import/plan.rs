@@ -1,16 +1,18 @@
 //! What the readers want in `shpyrd.yaml`. Each wish remembers the key that it comes from, which is named if the wish
 //! cannot be met.
 
+mod names;
 mod settle;
 
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::Binding;
 use bko_apps_core::bindings::AddonKind;
-use bko_apps_core::{procfile, validate};
+use bko_apps_core::{mounts, procfile, validate};
 use bko_base::printable;
 use serde_json::{Value, json};
 
+use self::names::Names;
 use super::Node;
 use super::note::{Kind, Note, Origin};
 use super::secret::{Secrets, is_for_secret, is_secret};
@@ -18,6 +20,7 @@ use super::secret::{Secrets, is_for_secret, is_secret};
 const DEFAULT_VOLUME_SIZE: &str = "1Gi";
 /// Of the names of apps, add-ons and volumes.
 const LONGEST_NAME: usize = 40;
+const LONGEST_PROCESS: usize = 20;
 
 #[derive(Default)]
 pub(super) struct Plan {
@@ -29,7 +32,18 @@ pub(super) struct Plan {
     /// By the name of their variable.
     descriptions: BTreeMap<String, String>,
     secrets: Secrets,
+    names: Names,
+    has_root: bool,
     notes: Vec<Note>,
+}
+
+/// A volume of the foreign file.
+pub(super) struct Volume<'a> {
+    /// Mounts with the same identity share their files, and no others do.
+    pub(super) identity: &'a str,
+    /// A name or a path, of which its name here is made.
+    pub(super) name: &'a str,
+    pub(super) size: Option<&'a str>,
 }
 
 /// Changes that are made together or not at all.
@@ -111,6 +125,19 @@ impl Plan {
         plain
     }
 
+    /// The same for a service or a group that is a process type of its own, whatever the others are called.
+    pub(super) fn separate_process(&mut self, from: &Node<'_>, name: &str) -> String {
+        let wanted = self.process(from, name);
+        for reserved in [validate::WEB, validate::RELEASE] {
+            self.names.unique("process", reserved, reserved, LONGEST_PROCESS);
+        }
+        let unique = self.names.unique("process", &format!("{:?}", from.origin()), &wanted, LONGEST_PROCESS);
+        if unique != wanted {
+            self.say(from, Kind::Remark, &format!("runs as {unique}, since the name {wanted} is taken"));
+        }
+        unique
+    }
+
     /// The app's name, unless the user has given one.
     pub(super) fn name(&mut self, from: &Node<'_>, name: &str) {
         let plain = label(name);
@@ -188,7 +215,7 @@ impl Plan {
 
     /// Binds an add-on, and returns its name here.
     pub(super) fn addon(&mut self, from: &Node<'_>, kind: AddonKind, name: &str, prefix: Option<&str>) -> String {
-        let name = label_or(name, kind.verb());
+        let name = self.names.unique(kind.verb(), name, &label_or(name, kind.verb()), LONGEST_NAME);
         let mut new =
             Binding { kind: kind.to_string(), name: name.clone(), prefix: prefix.map(str::to_ascii_uppercase) };
         let is_same =
@@ -209,13 +236,48 @@ impl Plan {
     }
 
     /// Mounts a volume, which the first deploy makes.
-    pub(super) fn volume(&mut self, from: &Node<'_>, process: &str, name: &str, path: &str, size: Option<&str>) {
-        let name = label_or(name, "data");
+    pub(super) fn volume(&mut self, from: &Node<'_>, process: &str, volume: &Volume<'_>, path: &str) {
+        // Long paths differ at their end.
+        let mut end = volume.name;
+        while let Some((_, rest)) = end.split_once(['/', '\\']).filter(|_| end.len() > LONGEST_NAME) {
+            end = rest;
+        }
+        let name = self.names.unique("volume", volume.identity, &label_or(end, "data"), LONGEST_NAME);
         let changes = vec![
-            set(&["volumes", &name, "size"], size.unwrap_or(DEFAULT_VOLUME_SIZE)),
+            set(&["volumes", &name, "size"], volume.size.unwrap_or(DEFAULT_VOLUME_SIZE)),
             push(&["processes", process, "volumes"], json!({"name": name, "path": path})),
         ];
         self.edit(from, changes, None);
+    }
+
+    /// Asks for root if a pulled image has a volume in the home of root. A build gives that home to the user it adds.
+    pub(super) fn root_for_volume(&mut self, from: &Node<'_>, path: &str) {
+        if self.image.is_some() && mounts::is_in_root_home(path) {
+            self.root(from, "only root writes to a volume in /root");
+        }
+    }
+
+    /// Lets all processes run as root.
+    pub(super) fn root(&mut self, from: &Node<'_>, why: &str) {
+        self.has_root = true;
+        self.assume(&["build", "root"], true);
+        let remark =
+            format!("{why}, so `build.root` is set; an administrator allows that with `bko-install app allow-root`");
+        self.say(from, Kind::Remark, &remark);
+    }
+
+    pub(super) fn has_root(&self) -> bool {
+        self.has_root
+    }
+
+    /// Gives the app no public address.
+    pub(super) fn keep_private(&mut self, from: &Node<'_>, why: &str) {
+        self.assume(&["exposure"], "internal");
+        let remark = format!(
+            "{why}, so the app stays private with `exposure: internal`; to publish it, change that to `external`, and \
+             set `access` if visitors must sign in"
+        );
+        self.say(from, Kind::Remark, &remark);
     }
 
     /// The app runs this image, and is not built.

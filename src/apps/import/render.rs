@@ -1,5 +1,6 @@
 //! `render.yaml` → a plan. Services that are built alike are the processes of one app. Pure.
 
+mod paths;
 mod process;
 #[cfg(test)]
 mod tests;
@@ -9,7 +10,8 @@ use std::path::Path;
 
 use bko_apps_core::bindings::AddonKind;
 
-use super::wiring::{self, Addon};
+use self::paths::Paths;
+use super::wiring::{self, Addon, Source};
 use super::{Folder, Node, Plan, choice};
 
 /// The runtimes for which the default builder has a buildpack.
@@ -78,9 +80,15 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
     for service in &others {
         service.leave(&other(service));
     }
-    let own = process::read(&own, plan);
+    let paths = Paths::of(first, dockerfile.as_deref());
+    let own = process::read(&own, &paths, plan);
     let addons = addons(&blueprint, &own, &others);
-    let all = wiring::shared(own.iter().map(|one| variables::of(one, &blueprint, &own, &addons)).collect());
+    let mut all = wiring::shared(own.iter().map(|one| variables::of(one, &blueprint, &own, &addons)).collect());
+    for variable in &mut all {
+        if let Source::Text(value) = &mut variable.source {
+            *value = paths.rewrite(&variable.from, value);
+        }
+    }
     for (addon, name) in addons.iter().zip(wiring::write(plan, &addons, &all)) {
         settings(&blueprint, addon, &name);
     }

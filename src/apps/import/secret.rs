@@ -20,6 +20,12 @@ const SECRET_ENDS: [&str; 8] = ["PASSWORD", "PASSWD", "PASSCODE", "_PASS", "_PWD
 /// The ends of the keys of a connection string that have its secret.
 const SECRET_OPTIONS: [&str; 7] = ["PASSWORD", "PASSWD", "PWD", "SECRET", "ACCOUNTKEY", "ACCESSKEY", "APIKEY"];
 
+/// The ends of words in the names of variables that may hold `USER:PASSWORD`.
+const LOGINS: [&str; 8] = ["USER", "USERS", "ADMIN", "ADMINS", "LOGIN", "ACCOUNT", "ACCOUNTS", "AUTH"];
+
+/// How the hashes of passwords begin.
+const HASHES: [&str; 8] = ["$2a$", "$2b$", "$2y$", "$apr1$", "$argon2", "$pbkdf2", "$5$", "$6$"];
+
 /// A password in a URL, or a part of a command, that is only the name of a variable.
 #[expect(clippy::expect_used, reason = "a constant, which the tests use")]
 static REFERENCE: LazyLock<Regex> =
@@ -40,6 +46,8 @@ pub(super) fn is_secret(name: &str, value: &str) -> bool {
     // The address of a webhook is all that it takes to call it.
     let name = if is_amount || (is_setting && !upper.contains("WEBHOOK")) { "" } else { name };
     (!is_switch(value) && has_secret_end(&upper))
+        || login_passwords(&upper, value).next().is_some()
+        || HASHES.iter().any(|start| value.replace("$$", "$").contains(start))
         || secret_options(value).next().is_some()
         || variables::is_credential(name, value)
         || !variables::secrets_of_urls(value).is_empty()
@@ -70,6 +78,34 @@ fn secret_options(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// Whether a word looks generated: it changes between letters and digits, or to a capital, more often than a name.
+fn looks_generated(word: &str) -> bool {
+    let changes = word.as_bytes().windows(2).filter(|pair| {
+        pair[0].is_ascii_digit() != pair[1].is_ascii_digit()
+            || (pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase())
+    });
+    word.len() >= 12 && word.bytes().all(|byte| byte.is_ascii_alphanumeric()) && changes.count() >= 4
+}
+
+/// The passwords in `USER:PASSWORD`, or in a list of such pairs. The variable's name or the password's look tells.
+fn login_passwords<'v>(name: &str, value: &'v str) -> impl Iterator<Item = &'v str> + use<'v> {
+    let upper = name.to_ascii_uppercase();
+    let last = upper.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '_');
+    let is_for_login = LOGINS.iter().any(|end| last.ends_with(end));
+    let is_image = upper.contains("IMAGE");
+    let pairs = value.split([',', ';', ' ', '\n']).filter_map(|pair| pair.split_once(':'));
+    pairs.filter_map(move |(user, password)| {
+        // A URL, a digest, an address, or a user with a group as in `1000:1000` and `www-data:www-data`.
+        let is_other = password.is_empty()
+            || password.starts_with("//")
+            || user.contains('/')
+            || ["", "mailto", "sha256", "localhost"].contains(&user)
+            || user.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.')
+            || (user == password && ["www-data", "nobody", "node", "app"].contains(&user));
+        (!is_other && !is_image && (is_for_login || looks_generated(password))).then_some(password)
+    })
+}
+
 /// The secrets that the files have.
 #[derive(Default)]
 pub(super) struct Secrets(Vec<String>);
@@ -79,7 +115,10 @@ impl Secrets {
         // A password such as `postgres` is also a word of harmless commands and advice.
         let is_word = |text: &str| text.bytes().all(|byte| byte.is_ascii_lowercase() || b"_-".contains(&byte));
         let name = if has_secret_end(name) { "SECRET" } else { name };
-        let parts = variables::secrets(name, value).into_iter().chain(secret_options(value));
+        let parts = variables::secrets(name, value)
+            .into_iter()
+            .chain(secret_options(value))
+            .chain(login_passwords(name, value));
         self.0.extend(parts.filter(|part| part.len() >= 6 && !is_word(part)).map(String::from));
     }
 

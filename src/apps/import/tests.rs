@@ -1,6 +1,10 @@
 //! The examples of all formats, and the rules of the frame.
 #![expect(clippy::disallowed_methods, reason = "the examples are files")]
 
+mod exposure;
+mod settings;
+mod volumes;
+
 use std::path::{Path, PathBuf};
 
 use bko_apps_core::settings_file;
@@ -31,6 +35,11 @@ pub(super) fn import(files: &[(&str, &str)]) -> (Value, String) {
     let imported = with(&request(), files).unwrap();
     settings_file::parse("shpyrd.yaml", &imported.text).unwrap();
     (bko_base::document::parse_value(&imported.text).unwrap(), lines(&imported))
+}
+
+/// The same for a Compose file with these services, which are in flow style.
+fn compose(services: &str) -> (Value, String) {
+    import(&[("compose.yaml", &format!("services: {{{services}}}"))])
 }
 
 fn app_json(top: &Value) -> (Value, String) {

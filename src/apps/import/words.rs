@@ -11,11 +11,11 @@ const OPERATORS: [&str; 4] = ["&&", "||", "|", ";"];
 /// The name of a process type that is neither `web` nor `release`, whatever it was called.
 pub(super) fn other_type(plan: &mut Plan, from: &Node<'_>, name: &str) -> String {
     if ![WEB, RELEASE, "run"].iter().any(|kept| kept.eq_ignore_ascii_case(name)) {
-        return plan.process(from, name);
+        return plan.separate_process(from, name);
     }
     let name = format!("{}-2", name.to_ascii_lowercase());
     from.remark(&format!("runs as {name}, since its name has a meaning here"));
-    name
+    plan.separate_process(from, &name)
 }
 
 /// The words of a line that no shell reads.

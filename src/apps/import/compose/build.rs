@@ -65,6 +65,9 @@ fn paths(build: &Merged<'_>, folder: &Folder<'_>, dotenv: &Dotenv, plan: &mut Pl
 fn arguments(build: &Merged<'_>, dotenv: &Dotenv, plan: &mut Plan) {
     for (name, from, written) in build.get("args").pairs() {
         let value = written.map(|written| dotenv.expand(&written)).or_else(|| dotenv.get(&name).map(Text::literal));
+        if value.as_ref().is_some_and(|value| value.is_from_file && !value.has_secret) {
+            from.remark("its value comes from .env, so look at `build.env` before you commit");
+        }
         match value.filter(|value| !value.has_secret).and_then(|value| value.plain()) {
             Some(value) => plan.build_variable(&from, &name, &value),
             None => from.leave("its value is secret or unknown; use `build.env`, or a config var in `build.secrets`"),

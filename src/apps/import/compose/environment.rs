@@ -3,9 +3,15 @@
 use bko_apps_core::validate;
 use indexmap::IndexMap;
 
+use super::super::secret::is_secret;
+use super::super::wiring::{Source, Variable};
 use super::super::{Folder, Node};
 use super::interpolation::{Dotenv, Text};
 use super::merged::Merged;
+use super::service::Service;
+
+/// A longer note would be cut off.
+const NAMES_PER_NOTE: usize = 6;
 
 pub(super) struct Entry<'a> {
     pub(super) from: Node<'a>,
@@ -18,6 +24,19 @@ pub(super) struct Environment<'a> {
     /// What could not be read, and what could with a remark. They are said only of a service that is carried over.
     left: Vec<(Node<'a>, String)>,
     remarks: Vec<(Node<'a>, String)>,
+}
+
+/// Names the variables whose values go from an env file into the file that the user commits.
+pub(super) fn name_copied(about: &Node<'_>, processes: &[&Service<'_>], variables: &[Variable<'_>]) {
+    let copied = variables.iter().filter(|Variable { name, source, .. }| {
+        let entry = processes.iter().find_map(|process| process.environment.entries.get(name));
+        let is_written = matches!(source, Source::Text(value) if !value.is_empty() && !is_secret(name, value));
+        is_written && validate::variable(name).is_ok() && entry.is_some_and(|entry| entry.value.is_from_file)
+    });
+    for names in Vec::from_iter(copied.map(|variable| variable.name.as_str())).chunks(NAMES_PER_NOTE) {
+        let names = names.join(", ");
+        about.remark(&format!("copied from .env or an env_file, so look for secrets before you commit: {names}"));
+    }
 }
 
 impl<'a> Environment<'a> {
@@ -56,8 +75,7 @@ impl<'a> Environment<'a> {
         }
         match dotenv.file(&path, &text) {
             Ok((variables, warnings)) => {
-                let check = format!("the variables of {path} are carried over; look at `env` before you commit it");
-                self.remarks.extend([check].into_iter().chain(warnings).map(|text| (from.clone(), text)));
+                self.remarks.extend(warnings.into_iter().map(|text| (from.clone(), text)));
                 from.get("required").needless("the file is there");
                 for (name, value) in variables {
                     self.entries.insert(name, Entry { from: from.clone(), value });

@@ -33,6 +33,12 @@ pub(super) fn in_variable<'v>(name: &str, value: &'v str) -> Vec<&'v str> {
     in_text(value).into_iter().chain(bare).collect()
 }
 
+/// The port in the first `HOST:PORT` of a text.
+pub(super) fn port_after(text: &str, host: &str) -> Option<u16> {
+    let mut addresses = text.split(|letter: char| !letter.is_ascii_alphanumeric() && !"._-:".contains(letter));
+    addresses.find_map(|address| address.strip_prefix(host)?.strip_prefix(':')?.parse().ok())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,11 +22,14 @@ pub(super) struct Text {
     pub(super) has_gap: bool,
     /// Whether a secret went into it.
     pub(super) has_secret: bool,
+    /// Whether a value of `.env` or of an `env_file` went into it. Such files are seldom committed.
+    pub(super) is_from_file: bool,
 }
 
 impl Text {
+    /// A value of a file, in which nothing is replaced.
     pub(super) fn literal(value: &str) -> Self {
-        Self { template: value.replace('$', "$$"), ..Self::default() }
+        Self { template: value.replace('$', "$$"), is_from_file: true, ..Self::default() }
     }
 
     pub(super) fn plain(&self) -> Option<String> {
@@ -111,7 +114,7 @@ impl Dotenv {
             if let Some(plain) = value.plain() {
                 known.0.entry(name.clone()).or_insert(plain);
             }
-            all.insert(name, value);
+            all.insert(name, Text { is_from_file: true, ..value });
         }
         Ok((all, warnings))
     }
@@ -181,7 +184,10 @@ impl Dotenv {
         let mut letters = operation.strip_prefix(':').unwrap_or(operation).chars();
         let start = text.template.len();
         match (letters.next(), value) {
-            (None | Some('-' | '?'), Some(value)) => text.template.push_str(&value.replace('$', "$$")),
+            (None | Some('-' | '?'), Some(value)) => {
+                text.template.push_str(&value.replace('$', "$$"));
+                text.is_from_file |= !value.is_empty();
+            }
             (Some('-'), None) | (Some('+'), Some(_)) => self.append(letters.as_str(), text, depth + 1),
             (Some('+'), None) => {}
             _ => text.gap(name),

@@ -53,6 +53,21 @@ fn own_value<'s>(server: &'s Service<'_>, field: &str) -> Option<&'s str> {
     }
 }
 
+/// Whether a variable can hold a field at all. `S3_CREATE_BUCKET=true` only ends like the name of a bucket.
+fn can_hold(name: &str, value: &str, field: &str) -> bool {
+    let is_switch = ["true", "false", "yes", "no", "on", "off", "0", "1", "enabled", "disabled"]
+        .contains(&value.to_lowercase().as_str());
+    let is_open = value.is_empty() || value.contains("${");
+    let has_verb = name.split('_').any(|word| ["CREATE", "USE", "ENABLE", "DISABLE", "SKIP", "CHECK"].contains(&word));
+    match field {
+        _ if has_verb && (is_open || is_switch) => false,
+        "PASSWORD" => !(is_switch && name.ends_with("AUTH")),
+        "PORT" => is_open || value.parse::<u16>().is_ok(),
+        "NAME" | "BUCKET" => !is_switch && !value.contains('/'),
+        _ => !is_switch,
+    }
+}
+
 /// `DB` of `DB_HOST`, and `PG` of `PGHOST`.
 fn stem<'n>(name: &'n str, end: &str) -> Option<&'n str> {
     Some(name.strip_suffix(end)?.trim_end_matches('_'))
@@ -72,6 +87,8 @@ struct Links<'s, 'a> {
     foreign: Vec<String>,
     /// The database that each add-on replaces.
     databases: Vec<String>,
+    /// The buckets that the variables name in each add-on.
+    buckets: Vec<(usize, String)>,
 }
 
 /// The variables of each process.
@@ -81,9 +98,10 @@ pub(super) fn variables<'a>(
     all: &[Service<'a>],
 ) -> Vec<(Node<'a>, Vec<Variable<'a>>)> {
     let servers = servers.iter().filter_map(|server| Some((server.addon?, *server))).collect();
-    let mut links = Links { servers, all, stems: Vec::new(), foreign: Vec::new(), databases: Vec::new() };
+    let mut links =
+        Links { servers, all, stems: Vec::new(), foreign: Vec::new(), databases: Vec::new(), buckets: Vec::new() };
     let entries = processes.iter().flat_map(|process| &process.environment.entries);
-    for (name, entry) in entries {
+    for (name, entry) in entries.clone() {
         let Some(stem) = address_stem(&name.to_ascii_uppercase()).map(str::to_owned) else { continue };
         match links.pointed_at(name, entry) {
             Some(at) => links.stems.push((at, stem)),
@@ -91,6 +109,11 @@ pub(super) fn variables<'a>(
             None if entry.value.template.is_empty()
                 || stem.split('_').any(|word| is_about(AddonKind::ObjectBucket, word)) => {}
             None => links.foreign.push(stem),
+        }
+    }
+    for (name, entry) in entries {
+        if let Some((at, "BUCKET")) = links.companion(name, &entry.value.template) {
+            links.buckets.push((at, entry.value.template.clone()));
         }
     }
     links.databases = (0..links.servers.len()).map(|at| links.main_database(at, processes)).collect();
@@ -126,7 +149,7 @@ impl Links<'_, '_> {
         let mut found = Vec::new();
         for (at, (kind, server)) in self.servers.iter().enumerate() {
             let anchors = Vec::from_iter(self.stems.iter().filter(|(other, _)| *other == at).map(|(_, stem)| stem));
-            for (ends, field) in fields(*kind) {
+            for (ends, field) in fields(*kind).iter().filter(|(_, field)| can_hold(&name, value, field)) {
                 for stem in ends.split(' ').filter_map(|end| stem(&name, end)) {
                     let is_ours = stem.split('_').any(|word| is_about(*kind, word));
                     let is_near = anchors.iter().any(|anchor| anchor.starts_with(stem));
@@ -222,6 +245,11 @@ impl Links<'_, '_> {
             return Some(Source::Addon(at, template));
         }
         if let Some((at, field)) = self.companion(name, value) {
+            if field == "BUCKET" && self.buckets.iter().any(|(other, bucket)| *other == at && bucket != value) {
+                from.remark(
+                    "these name different buckets, and get the add-on's only one; to keep their files apart, bind more",
+                );
+            }
             return Some(Source::field(at, field));
         }
         let hosts = hosts::in_variable(name, value);

@@ -1,80 +1,195 @@
-//! `ports` and `expose` → the port that a service listens on. Pure.
+//! `ports` and `expose` → the port that a service listens on, and who reaches that port. Pure.
+
+use std::net::IpAddr;
+
+use bko_base::network::ranges;
 
 use super::super::{Node, amounts, words};
+use super::exposure::Reach;
 use super::interpolation::Dotenv;
+use super::probe;
 use super::service::Service;
 
 /// Of several ports, one of these is that for requests.
 const USUAL: [u16; 6] = [80, 8080, 3000, 8000, 5000, 4000];
-/// SSH, TLS and debuggers answer no plain request.
-const OTHER: [u16; 9] = [22, 443, 1234, 2222, 2345, 5005, 5678, 8443, 9229];
+/// Mostly for TLS or a debugger, although some apps serve plain HTTP there.
+const DOUBTFUL: [u16; 6] = [1234, 2345, 5005, 5678, 8443, 9443];
+/// The ports of other protocols, which get no requests unless the file says that they speak HTTP.
+const NOT_HTTP: [&[u16]; 7] = [
+    &ADMINISTRATIVE,
+    // FTP, Telnet, DNS, DHCP, NTP, SMB, LDAP, syslog and NFS.
+    &[20, 21, 23, 53, 67, 68, 123, 139, 389, 445, 514, 636, 853, 2049, 3890, 5353],
+    // Mail.
+    &[25, 110, 143, 465, 587, 993, 995, 1025, 1110, 2525, 4190],
+    // Databases.
+    &[1433, 1521, 3306, 5432, 6379, 6432, 7687, 9042, 9300, 11211, 26257, 27017],
+    // Brokers and gRPC.
+    &[1883, 2181, 4222, 4317, 5671, 5672, 8883, 50051, 61616],
+    // Streams, calls, chat and remote desktops.
+    &[554, 1935, 3389, 3478, 5060, 5061, 5222, 5269, 5900, 6667, 6697, 8554, 64738],
+    // VPNs, file sharing and games.
+    &[1194, 6881, 9418, 22000, 25565, 27015, 51413, 51820],
+];
+/// SSH, HTTPS and the debugger of Node.js.
+const ADMINISTRATIVE: [u16; 6] = [22, 443, 2022, 2222, 9229, 9230];
 const ONE_PORT: &str = "a process has one port, and the edge serves only HTTP";
 
-/// The port in the container, unless it is a range or for UDP.
-fn target(from: &Node<'_>, dotenv: &Dotenv) -> Option<u16> {
-    let expanded = |node: &Node<'_>| Some(dotenv.expand(&node.text()?).template);
-    if from.peek().is_object() {
-        return amounts::port(&expanded(&from.get("target"))?)
-            .filter(|_| from.get("protocol").text().is_none_or(|name| name.eq_ignore_ascii_case("tcp")));
+/// An item of `ports` or `expose`.
+struct Listed<'a> {
+    from: Node<'a>,
+    /// The port in the container, unless it is a range, for UDP or not known.
+    port: Option<u16>,
+    /// The port on the host.
+    published: Option<u16>,
+    may_be_http: bool,
+    reach: Reach,
+}
+
+fn may_be_http(port: u16) -> bool {
+    !NOT_HTTP.iter().any(|ports| ports.contains(&port))
+}
+
+impl<'a> Listed<'a> {
+    /// `[[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL]`, or the long syntax.
+    fn parse(from: Node<'a>, dotenv: &Dotenv) -> Self {
+        let text = |node: &Node<'_>| dotenv.expand(&node.text().unwrap_or_default()).template.to_lowercase();
+        let [target, published, address, protocol] = if from.peek().is_object() {
+            ["target", "published", "host_ip", "protocol"].map(|key| text(&from.get(key)))
+        } else {
+            let line = text(&from);
+            let (mapping, protocol) = line.split_once('/').unwrap_or((&line, ""));
+            let mut parts = mapping.rsplitn(3, ':');
+            [parts.next(), parts.next(), parts.next(), Some(protocol)].map(|part| part.unwrap_or_default().to_owned())
+        };
+        let is_tcp = protocol.is_empty() || protocol == "tcp";
+        let (port, published) = (amounts::port(&target).filter(|_| is_tcp), amounts::port(&published));
+        let is_http = match from.peek()["app_protocol"].as_str() {
+            Some(name) => name.eq_ignore_ascii_case("http"),
+            // An image without root listens on a high port, as in `25:2500`, so the host's port tells the protocol.
+            None if published.is_some_and(|port| port < 1024 && port != 443 && !may_be_http(port)) => false,
+            None => port.map_or(target.contains('$'), may_be_http),
+        };
+        let is_open = |address: IpAddr| address.is_unspecified() || ranges::is_public(address);
+        let is_public = address.is_empty() || address.trim_matches(['[', ']']).parse().is_ok_and(is_open);
+        let reach = if is_public { Reach::Published } else { Reach::Local };
+        Self { from, port, published, may_be_http: is_tcp && is_http, reach }
     }
-    amounts::port(expanded(from)?.rsplit(':').next()?.trim_end_matches("/tcp"))
+
+    fn is_doubtful(&self) -> bool {
+        self.port.is_some_and(|port| DOUBTFUL.contains(&port))
+    }
 }
 
-fn listed<'a>(service: &Service<'a>, dotenv: &Dotenv) -> Vec<(Node<'a>, Option<u16>)> {
-    let all = [service.keys.get("ports").items(), service.keys.get("expose").items()].concat();
-    all.into_iter().map(|from| (from.clone(), target(&from, dotenv))).collect()
+fn listed<'a>(service: &Service<'a>, dotenv: &Dotenv) -> Vec<Listed<'a>> {
+    let parsed = |key| service.keys.get(key).items().into_iter().map(|from| Listed::parse(from, dotenv));
+    parsed("ports").chain(parsed("expose").map(|one| Listed { reach: Reach::Private, ..one })).collect()
 }
 
-/// Whether it has a port that may be for requests.
+fn widest(service: &Service<'_>, dotenv: &Dotenv, counts: impl Fn(&Listed<'_>) -> bool) -> Reach {
+    if service.keys.get("network_mode").nodes().last().is_some_and(|mode| mode.peek() == "host") {
+        return Reach::Published;
+    }
+    listed(service, dotenv).iter().filter(|one| counts(one)).map(|one| one.reach).min().unwrap_or(Reach::Private)
+}
+
+/// Who reaches the ports that may be for requests.
+pub(super) fn reach(service: &Service<'_>, dotenv: &Dotenv) -> Reach {
+    widest(service, dotenv, |one| one.may_be_http)
+}
+
+/// Who reaches the port that [`of_web`] has chosen. An item with an unknown variable may be that port.
+pub(super) fn reach_of(service: &Service<'_>, port: Option<u16>, dotenv: &Dotenv) -> Reach {
+    let is_listed = port.is_some() && listed(service, dotenv).iter().any(|one| one.port == port);
+    widest(service, dotenv, |one| if is_listed { one.port == port } else { one.port.is_none() && one.may_be_http })
+}
+
+/// Whether anybody reaches one of its ports, of whatever protocol.
+pub(super) fn has_public(service: &Service<'_>, dotenv: &Dotenv) -> bool {
+    widest(service, dotenv, |_| true) == Reach::Published
+}
+
+/// Whether it has a port that is likely to be for requests.
 pub(super) fn serves(service: &Service<'_>, dotenv: &Dotenv) -> bool {
-    listed(service, dotenv).iter().any(|(_, port)| port.is_some_and(|port| !OTHER.contains(&port)))
+    service.route.is_some() || listed(service, dotenv).iter().any(|one| one.may_be_http && !one.is_doubtful())
 }
 
-/// Whether its command or a label has a port.
-pub(super) fn is_implied(service: &Service<'_>, dotenv: &Dotenv) -> bool {
+/// Whether its command has a port.
+pub(super) fn is_implied(service: &Service<'_>) -> bool {
     let command = service.keys.get("command").last();
     let written = command.and_then(|from| from.words().or_else(|| from.text().map(|line| vec![line])));
-    label(service, dotenv).or_else(|| words::port(&written?)).is_some()
+    written.is_some_and(|written| words::port(&written).is_some())
 }
 
-fn label(service: &Service<'_>, dotenv: &Dotenv) -> Option<u16> {
-    let labels = service.keys.get("labels").pairs();
-    let (.., value) = labels.into_iter().find(|(name, ..)| name.ends_with("loadbalancer.server.port"))?;
-    amounts::port(&dotenv.expand(&value?).template)
+/// The port of its command, or else of its variable `PORT`.
+fn stated(service: &Service<'_>, command: &[String]) -> Option<u16> {
+    words::port(command).or_else(|| service.environment.find(&["PORT"]).and_then(amounts::port))
 }
 
-/// Its port, and where it is listed. The others are named. Behind a proxy a service may list none, and then its
-/// variable, its command or a label of Traefik tells.
-pub(super) fn read<'a>(
-    service: &Service<'a>,
-    command: &[String],
-    is_web: bool,
-    dotenv: &Dotenv,
-) -> Option<(Option<Node<'a>>, u16)> {
-    let hint = label(service, dotenv)
-        .or_else(|| words::port(command))
-        .or_else(|| service.environment.find(&["PORT"]).and_then(amounts::port));
-    let all = listed(service, dotenv);
-    let known = all.iter().filter_map(|(from, port)| Some((Some(from.clone()), (*port)?)));
-    let best = known.min_by_key(|(_, port)| (Some(*port) != hint, OTHER.contains(port), !USUAL.contains(port)));
-    let found = match (best, hint.filter(|_| is_web)) {
-        (Some((_, port)), Some(hint)) if OTHER.contains(&port) && port != hint => Some((None, hint)),
-        (None, Some(hint)) => Some((None, hint)),
-        (best, _) => best.filter(|(_, port)| is_web || !OTHER.contains(port)),
+/// The port from which its health check fetches a page.
+fn checked(service: &Service<'_>, dotenv: &Dotenv) -> Option<u16> {
+    let test = service.keys.get("healthcheck").get("test").nodes().last()?.peek().to_string();
+    probe::port(&dotenv.expand(&test).template, &service.hosts)
+}
+
+/// The port for requests. The others are named. Behind a proxy a service lists only its other ports, or none, and
+/// then its route, its command, its variable or its health check tells.
+pub(super) fn of_web(service: &Service<'_>, command: &[String], dotenv: &Dotenv) -> Option<u16> {
+    let (all, checked) = (listed(service, dotenv), checked(service, dotenv));
+    let stated = stated(service, command).filter(|port| may_be_http(*port));
+    let hint = stated.or(checked);
+    let candidates = all.iter().filter(|one| one.port.is_some() && (one.may_be_http || one.port == checked));
+    let best = candidates.min_by_key(|one| {
+        let is_unlikely = one.is_doubtful() && one.port != hint;
+        let is_usual = one.port.is_some_and(|port| USUAL.contains(&port));
+        // A route needs no published port.
+        let reach = service.route.is_none().then_some(one.reach);
+        // A check may ask a port for management, so it counts less than a usual port that is listed too.
+        (is_unlikely, reach, one.port != stated, one.published != Some(80), !is_usual, one.port != checked)
+    });
+    let is_outranked = |one: &&Listed<'_>| {
+        let is_usual = one.port.is_some_and(|port| USUAL.contains(&port));
+        hint.is_some() && (one.is_doubtful() || (service.route.is_some() && !is_usual))
     };
-    for (from, port) in &all {
+    let routed = service.route.and_then(|route| route.port);
+    let port = routed.or_else(|| best.filter(|one| !is_outranked(one))?.port).or(hint);
+    if let (None, Some(port)) = (routed, port) {
+        let fix = "if it serves no plain HTTP there, change the `port` of web";
+        match hint {
+            Some(other) if other != port => {
+                service.node.remark(&format!("requests go to port {port}, although it also uses {other}; {fix}"));
+            }
+            None if DOUBTFUL.contains(&port) => service.node.remark(&format!("requests go to port {port}; {fix}")),
+            _ => {}
+        }
+    }
+    name_others(&all, port);
+    port
+}
+
+/// The port of another process, which may speak any protocol, and where it is listed. The others are named.
+pub(super) fn of_other<'a>(service: &Service<'a>, command: &[String], dotenv: &Dotenv) -> Option<(Node<'a>, u16)> {
+    let (all, stated) = (listed(service, dotenv), stated(service, command));
+    let known = all.iter().filter(|one| !one.is_doubtful()).filter_map(|one| Some((one.from.clone(), one.port?)));
+    let useful = known.filter(|(_, port)| !ADMINISTRATIVE.contains(port));
+    let best = useful.min_by_key(|(_, port)| (Some(*port) != stated, !USUAL.contains(port)));
+    name_others(&all, best.as_ref().map(|(_, port)| *port));
+    best
+}
+
+fn name_others(all: &[Listed<'_>], chosen: Option<u16>) {
+    for Listed { from, port, may_be_http, .. } in all {
         match port {
-            Some(port) if found.as_ref().is_some_and(|(_, own)| own == port) => {
-                for key in ["published", "host_ip", "mode", "name", "app_protocol"] {
+            Some(_) if *port == chosen => {
+                for key in ["published", "mode", "name", "app_protocol"] {
                     from.get(key).needless("the edge serves the ports 80 and 443");
                 }
                 from.take();
             }
-            _ if from.peek().to_string().contains('$') && port.is_none() => {
+            Some(port) => from.leave(&format!("port {port} is not served; {ONE_PORT}")),
+            None if *may_be_http => {
                 from.leave("it has a variable that .env does not set; write the process's `port` yourself");
             }
-            _ => from.leave(ONE_PORT),
+            None => from.leave(ONE_PORT),
         }
     }
-    found
 }

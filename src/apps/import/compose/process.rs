@@ -7,15 +7,15 @@ use serde_json::json;
 
 use super::super::{Folder, Node, Plan, amounts, words};
 use super::interpolation::Dotenv;
+use super::jobs::{self, Role};
 use super::merged::Merged;
 use super::service::Service;
-use super::{build, hosts, ports, probe, volumes};
+use super::user::{self, Carried};
+use super::{build, exposure, hosts, ports, probe, volumes};
 
 pub(super) const SECRETS: &str = "no secret is mounted as a file; let the app read a config var";
 pub(super) const CONFIGS: &str = "copy the file into the image";
 const SECOND: Duration = Duration::from_secs(1);
-/// Services with these names are run by hand.
-const TASKS: [&str; 9] = ["seed", "setup", "init", "test", "tests", "shell", "console", "cli", "lint"];
 
 const NEEDLESS: [(&str, &str); 7] = [
     ("restart", "a process that ends is started again"),
@@ -27,7 +27,7 @@ const NEEDLESS: [(&str, &str); 7] = [
     ("profiles", "the service is chosen"),
 ];
 const LEFT: [(&str, &str); 12] = [
-    ("user group_add", "name the user in the Dockerfile, as USER"),
+    ("group_add", "add the user to the group in the Dockerfile"),
     ("working_dir", "name the folder in the Dockerfile, as WORKDIR"),
     ("stop_signal", "name the signal in the Dockerfile, as STOPSIGNAL"),
     ("init", "let the image's ENTRYPOINT be an init, such as tini"),
@@ -44,24 +44,6 @@ const LEFT: [(&str, &str); 12] = [
     ),
 ];
 
-/// Whether it runs once before the others, as a migration does.
-fn is_release(service: &Service<'_>, all: &[Service<'_>]) -> bool {
-    let is_awaited = all.iter().any(|other| {
-        let condition = other.keys.get("depends_on").get(&service.name).get("condition");
-        condition.nodes().any(|one| one.peek() == "service_completed_successfully")
-    });
-    is_awaited || (!listens(service) && (service.name.contains("migrat") || service.name == RELEASE))
-}
-
-fn listens(service: &Service<'_>) -> bool {
-    service.keys.get("ports").exists() || service.keys.get("expose").exists()
-}
-
-/// Whether it is meant to end.
-pub(super) fn is_job(service: &Service<'_>, all: &[Service<'_>]) -> bool {
-    is_release(service, all) || (!listens(service) && service.name.split(['-', '_']).any(|word| TASKS.contains(&word)))
-}
-
 /// Returns the services that have become processes, with `web` first.
 pub(super) fn read<'s, 'a>(
     services: &[&'s Service<'a>],
@@ -73,28 +55,25 @@ pub(super) fn read<'s, 'a>(
     let mut services = services.to_vec();
     services.sort_by_key(|one| {
         (
-            is_job(one, all),
+            jobs::role(one, all, dotenv) != Role::Lasting,
+            jobs::is_off(one, dotenv),
             !ports::serves(one, dotenv),
+            exposure::reach(one, dotenv),
+            one.route.is_some_and(|route| route.is_guarded),
             !one.has_usual_name(),
-            !ports::is_implied(one, dotenv),
+            !ports::is_implied(one),
             one.keys.get("command").exists(),
-            !one.name.contains("migrat"),
+            // Of several jobs, a migration is the release command.
+            jobs::is_named_migration(one) == (jobs::role(one, all, dotenv) == Role::Lasting),
         )
     });
     build::read(&services, folder, dotenv, plan);
     let (mut carried, mut web_port, mut has_release) = (Vec::new(), None, false);
     for (at, service) in services.into_iter().enumerate() {
-        let process = if at == 0 {
-            WEB.to_owned()
-        } else if is_release(service, all) && !has_release {
-            has_release = true;
-            RELEASE.to_owned()
-        } else if is_job(service, all) {
-            service.keys.leave("it runs once; add it to the release command, or give it to `bko-install app run`");
-            continue;
-        } else {
-            words::other_type(plan, &service.node, &service.name)
-        };
+        let process =
+            if at == 0 { Some(WEB.to_owned()) } else { process_type(service, has_release, all, dotenv, plan) };
+        let Some(process) = process else { continue };
+        has_release |= process == RELEASE;
         let command = command(service, &process, all, dotenv, plan);
         if command.is_none() && process != WEB {
             service.keys.leave("it has no command that is carried over, and only web runs the image's own");
@@ -109,7 +88,7 @@ pub(super) fn read<'s, 'a>(
             let port = web_port.filter(|_| process == WEB);
             health(&service.keys.get("healthcheck"), &process, port, all, dotenv, plan);
         }
-        volumes::read(service, &process, dotenv, plan);
+        let mounts = volumes::read(service, &process, dotenv, plan);
         resources(&service.keys, &process, dotenv, plan);
         for (keys, why) in NEEDLESS {
             keys.split(' ').for_each(|key| service.keys.get(key).needless(why));
@@ -117,9 +96,38 @@ pub(super) fn read<'s, 'a>(
         for (keys, advice) in LEFT {
             keys.split(' ').for_each(|key| service.keys.get(key).leave(advice));
         }
-        carried.push(service);
+        carried.push(Carried { service, mounts });
     }
-    carried
+    if let Some(web) = carried.first() {
+        exposure::write(web.service, web_port, all, dotenv, plan);
+    }
+    user::read(&carried, dotenv, plan);
+    carried.into_iter().map(|process| process.service).collect()
+}
+
+/// The process type of a service other than `web`. None if it is left out.
+fn process_type(
+    service: &Service<'_>,
+    has_release: bool,
+    all: &[Service<'_>],
+    dotenv: &Dotenv,
+    plan: &mut Plan,
+) -> Option<String> {
+    let advice = match jobs::role(service, all, dotenv) {
+        Role::Lasting => {
+            if jobs::is_named_migration(service) {
+                service
+                    .node
+                    .remark("it seems to keep running; if it is a migration that ends, call its process `release`");
+            }
+            return Some(words::other_type(plan, &service.node, &service.name));
+        }
+        Role::Release if !has_release => return Some(RELEASE.to_owned()),
+        _ if jobs::is_off(service, dotenv) => "it is switched off; to run it once, give it to `bko-install app run`",
+        _ => "it runs once; add it to the release command, or give it to `bko-install app run`",
+    };
+    service.keys.leave(advice);
+    None
 }
 
 /// A list, or a line that no shell reads.
@@ -179,23 +187,23 @@ fn listen(
     dotenv: &Dotenv,
     plan: &mut Plan,
 ) {
-    match ports::read(service, command, process == WEB, dotenv) {
-        Some((_, port)) if process == WEB => {
-            *web_port = Some(port);
-            plan.assume(&["processes", WEB, "port"], port);
+    if process == WEB {
+        *web_port = ports::of_web(service, command, dotenv);
+        plan.assume(&["processes", WEB], web_port.map_or_else(|| json!({}), |port| json!({"port": port})));
+        if web_port.is_none() {
+            service.node.remark("it names no port for HTTP, so it must listen on the image's or on PORT; if it does not listen, set `healthCheck.disabled`");
         }
-        None if process == WEB => {
-            plan.assume(&["processes", WEB], json!({}));
-            service.node.remark("it names no port, so it must listen on the image's or on PORT; if it does not listen, set `healthCheck.disabled`");
-        }
-        Some((Some(from), port)) if Some(port) == *web_port => {
+        return;
+    }
+    match ports::of_other(service, command, dotenv) {
+        Some((from, port)) if Some(port) == *web_port => {
             from.leave("only web gets requests, and it has this port; give this process another `port`");
         }
-        Some((Some(from), port)) => {
+        Some((from, port)) => {
             plan.set(&from, &["processes", process, "port"], port);
             from.remark(&format!("only web gets requests from outside; the app reaches this at APP-{process}:{port}"));
         }
-        _ => {}
+        None => {}
     }
 }
 

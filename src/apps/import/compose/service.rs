@@ -6,25 +6,28 @@ use super::super::{Folder, Node, choice};
 use super::environment::Environment;
 use super::interpolation::Dotenv;
 use super::merged::Merged;
-use super::{addons, hosts};
+use super::routes::{self, Route};
+use super::{addons, exposure, hosts};
 
 pub(super) const FLATTEN: &str = "`docker compose config --no-interpolate` prints one whole file, which --from reads";
 /// Services that extend each other.
 const LONGEST_CHAIN: usize = 16;
 
+const PROXY: &str = "the edge does routing and TLS; if this also serves files, let the app serve them";
 /// The last parts of the names of images that are not the app, and what replaces them.
 const TOOLS: [(&str, &str); 9] = [
     (
         "nginx nginx-unprivileged nginx-proxy nginx-proxy-manager acme-companion traefik caddy haproxy envoy certbot \
          https-portal cloudflared",
-        "the edge does routing and TLS; if this also serves files, let the app serve them",
+        PROXY,
     ),
     (
         "mysql mysql-server mariadb mongo mongodb clickhouse clickhouse-server cassandra couchdb neo4j influxdb cockroach",
         "there is no add-on of this database; use a hosted one, or move to PostgreSQL",
     ),
     (
-        "rabbitmq kafka cp-kafka zookeeper cp-zookeeper nats memcached elasticsearch opensearch meilisearch typesense solr",
+        "rabbitmq kafka cp-kafka zookeeper cp-zookeeper nats memcached elasticsearch opensearch meilisearch typesense solr \
+         redpanda",
         "there is no add-on of this server; use a hosted one, or run its image as another app that allows this one",
     ),
     ("mailhog mailpit maildev mailcatcher smtp4dev", "it catches mail in development; set up a mail provider"),
@@ -58,6 +61,8 @@ pub(super) struct Service<'a> {
     /// The names by which other services reach it.
     pub(super) hosts: Vec<String>,
     pub(super) environment: Environment<'a>,
+    /// How a proxy sends it requests.
+    pub(super) route: Option<Route>,
 }
 
 /// A value by which services are told apart. It keeps the variables that nothing sets.
@@ -82,6 +87,7 @@ pub(super) fn all<'a>(files: &Merged<'a>, folder: &Folder<'_>, dotenv: &Dotenv) 
         let aliases = links.iter().filter_map(|link| link.peek().as_str()?.split_once(':'));
         service.hosts.extend(aliases.filter(|(name, _)| *name == service.name).map(|(_, alias)| alias.to_owned()));
     }
+    exposure::follow_proxies(&mut all, folder, dotenv);
     all
 }
 
@@ -147,8 +153,10 @@ impl<'a> Service<'a> {
             image: image.unwrap_or_default(),
             addon: None,
             hosts,
+            route: None,
         };
         service.addon = addons::kind(&service);
+        service.route = routes::of(&service, folder, dotenv);
         Some(service)
     }
 
@@ -165,6 +173,10 @@ impl<'a> Service<'a> {
     fn replacement(&self) -> Option<&'static str> {
         let (program, _) = self.program();
         TOOLS.iter().find(|(names, _)| names.split_whitespace().any(|name| name == program)).map(|(_, advice)| *advice)
+    }
+
+    pub(super) fn is_proxy(&self) -> bool {
+        self.replacement() == Some(PROXY)
     }
 
     pub(super) fn is_tool(&self) -> bool {

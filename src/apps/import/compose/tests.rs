@@ -153,6 +153,7 @@ services:
     build: ./back
     image: shop
     command: serve --port 8000
+    ports: ['8000:8000']
     environment: {ROLE: web}
     depends_on: {db: {condition: service_healthy}, prepare: {condition: service_completed_successfully}}
   db: {build: ./db}

@@ -1,8 +1,10 @@
 //! The mounts of a service → volumes. Pure.
 
+use std::path::{Path, PathBuf};
+
 use indexmap::IndexMap;
 
-use super::super::{Node, Plan};
+use super::super::{Node, Plan, Volume};
 use super::interpolation::Dotenv;
 use super::service::Service;
 
@@ -18,8 +20,23 @@ struct Mount<'a> {
     is_read_only: bool,
 }
 
-pub(super) fn read(service: &Service<'_>, process: &str, dotenv: &Dotenv, plan: &mut Plan) {
-    let mut by_target = IndexMap::new();
+/// What a service mounts, as far as that is written in the usual way. Nothing is named.
+pub(super) fn sources(service: &Service<'_>, dotenv: &Dotenv) -> Vec<String> {
+    let source = |mount: &Node<'_>| {
+        let written = mount.peek().as_str().or(mount.peek()["source"].as_str())?;
+        dotenv.expand(written).plain()?.split(':').next().map(str::to_owned)
+    };
+    service.keys.get("volumes").items().iter().filter_map(source).collect()
+}
+
+/// Returns the paths at which it has mounted a volume.
+pub(super) fn read<'a>(
+    service: &Service<'a>,
+    process: &str,
+    dotenv: &Dotenv,
+    plan: &mut Plan,
+) -> Vec<(Node<'a>, String)> {
+    let (mut by_target, mut mounted) = (IndexMap::new(), Vec::new());
     for from in service.keys.get("volumes").items() {
         if let Some((target, mount)) = parse(from, dotenv)
             && let Some(earlier) = by_target.insert(target, mount)
@@ -41,10 +58,14 @@ pub(super) fn read(service: &Service<'_>, process: &str, dotenv: &Dotenv, plan: 
             from.leave(&unmounted(is_read_only, service.is_built()));
         } else {
             let leaf = if from.peek().is_object() { from.get("target") } else { from.clone() };
-            plan.volume(&leaf, process, &source, &target, None);
+            // `./data/` is the folder `./data`, and the volume `data` is another thing.
+            let identity = Path::new(&source).components().collect::<PathBuf>().display().to_string();
+            plan.volume(&leaf, process, &Volume { identity: &identity, name: &identity, size: None }, &target);
             from.remark("the volume starts empty, and hides what the image has at its path; copy its files over");
+            mounted.push((leaf, target));
         }
     }
+    mounted
 }
 
 /// What a process lacks without a mount. Only an image that is built here can be given the files.

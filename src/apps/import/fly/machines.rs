@@ -1,7 +1,7 @@
 //! What Fly says of its Machines → the memory, the volumes and the stop time of each process. Pure.
 
 use super::super::amounts::{self, GIB, MIB};
-use super::super::{Node, Plan};
+use super::super::{Node, Plan, Volume};
 use super::{Group, SECOND, chosen};
 
 pub(super) fn read(top: &Node<'_>, groups: &[Group], plan: &mut Plan) {
@@ -46,7 +46,14 @@ fn volume(mount: &Node<'_>, groups: &[Group], plan: &mut Plan) {
     for (at, group) in users.into_iter().enumerate() {
         // At Fly each Machine has a disk of its own, also where they share its name.
         let name = if at == 0 { name.clone() } else { format!("{name}-{}", group.process) };
-        plan.volume(&source, &group.process, &name, &path, size.as_deref());
+        let identity = format!("{} {path}", group.process);
+        plan.volume(
+            &source,
+            &group.process,
+            &Volume { identity: &identity, name: &name, size: size.as_deref() },
+            &path,
+        );
+        plan.root_for_volume(&mount.get("destination"), &path);
     }
     source.remark("the volume starts empty; copy its files over");
     let (grow, copy) = ("let it grow with `bko-install app volumes resize`", "no snapshots of a volume are taken");

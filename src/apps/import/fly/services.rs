@@ -59,6 +59,8 @@ pub(super) fn read(top: &Node<'_>, main: Option<&Node<'_>>, groups: &[Group], pl
         if port.is_none() {
             plan.assume(&["processes", WEB, "healthCheck", "disabled"], true);
         }
+    } else if let Some(service) = main.filter(|service| !is_for_web(service)) {
+        plan.keep_private(service, "the process group that runs as web gets no requests");
     }
     let mut checks = Vec::new();
     for service in all(top) {

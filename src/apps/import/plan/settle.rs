@@ -63,7 +63,16 @@ impl Plan {
         for note in &mut notes {
             note.advice = printable::line(&self.secrets.hide(&note.advice), 400);
         }
-        Imported { name, text, read: Vec::new(), unread: Vec::new(), notes, required, image: self.image }
+        Imported {
+            name,
+            text,
+            read: Vec::new(),
+            unread: Vec::new(),
+            notes,
+            required,
+            image: self.image,
+            needs_root: self.has_root,
+        }
     }
 
     /// Says so if the release command lacks a volume of `web`, or one whose path it names.

@@ -5,7 +5,8 @@ use std::time::Duration;
 use bko_apps_core::validate::{RELEASE, WEB};
 use serde_json::json;
 
-use super::super::{Node, Plan, amounts, words};
+use super::super::{Node, Plan, Volume, amounts, words};
+use super::paths::Paths;
 use super::{ANYWHERE, PREVIEWS, runtime, text};
 
 /// All that these do, buildpacks do too.
@@ -22,7 +23,7 @@ const INSTALLS: [&str; 7] = [
 const LONGEST_RUN: &str = "12h";
 
 /// Returns the services that have become processes.
-pub(super) fn read<'s, 'a>(services: &[&'s Node<'a>], plan: &mut Plan) -> Vec<&'s Node<'a>> {
+pub(super) fn read<'s, 'a>(services: &[&'s Node<'a>], paths: &Paths, plan: &mut Plan) -> Vec<&'s Node<'a>> {
     let web = ["web", "pserv"].iter().find_map(|kind| services.iter().position(|one| text(one, "type") == *kind));
     let mut web_port = None;
     let mut carried = Vec::new();
@@ -33,7 +34,7 @@ pub(super) fn read<'s, 'a>(services: &[&'s Node<'a>], plan: &mut Plan) -> Vec<&'
             own => words::other_type(plan, &name, &own.unwrap_or_else(|| text(service, "type").into())),
         };
         let keys = ["dockerCommand", "startCommand"].map(|key| service.get(key));
-        let command = keys.iter().find_map(|from| Some((from, words::in_shell(&from.text()?))));
+        let command = keys.iter().find_map(|from| Some((from, words::in_shell(&paths.rewrite(from, &from.text()?)))));
         let has_command = command.as_ref().is_some_and(|(from, line)| words::command(plan, from, &process, line));
         if !has_command && process != WEB && (web.is_some() || at > 0 || text(service, "type") == "cron") {
             service.leave("only web runs the image's own command; write that out under `processes`");
@@ -52,17 +53,25 @@ pub(super) fn read<'s, 'a>(services: &[&'s Node<'a>], plan: &mut Plan) -> Vec<&'
             _ => listen(service, &process, command.and_then(|(_, line)| words::port(&line)), &mut web_port, plan),
         }
         instances(service, &process, plan);
-        settings(service, &process, plan);
+        settings(service, &process, paths, plan);
+        disk(service, &process, paths, plan);
         carried.push((process, *service));
     }
     if web.is_none_or(|at| text(services[at], "type") != "web") {
         plan.assume(&["exposure"], "internal");
+    } else if let Some(list) = web.map(|at| services[at].get("ipAllowList")).filter(is_restrictive) {
+        plan.keep_private(&list, "only some addresses may reach it");
     }
     if !carried.iter().any(|(process, _)| process == WEB) {
         // The image's own command would run as web.
         plan.assume(&["processes", WEB, "replicas"], 0);
     }
     carried.into_iter().map(|(_, service)| service).collect()
+}
+
+/// Whether an `ipAllowList` keeps anybody out. An empty one admits nobody.
+fn is_restrictive(list: &Node<'_>) -> bool {
+    list.exists() && !list.items().iter().any(|rule| text(rule, "source") == "0.0.0.0/0")
 }
 
 fn schedule(service: &Node<'_>, process: &str, plan: &mut Plan) {
@@ -117,22 +126,27 @@ fn instances(service: &Node<'_>, process: &str, plan: &mut Plan) {
     }
 }
 
-fn settings(service: &Node<'_>, process: &str, plan: &mut Plan) {
+fn disk(service: &Node<'_>, process: &str, paths: &Paths, plan: &mut Plan) {
+    let disk = service.get("disk");
+    let from = disk.get("mountPath");
+    let Some(path) = from.text().map(|path| paths.of_disk(service, &from, &path)) else { return };
+    // Render's default.
+    let size = format!("{}Gi", disk.get("sizeGB").number().unwrap_or(10));
+    let name = disk.get("name").text().unwrap_or_else(|| process.to_owned());
+    // Each service has a disk of its own, even if their names are the same.
+    plan.volume(&from, process, &Volume { identity: process, name: &name, size: Some(&size) }, &path);
+    plan.root_for_volume(&from, &path);
+    from.remark("the volume starts empty; copy its files over");
+}
+
+fn settings(service: &Node<'_>, process: &str, paths: &Paths, plan: &mut Plan) {
     let release = service.get("preDeployCommand");
     if let Some(line) = release.text().filter(|line| !line.trim().is_empty()) {
-        words::command(plan, &release, RELEASE, &words::in_shell(&line));
+        words::command(plan, &release, RELEASE, &words::in_shell(&paths.rewrite(&release, &line)));
     }
     let delay = service.get("maxShutdownDelaySeconds");
     if let Some(seconds) = delay.text() {
         amounts::set_time(plan, &delay, &["processes", process, "stopTimeout"], &seconds, Duration::from_secs(1));
-    }
-    let disk = service.get("disk");
-    if let Some(path) = disk.get("mountPath").text() {
-        // Render's default.
-        let size = format!("{}Gi", disk.get("sizeGB").number().unwrap_or(10));
-        let name = disk.get("name").text().unwrap_or_else(|| process.to_owned());
-        plan.volume(&disk.get("mountPath"), process, &name, &path, Some(&size));
-        disk.get("mountPath").remark("the volume starts empty; copy its files over");
     }
     let build = service.get("buildCommand");
     if INSTALLS.contains(&text(service, "buildCommand").trim()) {

@@ -31,3 +31,4 @@ config:
   AMQP_URL:
     required: true
     description: The address of what replaces the service broker.
+exposure: internal

@@ -1,0 +1,98 @@
+//! Whether a service keeps running or is meant to end. Its keys decide before its name does. Pure.
+
+use bko_apps_core::validate::RELEASE;
+
+use super::interpolation::Dotenv;
+use super::merged::Merged;
+use super::service::Service;
+
+/// Services with one of these words in their names are run by hand.
+const TASKS: [&str; 9] = ["seed", "setup", "init", "test", "tests", "shell", "console", "cli", "lint"];
+/// A migration with one of these words in its name or command must not run before each release.
+const BY_HAND: [&str; 7] = ["down", "downgrade", "rollback", "revert", "undo", "reset", "fresh"];
+/// A service with one of these words in its name or command keeps running.
+const WORKERS: [&str; 12] = [
+    "worker",
+    "workers",
+    "work",
+    "consumer",
+    "consume",
+    "daemon",
+    "scheduler",
+    "listener",
+    "watcher",
+    "watch",
+    "serve",
+    "sidekiq",
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// It keeps running.
+    Lasting,
+    /// It runs once before the others, as a migration does.
+    Release,
+    /// It ends, and a person decides when it runs.
+    Task,
+}
+
+fn setting(key: &Merged<'_>, dotenv: &Dotenv) -> Option<String> {
+    let value = key.nodes().last()?.peek();
+    Some(dotenv.expand(&value.as_str().map_or_else(|| value.to_string(), str::to_owned)).template.to_lowercase())
+}
+
+fn replicas(service: &Service<'_>, dotenv: &Dotenv) -> Option<String> {
+    setting(&service.keys.get("deploy").get("replicas"), dotenv).or_else(|| setting(&service.keys.get("scale"), dotenv))
+}
+
+/// Whether the file gives it no instance.
+pub(super) fn is_off(service: &Service<'_>, dotenv: &Dotenv) -> bool {
+    replicas(service, dotenv).is_some_and(|count| count.parse() == Ok(0_u32))
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|letter: char| !letter.is_ascii_alphanumeric())
+}
+
+pub(super) fn is_named_migration(service: &Service<'_>) -> bool {
+    let is_one = |word: &str| ["migrat", "dbmigrat", "automigrat", "runmigrat"].iter().any(|it| word.starts_with(it));
+    words(&service.name.to_lowercase()).any(is_one) || service.name == RELEASE
+}
+
+fn is_awaited(service: &Service<'_>, all: &[Service<'_>]) -> bool {
+    all.iter().any(|other| {
+        let condition = other.keys.get("depends_on").get(&service.name).get("condition");
+        condition.nodes().last().is_some_and(|one| one.peek() == "service_completed_successfully")
+    })
+}
+
+pub(super) fn role(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) -> Role {
+    let (keys, name, count) = (&service.keys, service.name.to_lowercase(), replicas(service, dotenv));
+    // A variable that nothing sets may switch it off.
+    let once = if count.as_deref().is_none_or(|count| count == "1") { Role::Release } else { Role::Task };
+    if is_awaited(service, all) {
+        return once;
+    }
+    let command = ["entrypoint", "command"].map(|key| setting(&keys.get(key), dotenv).unwrap_or_default()).join(" ");
+    // In a command only whole words count, so that the folders of a path do not.
+    let has = |known: &[&str]| words(&name).chain(command.split([' ', '"', ':'])).any(|word| known.contains(&word));
+    let policy = setting(&keys.get("deploy").get("restart_policy").get("condition"), dotenv);
+    let is_lasting = match policy.or_else(|| setting(&keys.get("restart"), dotenv)).as_deref() {
+        Some("always" | "unless-stopped" | "any") => true,
+        Some("no" | "none" | "false") => false,
+        _ => is_named_migration(service) && has(&WORKERS),
+    };
+    let listens = service.route.is_some() || keys.get("ports").exists() || keys.get("expose").exists();
+    let has_several = count.is_some_and(|count| count.parse::<u32>().is_ok_and(|count| count > 1));
+    if is_lasting || listens || has_several {
+        Role::Lasting
+    } else if is_named_migration(service) {
+        if has(&BY_HAND) || has(&WORKERS) { Role::Task } else { once }
+    } else if words(&name).any(|word| WORKERS.contains(&word)) {
+        Role::Lasting
+    } else if words(&name).any(|word| TASKS.contains(&word) || word == "makemigrations") {
+        Role::Task
+    } else {
+        Role::Lasting
+    }
+}

@@ -11,7 +11,7 @@
 //! | [`error`] | what went wrong: reason, message, hint and exit code |
 //! | [`mask`] | hides secrets in text |
 //! | [`quantity`], [`condition`] | amounts and conditions of Kubernetes |
-//! | [`elapsed`], [`table`] | times and columns for people |
+//! | [`elapsed`], [`point_in_time`], [`table`] | times and columns for people |
 //! | [`yaml`], [`emit`], [`document`] | YAML within limits, with positions |
 //! | [`tar_headers`] | a bound on the headers of a tar file |
 //! | [`bucket_rules`] | the lifecycle rules of an S3 bucket |
@@ -34,6 +34,7 @@ pub mod mask;
 pub mod names;
 pub mod network;
 pub mod object;
+pub mod point_in_time;
 pub mod printable;
 pub mod quantity;
 pub mod readiness;

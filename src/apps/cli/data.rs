@@ -41,7 +41,7 @@ pub(super) struct RestoreArgs {
     /// The name of the new one
     #[arg(long = "as", value_name = "NEW")]
     new: String,
-    /// Take the newest proved backup that is not later, such as 2026-03-01T14:30:00Z
+    /// Take the newest proved backup that is not later, such as 2026-03-01T14:30:00Z or "2 days ago"
     #[arg(long, value_name = "TIME", conflicts_with = "backup")]
     to: Option<String>,
     /// Take this one [default: the newest proved one]

@@ -99,9 +99,7 @@ fn outcome(text: &str) -> Result<String, String> {
 }
 
 fn since(text: &str, now: Timestamp) -> Result<Timestamp, String> {
-    let ago = || now.checked_sub(humantime::parse_duration(text).ok()?).ok();
-    let wrong = || format!("--since \"{text}\": want a duration such as 24h, or a time such as 2027-01-31T08:00:00Z");
-    text.parse().ok().or_else(ago).ok_or_else(wrong)
+    bko_base::point_in_time::parse(text, now).map_err(|why| format!("--since: {why}"))
 }
 
 fn row(AuditEntry { sequence, event: it, .. }: &AuditEntry) -> [String; 8] {

@@ -109,8 +109,8 @@ pub(in crate::cli) struct RestoreArgs {
     /// The name of the new one
     #[arg(long = "as", value_name = "NEW")]
     new: String,
-    /// Return to this time, such as 2026-03-01T14:30:00Z. Without a backup of the log, take the newest proved dump
-    /// that is not later
+    /// Return to this time, such as 2026-03-01T14:30:00Z or "10 minutes ago". Without a backup of the log, take the
+    /// newest proved dump that is not later
     #[arg(long, value_name = "TIME", conflicts_with = "backup")]
     to: Option<String>,
     /// Take this one [default: the newest proved one]

@@ -7,7 +7,8 @@ use bko_apps_addons_core::postgres::Provider;
 use bko_apps_addons_core::{dump, names, postgres};
 use bko_apps_core::api::{DatabaseBackup, PostgresSpec, PostgresStatus, RESTORED, Recovery, annotation};
 use bko_apps_core::bindings::AddonKind::Postgres;
-use bko_base::condition;
+use bko_base::clock::Clock;
+use bko_base::{condition, point_in_time};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use schemars::JsonSchema;
@@ -28,7 +29,8 @@ pub struct Restore {
     /// Its name.
     #[serde(rename = "as")]
     pub name: String,
-    /// A time in RFC 3339. The log is replayed up to it. Without one, the newest proved dump that is not later is taken.
+    /// A time with its zone, as in RFC 3339, or a duration before now, such as `10m`.
+    /// The log is replayed up to it. Without one, the newest proved dump that is not later is taken.
     pub to: Option<String>,
     /// Or the name of a backup. Default: the newest proved one.
     pub backup: Option<String>,
@@ -71,8 +73,8 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
         let failure = usage("backup: want a name such as 20260301-020000");
         return Err(failure.hint(format!("`bko-install app pg backups {from}` lists them")));
     }
-    let time = to.map(|text| text.parse::<Timestamp>()).transpose();
-    let time = time.map_err(|_| usage("to: want a time with its zone, such as 2026-03-01T14:30:00Z"))?;
+    let time = to.map(|text| point_in_time::parse(&text, Clock::default().now())).transpose();
+    let time = time.map_err(|why| usage(format!("to: {why}")))?;
     let old = find(ctx, Postgres, from).await?.map(|old| Resource::new(Postgres, &old, &[]));
     let is_in_place = old.is_some() && name == from;
     let (old, status): (PostgresSpec, PostgresStatus) =

@@ -4,7 +4,7 @@ use bko_api::Reason;
 use bko_apps_addons_core::dump::{self, PROVED, UNPROVED};
 use bko_apps_core::api::{DataRecovery, DatabaseBackup};
 use bko_base::clock::Clock;
-use bko_base::dns;
+use bko_base::{dns, point_in_time};
 use jiff::{SignedDuration, Timestamp};
 use kube::api::DynamicObject;
 use schemars::JsonSchema;
@@ -29,7 +29,8 @@ pub(crate) struct Restore {
     /// Its name.
     #[serde(rename = "as")]
     pub(crate) name: String,
-    /// A time in RFC 3339. The newest proved backup that is not later is taken.
+    /// A time with its zone, as in RFC 3339, or a duration before now, such as `10m`.
+    /// The newest proved backup that is not later is taken.
     pub(crate) to: Option<String>,
     /// Or the name of a backup. Default: the newest proved one.
     pub(crate) backup: Option<String>,
@@ -65,8 +66,8 @@ pub(crate) async fn restore(ctx: &Context, kind: DataKind, from: &str, restore: 
         return Err(usage("engine and version: only a key-value store has them"));
     }
     check_backup(kind, backup.as_deref())?;
-    let time = to.map(|text| text.parse::<Timestamp>()).transpose();
-    let time = time.map_err(|_| usage("to: want a time with its zone, such as 2026-03-01T14:30:00Z"))?;
+    let time = to.map(|text| point_in_time::parse(&text, Clock::default().now())).transpose();
+    let time = time.map_err(|why| usage(format!("to: {why}")))?;
     if time.is_some_and(|time| time.duration_since(Clock::default().now()) > CLOCK_SKEW) {
         return Err(usage("to: that time is still to come").hint("leave it out for the newest backup"));
     }

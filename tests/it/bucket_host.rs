@@ -27,6 +27,13 @@ fn the_edge_reaches_the_s3_api_only_with_a_host_and_never_the_admin_api() {
 }
 
 #[test]
+fn the_host_refuses_what_the_controller_has_not_opened() {
+    let rendered = apps(&[&ON[..], &[APART]].concat());
+    let annotations = &body(&rendered, INGRESS)["metadata"]["annotations"];
+    assert_eq!(annotations["traefik.ingress.kubernetes.io/router.middlewares"], "forbidden@file");
+}
+
+#[test]
 fn the_host_gets_a_certificate_unless_the_wildcard_covers_it() {
     for (set, want) in [
         (&[BELOW][..], None),

@@ -7,6 +7,7 @@
 //! | `term` | the watches, and a queue for each kind |
 //! | `context`, `pass`, `observe`, `write` | what passes share; one pass of any kind, its reads and its writes |
 //! | `postgres`, `redis`, `bucket` | what each kind adds to a pass |
+//! | `bucket_route` | the edge's route to the buckets that serve browsers |
 //! | `backups` | the Jobs that dump databases, and [`Metrics`] |
 //! | `holdings` | the loop that backs up and fills volumes, key-value stores and buckets |
 //! | `copies` | the database of another app that a preview may begin with |
@@ -15,6 +16,7 @@
 
 mod backups;
 mod bucket;
+mod bucket_route;
 mod context;
 mod copies;
 mod holdings;

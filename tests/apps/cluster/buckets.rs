@@ -1,5 +1,6 @@
 //! Buckets in a real Garage. The other tests' controller has none, so this is one story with settings of its own.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
@@ -7,17 +8,22 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bko_apps_core::config::{self, Config};
 use bko_testkit::garage::Garage;
+use bko_testkit::pebble::Dns;
 use bko_testkit::{Cluster, Test, eventually, test};
 use serde_json::{Value, json};
 
-use crate::fixture::Platform;
+use crate::edge::Edge;
+use crate::fixture::{Platform, path};
 use crate::project::{Project, text, token};
 
 const KIND: &str = "ObjectBucket";
 const REASON: &str = "/status/conditions/0/reason";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    vec![test!(a_bucket_has_its_own_key_and_keeps_its_data_unless_told).serial()]
+    vec![
+        test!(a_bucket_has_its_own_key_and_keeps_its_data_unless_told).serial(),
+        test!(the_edge_routes_only_to_buckets_that_serve_browsers).serial().variant(),
+    ]
 }
 
 /// A bucket as its app knows it.
@@ -108,6 +114,40 @@ async fn a_bucket_has_its_own_key_and_keeps_its_data_unless_told(cluster: Arc<Cl
     let outcome = Box::pin(story(Bucket { project: &one, name: "b-c" }, Bucket { project: &two, name: "c" })).await;
     serve_from(one.platform, None).await?;
     outcome
+}
+
+async fn the_edge_routes_only_to_buckets_that_serve_browsers(cluster: Arc<Cluster>) -> Result<()> {
+    let (dns, garage, host) = (Dns::start(Ipv4Addr::LOCALHOST.into())?, Garage::start()?, "s3.example.net");
+    let test = async |edge: &Edge| {
+        let server = json!({"endpoint": garage.endpoint(), "admin": garage.admin(), "tokenFile": garage.token_file(), "publicHost": host});
+        edge.restart(&Config { garage: serde_json::from_value(server)?, ..edge.config.clone() }).await?;
+        let project = &Project::create(&cluster, "pail-open").await?;
+        let [first, second] = ["first", "second"].map(|name| Bucket { project, name });
+        first.becomes(json!({})).await?;
+        has_routes(edge, Some(&second.becomes(json!({"browsers": true})).await?)).await?;
+        let status = first.becomes(json!({"browsers": true})).await?;
+        second.becomes(json!({})).await?;
+        has_routes(edge, Some(&status)).await?;
+        project.delete(KIND, first.name).await?;
+        has_routes(edge, None).await?;
+        second.delete().await
+    };
+    Edge::run(&cluster, &dns, json!({"apps": {"buckets": {"enabled": true, "host": host}}}), test).await
+}
+
+/// Waits until the public host leads to the bucket with this status, and to no other.
+async fn has_routes(edge: &Edge, status: Option<&Value>) -> Result<()> {
+    let name = status.map(|status| text(&status["bucket"]));
+    let wanted = Vec::from_iter(name.into_iter().flat_map(|name| [format!("/{name}"), format!("/{name}/")]));
+    let list = format!("{}?fieldSelector=metadata.name=buckets-open", path("Ingress", bko_apps_core::edge::NAMESPACE));
+    let look = async || {
+        let routes = edge.platform.get(&list).await?;
+        let paths = routes["items"][0]["spec"]["rules"][0]["http"]["paths"].as_array().into_iter().flatten();
+        let found = Vec::from_iter(paths.map(|path| text(&path["path"])));
+        ensure!(found == wanted, "it has {found:?}");
+        Ok(())
+    };
+    eventually(&format!("the public host has the paths {wanted:?}"), look).await
 }
 
 async fn story(ours: Bucket<'_>, theirs: Bucket<'_>) -> Result<()> {

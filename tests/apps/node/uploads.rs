@@ -34,7 +34,7 @@ async fn story(world: &World) -> Result<()> {
     tokio::try_join!(
         shop.stage("deploy", deploy(shop, json!({"bindings": [bucket]}), shop.host())),
         rival.stage("deploy", deploy(rival, json!({"domains": [RIVALS_DOMAIN]}), RIVALS_DOMAIN.into())),
-        world.stage("the host has a certificate, and wants a signature", traefik::answers(world, root, HOST, 403)),
+        world.stage("the host has a certificate, and refuses requests", traefik::answers(world, root, HOST, 403)),
     )?;
     let variables = shop.stage("the app asks, and gets the variable", asks(shop)).await?;
     all([

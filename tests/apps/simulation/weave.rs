@@ -21,6 +21,9 @@ const UNREACHED: &str = "impl pass::Addon for bko_apps_core::api::ObjectBucket {
         async fn plan(&self, _: &context::Context, _: &bko_apps_addons_core::project::Project)
             -> Result<bko_apps_addons_core::pass::Plan, context::Stop> { unreachable!() }
     }
+    mod bucket_route {
+        pub async fn keep<T>(_: &super::context::Context, _: &T) {}
+    }
     mod holdings {
         #[derive(Clone, Default)]
         pub struct Metrics;

@@ -97,15 +97,22 @@ await tell({
 
   async "nothing opens without its signature"() {
     const signed = await toGet("posted.txt");
+    for (const url of [signed.split("?")[0], signed.replace("posted.txt", "other.txt")]) {
+      mentions((await expect(403, own, url)).body, "<Code>AccessDenied</Code>");
+    }
+  },
+
+  async "the edge itself refuses all but the buckets that serve browsers"() {
+    const page = await context.newPage();
     for (const url of [
-      signed.split("?")[0],
-      signed.replace("posted.txt", "other.txt"),
+      `${endpoint}/${Bucket}-longer/any`,
       await toGet("any", { Bucket: given.privateBucket }),
       `${endpoint}/${given.privateBucket}/`,
       `${endpoint}/v2/ListBuckets`,
       `${endpoint}/health`,
     ]) {
-      mentions((await expect(403, own, url)).body, "<Code>AccessDenied</Code>");
+      const answer = await page.goto(url);
+      assert.deepEqual([answer.status(), await answer.text()], [403, "Forbidden"], url.split("?")[0]);
     }
   },
 

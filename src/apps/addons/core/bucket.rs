@@ -1,6 +1,7 @@
 //! A bucket: its name in Garage, its key, and what its status says.
 
 pub mod browsers;
+pub mod route;
 pub mod xml;
 
 use bko_apps_core::api::{BucketStatus, ObjectBucket};

@@ -29,6 +29,15 @@ values:
     choices: [auto, path, virtual]
     default: auto
     description: Whether the bucket's name is in the path of a URL or in its host; auto means the host at AWS only
+  backup.provider:
+    type: enum
+    choices:
+      [auto, AWS, Alibaba, ArvanCloud, BizflyCloud, Ceph, ChinaMobile, Cloudflare, Cubbit, DigitalOcean, Dreamhost,
+      Exaba, FileLu, FlashBlade, GCS, Hetzner, HuaweiOBS, IBMCOS, IDrive, Intercolo, IONOS, Leviia, Liara, Linode,
+      LyveCloud, Magalu, Mega, Minio, Netease, Outscale, OVHcloud, Petabox, Qiniu, Rabata, RackCorp, Rclone, Scaleway,
+      SeaweedFS, Selectel, Servercore, SpectraLogic, StackPath, Storj, Synology, TencentCOS, Wasabi, Zata, Other]
+    default: auto
+    description: The S3 provider as rclone names it, for the backups of volumes, buckets and Redis; auto chooses it by backup.endpoint
   backup.patienceSeconds:
     type: int
     min: 0

@@ -55,6 +55,7 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
         | "backup.volumes"
         | "backup.patienceSeconds"
         | "backup.addressing"
+        | "backup.provider"
         | "backup.resticImage"
         | "backup.rcloneImage" => return [context("backup.url"), apps(name)].concat(),
         _ if name.starts_with("backup.") => vec![

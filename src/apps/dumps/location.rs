@@ -58,7 +58,7 @@ pub async fn rclone(place: &config::Place, folder: &str, scratch: &Path) -> anyh
     }
     // Our own client refuses what is no S3 server's address, and says what cures a refusal.
     part.has("config").await?;
-    env.extend(options(&settings(place)?).into_iter().chain(place.proxy.clone()));
+    env.extend(options(&settings(place)?, &place.provider).into_iter().chain(place.proxy.clone()));
     if !place.ca_bundle.is_empty() {
         let file = scratch.join("location.crt");
         std::fs::write(&file, &place.ca_bundle).context("cannot write to the Job's disk")?;
@@ -68,11 +68,28 @@ pub async fn rclone(place: &config::Place, folder: &str, scratch: &Path) -> anyh
     Ok(Remote { path: part.to_string().replacen("s3://", "location:", 1), env })
 }
 
-fn options(settings: &S3Settings) -> Vec<(String, String)> {
+/// rclone adapts its requests to the provider. Google refuses their signatures otherwise.
+///
+/// `Other` has its most cautious settings. Most other names also move the bucket into the host name, so they are used
+/// only on request.
+fn provider<'a>(chosen: &'a str, endpoint: &str, addressing: Addressing) -> &'a str {
+    let url = reqwest::Url::parse(endpoint).ok();
+    let host = url.as_ref().and_then(|url| url.host_str()).unwrap_or_default().trim_end_matches('.');
+    let is_amazon = host.starts_with("s3.") && host.ends_with(".amazonaws.com") && addressing != Addressing::Path;
+    match chosen {
+        "" | "auto" if endpoint.is_empty() || is_amazon => "AWS",
+        "" | "auto" if host.ends_with(".googleapis.com") => "GCS",
+        "" | "auto" if host.ends_with(".r2.cloudflarestorage.com") => "Cloudflare",
+        "" | "auto" => "Other",
+        chosen => chosen,
+    }
+}
+
+fn options(settings: &S3Settings, chosen_provider: &str) -> Vec<(String, String)> {
     let (endpoint, key) = (settings.endpoint.as_deref().unwrap_or_default(), &settings.credentials);
     let options = [
         ("TYPE", "s3"),
-        ("PROVIDER", if endpoint.is_empty() { "AWS" } else { "Other" }),
+        ("PROVIDER", provider(chosen_provider, endpoint, settings.addressing)),
         ("ENDPOINT", endpoint),
         ("REGION", settings.region.as_deref().unwrap_or_default()),
         ("FORCE_PATH_STYLE", if settings.addressing == Addressing::Virtual { "false" } else { "true" }),
@@ -97,5 +114,37 @@ pub(crate) fn sync_file_system(folder: File) -> std::io::Result<()> {
     cfg_select! {
         target_os = "linux" => Ok(rustix::fs::syncfs(folder)?),
         _ => folder.sync_all().and(Err(std::io::ErrorKind::Unsupported.into())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_runtime::s3::Credentials;
+
+    use super::*;
+
+    #[test]
+    fn rclone_gets_the_provider_of_the_endpoint_unless_one_is_chosen() {
+        for (chosen, endpoint, wanted) in [
+            ("auto", "", "AWS"),
+            ("auto", "https://s3.eu-west-1.amazonaws.com", "AWS"),
+            ("", "https://storage.googleapis.com", "GCS"),
+            ("auto", "https://Storage.europe-west3.rep.GoogleAPIs.com:443/", "GCS"),
+            ("auto", "https://0123.eu.r2.cloudflarestorage.com", "Cloudflare"),
+            ("auto", "https://storage.googleapis.com.example.org", "Other"),
+            ("auto", "http://minio.elb.amazonaws.com:9000", "Other"),
+            ("GCS", "https://proxy.example.org", "GCS"),
+            ("Other", "https://storage.googleapis.com", "Other"),
+        ] {
+            let settings = S3Settings {
+                endpoint: Some(endpoint.into()),
+                region: None,
+                ca_bundle: Vec::new(),
+                addressing: Addressing::Auto,
+                credentials: Credentials::new("id", "secret"),
+            };
+            let wanted = ("RCLONE_CONFIG_LOCATION_PROVIDER".to_owned(), wanted.to_owned());
+            assert!(options(&settings, chosen).contains(&wanted), "{endpoint}");
+        }
     }
 }

@@ -26,6 +26,8 @@ pub struct Place {
     pub pull_secrets: Vec<String>,
     /// Where the bucket's name stands in a URL: `auto`, `path` or `virtual`.
     pub addressing: String,
+    /// The S3 provider as rclone names it. If it is `auto` or empty, the endpoint decides.
+    pub provider: String,
     /// For how long a Job repeats a request that the server does not answer.
     pub patience_seconds: u32,
     /// The claim by which pods of that namespace mount the folder. `endpoint` and `secret` then lead to a server that

@@ -71,6 +71,7 @@ pub(crate) fn of(target: &str) -> Vec<&'static str> {
         "apps_node" => &[&APPS_WORLD, &CONSOLE, &[
             FARM, BROWSER, "tests/tools/bases.sh", "docs/apps/api.md", "docs/apps/install.md", "docs/apps/registry.md",
             "tests/tools/django", "tests/tools/socketio", "tests/apps/cluster/calm/screen.rs", RELEASED,
+            "tests/apps/cluster/restic/ledger.rs", "tests/apps/cluster/restic/ledger.py",
             "docs/operate/troubleshooting.md", "docs/apps/addons.md",
         ]],
         "apps_builder" => &[&["tests/apps/builder", FARM, "tests/it/build/daemon.rs"]],

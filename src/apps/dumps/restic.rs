@@ -7,7 +7,8 @@
 //! |---|---|
 //! | `backup`, `staging`, `proof`, `retention` | `back-up`: what is let into a repository, whether it comes back, what may go |
 //! | `restore` | `serve` and `load`, and which backup they take |
-//! | `project` | the steps in a pod of the project |
+//! | `repository` | which repository a backup goes to, and its password |
+//! | `project`, `sqlite` | the steps in a pod of the project; consistent copies of its SQLite databases |
 //! | `bucket`, `objects`, `store`, `replica` | an app's bucket; its objects as a tar; `take` |
 //! | `job`, `program`, `rclone` | what steps share; restic and rclone as child processes |
 
@@ -20,8 +21,10 @@ mod project;
 mod proof;
 mod rclone;
 mod replica;
+mod repository;
 mod restore;
 mod retention;
+mod sqlite;
 mod staging;
 mod store;
 

@@ -1,17 +1,22 @@
 //! The steps that back up and restore volumes, buckets and key-value stores, against real servers.
 
 mod faults;
-mod job;
+pub(crate) mod job;
+mod ledger;
+mod recipients;
+mod sqlite;
 mod streams;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bko_apps_addons_core::restic::job::NO_BACKUP;
 use bko_apps_addons_core::restic::{Contents, Kind};
 use bko_testkit::s3::{BUCKET, S3};
 use bko_testkit::{ADDRESS, Cluster, Part, Test, test};
+use rustix::fs::{XattrFlags, getxattr, setxattr};
 
 use self::job::{Job, shell};
 use crate::restic;
@@ -25,6 +30,14 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(restic::a_volume_comes_back_as_it_was_also_by_stock_programs),
         test!(restic::without_root_what_cannot_be_read_or_owned_is_said).variant(),
+        test!(restic::sqlite::databases_under_writes_come_back_whole),
+        test!(restic::sqlite::crashed_locked_and_unusual_databases_are_restored_and_fetched).variant(),
+        test!(restic::sqlite::a_damaged_database_is_not_proved_and_expires_nothing).variant(),
+        test!(restic::sqlite::without_disk_space_only_an_idle_database_is_proved).variant(),
+        test!(restic::sqlite::twenty_backups_under_writes_pass_the_integrity_check)
+            .limit(Duration::from_secs(2400))
+            .only_in(Part::Soak),
+        test!(restic::recipients::the_password_of_a_removed_recipient_opens_no_later_backup).variant(),
         test!(restic::streams::a_bucket_comes_back_with_its_headers_and_odd_keys).variant(),
         test!(restic::streams::a_store_comes_back_from_a_folder).variant(),
         test!(restic::faults::a_project_reaches_one_repository_and_changes_nothing_in_it).variant(),
@@ -91,6 +104,9 @@ async fn a_volume_comes_back_as_it_was_also_by_stock_programs(cluster: Arc<Clust
     ensure!(stock == before, "want:\n{before}\nfound:\n{stock}");
 
     shell(&data, "echo more > new; rm same").await?;
+    // A pod may not set the first, which stands for a label of SELinux. Before Linux 6.6, tmpfs refuses the second.
+    setxattr(data.join("new"), "security.label", b"x", XattrFlags::empty())?;
+    let has_note = setxattr(data.join("new"), "user.note", b"x", XattrFlags::empty()).is_ok();
     // Its repository does not fit on the Job's disk.
     job.order.disk_bytes = Some(1 << 20);
     let second = job.back_up("20260302-020000").await?;
@@ -99,6 +115,8 @@ async fn a_volume_comes_back_as_it_was_also_by_stock_programs(cluster: Arc<Clust
     ensure!(report == second, "{report:?}");
     is_restored(&copy, &tree(&data).await?).await?;
     ensure!(shell(&copy.root, "stat -c '%u:%g %a' data").await? == "7:8 1770\n");
+    let has = |name: &str| getxattr(copy.root.join("data/new"), name, &mut [0_u8; 8]).is_ok();
+    ensure!(!has("security.label") && has("user.note") == has_note, "the wrong attributes have come back");
     fails(copy.restore().await, &["has data already", "nothing was changed"])?;
 
     let mut older = job.beside("older", 0).await?;

@@ -1,5 +1,9 @@
 //! The backups of volumes, buckets and key-value stores, by real Jobs into a real S3 server, with policies enforced.
 
+#[path = "../cluster/restic/ledger.rs"]
+mod ledger;
+
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
@@ -8,7 +12,7 @@ use bko_testkit::tcp_proxy::Moment;
 use bko_testkit::{ADDRESS, Node, csi, eventually, in_time};
 use serde_json::json;
 
-use crate::world::{CLIENTS, World, all, condition, mentions, ready, text, write};
+use crate::world::{CLIENTS, HOME, World, all, condition, mentions, ready, text, write};
 use crate::{location, policies};
 
 const FILES: &str = "cd /data; mkdir -p a/b empty; echo first >a/b/note; head -c 300000 /dev/urandom >a/blob
@@ -27,6 +31,7 @@ pub(crate) async fn files_objects_and_keys_come_back(node: Arc<Node>) -> Result<
             shop.stage("a volume", a_volume_comes_back(shop)).await?;
             all([
                 shop.stage("one file", one_file_is_fetched(shop)).await,
+                shop.stage("SQLite", a_database_in_use_comes_back(shop, "65534:65534")).await,
                 shop.stage("missing data", the_app_waits_for_missing_data(shop)).await,
             ])
         },
@@ -37,7 +42,10 @@ pub(crate) async fn files_objects_and_keys_come_back(node: Arc<Node>) -> Result<
                 cache.stage("a bucket", a_bucket_comes_back(cache)).await,
             ])
         },
-        rooted.stage("a volume of root", owners_come_back(rooted)),
+        async {
+            rooted.stage("a volume of root", owners_come_back(rooted)).await?;
+            rooted.stage("SQLite", a_database_in_use_comes_back(rooted, "70:71")).await
+        },
     );
     let told = all([files, others, owners]);
     if told.is_err() {
@@ -103,6 +111,15 @@ impl App<'_> {
         });
         let pod = eventually("one instance runs", pods).await?;
         self.world.sh("", &format!("kubectl -n app-{name} exec {pod} -- sh -ec '{script}'")).await
+    }
+
+    /// Where the node has the files of a volume.
+    async fn folder(self, volume: &str) -> Result<PathBuf> {
+        let claim = format!("/api/v1/namespaces/app-{}/persistentvolumeclaims/vol-{volume}", self.name);
+        let claim = self.world.get(&claim).await?;
+        let disk = self.world.get(&format!("/api/v1/persistentvolumes/{}", text(&claim["spec"]["volumeName"]))).await?;
+        let folder = ["local", "hostPath"].into_iter().find_map(|kind| disk["spec"][kind]["path"].as_str());
+        Ok(folder.context("the volume is no folder of the node")?.into())
     }
 
     /// Deploys it with this volume. The deploy must end with `code`.
@@ -174,6 +191,28 @@ async fn a_snapshot_comes_back(app: App<'_>, s3: &S3) -> Result<()> {
 async fn owners_come_back(app: App<'_>) -> Result<()> {
     app.begin(true, "", &format!("{FILES}; chown -R 70:71 a/b; chmod 700 a/b; chown -h 5:6 link")).await?;
     mentions(&app.comes_back(true).await?, &["regular file 600 70:71", "5:6"])
+}
+
+/// The app's image has no SQLite, so the writer runs on the node, which shares files and locks with the pods.
+async fn a_database_in_use_comes_back(app: App<'_>, owner: &str) -> Result<()> {
+    let world = app.world;
+    let file = app.folder("data").await?.join("ledger");
+    ledger::run("create", &file, &["wal", "20000"]).await?;
+    world.sh("", &format!("chown {owner} {file:?}; chmod 600 {file:?}")).await?;
+    let writer = ledger::Writer::start(&file, &[]).await?;
+    let committed = ledger::commits(&file).await?;
+    app.run("volumes backup data").await?;
+    writer.stop().await?;
+
+    app.run("volumes restore data --as ledger --to '1 second ago'").await?;
+    let restored = app.folder("ledger").await?.join("ledger");
+    mentions(&world.sh("", &format!("stat -c '%a %u:%g' {restored:?}")).await?, &[&format!("600 {owner}")])?;
+    app.run("volumes fetch data ledger fetched.db").await?;
+    for copy in [restored, Path::new(HOME).join(app.name).join("fetched.db")] {
+        ensure!(ledger::check(&copy).await? >= committed, "{copy:?} lacks commits");
+    }
+    let is_proved = "wait volumes.shpyrd.io/ledger --for=jsonpath='{.status.lastGoodBackup}' --timeout=300s";
+    world.ends(0, "", &format!("kubectl -n app-{} {is_proved}", app.name)).await.map(drop)
 }
 
 async fn one_file_is_fetched(app: App<'_>) -> Result<()> {

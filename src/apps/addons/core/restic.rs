@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! volumes/NAMESPACE/TAG/KIND/NAME/restic-KEY/                          a repository of restic
+//! volumes/NAMESPACE/TAG/KIND/NAME/restic-KEY-RECIPIENTS/               its successor, once a recipient was removed
 //! volumes/NAMESPACE/TAG/KIND/NAME/staging/                             what a running backup has written
 //! volumes/NAMESPACE/TAG/KIND/NAME/20260301-020000.password.age         its password, encrypted with age
 //! volumes/NAMESPACE/TAG/KIND/NAME/20260301-020000.password.age.json    the record of one snapshot, with the About
@@ -19,8 +20,9 @@ use sha2::{Digest as _, Sha256};
 
 use crate::dump::{PROVED, UNPROVED, key_id};
 
-/// The version of an [`About`], and of what its snapshot holds.
-pub const FORMAT: u32 = 1;
+/// The latest version of an [`About`], and of what its snapshot holds. Version 2 has [`SqliteCopies`], or lies in a
+/// later repository than the first. Other backups have version 1, so that earlier releases can restore them.
+pub const FORMAT: u32 = 2;
 /// How the file of a backup ends.
 pub const SUFFIX: &str = ".password.age";
 
@@ -75,6 +77,13 @@ pub fn repository(secret: &str) -> String {
     format!("restic-{}", key_id(secret))
 }
 
+/// Whether this is the name of the first [`repository`] of a secret, or of one that has followed it.
+pub fn is_repository_of(secret: &str, name: &str) -> bool {
+    let is_hash = |text: &str| text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
+    name.strip_prefix(&repository(secret))
+        .is_some_and(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_hash))
+}
+
 /// Whether restic could have given this name to a file: a SHA-256 in lower case.
 pub fn is_id(text: &str) -> bool {
     text.len() == 64 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
@@ -125,12 +134,24 @@ pub struct Saved {
     pub reader: Option<Owner>,
     /// The owner and the mode of a volume's own folder.
     pub top: Option<(Owner, u32)>,
+    /// The copies of a volume's SQLite databases. They are not counted in `contents`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sqlite: Option<SqliteCopies>,
+}
+
+/// A second folder of a volume's snapshot, with consistent copies that replace the SQLite databases in `/data`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub struct SqliteCopies {
+    /// Its path in the snapshot.
+    pub folder: String,
+    /// What it holds.
+    pub contents: Contents,
 }
 
 /// The field `about` of a record. That is not encrypted, so it names no file, object or key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct About {
-    /// [`FORMAT`].
+    /// At most [`FORMAT`].
     pub format: u32,
     /// The [`repository`] that has the snapshot.
     pub repository: String,
@@ -166,7 +187,7 @@ impl About {
 
     /// Whether the key of this [`secret`](crate::dump::secret) opens the snapshot.
     pub fn is_opened_by(&self, secret: &str) -> bool {
-        self.repository == repository(secret)
+        is_repository_of(secret, &self.repository)
     }
 }
 
@@ -197,6 +218,6 @@ mod tests {
         assert_eq!(About::parse(&json!(about)), Ok(about));
         stored["snapshot"] = json!("latest");
         assert_eq!(About::parse(&stored).unwrap_err(), "its record names no snapshot");
-        assert!(About::parse(&json!({"format": 2})).unwrap_err().contains("has the format 2"));
+        assert!(About::parse(&json!({"format": 3})).unwrap_err().contains("has the format 3"));
     }
 }

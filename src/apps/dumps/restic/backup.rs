@@ -14,14 +14,14 @@ use super::bucket::Bucket;
 use super::job::{Done, Job, sentence};
 use super::rclone::{Rclone, STAGING};
 use super::staging::{self, ids};
-use super::{objects, proof, retention, store};
+use super::{objects, proof, repository, retention, store};
 
 const DAMAGED: &str = "check the storage, and mend the repository with `restic repair index`";
 
 pub(super) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     let (place, name) = (job.place()?, job.order.name.clone().context("the order names no backup")?);
     let mut recipients = Recipient::parse_list(&job.order.place.recipients.join("\n"))?;
-    let operators = recipients.iter().map(ToString::to_string).collect();
+    let operators = Vec::from_iter(recipients.iter().map(ToString::to_string));
     recipients.push(Identity::from_hex(&job.secret(KEY)?)?.recipient());
     let (password, staging) = (job.password()?, format!("{STAGING}/{name}"));
     let rclone = Rclone::new(job, Some(&staging))?;
@@ -67,7 +67,8 @@ fn snapshot(
         failure.map(|error| format!("it cannot be restored: {}; hint: {DAMAGED}", sentence(&error))).or(remark);
     let (repository, proved) = (rclone.repository.clone(), unproved.is_none());
     let retention_hours = job.order.retention_hours;
-    Ok((About { format: FORMAT, repository, saved, proved, added, recipients: Vec::new(), retention_hours }, unproved))
+    let format = if saved.sqlite.is_none() && repository == job.first_repository()? { 1 } else { FORMAT };
+    Ok((About { format, repository, saved, proved, added, recipients: Vec::new(), retention_hours }, unproved))
 }
 
 /// Makes the repository if there is none.

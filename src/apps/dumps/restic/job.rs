@@ -37,6 +37,8 @@ pub(super) struct Task {
     pub(super) backup: Result<Option<About>, String>,
     /// How long the place may fail.
     pub(super) patience: Duration,
+    /// The [masked](super::repository::mask) password of the repository, unless that is the first one.
+    pub(super) password: Option<String>,
 }
 
 /// What has come of a task.
@@ -67,8 +69,12 @@ impl Job<'_> {
         Ok(token)
     }
 
-    pub(super) fn password(&self) -> anyhow::Result<String> {
-        Ok(restic::password(&self.secret(KEY)?, &self.order.folder))
+    pub(super) fn first_repository(&self) -> anyhow::Result<String> {
+        Ok(restic::repository(&self.secret(KEY)?))
+    }
+
+    pub(super) fn password(&self, repository: &str) -> anyhow::Result<String> {
+        Ok(super::repository::password(&self.secret(KEY)?, &self.order.folder, repository))
     }
 
     /// The folder with the records.

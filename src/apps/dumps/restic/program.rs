@@ -166,10 +166,11 @@ impl Restic {
     pub(super) fn dump<T>(
         &self,
         snapshot: &str,
-        path: &str,
+        path: impl AsRef<Path>,
         read: impl FnOnce(&mut dyn Read) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
-        let command = self.command(&["dump", "--no-lock", snapshot, &format!("/{path}")]);
+        let mut command = self.command(&["dump", "--no-lock", snapshot]);
+        command.arg(Path::new("/").join(path));
         let work = |_, output: ChildStdout| {
             let mut output = BufReader::with_capacity(CHUNK, output);
             let value = read(&mut output)?;

@@ -16,8 +16,10 @@ use reqwest::{Client, Method};
 use rustix::process::{getegid, geteuid, getgroups};
 
 use super::job::{Done, Hashed, Job, MARKER, OUTCOME, Outcome, PARTIAL, TASK, Task, sentence};
-use super::objects;
 use super::program::{Restic, USER};
+use super::sqlite::restore::Copies;
+use super::sqlite::save::Databases;
+use super::{objects, repository};
 
 /// The other Job may have to wait for the place, or to make the repository.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -25,6 +27,9 @@ const PATIENCE: Duration = Duration::from_secs(300);
 const NO_DATA: [&str; 2] = ["lost+found", MARKER];
 /// A server with a log of its own ignores `dump.rdb`. It takes a file of this name, in that format, as its log's base.
 const LOG: &str = "appendonly.aof";
+/// The extended attributes that a restore sets. Others, such as SELinux's labels, belong to the host, and restic fails
+/// when it may not set or remove one.
+const ATTRIBUTES: [&str; 2] = ["--include-xattr=user.*", "--include-xattr=system.posix_acl_*"];
 
 /// As the task has it.
 type Backup = Result<Option<About>, String>;
@@ -40,11 +45,17 @@ impl<'a> Link<'a> {
         let client = http_client::builder(http_client::tls::config(&[])?, Proxy::Never);
         let client = client.connect_timeout(Duration::from_secs(2)).timeout(Duration::from_secs(30)).build()?;
         let link = Self { job, client, token: job.token()? };
-        let Task { backup, patience } = serde_json::from_slice(&link.ask(Method::GET, TASK, &[], PATIENCE)?)?;
+        let Task { backup, patience, password } =
+            serde_json::from_slice(&link.ask(Method::GET, TASK, &[], PATIENCE)?)?;
+        let first_password = job.secret(PASSWORD)?;
+        let password = match password {
+            Some(masked) => repository::mask(&masked, &first_password, &link.token)?,
+            None => first_password,
+        };
         let env = [("RESTIC_REST_USERNAME", USER), ("RESTIC_REST_PASSWORD", link.token.as_str())];
         let restic = Restic {
             repository: format!("rest:http://{}/repository/", job.order.address),
-            password: job.secret(PASSWORD)?,
+            password,
             env: env.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             patience,
             folder: job.scratch.join("project"),
@@ -86,14 +97,23 @@ fn snapshot(job: &Job<'_>, restic: &Restic, parent: Option<About>) -> anyhow::Re
     let top = fs::metadata(&data).context("cannot look at the volume")?;
     let [lost, marker] = NO_DATA.map(|name| format!("--exclude={}", data.join(name).display()));
     let parent = parent.map_or("--force".into(), |parent| format!("--parent={}", parent.saved.snapshot));
-    let (saved, left_out) = restic.patiently(|| restic.save_folder(job.root, &[&lost, &marker, &parent]))?;
+    let databases = Databases::copy(&data, job.scratch).context("cannot write to the Job's disk")?;
+    let sqlite = databases.write_index().context("cannot write to the Job's disk")?;
+    let mut arguments = vec![lost.as_str(), &marker, &parent];
+    arguments.extend(sqlite.as_ref().map(|copies| copies.folder.as_str()));
+    let (mut saved, left_out) = restic.patiently(|| restic.save_folder(job.root, &arguments))?;
+    if let Some(copies) = &sqlite {
+        saved.contents.count = saved.contents.count.saturating_sub(copies.contents.count);
+        saved.contents.bytes = saved.contents.bytes.saturating_sub(copies.contents.bytes);
+    }
     let reader = Owner { uid: geteuid().as_raw(), gid: getegid().as_raw() };
     let top = Some((Owner { uid: top.uid(), gid: top.gid() }, top.mode() & 0o7777));
     let remark = left_out.map(|files| {
         let files = printable::line(&files, 280);
         format!("it lacks what cannot be read: {files}; hint: let the user {} read those files", reader.uid)
     });
-    Ok(Done { saved: Saved { reader: Some(reader), top, ..saved }, remark, is_kept: false })
+    let remark = remark.or_else(|| databases.verdict(restic, &saved.snapshot));
+    Ok(Done { saved: Saved { reader: Some(reader), top, sqlite, ..saved }, remark, is_kept: false })
 }
 
 pub(super) fn fill(job: &Job<'_>) -> anyhow::Result<()> {
@@ -166,7 +186,9 @@ fn files(restic: &Restic, saved: &Saved, data: &Path) -> anyhow::Result<Option<S
     let user = geteuid().as_raw();
     let [lost, marker] = NO_DATA.map(|name| format!("--exclude=/{name}"));
     let (source, target) = (format!("{}:/{}", saved.snapshot, Kind::Volume.entry()), data.display().to_string());
-    restic.run(&["restore", "--no-lock", &source, "--target", &target, "--sparse", "--delete", &lost, &marker])?;
+    let restore = ["restore", "--no-lock", &source, "--target", &target, "--sparse", "--delete", &lost, &marker];
+    restic.run(&[&restore[..], &ATTRIBUTES].concat())?;
+    Copies::of(restic, saved)?.apply(data)?;
     if user != 0 {
         let groups = Vec::from_iter(getgroups()?.into_iter().chain([getegid()]).map(|group| group.as_raw()));
         let differs =
@@ -195,13 +217,13 @@ fn keys(restic: &Restic, saved: &Saved, data: &Path) -> anyhow::Result<()> {
 /// Prints a file, a folder as a tar, or an object.
 pub(super) fn cat(job: &Job<'_>, path: &str) -> anyhow::Result<()> {
     let (_, restic, backup) = Link::open(job)?;
-    let (snapshot, kind, mut output) = (chosen(backup)?.saved.snapshot, job.order.kind, io::stdout().lock());
-    let mut print = |file: &mut dyn io::Read| io::copy(file, &mut output).and_then(|_| output.flush());
+    let (saved, kind, mut output) = (chosen(backup)?.saved, job.order.kind, io::stdout().lock());
     if kind == Kind::Volume {
-        let folder = format!("{snapshot}:/{}", kind.entry());
-        return restic.dump(&folder, path.trim_start_matches('/'), |file| Ok(print(file)?));
+        Copies::of(&restic, &saved)?.print(path, &mut output)?;
+        return Ok(output.flush()?);
     }
-    restic.dump(&snapshot, kind.entry(), |file| {
+    let mut print = |file: &mut dyn io::Read| io::copy(file, &mut output).and_then(|_| output.flush());
+    restic.dump(&saved.snapshot, kind.entry(), |file| {
         if kind == Kind::Redis {
             return Ok(print(file)?);
         }

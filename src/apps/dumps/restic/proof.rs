@@ -41,13 +41,20 @@ fn compare(restic: &Restic, kind: Kind, saved: &Saved) -> anyhow::Result<()> {
     if kind != Kind::Volume {
         return restic.dump(&saved.snapshot, kind.entry(), |file| Hashed::new(file).expect_all_of(saved));
     }
-    let found = restic.dump(&format!("{}:/{}", saved.snapshot, kind.entry()), "", count)?;
+    if let Some(copies) = &saved.sqlite {
+        compare_folder(restic, &format!("{}:{}", saved.snapshot, copies.folder), copies.contents)?;
+    }
+    compare_folder(restic, &format!("{}:/{}", saved.snapshot, kind.entry()), saved.contents)
+}
+
+fn compare_folder(restic: &Restic, folder: &str, read: Contents) -> anyhow::Result<()> {
+    let found = restic.dump(folder, "", count)?;
     // In restic's tar, a pipe or a device may be an empty file.
     ensure!(
-        found.bytes == saved.contents.bytes && found.count >= saved.contents.count,
+        found.bytes == read.bytes && found.count >= read.count,
         "{} were read, and {} came back",
-        saved.contents.describe(kind),
-        found.describe(kind)
+        read.describe(Kind::Volume),
+        found.describe(Kind::Volume)
     );
     Ok(())
 }

@@ -14,12 +14,13 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, bail};
-use bko_apps_addons_core::restic::job::{KEY, PORT};
-use bko_apps_addons_core::restic::{self, About};
+use bko_apps_addons_core::restic::About;
+use bko_apps_addons_core::restic::job::PORT;
 use bko_base::{printable, quantity};
 
 use super::job::{Done, Job, OUTCOME, Outcome, TASK, Task};
 use super::program::{NO_FAULT, Restic, USER, cause, search_path};
+use super::repository;
 use crate::location::{self, Remote};
 
 /// The folder beside the repository in which each backup has its own, until it is checked.
@@ -53,14 +54,14 @@ impl Drop for Server {
 
 impl<'a> Rclone<'a> {
     /// Without a staging folder, `both:` takes nothing.
-    pub(super) fn new(job: &'a Job<'a>, staging: Option<&str>) -> anyhow::Result<Self> {
+    pub(super) fn new(job: &'a Job<'a>, repository: String, staging: Option<&str>) -> anyhow::Result<Self> {
         let remote = if job.order.empties {
             // A person accepts empty storage also when the location is gone.
             Remote::folder(&job.scratch.join("nowhere"))
         } else {
             job.wait(location::rclone(&job.order.place, &job.order.folder, job.scratch))?
         };
-        let (repository, mail) = (restic::repository(&job.secret(KEY)?), job.scratch.join("mail"));
+        let mail = job.scratch.join("mail");
         fs::create_dir_all(&mail).context("cannot write to the Job's disk")?;
         let writable = staging.map_or("mail:nothing:ro".into(), |staging| format!("here:{staging}"));
         let (both, mail) = (format!("here:{repository}:ro {writable}"), mail.display().to_string());
@@ -94,7 +95,7 @@ impl<'a> Rclone<'a> {
 
     /// A restic on this repository of its own, with an empty cache of this name.
     pub(super) fn restic(&self, repository: String, cache: &str) -> anyhow::Result<Restic> {
-        let (password, folder) = (self.job.password()?, self.job.scratch.join(cache));
+        let (password, folder) = (self.job.password(&self.repository)?, self.job.scratch.join(cache));
         Ok(Restic { repository, password, env: self.env.clone(), folder, patience: self.job.patience() })
     }
 
@@ -130,10 +131,19 @@ impl<'a> Rclone<'a> {
         }
     }
 
+    fn masked_password(&self) -> anyhow::Result<Option<String>> {
+        let (job, first) = (self.job, self.job.first_repository()?);
+        if self.repository == first {
+            return Ok(None);
+        }
+        repository::mask(&job.password(&self.repository)?, &job.password(&first)?, &job.token()?).map(Some)
+    }
+
     /// Gives the pod of the project a task and `both:`, until it says what has come of it.
     pub(super) fn serve(&self, backup: Result<Option<About>, String>) -> anyhow::Result<Done> {
         let Job { scratch, listen, .. } = self.job;
-        fs::write(scratch.join(TASK), serde_json::to_vec(&Task { backup, patience: self.job.patience() })?)?;
+        let task = Task { backup, patience: self.job.patience(), password: self.masked_password()? };
+        fs::write(scratch.join(TASK), serde_json::to_vec(&task)?)?;
         let (address, log) = (listen.map_or(format!(":{PORT}"), |it| it.to_string()), scratch.join("rclone.log"));
         let mut command = self.command(&["serve", "restic", "--append-only", "--addr", &address, "all:"]);
         command.env("RCLONE_USER", USER).env("RCLONE_PASS", self.job.token()?).stderr(File::create(&log)?);

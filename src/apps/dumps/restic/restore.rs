@@ -17,7 +17,7 @@ type Chosen = (About, Report);
 
 pub(super) fn serve(job: &Job<'_>) -> anyhow::Result<Report> {
     if job.order.empties {
-        let done = Rclone::new(job, None)?.serve(Ok(None))?;
+        let done = Rclone::new(job, job.first_repository()?, None)?.serve(Ok(None))?;
         return Ok(if done.is_kept { kept() } else { Report::default() });
     }
     let place = job.place()?;
@@ -26,7 +26,11 @@ pub(super) fn serve(job: &Job<'_>) -> anyhow::Result<Report> {
         chosen => chosen,
     };
     let task = chosen.as_ref().map(|(about, _)| Some(about.clone())).map_err(sentence);
-    let done = Rclone::new(job, None)?.serve(task)?;
+    let repository = match &chosen {
+        Ok((about, _)) => about.repository.clone(),
+        Err(_) => job.first_repository()?,
+    };
+    let done = Rclone::new(job, repository, None)?.serve(task)?;
     if done.is_kept {
         return Ok(kept());
     }
@@ -47,10 +51,10 @@ pub(super) fn load(job: &Job<'_>) -> anyhow::Result<Report> {
         return clear().and_then(|()| bucket.delete(MARKER)).map(|()| Report::default());
     }
     let found = find(job, &job.place()?);
-    let (About { saved, .. }, report) = if has_data { found.context(PARTIAL)? } else { found? };
+    let (About { saved, repository, .. }, report) = if has_data { found.context(PARTIAL)? } else { found? };
     bucket.put(MARKER, &[], job.order.restore.len() as u64, &mut job.order.restore.as_bytes())?;
     clear()?;
-    let rclone = Rclone::new(job, None)?;
+    let rclone = Rclone::new(job, repository, None)?;
     rclone.restic(rclone.url(&rclone.repository), "load")?.dump(&saved.snapshot, Kind::Bucket.entry(), |tar| {
         let mut tar = Hashed::new(tar);
         objects::unpack(&mut tar, |object, size, body| bucket.put(&object.key, &object.headers, size, body))?;

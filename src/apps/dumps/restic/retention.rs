@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 
 use anyhow::{anyhow, bail};
 use bko_apps_addons_core::dump::job::LISTED;
-use bko_apps_addons_core::restic::{About, SUFFIX};
+use bko_apps_addons_core::restic::job::KEY;
+use bko_apps_addons_core::restic::{self, About, SUFFIX};
 use bko_backup::{Backup, Keep, Place, Record, State};
 use jiff::{SignedDuration, Timestamp};
 
@@ -43,6 +44,7 @@ pub(super) fn apply(
         }
         None => {}
     }
+    delete_unused_repositories(job, rclone, place, &backups)?;
     let named = BTreeSet::from_iter(abouts(&backups)?.into_iter().map(|(_, about)| about.saved.snapshot));
     let repository = place.below(&rclone.repository)?;
     let strays = Vec::from_iter(job.wait(ids(&repository, "snapshots"))?.into_iter().filter(|id| !named.contains(id)));
@@ -53,6 +55,25 @@ pub(super) fn apply(
         return Ok(());
     }
     rclone.restic(rclone.url(&rclone.repository), "prune")?.run(&["prune"])
+}
+
+/// A repository that another one has replaced goes with its last backup.
+fn delete_unused_repositories(
+    job: &Job<'_>,
+    rclone: &Rclone<'_>,
+    place: &Place,
+    kept: &[Backup],
+) -> anyhow::Result<()> {
+    let used = BTreeSet::from_iter(abouts(kept)?.into_iter().map(|(_, about)| about.repository));
+    let secret = job.secret(KEY)?;
+    for name in job.wait(place.places())? {
+        if restic::is_repository_of(&secret, &name) && name != rclone.repository && !used.contains(&name) {
+            // In a bucket, `purge` would also delete the old versions that protect against a mistake.
+            let verb = if rclone.is_folder() { "purge" } else { "delete" };
+            rclone.run(&[verb, &format!("here:{name}")])?;
+        }
+    }
+    Ok(())
 }
 
 /// It fails on a record that this release does not understand.

@@ -179,8 +179,10 @@ fn job(purpose: Purpose<'_>, metadata: &Value, pod: &Value) -> Value {
 
 fn pod(pass: &Pass<'_>, secret: &str, first: &[Value], last: &Value) -> Value {
     let pull_secrets = pass.config.backup.pull_secrets.iter().map(|name| json!({"name": name}));
-    // The file of a store is as large as its memory allows.
-    let room = if pass.holding.kind == Kind::Redis { json!({}) } else { json!({"sizeLimit": "20Gi"}) };
+    // The file of a store is as large as its memory allows. Copies of SQLite databases are as large as their volume
+    // allows, and the step that makes them leaves enough of the node's disk free.
+    let is_unbounded = pass.holding.kind == Kind::Redis || last["name"] == "save";
+    let room = if is_unbounded { json!({}) } else { json!({"sizeLimit": "20Gi"}) };
     let mut pod = json!({
         "restartPolicy": "Never",
         "automountServiceAccountToken": false,

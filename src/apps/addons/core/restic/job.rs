@@ -26,13 +26,13 @@ pub const ORDER: &str = "BKO_RESTIC";
 pub const PORT: u16 = 8000;
 /// Where `save` and `fill` have the claim.
 pub const DATA: &str = "/data";
-/// A folder for restic's cache, the proof's copy of a repository, and the file of a store.
+/// A folder for restic's cache, the proof's copy of a repository, copies of SQLite databases, and the file of a store.
 pub const SCRATCH: &str = "/scratch";
 /// The Job's own Secret.
 pub const SECRETS: &str = "/run/bko/restic";
 /// Its file with the project's [`secret`](crate::dump::secret). No pod of the project has it.
 pub const KEY: &str = "key";
-/// Its file with the repository's [`password`](super::password), for the pod of the project.
+/// Its file with the first repository's [`password`](super::password), for the pod of the project.
 pub const PASSWORD: &str = "password";
 /// Its file with a secret of this one run, which both Jobs have. It has at least 16 characters.
 pub const TOKEN: &str = "token";

@@ -37,6 +37,7 @@ mod previews;
 #[allow(dead_code, reason = "the tests of apps use the rest")]
 mod project;
 mod promotions;
+mod protections;
 mod pushes;
 mod rehearsals;
 mod rehearse;
@@ -71,6 +72,7 @@ fn main() -> ExitCode {
         limits::tests(),
         people::tests(),
         kept::tests(),
+        protections::tests(),
         revocation::tests(),
         sockets::tests(),
         credentials::tests(),

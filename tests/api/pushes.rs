@@ -8,6 +8,8 @@ use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::api::BuildFailure;
 use bko_apps_core::job::Report;
 use bko_apps_core::project as names;
+use bko_apps_core::settings_file::parse;
+use bko_apps_core::settings_file::source::SourceFile;
 use bko_testkit::service::program;
 use bko_testkit::{Cluster, Test, eventually, in_time, played_logs, test};
 use futures::{StreamExt as _, stream};
@@ -25,6 +27,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(debians_git_deploys_by_a_push),
         test!(the_newest_git_deploys_by_a_push).variant(),
+        test!(only_an_admins_push_opens_an_internal_app).variant(),
         test!(a_push_that_is_too_large_or_overtaken_is_told_so).variant(),
     ]
 }
@@ -67,13 +70,22 @@ impl Developer {
 
     /// Pushes, and ends the build of this number well or not. Returns what Git has printed.
     async fn pushes(&self, script: &str, number: u32, is_built: bool) -> Result<String> {
+        let (has_succeeded, printed) = self.push_and_build(script, number, is_built).await?;
+        ensure!(has_succeeded == is_built, "`{script}` has ended otherwise than its build:\n{printed}");
+        Ok(printed)
+    }
+
+    /// The same, but the push may end either way. The build reports the folder's `shpyrd.yaml`.
+    async fn push_and_build(&self, script: &str, number: u32, is_built: bool) -> Result<(bool, String)> {
+        let text = std::fs::read_to_string(self.folder.path().join("app/shpyrd.yaml")).ok();
+        let file = text.map(|text| SourceFile::new("", parse("shpyrd.yaml", &text).unwrap()).unwrap());
         let (project, job) = (&self.project, names::build(&self.project.name, number));
         let build = async {
             if is_built {
                 let id = names::id(&serde_json::from_value(project.get("App", &project.name).await?)?);
                 let (repository, tag) = (names::repository(&project.platform.config, &id), format!("b{number}"));
                 let image = crate::fixture::push(&project.platform.own, &repository, &tag, "amd64", "1000").await?;
-                let report = Report { digest: Some(image.digest.to_string()), ..Report::default() };
+                let report = Report { digest: Some(image.digest.to_string()), file, ..Report::default() };
                 return project.end(&job, 0, &json!(report).to_string()).await;
             }
             let (reason, cause) = ("BuildFailed".into(), "no such module".into());
@@ -83,8 +95,7 @@ impl Developer {
         let (pushed, built) = tokio::join!(in_time(script, self.run(script)), build);
         let (has_succeeded, printed) = project.explained(pushed?)?;
         built.with_context(|| printed.clone())?;
-        ensure!(has_succeeded == is_built, "`{script}` has ended otherwise than its build:\n{printed}");
-        Ok(printed)
+        Ok((has_succeeded, printed))
     }
 
     /// Fails unless the source of a build has all files of its commit. Returns the bytes of each of its packs.
@@ -143,6 +154,41 @@ async fn story(cluster: &Cluster, name: &str, git: &'static str) -> Result<()> {
     let first = developer.commit("head -c 3000000 /dev/urandom >large; echo 1 >version").await?;
     let told = [refusals(&developer).await, deploys(&developer, &first).await, is_audited(&console, name).await];
     console.all(told)
+}
+
+async fn only_an_admins_push_opens_an_internal_app(cluster: Arc<Cluster>) -> Result<()> {
+    let (console, name) = (Console::start(&cluster, "opening").await?, "opening");
+    let project = Project::named(&cluster, name).await?;
+    let developer = Developer { folder: tempfile::tempdir()?, git: "git", project };
+    console.admin.send("POST /api/projects?wait=true", json!({"name": name})).await?;
+    developer.does("git config --global user.name a; git config --global user.email a@example.org").await?;
+    developer.does("git init -q -b main app").await?;
+    for role in ["developer", "admin"] {
+        let url = format!("http://any:{}@{}:8082/git/{name}.git", token(&console, role, name).await?, console.ip);
+        developer.does(&format!("git -C app remote add {role} {url}")).await?;
+    }
+    let pushes = [
+        ("developer", "echo 'exposure: internal' >shpyrd.yaml", "Nobody outside the cluster", "internal"),
+        ("developer", "echo 'name: opening' >shpyrd.yaml", "Release v2 is live", "internal"),
+        ("admin", "rm shpyrd.yaml", "Release v3 is live", "internal"),
+        ("developer", "echo 'exposure: external' >shpyrd.yaml", "only an admin may make it external", "internal"),
+        ("admin", "echo 1 >version", "warning: opening is no longer internal", "external"),
+    ];
+    for (number, (role, change, said, exposure)) in (1..).zip(pushes) {
+        developer.commit(change).await?;
+        let (_, printed) = developer.push_and_build(&format!("git -C app push {role} main"), number, true).await?;
+        mentions(&printed, &[said])?;
+        ensure!(developer.project.get("App", name).await?["spec"]["exposure"] == exposure, "{change}:\n{printed}");
+    }
+    eventually("the opening is in the audit trail", async || {
+        let trail = console.admin.get("/api/projects/opening/audit?action=openProject").await?;
+        ensure!(
+            matches!(column(&trail, "object")[..], [one] if one.starts_with("exposure=external build=5")),
+            "{trail}"
+        );
+        Ok(())
+    })
+    .await
 }
 
 /// That of a new person who has this role.

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::credential::Source;
 
 /// The fields of an answer that say what was made, set or removed, and why.
-const NAMES: [&str; 9] = ["id", "name", "email", "team", "role", "project", "access", "act", "because"];
+const NAMES: [&str; 10] = ["id", "name", "email", "team", "role", "project", "access", "exposure", "act", "because"];
 /// The fields of a request that hold only names, numbers and switches.
 const ASKED: [&str; 18] = [
     "image",
@@ -99,11 +99,20 @@ pub(crate) fn add_names(event: &mut AuditEvent, answer: &[u8]) {
     }
 }
 
-/// Adds what a successful change was asked for: the fields of [`ASKED`], and of `set` only the keys.
+/// Adds what a successful change was asked for: the protections in its `settings`, the fields of [`ASKED`], and of
+/// `set` only the keys.
 pub(crate) fn add_request(event: &mut AuditEvent, request: &[u8]) {
     let request: Value = serde_json::from_slice(request).unwrap_or_default();
     let keys: Value = request["set"].as_object().into_iter().flat_map(|set| set.keys().cloned()).collect();
-    for (name, value) in [("set", &keys)].into_iter().chain(ASKED.map(|name| (name, &request[name]))) {
+    let settings = &request["settings"];
+    let protections = [
+        ("access", &settings["access"]),
+        ("exposure", &settings["exposure"]),
+        ("rehearsal", &settings["rehearsal"]["enabled"]),
+    ];
+    // They come first, since a long entry is cut off.
+    let fields = protections.into_iter().chain([("set", &keys)]);
+    for (name, value) in fields.chain(ASKED.map(|name| (name, &request[name]))) {
         let words = words(value);
         if !words.is_empty() {
             event.object.push_str(&format!(" {name}={words}"));
@@ -178,6 +187,10 @@ mod tests {
             (r#"{"image": "shop:2", "settings": {"env": [{"value": "hunter2"}]}}"#, " image=shop:2"),
             (r#"{"hosts": ["a.test"], "key": "hunter2"}"#, " hosts=a.test"),
             (r#"{"password": "hunter2", "disabled": true, "release": null, "add": []}"#, " disabled=true"),
+            (
+                r#"{"settings": {"exposure": "external", "rehearsal": {"enabled": false}}}"#,
+                " exposure=external rehearsal=false",
+            ),
             ("", ""),
         ] {
             let mut event = AuditEvent::default();

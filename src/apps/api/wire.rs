@@ -9,7 +9,7 @@ mod streams;
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::{Access, App, AppPhase, DomainStatus, Issuer, ProcessStatus, Release};
+use bko_apps_core::api::{Access, App, AppPhase, DomainStatus, Exposure, Issuer, ProcessStatus, Release};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
@@ -242,6 +242,21 @@ pub struct Maintenance {
 pub struct AccessMode {
     /// In one word.
     pub access: Access,
+}
+
+/// Whether an app can be reached from outside the cluster.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ExposureChange {
+    /// The exposure to set.
+    pub(crate) exposure: Exposure,
+}
+
+/// The exposure of an app.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub(crate) struct AppExposure {
+    /// What the App asks for.
+    pub(crate) exposure: Exposure,
 }
 
 /// A volume to make.

@@ -6,9 +6,9 @@ use clap::Subcommand;
 use super::follow::ChangeArgs;
 use super::session::Cli;
 use super::{
-    access, addons, config, connect, credentials, deploy, domains, drains, follow, init, inspect, kept, lifecycle,
-    logs, metrics, one_off, open, previews, promote, quota, rehearsals, rehearse, releases, safety, schedules, shell,
-    store, tunnel, volumes,
+    access, addons, config, connect, credentials, deploy, domains, drains, exposure, follow, init, inspect, kept,
+    lifecycle, logs, metrics, one_off, open, previews, promote, quota, rehearsals, rehearse, releases, safety,
+    schedules, shell, store, tunnel, volumes,
 };
 use crate::ops::{Order, Outcome};
 
@@ -228,6 +228,8 @@ pub(super) enum Verb {
     Maintenance(domains::MaintenanceArgs),
     /// Show or set whether visitors must sign in
     Access(access::AccessArgs),
+    /// Show or set whether the app can be reached from outside the cluster
+    Exposure(exposure::ExposureArgs),
     /// Open the app in a browser, through a port of this machine if no route leads to it
     Open(open::OpenArgs),
     /// Delete an app. Its volumes, add-ons, config vars and access are kept
@@ -307,6 +309,7 @@ impl Verb {
             Self::Domains(verb) => domains::run(cli, verb).await,
             Self::Maintenance(args) => domains::maintenance(cli, args).await,
             Self::Access(args) => access::run(cli, args).await,
+            Self::Exposure(args) => exposure::run(cli, args).await,
             Self::Open(args) => open::run(cli, args).await,
             Self::Destroy(args) => lifecycle::destroy(cli, args).await,
             Self::AllowRoot { revoke } => lifecycle::allow_root(cli, revoke).await,

@@ -108,7 +108,8 @@ impl Promotion {
             let cure = format!("an admin runs `bko-install app access {} -a {}`", least.as_str(), app.name_any());
             (format!("access: {}", least.as_str()), present.as_str(), cure)
         } else if image.is_internal() && app.spec.exposure != Some(Exposure::Internal) {
-            ("exposure: internal".into(), "external", "make it internal in its settings".into())
+            let cure = format!("an admin runs `bko-install app exposure internal -a {}`", app.name_any());
+            ("exposure: internal".into(), "external", cure)
         } else {
             return Ok(());
         };

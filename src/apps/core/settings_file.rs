@@ -6,6 +6,8 @@
 mod apply;
 mod find;
 mod keys;
+pub mod opening;
+pub mod protections;
 mod reader;
 mod shpyrd;
 pub mod source;
@@ -17,7 +19,7 @@ use bko_base::value::did_you_mean;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-pub use self::apply::{added_domains, apply, assign_access, check_access};
+pub use self::apply::{added_domains, apply, assign_access, assign_exposure, check_access, check_exposure};
 pub use self::find::{File, find};
 pub use self::keys::parse;
 use crate::api::{Access, Exposure};

@@ -1,12 +1,16 @@
 //! Changes of what an app runs. Each is one request, in one update of the App. Shell.
 
 use std::collections::BTreeSet;
+use std::sync::Mutex;
 
 use bko_api::Reason;
 use bko_apps_core::api::{App, annotation};
 use bko_apps_core::config::Config;
+use bko_apps_core::settings_file::opening::Guards;
+use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::{connection, validate};
 use bko_base::value::did_you_mean;
+use bko_runtime::lock;
 use kube::ResourceExt as _;
 
 use super::context::{Context, Outcome, because, refused, until, usage, uuid};
@@ -115,7 +119,13 @@ impl Change {
         marks.extend(goal.stamp.clone().map(|(key, value)| (key, Some(value))));
         // A rollback that still waits would be answered after this, and undo it.
         marks.extend(goal.is_deploy().then_some((annotation::ROLLBACK_TO, None)));
+        let is_rebuild = goal.stamp.as_ref().is_some_and(|(key, _)| *key == annotation::REBUILD_AT);
+        let guards = Mutex::new(Guards::default());
         let edit = |app: &mut App| {
+            *lock(&guards) = Guards::of(app);
+            if let Some(following) = Following::of(app).filter(|_| is_rebuild) {
+                Following { is_rebuilt: true, ..following }.write(app);
+            }
             // It speaks of one request.
             app.annotations_mut().remove(annotation::SUBJECT);
             // A deploy refers to its own stamp.
@@ -123,11 +133,14 @@ impl Change {
             edit(app)
         };
         let app = write(ctx, &marks, &edit).await?;
+        if let Some(warning) = lock(&guards).warning(&app) {
+            ctx.emit(Event::Warning(warning));
+        }
         if goal.stamp.as_ref().is_some_and(|(key, _)| *key == annotation::ROLLBACK_TO) && connection::follows(&app) {
             let cure = format!("`bko-install app connect --resume -a {}`", ctx.name);
             ctx.emit(Event::Warning(format!("after a rollback, pushes no longer deploy the app, until {cure}")));
         }
-        Ok(Request::new(ctx.clone(), goal, token, Before::of(&app.status.unwrap_or_default())))
+        Ok(Request::new(ctx.clone(), goal, token, Before::of_app(&app)))
     }
 }
 

@@ -102,6 +102,9 @@ impl Deploy {
 
     /// Edits an App in memory as the deploy would, and checks it if the installation's settings are known.
     pub fn apply(&self, app: &mut App, config: Option<&Config>) -> Outcome {
+        if let Some(Settings { place, spec }) = self.settings.as_ref().filter(|_| self.may_not_set_access) {
+            settings_file::check_exposure(place, app, spec.exposure)?;
+        }
         let (old, before) = (app.spec.source.take().unwrap_or_default(), app.spec.processes.clone());
         let names_no_path = |source: &Source| source.sub_path.is_none() && source.app_path.is_none();
         self.settings.iter().for_each(|settings| settings_file::apply(&settings.spec, app));
@@ -152,6 +155,7 @@ impl Deploy {
             switch_to: self.switch_to.clone(),
             from_next_commit: self.settings.is_some(),
             applied: None,
+            is_rebuilt: false,
         };
         following.write(app);
     }

@@ -163,6 +163,9 @@ impl Request {
                 return Ok(self.end(&status, Some(("RollbackRefused", why))).await);
             }
             self.emit_news(&app, &status).await;
+            if let Some(warning) = self.before.guards.warning(&app) {
+                self.emit_once("guards", Event::Warning(warning));
+            }
             let is_at_rest =
                 matches!(status.phase, Some(AppPhase::Failed | AppPhase::Running)) || reason == WAITING_FOR_ACCEPTANCE;
             let problem = match self.outcome(&app, &status).await? {
@@ -175,7 +178,7 @@ impl Request {
             let status = if problem.is_none() && self.goal.is_deploy() { self.certified(status).await } else { status };
             let report = self.end(&status, problem.as_ref().map(|(reason, message)| (&**reason, &**message))).await;
             if problem.is_none() && status.live_release != self.before.live_release {
-                let audience = audience::sentence(&app, report.info.live.as_ref(), self.before.live_release.is_none());
+                let audience = audience::sentence(&app, report.info.live.as_ref(), &self.before);
                 audience.into_iter().for_each(|sentence| self.ctx.emit(Event::Notice(sentence)));
             }
             return Ok(report);

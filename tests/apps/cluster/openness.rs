@@ -33,5 +33,13 @@ async fn a_source_that_closes_the_app_is_not_released_while_it_is_open(cluster: 
         let order = text(&job["spec"]["template"]["spec"]["containers"][0]["env"][0]["value"]);
         ensure!(order.contains(&format!("\"fileUse\":\"{want}\"")), "{order}");
     }
+
+    project.deploy(archive("c")).await?;
+    succeed_declaring(&project, 3, "1000", json!({"file": "shpyrd.yaml", "exposure": "internal"})).await?;
+    project.live(3).await?;
+    project.roll_back("2").await?;
+    project.live(4).await?;
+    let app = project.get("App", "declared").await?;
+    ensure!(app["spec"]["exposure"] == "internal" && text(&app["status"]["url"]).ends_with(".svc"), "{app}");
     Ok(())
 }

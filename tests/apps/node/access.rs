@@ -33,7 +33,7 @@ pub(crate) async fn no_app_is_more_open_than_its_file_says(node: Arc<Node>) -> R
         all([
             staff.stage("closing the app releases it, without a route", it_goes_on_without_a_route(staff)).await,
             staff.stage("an unreadable file is refused", an_unreadable_file_is_refused(staff)).await,
-            staff.stage("a file without exposure gives the route", the_next_file_gives_a_route(staff)).await,
+            staff.stage("only an admin gives the route", only_an_admin_gives_a_route(staff)).await,
         ])
     };
     let by_verbs = async {
@@ -117,11 +117,13 @@ async fn an_unreadable_file_is_refused(app: Project<'_>) -> Result<()> {
     has_no_route(app).await
 }
 
-async fn the_next_file_gives_a_route(app: Project<'_>) -> Result<()> {
+async fn only_an_admin_gives_a_route(app: Project<'_>) -> Result<()> {
     mentions(&curl(app, "access: public\n", 1).await?, &["AccessForbidden", "only an admin may make it public"])?;
     has_no_route(app).await?;
     // A file that is silent about it does not open the app, either.
     curl(app, "name: shop\n", 0).await?;
+    has_no_route(app).await?;
+    app.world.sh("", "bko-install app exposure external -a shop").await?;
     answers(app, 401).await
 }
 

@@ -156,11 +156,10 @@ async fn grants_nothing(world: &World, developer: &Browser, url: &str) -> Result
         "{}",
         held["status"]
     );
+    // A later commit does not have the rights of the administrator who connected its repository.
+    until(world, "commit", |found| ready(found)["reason"] == "AccessForbidden").await?;
+    world.sh("", "bko-install app access public -a commit").await?;
     is_live(world, "commit", 3).await?;
-    ensure!(
-        world.app("commit").await?["spec"]["access"].is_null(),
-        "the administrator's source has not opened the app"
-    );
 
     next["bindings"][0]["name"] = json!("other");
     commit(world, &next).await?;

@@ -37,10 +37,15 @@ const OF_THE_FILE: [[&str; 4]; 11] = [
 ];
 
 /// What the file adds to a field of an App: path, a further type, more of its meaning, and a file that shows it.
-const ADDED: [[&str; 4]; 14] = [
+const ADDED: [[&str; 4]; 18] = [
     ["env", "map of string", "A change makes a release.", "env: {A: a}"],
     ["build.env", "map of string", "", "build: {env: {A: a}}"],
-    ["globals", "boolean", "`false` is short for `disabled: true`.", "globals: false"],
+    [
+        "globals",
+        "boolean",
+        "`false` is short for `disabled: true`. Without the key it stays as it is.",
+        "globals: false",
+    ],
     [
         "rehearsal",
         "boolean",
@@ -48,7 +53,12 @@ const ADDED: [[&str; 4]; 14] = [
          until a person accepts it. All keys but `enabled` also count for `app deploy --rehearse` and `app rehearse`.",
         "rehearsal: true",
     ],
-    ["rehearsal.command", "string", "A string is a line for the shell.", "rehearsal: {command: bin/check}"],
+    [
+        "rehearsal.command",
+        "string",
+        "A string is a line for the shell. Without the key it stays, and `[]` removes it.",
+        "rehearsal: {command: bin/check}",
+    ],
     [
         "processes.*.command",
         "string",
@@ -99,6 +109,10 @@ const ADDED: [[&str; 4]; 14] = [
          so the last add-on goes only by `app detach`.",
         "bindings: []",
     ],
+    ["exposure", "", "Without the key it stays as it is.", "exposure: external"],
+    ["rehearsal.enabled", "", "Without the key it stays as it is.", "rehearsal: {enabled: false}"],
+    ["edge.hsts", "", "Without the key it stays as it is.", "edge: {hsts: false}"],
+    ["edge.hstsSubdomains", "", "Without the key it stays as long as `hsts` does.", "edge: {hstsSubdomains: false}"],
     ["access", "", "Without the key it stays as it is.", "access: public"],
 ];
 

@@ -4,16 +4,16 @@ mod changes;
 
 use bko_api::Reason;
 use bko_api_client::reason;
-use bko_apps_core::api::{self, Access, Build, DatabaseBackup, DomainStatus, Release, Volume, VolumeSpec};
+use bko_apps_core::api::{self, Access, Build, DatabaseBackup, DomainStatus, Exposure, Release, Volume, VolumeSpec};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_metrics::wire::{AppMetrics, Capacity, MetricsQuery};
 use serde::de::IgnoredAny;
 
 use super::{Backend, Connection};
 use crate::api::wire::{
-    AccessMode, AddedDomains, BackupRequest, ConfigVars, DeletedVolume, Destruction, Maintenance, NewDomains,
-    NewProject, NewResource, NewVolume, Project, ReleaseDetail, RemovedDomains, ResourceDeletion, RootConsent,
-    RootEffect, VolumeSize,
+    AccessMode, AddedDomains, AppExposure, BackupRequest, ConfigVars, DeletedVolume, Destruction, ExposureChange,
+    Maintenance, NewDomains, NewProject, NewResource, NewVolume, Project, ReleaseDetail, RemovedDomains,
+    ResourceDeletion, RootConsent, RootEffect, VolumeSize,
 };
 use crate::ops::addons::Resource;
 use crate::ops::addons::backups::Restore;
@@ -204,6 +204,14 @@ impl Backend {
     /// Changes that.
     pub async fn set_access(&self, access: Access, wait: bool) -> Outcome {
         self.change("setAccess", &[], wait)?.json(&AccessMode { access }).send::<IgnoredAny>().await.map(drop)
+    }
+
+    pub(crate) async fn exposure(&self) -> Outcome<Exposure> {
+        Ok(self.call("getExposure", &[])?.send::<AppExposure>().await?.exposure)
+    }
+
+    pub(crate) async fn set_exposure(&self, exposure: Exposure, wait: bool) -> Outcome<AppExposure> {
+        self.reported(self.change("setExposure", &[], wait)?.json(&ExposureChange { exposure })).await
     }
 
     /// Its volumes.

@@ -8,8 +8,8 @@ use bko_base::dns;
 use super::{Events, change, read, waits};
 use crate::api::console::open;
 use crate::api::wire::{
-    AccessMode, AddedDomains, DeletedVolume, MOST_NAMED, Maintenance, NewDomains, NewVolume, RemovedDomains, Reported,
-    Versioned, VolumeSize, Wait,
+    AccessMode, AddedDomains, AppExposure, DeletedVolume, ExposureChange, MOST_NAMED, Maintenance, NewDomains,
+    NewVolume, RemovedDomains, Reported, Versioned, VolumeSize, Wait,
 };
 use crate::ops::domains::{self, Certificate};
 use crate::ops::{self, BackupSettings, Outcome, usage, version, volumes};
@@ -19,11 +19,13 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const DOMAIN: &str = "/api/projects/{project}/domains/{host}";
     const MAINTENANCE: &str = "/api/projects/{project}/maintenance";
     const ACCESS: &str = "/api/projects/{project}/access";
+    const EXPOSURE: &str = "/api/projects/{project}/exposure";
     const VOLUMES: &str = "/api/projects/{project}/volumes";
     const VOLUME: &str = "/api/projects/{project}/volumes/{volume}";
     let waiting = |method, path, id, label, summary| change(method, path, id, label, summary).with_query::<Wait>();
     let write = |method, path, id, label, summary| waiting(method, path, id, label, summary).versioned();
     let opens = write(Method::PUT, ACCESS, "setAccess", "Set access", "Sets who may open the app.");
+    let exposes = write(Method::PUT, EXPOSURE, "setExposure", "Set exposure", "Makes the app internal or external.");
     vec![
         read(DOMAINS, "listDomains", "Lists hosts, with their DNS and certificates.").gives(answers!(domains)),
         write(Method::POST, DOMAINS, "addDomains", "Add domains", "Adds hosts, or changes their certificate.")
@@ -34,6 +36,8 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
             .takes(answers!(maintenance, body)),
         read(ACCESS, "getAccess", "Says who may open the app.").gives(answers!(access)),
         Route { need: Need::Project(Right::Manage), ..opens }.takes(answers!(set_access, body)),
+        read(EXPOSURE, "getExposure", "Says whether the app is internal or external.").gives(answers!(exposure)),
+        Route { need: Need::Project(Right::Manage), ..exposes }.takes(answers!(set_exposure, body)),
         read(VOLUMES, "listVolumes", "Lists volumes.").gives(answers!(volumes)),
         waiting(Method::POST, VOLUMES, "createVolume", "Create a volume", "Makes a volume.")
             .takes(answers!(create_volume, body)),
@@ -90,6 +94,16 @@ async fn access(call: Call) -> Outcome<AccessMode> {
 async fn set_access(call: Call, body: AccessMode) -> Outcome<AccessMode> {
     let wait = waits(&call)?;
     ops::access::set(&open(&call, drop).await?, body.access, wait).await.map(|()| body)
+}
+
+async fn exposure(call: Call) -> Outcome<AppExposure> {
+    Ok(AppExposure { exposure: open(&call, drop).await?.app().await?.spec.exposure.unwrap_or_default() })
+}
+
+async fn set_exposure(call: Call, ExposureChange { exposure }: ExposureChange) -> Outcome<Reported<AppExposure>> {
+    let (events, wait) = (Events::default(), waits(&call)?);
+    ops::access::set_exposure(&open(&call, events.sink()).await?, exposure, wait).await?;
+    Ok(events.with(AppExposure { exposure }))
 }
 
 async fn volumes(call: Call) -> Outcome<Vec<Versioned<Volume>>> {

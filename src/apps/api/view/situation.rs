@@ -72,7 +72,10 @@ fn advice(reason: &str) -> Option<&'static str> {
         "QuotaExceeded" => "run fewer or smaller instances, or ask an administrator for a larger quota",
         "NoAccess" => "an administrator mends the app by running `bko-install app create` for it again",
         "AccessTooOpen" | "AccessNotChosen" => "an admin of the project chooses who may open the app, under Access",
-        "AccessForbidden" => "change `access` in shpyrd.yaml, or ask an admin of the project to set it, under Access",
+        "AccessForbidden" => {
+            "remove that key from shpyrd.yaml, or ask an admin of the project to set it: `access` under Access, and \
+             `exposure` with `bko-install app exposure`"
+        }
         "SwitchRefused" => "change `bindings` in shpyrd.yaml, or attach the other add-on in place of the present one",
         WAITING_FOR_ACCEPTANCE => "read the report of its rehearsal, and accept it or discard the change",
         "Cancelled" => "its change is still asked for; try again, or discard it",

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::{AppSpec, Blob, Git, Source};
+use bko_apps_core::settings_file::protections;
 use bko_apps_core::validate;
 use bko_base::printable;
 use bko_base::value::strict;
@@ -36,11 +37,11 @@ pub struct Deployment {
     pub sub_path: Option<String>,
     /// The app's own folder inside of that one.
     pub app_path: Option<String>,
-    /// Replaces all of `build`, `processes`, `env`, `config`, `compatibility`, `globals`, `rollout`, `domains`, `tls`,
-    /// `edge`, `volumes`, `allow`, `rehearsal` and `exposure`.
-    /// Without it, the `shpyrd.yaml` in the source does, and without that the app keeps them. Its other fields are
-    /// `access` and `bindings`, which stay unless they are named.
-    /// A change of `access` needs the right to manage the project. Bound add-ons that do not exist are made.
+    /// Replaces `build`, `processes`, `env`, `config`, `compatibility`, `rollout`, `domains`, `tls`, `edge`, `volumes`
+    /// and `allow`. Without it, the `shpyrd.yaml` in the source does, and without that the app keeps them.
+    /// `access`, `exposure`, `bindings`, `globals`, HSTS and the protections of `rehearsal` stay unless they are named.
+    /// Changing `access` or ending `exposure: internal` needs the right to manage the project. Bound add-ons that do
+    /// not exist are made.
     #[schemars(with = "Option<AppSpec>")]
     pub settings: Option<Value>,
     /// The add-ons that may take over variables which another add-on or a config var gives now. A deploy that would
@@ -236,7 +237,7 @@ impl Deployment {
 
 /// The fields that count.
 fn covered(settings: &Settings) -> Value {
-    let mut fields = json!(settings.spec);
+    let mut fields = protections::to_json(&settings.spec);
     fields.as_object_mut().into_iter().for_each(|all| all.retain(|key, _| Settings::COVERED.contains(&key.as_str())));
     fields
 }
@@ -251,7 +252,9 @@ fn read_settings(raw: Value) -> Outcome<AppSpec> {
     let mut said = raw.clone();
     drop_empty(&mut said);
     strict::read::<AppSpec>(&said).map_err(|why| usage(format!("settings.{why}")))?;
-    serde_json::from_value(raw).map_err(|why| usage(format!("settings: {why}")))
+    let switched_off = protections::switched_off(&raw);
+    let spec = serde_json::from_value(raw).map_err(|why| usage(format!("settings: {why}")))?;
+    Ok(AppSpec { switched_off, ..spec })
 }
 
 /// A kind does not write such fields back, so they would look unknown.

@@ -1,6 +1,6 @@
 //! The spec of an `App`. The schema has no defaults: the controller resolves them into a Release.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube_derive::CustomResource;
 use schemars::JsonSchema;
@@ -91,6 +91,10 @@ pub struct AppSpec {
     /// Whether the edge answers every request with a maintenance page.
     #[serde(default, skip_serializing_if = "is_default")]
     pub maintenance: bool,
+    /// In the settings of a deploy: the protections that they switch off by name, such as `rehearsal.enabled`. The
+    /// other fields cannot tell `false` from a key that is left out. An App does not store this.
+    #[serde(skip)]
+    pub switched_off: BTreeSet<&'static str>,
 }
 
 /// An archive or a Git repository.

@@ -5,8 +5,10 @@
 
 use std::borrow::Cow;
 
-use super::context::Pass;
+use super::Write;
+use super::context::{Pass, Step, Stop};
 use crate::api::{Access, App, Exposure, Image};
+use crate::settings_file;
 use crate::validate::Problem;
 
 /// Whether the app has no route, by its App, by the parent of a preview, or by the source of a release that runs or
@@ -17,6 +19,26 @@ pub(super) fn is_internal(pass: &Pass<'_>) -> bool {
     pass.app.spec.exposure == Some(Exposure::Internal)
         || pass.preview.as_ref().is_some_and(|terms| terms.is_internal)
         || releases.into_iter().flatten().any(|release| release.spec.image.is_internal())
+}
+
+/// Writes the `exposure: internal` of a source into the App. Otherwise the next release without that line would open
+/// the app, be it a commit, an image, a promotion or a rollback.
+pub(super) fn keep_internal(pass: &Pass<'_>) -> Step {
+    let coming = pass.releases.last().copied().filter(|release| release.phase().is_under_way());
+    let [is_live_internal, is_coming_internal] = [pass.release(pass.status.live_release), coming]
+        .map(|release| release.is_some_and(|release| release.spec.image.is_internal()));
+    let closes = match pass.app.spec.exposure {
+        None => is_live_internal || is_coming_internal,
+        // Beside a live release that is internal, this is an admin's decision to open the app with a later one.
+        Some(Exposure::External) => is_coming_internal && !is_live_internal,
+        Some(Exposure::Internal) => false,
+    };
+    if !closes {
+        return Ok(());
+    }
+    let mut app = pass.app.clone();
+    settings_file::assign_exposure(&mut app, Exposure::Internal);
+    Err(Stop::Change(vec![Write::update(&app)]))
 }
 
 /// The App with that exposure.

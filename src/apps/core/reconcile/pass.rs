@@ -8,8 +8,9 @@ use serde_json::Value;
 
 use super::context::{Pass, State, Step, Stop};
 use super::{
-    Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, dry_run, new_volumes, rehearsals,
-    releases, restored, rollback, rollout, route, scaling, schedules, standby, status, support, volumes, workloads,
+    Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, dry_run, new_volumes, openness,
+    rehearsals, releases, restored, rollback, rollout, route, scaling, schedules, standby, status, support, volumes,
+    workloads,
 };
 use crate::api::{App, AppPhase, READY, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
@@ -92,6 +93,7 @@ fn store_count(pass: &mut Pass<'_>, release: &Release) -> Stop {
 }
 
 fn steps(pass: &mut Pass<'_>) -> Step {
+    openness::keep_internal(pass)?;
     connection::observe(pass);
     bindings::observe(pass)?;
     let are_releases_current = releases::tell(pass);

@@ -1,5 +1,4 @@
-//! The `shpyrd.yaml` that a build has read → the App. It is the only write of an App's spec by its own pass, and
-//! happens only where a deploy has asked for it.
+//! The `shpyrd.yaml` that a build has read → the App. That happens only where a deploy has asked for it.
 
 use bko_base::error;
 use kube_core::DynamicObject;
@@ -8,6 +7,7 @@ use serde_json::json;
 use super::context::{Pass, State, Step, Stop, ask};
 use super::{Question, Write, environment};
 use crate::api::{App, AppPhase, Build, BuildPhase, label};
+use crate::settings_file::opening::Guards;
 use crate::settings_file::source::{Following, SourceFile};
 use crate::{dry_run, preview, settings_file, switches, validate};
 
@@ -49,6 +49,7 @@ pub(super) fn applied(pass: &Pass<'_>, build: &Build) -> Option<Result<App, Stat
         Err(state) => return Some(Err(State { message: format!("build {number}: {}", state.message), ..state })),
     };
     Following { folder, from_next_commit: false, applied: Some(number), ..following }.write(&mut app);
+    Guards::of(pass.app).record_opening(&mut app, number);
     Some(Ok(app))
 }
 
@@ -75,11 +76,11 @@ fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_auto
     if is_preview {
         preview::confine(&mut file.settings, present);
     }
-    // A stricter access holds the image back by itself, until an admin has closed the app.
-    let forbidden = file.settings.access.take_if(|_| !following.may_set_access);
-    if let Some(wanted) = forbidden.filter(|wanted| !present.is_more_open_than(*wanted)) {
-        settings_file::check_access(&file.place, present, wanted).map_err(|why| refusal("AccessForbidden", why))?;
+    if !following.may_open(is_automatic) {
+        check_opens_nothing(&app, &file).map_err(|why| refusal("AccessForbidden", why))?;
     }
+    // A stricter access holds the image back by itself, until an admin has closed the app.
+    file.settings.access.take_if(|_| !following.may_set_access);
     let live = pass.release(pass.status.live_release).map(|live| &live.spec.bindings[..]);
     let config_vars = Vec::from_iter(environment::config_vars(pass).into_keys());
     let agreed = if is_automatic { &[][..] } else { &following.switch_to };
@@ -97,6 +98,14 @@ fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_auto
     validate::spec(&app.spec, pass.config).map_err(invalid)?;
     super::schedules::check(pass, &app.spec).map_err(invalid)?;
     Ok(app)
+}
+
+fn check_opens_nothing(app: &App, file: &SourceFile) -> Result<(), error::Problem> {
+    let present = app.spec.access.unwrap_or_default();
+    if let Some(wanted) = file.settings.access.filter(|wanted| wanted.is_more_open_than(present)) {
+        settings_file::check_access(&file.place, present, wanted)?;
+    }
+    settings_file::check_exposure(&file.place, app, file.settings.exposure)
 }
 
 /// Makes the add-ons that the App binds and the project lacks, as a deploy with settings does.

@@ -2,22 +2,28 @@
 
 use kube_core::ResourceExt as _;
 
+use super::protections;
 use crate::api::annotation::{ADDED_DOMAINS, INHERITED_EXPOSURE};
 use crate::api::{Access, App, AppSpec, Exposure, Process};
 use bko_base::error::{Problem, Reason};
 
 /// Replaces what the file covers. What `scale`, `resize`, `attach` and `domains add` set stays, unless the file names it.
+/// So do the protections that it leaves out.
 pub fn apply(settings: &AppSpec, app: &mut App) {
     let mut spec = settings.clone();
     keep_added(app, &mut spec);
-    // A file that is silent about it must not open the app.
+    protections::keep(&app.spec, &mut spec);
+    // A file that is silent about these two must not open the app.
+    if let Some(exposure) = spec.exposure {
+        assign_exposure(app, exposure);
+    }
     if let Some(access) = spec.access {
         assign_access(app, access);
     }
     if !spec.bindings.is_empty() {
         app.spec.bindings.clone_from(&spec.bindings);
     }
-    let (mut processes, exposure) = (spec.processes, exposure_after(app, spec.exposure));
+    let mut processes = spec.processes;
     for (name, old) in &app.spec.processes {
         // A type that only an earlier file defined, or misspelt, goes with that file.
         let runs = app.status.as_ref().is_some_and(|status| status.processes.contains_key(name));
@@ -50,7 +56,6 @@ pub fn apply(settings: &AppSpec, app: &mut App) {
         edge,
         allow,
         volumes,
-        exposure,
         ..old
     };
 }
@@ -74,6 +79,29 @@ pub fn check_access(place: &str, present: Access, wanted: Access) -> Result<(), 
     Err(Problem::new(Reason::Forbidden, what).hint(format!("ask one to run `bko-install app access {wanted}`")))
 }
 
+/// `external` is written out too, so that the controller does not close the app again for the release that still runs.
+pub fn assign_exposure(app: &mut App, exposure: Exposure) {
+    app.spec.exposure = Some(exposure);
+    match exposure {
+        Exposure::Internal => app.annotations_mut().insert(INHERITED_EXPOSURE.into(), "true".into()),
+        Exposure::External => app.annotations_mut().remove(INHERITED_EXPOSURE),
+    };
+}
+
+/// Checks the `exposure` of a file at `place` whose deployer may not open the app.
+///
+/// # Errors
+/// It would make an internal app external.
+pub fn check_exposure(place: &str, app: &App, wanted: Option<Exposure>) -> Result<(), Problem> {
+    if app.spec.exposure != Some(Exposure::Internal) || wanted != Some(Exposure::External) {
+        return Ok(());
+    }
+    let what = format!("{place}: exposure: the app is internal, and only an admin may make it external");
+    let hint =
+        format!("remove the key, or ask an admin to run `bko-install app exposure external -a {}`", app.name_any());
+    Err(Problem::new(Reason::Forbidden, what).hint(hint))
+}
+
 /// The hosts that `app domains add` has given an App.
 pub fn added_domains(app: &App) -> Vec<String> {
     let listed = app.annotations().get(ADDED_DOMAINS).into_iter().flat_map(|hosts| hosts.split(',')).map(String::from);
@@ -90,15 +118,4 @@ fn keep_added(app: &App, spec: &mut AppSpec) {
             spec.domains.push(host);
         }
     }
-}
-
-/// The exposure after a deploy whose settings ask for this one. Only settings that name one change an inherited one.
-fn exposure_after(app: &mut App, asked: Option<Exposure>) -> Option<Exposure> {
-    if asked.is_none() && app.annotations().contains_key(INHERITED_EXPOSURE) {
-        return app.spec.exposure;
-    }
-    if let Some(annotations) = &mut app.metadata.annotations {
-        annotations.remove(INHERITED_EXPOSURE);
-    }
-    asked
 }

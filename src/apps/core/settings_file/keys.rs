@@ -10,7 +10,7 @@ use kube_core::CustomResourceExt as _;
 use serde_json::{Value, json};
 
 use super::reader::Reader;
-use super::{COVERED, File, OWN, is_extension, shpyrd};
+use super::{COVERED, File, OWN, is_extension, protections, shpyrd};
 
 /// Reads the whole file at `place`.
 ///
@@ -63,6 +63,7 @@ pub fn parse(place: &str, text: &str) -> Result<File, Fault> {
         let path = said.split(": ").next().unwrap_or_default().split(['.', '[', ']']);
         Fault::at(place, reader.document.line(&Vec::from_iter(path.filter(|part| !part.is_empty()))), &said)
     })?;
+    settings.switched_off = protections::switched_off(&raw);
     shpyrd::rename_types(&mut reader, &mut settings)?;
     Ok(File { place: place.into(), name, create, sub_path, context, warnings: reader.warnings, settings })
 }

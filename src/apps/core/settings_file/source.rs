@@ -25,7 +25,7 @@ pub struct Following {
     pub deploy: String,
     /// Where the file is looked for, from the top of the source.
     pub folder: String,
-    /// Whether the deployer may set who can open the app.
+    /// Whether the deployer may set who can open the app. Later commits may use that only to close it.
     pub may_set_access: bool,
     /// The add-ons that the deployer has agreed to switch to. That holds for no later commit.
     pub switch_to: Vec<String>,
@@ -33,6 +33,9 @@ pub struct Following {
     pub from_next_commit: bool,
     /// The last build whose file is in the App.
     pub applied: Option<u32>,
+    /// Whether somebody has asked for another build since the deploy. That build may be of a later commit.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_rebuilt: bool,
 }
 
 impl Following {
@@ -40,6 +43,12 @@ impl Following {
     pub fn of(app: &App) -> Option<Self> {
         let own: Self = serde_json::from_str(app.annotations().get(SETTINGS_FROM_SOURCE)?).ok()?;
         (app.spec.source.is_some() && app.annotations().get(DEPLOYED_AT) == Some(&own.deploy)).then_some(own)
+    }
+
+    /// Whether a build's file may open the app. Only the build of an admin's own deploy may: later commits are written
+    /// by whoever can push, and the admin may have left by then.
+    pub const fn may_open(&self, is_automatic: bool) -> bool {
+        self.may_set_access && !is_automatic && !self.is_rebuilt && self.applied.is_none()
     }
 
     /// Puts it on an App.
@@ -81,6 +90,7 @@ pub struct SourceFile {
     /// Its `source.appPath`.
     pub app_path: Option<String>,
     /// The fields that the file covers.
+    #[serde(with = "super::protections")]
     pub settings: AppSpec,
 }
 

@@ -27,7 +27,9 @@ pub(super) fn check(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     ];
     let refused = of_edge.into_iter().find(|(_, is_set)| *is_set && config.routing.mode != RoutingMode::Edge);
     if let Some((field, _)) = refused {
-        let message = format!("{field} needs the platform's edge: remove it, or install with apps.routing.mode=edge");
+        // A deploy that only leaves this key out keeps it.
+        let remedy = if field == "edge.hsts" { "set it to false" } else { "remove it" };
+        let message = format!("{field} needs the platform's edge: {remedy}, or install with apps.routing.mode=edge");
         return Err(Problem::new("Unsupported", message));
     }
     access(spec.access.unwrap_or_default(), config)?;

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bko_api::Reason;
-use bko_apps_core::api::AppStatus;
 use bko_apps_core::api::annotation::{BOUND_AT, DEPLOYED_AT, REBUILD_AT, RESIZED_AT, RESTARTED_AT, ROLLBACK_TO};
+use bko_apps_core::api::{App, AppStatus};
+use bko_apps_core::settings_file::opening::Guards;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
@@ -29,13 +30,24 @@ pub(in crate::ops) struct Before {
     /// A hash of the pinned image.
     #[serde(rename = "i")]
     pub(super) image: String,
+    /// Whether the app ran without a route.
+    #[serde(rename = "u", default)]
+    pub(super) was_unrouted: bool,
+    /// Those of the App with the request in it. A file in the source may change them later.
+    #[serde(rename = "g", default)]
+    pub(super) guards: Guards,
 }
 
 impl Before {
     pub(in crate::ops) fn of(status: &AppStatus) -> Self {
         let AppStatus { latest_build, latest_release, live_release, .. } = *status;
         let image = hex::encode(&Sha256::digest(json!(status.image).to_string())[..8]);
-        Self { latest_build, latest_release, live_release, image }
+        let was_unrouted = status.url.as_ref().is_some_and(|url| url.ends_with(".svc"));
+        Self { latest_build, latest_release, live_release, image, was_unrouted, guards: Guards::default() }
+    }
+
+    pub(in crate::ops) fn of_app(app: &App) -> Self {
+        Self { guards: Guards::of(app), ..Self::of(&app.status.clone().unwrap_or_default()) }
     }
 }
 

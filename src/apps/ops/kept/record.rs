@@ -153,11 +153,11 @@ mod tests {
     fn an_inherited_exposure_holds_until_a_file_names_one() {
         let mut app = App::default();
         Protection::after(Some(&record(false)), &Config::default()).give_to(&mut app);
-        let asked = [None, Some(Exposure::Internal), None].map(|exposure| {
+        let asked = [None, Some(Exposure::Internal), Some(Exposure::External)].map(|exposure| {
             settings_file::apply(&AppSpec { exposure, ..AppSpec::default() }, &mut app);
             app.spec.exposure
         });
-        assert_eq!(asked, [Some(Exposure::Internal), Some(Exposure::Internal), None]);
+        assert_eq!(asked, [Some(Exposure::Internal), Some(Exposure::Internal), Some(Exposure::External)]);
     }
 
     #[test]

@@ -108,7 +108,8 @@ impl App<'_> {
             let web = json!({"healthCheck": {"path": "/healthz", "shutdownDelay": "0s"}});
             file = json!({"processes": {"web": web, "release": {}}});
         }
-        file["rehearsal"] = json!({"maxLock": format!("{}ms", self.max_lock())});
+        // The check and the short timeout of an earlier change would stay if they were left out.
+        file["rehearsal"] = json!({"maxLock": format!("{}ms", self.max_lock()), "timeout": "10m", "command": []});
         if change == Some(HANG) {
             file["rehearsal"]["timeout"] = json!("20s");
         }

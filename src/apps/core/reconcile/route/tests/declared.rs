@@ -66,7 +66,7 @@ fn a_rollback_does_not_open_what_its_source_had_closed() {
 }
 
 #[test]
-fn an_internal_source_has_no_route_while_it_runs() {
+fn an_internal_source_closes_the_app_until_somebody_opens_it() {
     for mode in ["edge", "ingress"] {
         let mut world = World::new(mode, json!({}));
         world.run();
@@ -76,9 +76,26 @@ fn an_internal_source_has_no_route_while_it_runs() {
         world.build("3", &json!({"file": "shpyrd.yaml", "access": "authenticated"}));
         assert!(world.reason() == "AccessTooOpen" && !world.has_route(), "{mode}");
         world.build("4", &Value::Null);
+        assert!(world.status().live_release == Some(3) && !world.has_route(), "{mode}");
+        world.edit(json!({"exposure": "external"}));
+        world.run();
         assert!(world.has_route(), "{mode}");
         world.roll_back("2");
         assert!(world.status().live_release == Some(4) && !world.has_route(), "{mode}");
+        world.roll_back("1");
+        assert!(world.status().live_release == Some(5) && !world.has_route(), "{mode}");
+    }
+}
+
+#[test]
+fn an_image_replaces_an_internal_source_without_a_route_unless_the_app_was_opened() {
+    // An earlier release of the platform has left the exposure out of such an App.
+    for (exposure, has_route) in [(Value::Null, false), (json!("external"), true)] {
+        let mut world = World::running(json!({}));
+        world.build("2", &json!({"file": "shpyrd.yaml", "exposure": "internal"}));
+        world.edit(json!({"exposure": exposure, "source": null, "image": image("1")}));
+        world.run();
+        assert_eq!((world.status().live_release, world.has_route()), (Some(3), has_route), "{exposure}");
     }
 }
 

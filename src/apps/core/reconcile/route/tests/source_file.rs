@@ -4,11 +4,15 @@ use serde_json::{Value, json};
 
 use super::{World, image};
 use crate::api::annotation;
-use crate::settings_file::parse;
 use crate::settings_file::source::{Following, SourceFile};
+use crate::settings_file::{opening, parse};
 
 /// An app that runs, after a deploy whose build has read this file.
 pub(super) fn after(spec: Value, following: Following, file: &str) -> World {
+    after_build(spec, following, file, false)
+}
+
+fn after_build(spec: Value, following: Following, file: &str, is_automatic: bool) -> World {
     let mut world = World::running(spec);
     world.observed.answers.random = Some([0; 32]);
     world.edit(json!({"image": null, "source": {"blob": {"sha256": "a".repeat(64)}}}));
@@ -18,6 +22,7 @@ pub(super) fn after(spec: Value, following: Following, file: &str) -> World {
     world.settle();
     let file = SourceFile::new("", parse("shpyrd.yaml", file).unwrap()).unwrap();
     let build = &mut world.observed.builds[0];
+    build.spec.automatic = is_automatic;
     let built = json!({"reference": image("2"), "user": "1000", "config": {"uid": 1000}});
     let mut status = match file.is_built_by(&build.spec.source, &build.spec.settings) {
         true => json!({"phase": "Succeeded", "image": built}),
@@ -64,4 +69,34 @@ fn a_refused_file_changes_nothing_and_releases_nothing() {
 fn the_request_of_an_earlier_deploy_does_not_count() {
     let world = after(json!({}), Following { deploy: "0".into(), ..by(true) }, "env: {A: b}");
     assert_eq!((world.observed.builds[0].settings_folder(), world.observed.app.spec.env.len()), (None, 0));
+}
+
+#[test]
+fn only_the_build_of_an_admins_own_deploy_opens_the_app() {
+    let closed = json!({"access": "authenticated", "exposure": "internal"});
+    for file in ["access: public", "access: identified", "exposure: external"] {
+        for (case, following, is_automatic) in [
+            ("a developer", by(false), false),
+            ("a later commit", by(true), true),
+            ("a rebuild", Following { is_rebuilt: true, ..by(true) }, false),
+            ("a second file", Following { applied: Some(0), ..by(true) }, false),
+        ] {
+            let world = after_build(closed.clone(), following, file, is_automatic);
+            let spec = &world.observed.app.spec;
+            assert_eq!(world.status().conditions[0].reason, "AccessForbidden", "{case}: {file}");
+            assert_eq!(json!({"access": spec.access, "exposure": spec.exposure}), closed, "{case}: {file}");
+        }
+        let world = after(closed.clone(), by(true), file);
+        assert_eq!(world.status().live_release, Some(2), "{file}");
+        assert_eq!(opening::recorded(&world.observed.app), Some(file.replace(": ", "=") + " build=1 deploy=1"));
+    }
+}
+
+#[test]
+fn a_later_commit_keeps_the_protections_that_it_leaves_out_and_may_add_one() {
+    let protected = json!({"exposure": "internal", "rehearsal": {"enabled": true}});
+    let world = after_build(protected, by(true), "access: authenticated", true);
+    let spec = &world.observed.app.spec;
+    assert_eq!(json!([spec.access, spec.exposure, spec.rehearsal.enabled]), json!(["authenticated", "internal", true]));
+    assert_eq!((world.status().live_release, opening::recorded(&world.observed.app)), (Some(2), None));
 }

@@ -1,0 +1,38 @@
+//! `app exposure`. Shell.
+
+use bko_apps_core::api::{Access, Exposure};
+use clap::{Args, ValueEnum};
+use serde_json::json;
+
+use super::session::Cli;
+use crate::ops::Outcome;
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Mode {
+    Internal,
+    External,
+}
+
+#[derive(Args)]
+pub(super) struct ExposureArgs {
+    /// Whether the app gets a route from outside the cluster [default: only show it]
+    mode: Option<Mode>,
+    /// Do not wait for the controller
+    #[arg(long, requires = "mode")]
+    no_wait: bool,
+}
+
+pub(super) async fn run(cli: &Cli, args: ExposureArgs) -> Outcome {
+    let app = &cli.open().await?;
+    let exposure = match args.mode {
+        Some(Mode::Internal) => app.set_exposure(Exposure::Internal, !args.no_wait).await?.exposure,
+        Some(Mode::External) => app.set_exposure(Exposure::External, !args.no_wait).await?.exposure,
+        None => app.exposure().await?,
+    };
+    let state = match (exposure, app.access().await?) {
+        (Exposure::Internal, _) => "internal. Nobody outside the cluster may open it.",
+        (Exposure::External, Access::Authenticated) => "external. People who sign in and have a role may open it.",
+        (Exposure::External, _) => "external. Anybody may open it.",
+    };
+    cli.show(&json!({"app": app.name(), "exposure": exposure}), &format!("The exposure of {} is {state}", app.name()))
+}

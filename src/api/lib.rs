@@ -10,6 +10,7 @@ mod part;
 mod room;
 pub mod socket;
 
+pub use bko_api_core::lifetime::{Incarnation, Inventory};
 pub use bko_api_core::problem::{Problem, Reason};
 pub use bko_api_core::rights::{Caller, Right};
 pub use call::{Call, LONGEST_BODY, problem, refusal};

@@ -11,7 +11,7 @@ use include_dir::Dir;
 use prometheus_client::registry::Registry;
 use serde_json::Value;
 
-use crate::{Endpoint, Outcome};
+use crate::{Endpoint, Inventory, Outcome};
 
 /// Files in the executable, and where they lie in the repository.
 pub type Folder = (&'static str, Dir<'static>);
@@ -64,6 +64,11 @@ impl Running {
 pub trait Projects: Send + Sync {
     /// When the project that has this name was made. None if there is no such project.
     fn created_at<'a>(&'a self, project: &'a str) -> BoxFuture<'a, Outcome<Option<SystemTime>>>;
+
+    /// All projects. It answers from a cache, and fails while that is not filled.
+    fn inventory(&self) -> BoxFuture<'_, Outcome<Inventory>> {
+        Box::pin(async { Ok(Inventory::default()) })
+    }
 
     /// The project whose roles hold in this one, in place of its own. It answers from a cache.
     fn parent(&self, _project: &str) -> Option<String> {

@@ -30,7 +30,7 @@ async fn a_name_is_no_identity(cluster: Arc<Cluster>) -> Result<()> {
     console.all(<[_; 4]>::from(told))
 }
 
-async fn kubectl(words: &str) -> Result<String> {
+pub(crate) async fn kubectl(words: &str) -> Result<String> {
     let mut command = program("kubectl");
     command.args(words.split(' '));
     process::output(command).await

@@ -26,6 +26,7 @@ mod inspection;
 mod installation;
 mod kept;
 mod keycloak;
+mod lifetimes;
 mod limits;
 mod links;
 mod matrix;
@@ -72,6 +73,7 @@ fn main() -> ExitCode {
         limits::tests(),
         people::tests(),
         kept::tests(),
+        lifetimes::tests(),
         protections::tests(),
         revocation::tests(),
         sockets::tests(),

@@ -15,6 +15,7 @@
 pub mod account;
 pub mod audit;
 pub mod device;
+pub mod lifetime;
 pub mod page;
 pub mod people;
 pub mod problem;

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use crate::admin_session::{self, AdminSessions};
 use crate::admin_token::AdminToken;
 use crate::credential::{bearer, host, is_same_origin, session};
+use crate::lifetimes::FirstPass;
 use crate::limits::Failures;
 use crate::settings::Settings;
 
@@ -29,6 +30,7 @@ const MOST_CACHED: usize = 10_000;
 pub(crate) struct Callers {
     pub(crate) admin_token: AdminToken,
     pub(crate) admin_sessions: AdminSessions,
+    pub(crate) first_pass: FirstPass,
     url: String,
     store: Store,
     has_database: bool,
@@ -55,12 +57,14 @@ impl Callers {
         store: Store,
         has_database: bool,
         admin_sessions: AdminSessions,
+        first_pass: FirstPass,
         clock: Clock,
     ) -> Self {
         let (url, failures) = (settings.url.clone(), Failures::new(settings.limits.failures_per_minute));
         Self {
             admin_token: AdminToken::default(),
             admin_sessions,
+            first_pass,
             url,
             store,
             has_database,
@@ -173,7 +177,12 @@ impl Callers {
         let is_known = matches!(lock(&self.cache).answers.get(&key), Some((_, Some(_))));
         let ask = || async {
             let _turn = if is_known { None } else { Some(self.store.strangers_turn().await?) };
-            let caller = self.store.caller(&key.0, &key.1).await?;
+            let was_reconciled = self.first_pass.is_done();
+            let mut caller = self.store.caller(&key.0, &key.1).await?;
+            if !was_reconciled && caller.as_ref().is_some_and(FirstPass::concerns) {
+                self.first_pass.ensure(&self.store).await?;
+                caller = self.store.caller(&key.0, &key.1).await?;
+            }
             lock(&self.cache).keep(key.clone(), now, caller.clone());
             Ok(caller)
         };

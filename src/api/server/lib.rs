@@ -15,6 +15,7 @@
 //! | `dashboard` | the pages below `/ui`, over those endpoints |
 //! | `sign_in` | passwords, the OpenID provider, and the check before an app |
 //! | `trail`, `metrics` | the audit trail, and counters |
+//! | `projects`, `lifetimes` | what the creation and the end of a project mean for its roles |
 //! | `import` | shpyrd's teams and members |
 
 mod admin_session;
@@ -29,6 +30,7 @@ mod dispatch;
 mod endpoints;
 mod git;
 mod import;
+mod lifetimes;
 mod limits;
 mod metrics;
 mod openapi;

@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::callers::FRESH;
 use crate::console::Console;
+use crate::lifetimes;
 use crate::settings::Creators;
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -62,6 +63,7 @@ async fn begin(console: &Console, endpoint: &Endpoint, call: Call, body: Body) -
         let command = format!("bko-install members set {} admin -a {project}", caller.actor());
         Problem::new(problem.reason, error).hint(format!("ask a platform-admin to run `{command}`"))
     })?;
+    lifetimes::record_new(console).await;
     // The next request may reach another replica, which believes the caller's earlier roles for so long.
     sleep(FRESH).await;
     Ok(response)

@@ -22,6 +22,7 @@ use crate::admin_session::AdminSessions;
 use crate::callers::Callers;
 use crate::console::Console;
 use crate::dispatch::{Dispatcher, Served};
+use crate::lifetimes::{self, FirstPass};
 use crate::metrics::Metrics;
 use crate::settings::Settings;
 use crate::sign_in::{self, oversize, state::SignIn};
@@ -104,8 +105,9 @@ pub(crate) fn start(
         (Metrics::register(registry), server.clock.clone(), database_url_file.is_some());
     let store = Store::new(database_url_file);
     let admin_sessions = AdminSessions::new(&key, server.client.clone(), clock.clone())?;
+    let first_pass = FirstPass::new(projects.clone());
     let console = Arc::new(Console {
-        callers: Callers::new(&settings, store.clone(), has_database, admin_sessions, clock.clone()),
+        callers: Callers::new(&settings, store.clone(), has_database, admin_sessions, first_pass, clock.clone()),
         trail: Trail::new(has_database.then(|| store.clone()), clock.clone(), metrics.clone()),
         sign_in: SignIn::new(&settings, &key)?,
         document: endpoints::document(parts).to_string().into(),
@@ -159,6 +161,7 @@ impl Started {
                 console.callers.admin_sessions.spent.follow(),
                 console.store.run(),
                 console.trail.run(),
+                lifetimes::run(&console),
                 import::run(&console, &requests),
             );
         };

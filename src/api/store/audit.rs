@@ -7,6 +7,7 @@ use bko_api_core::valid;
 use jiff::Timestamp;
 use serde::Deserialize;
 
+use crate::transaction::Transaction;
 use crate::{Outcome, Store};
 
 const HEAD: &str = "SELECT sequence, hash FROM audit_head";
@@ -36,7 +37,22 @@ impl Store {
         if events.is_empty() {
             return Ok(());
         }
+        Self::append(self.begin().await?, events).await
+    }
+
+    /// Adds an event that every replica observes, unless its project has an entry with that action and object.
+    pub async fn append_audit_once(&self, event: &AuditEvent) -> Outcome<()> {
+        let stored = AuditEntry::after(0, "", event).event;
         let db = self.begin().await?;
+        db.run(&format!("{HEAD} FOR UPDATE"), &[]).await?;
+        let same = "SELECT FROM audit WHERE project = $1 AND action = $2 AND object = $3";
+        if db.run(same, &[&stored.project, &stored.action, &stored.object]).await? {
+            return db.commit(()).await;
+        }
+        Self::append(db, &[stored]).await
+    }
+
+    async fn append(db: Transaction, events: &[AuditEvent]) -> Outcome<()> {
         let mut head: Head = db.one(&format!("{HEAD} FOR UPDATE"), &[]).await?;
         let mut entries = Vec::new();
         for event in events {

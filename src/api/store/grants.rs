@@ -89,11 +89,12 @@ impl Store {
         db.commit(member).await
     }
 
-    /// Takes back all grants of a project, so that a later one of its name does not inherit them.
+    /// Revokes the grants and limited tokens of a project, so that a later one of its name does not inherit them.
     pub async fn end_project(&self, project: &str) -> Outcome<()> {
         valid::label("project", project)?;
         let db = self.begin_alone().await?;
         db.run("DELETE FROM grants WHERE project = $1", &[&project]).await?;
+        db.run("DELETE FROM tokens WHERE ceiling->>'project' = $1", &[&project]).await?;
         db.commit(()).await
     }
 }

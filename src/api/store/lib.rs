@@ -10,6 +10,7 @@
 //! | `people`, `teams`, `grants`, `import` | who there is, and with which roles |
 //! | `credentials`, `tokens`, `sessions`, `devices`, `attempts` | how they show who they are |
 //! | `account` | a person's groups, and where the person is signed in |
+//! | `lifetimes` | which project of a name a role or a token belongs to |
 //! | `audit` | what they did |
 //! | `database`, `dump`, `load`, `admitted`, `kept` | the database as a whole, and the dump that is kept before a migration |
 
@@ -25,6 +26,7 @@ mod dump;
 mod grants;
 mod import;
 mod kept;
+mod lifetimes;
 mod list;
 mod load;
 mod people;

@@ -1,12 +1,14 @@
 //! What the endpoints of apps share in one process: a console, or a command line with a kubeconfig.
 //! IO: a console's watches of all Apps, their namespaces and all that holds their data.
 
+mod lineage;
+
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, Weak};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
-use bko_api::{Call, Caller, Host, Projects, Reason, Right, Running, problem};
+use bko_api::{Call, Caller, Host, Reason, Right, Running};
 use bko_api_client::Transport;
 use bko_apps_core::api::{App, ObjectBucket, Postgres, Redis, Volume, label};
 use bko_apps_core::{preview, project};
@@ -18,6 +20,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{Client, ResourceExt as _};
 use tokio::sync::watch;
 
+use self::lineage::Lineage;
 use crate::ops::kept::{self, KeptProject};
 use crate::ops::logs::Listing;
 use crate::ops::safety::{Installation, Objects};
@@ -49,6 +52,7 @@ enum Process {
 }
 
 /// A cache, and whether it has had its first list.
+#[derive(Clone)]
 struct Watched<K> {
     cache: Cache<K>,
     is_filled: watch::Receiver<bool>,
@@ -60,13 +64,6 @@ struct WatchedData {
     volumes: Watched<Volume>,
     stores: Watched<Redis>,
     buckets: Watched<ObjectBucket>,
-}
-
-/// What the console asks about projects.
-struct Lineage {
-    /// A cache may still hold the app before the present one.
-    client: Client,
-    namespaces: Cache<Namespace>,
 }
 
 pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
@@ -81,7 +78,7 @@ pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let data = Box::new(WatchedData { databases, volumes, stores, buckets });
     let watches = [watch_apps, watch_namespaces, watch_databases, watch_volumes, watch_stores, watch_buckets];
     let work = future::join_all(watches).map(drop);
-    let lineage = Lineage { client: client.clone(), namespaces: namespaces.cache.clone() };
+    let lineage = Lineage::new(client.clone(), apps.clone(), namespaces.clone());
     let max_projects = serde_json::from_value(host.settings["maxProjects"].clone())?;
     let console = Console { max_projects, ..Console::new(client, Process::Server { apps, namespaces, data }) };
     let part = Running { work: work.boxed(), projects: Some(Arc::new(lineage)), ..Running::new(console) };
@@ -107,20 +104,6 @@ impl<K: Send + Sync + 'static> Watched<K> {
             return Err(failure.hint("see `bko-install cluster check`"));
         }
         Ok(&self.cache)
-    }
-}
-
-impl Projects for Lineage {
-    fn created_at<'a>(&'a self, project: &'a str) -> BoxFuture<'a, bko_api::Outcome<Option<SystemTime>>> {
-        Box::pin(async move {
-            // What cannot be the name of an app has none.
-            let Ok(ctx) = Context::new(self.client.clone(), project, drop) else { return Ok(None) };
-            Ok(kept::created_at(&ctx).await.map_err(problem)?.map(SystemTime::from))
-        })
-    }
-
-    fn parent(&self, project: &str) -> Option<String> {
-        parent(&self.namespaces, project)
     }
 }
 

@@ -122,16 +122,16 @@ pub(crate) fn not_kept(name: &str) -> Failure {
     because(Reason::NotFound, format!("there is no kept project \"{name}\"")).hint("see `bko-install app list`")
 }
 
-/// What would outlive the app if the caller destroyed it, or what has outlived it.
-pub async fn remains(ctx: &Context, caller: Option<&Caller>) -> Outcome<Remains> {
+/// What would outlive the app if it were destroyed, or what has outlived it. That is the same for every caller.
+pub async fn remains(ctx: &Context, _caller: Option<&Caller>) -> Outcome<Remains> {
     let namespace = lifecycle::namespace(ctx).await?.ok_or_else(|| no_app(&ctx.name))?;
     let Some(app) = ctx.get::<App>(&ctx.name).await? else {
         return Ok(Estate::read(ctx, namespace, &ctx.config().await?).await?.found.remains());
     };
     let protection = Protection::of(&app, ctx.config().await.ok().as_ref());
     let (found, (access, exposure)) = (contents::find(ctx, &namespace).await?, protection.words());
-    let (domains, keeps_roles) = (app.spec.domains, caller.is_none());
-    Ok(Found { has_app: true, has_id: true, access, exposure, domains, keeps_roles, ..found }.remains())
+    let domains = app.spec.domains;
+    Ok(Found { has_app: true, has_id: true, access, exposure, domains, ..found }.remains())
 }
 
 /// Whether `create` or `destroy` has noted an App there.
@@ -159,8 +159,7 @@ impl Estate {
         let (record, found) = (Record::of(&namespace), contents::find(ctx, &namespace).await?);
         let protection = Protection::after(record.as_ref(), config);
         let (access, exposure) = protection.words();
-        let keeps_roles = record.as_ref().is_none_or(|record| record.identity.is_none());
-        Ok(Self { namespace, record, protection, found: Found { access, exposure, keeps_roles, ..found } })
+        Ok(Self { namespace, record, protection, found: Found { access, exposure, ..found } })
     }
 
     /// Removes what should have ended with the earlier app, and makes the new one as closed as that was.
@@ -223,7 +222,22 @@ pub(super) async fn note_destruction(ctx: &Context, app: &App, caller: Option<&C
 
 /// When the app of this name was made, if there is one.
 pub(crate) async fn created_at(ctx: &Context) -> Outcome<Option<Timestamp>> {
-    let Some(app) = ctx.get::<App>(&ctx.name).await? else { return Ok(None) };
+    Ok(ctx.get::<App>(&ctx.name).await?.as_ref().and_then(first_created))
+}
+
+/// When an App was created, not counting restores.
+pub(crate) fn first_created(app: &App) -> Option<Timestamp> {
     let first = app.annotations().get(CREATED_AT).and_then(|text| text.parse().ok());
-    Ok(first.or(app.creation_timestamp().map(|time| time.0)))
+    first.or(app.creation_timestamp().map(|time| time.0))
+}
+
+/// When `app destroy` deleted the App of this namespace.
+pub(crate) fn destroyed_at(namespace: &Namespace) -> Option<Timestamp> {
+    Record::of(namespace).map(|record| record.at.0)
+}
+
+/// The UID of `kube-system`, which lasts as long as its cluster.
+pub(crate) async fn cluster_id(client: Client) -> Outcome<String> {
+    let namespaces = Api::<Namespace>::all(client);
+    Ok(ask("read namespace kube-system", namespaces.get("kube-system")).await?.uid().unwrap_or_default())
 }

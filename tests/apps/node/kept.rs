@@ -131,6 +131,8 @@ async fn kubectl_deletes_the_app(app: Project<'_>) -> Result<()> {
     let created = world.sh("", "bko-install app create wiki").await?;
     mentions(&created, &["access: authenticated, since the earlier one is unknown", "the consent to root"])?;
     has_no_drain_and_no_root(app).await?;
+    // The earlier role has ended with its project.
+    appoint(app, FIRST).await?;
     deploy(app, FIRST).await?;
     traefik::answers(world, &world.internet.pebble.root, &app.host(), 401).await
 }

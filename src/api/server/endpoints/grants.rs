@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::console::Console;
+use crate::lifetimes;
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     let (grants, one_grant) = ("/api/workspace/grants", "/api/workspace/grants/{grant}");
@@ -80,12 +81,23 @@ async fn grant(call: Call, member: NewMember) -> Outcome<GrantedMember> {
         let problem = Problem::new(Reason::Refused, format!("this project has the members of \"{parent}\""));
         return Err(problem.hint("grant the role there"));
     }
+    if let Some(project) = project(&call)
+        && lifetimes::clear_name(&console, project).await?
+        && !call.caller.may(Right::ManagePlatform, None)
+    {
+        let problem = Problem::new(Reason::Forbidden, format!("your role ended when \"{project}\" was deleted"));
+        return Err(problem.hint("ask a platform-admin to grant it again"));
+    }
     let store = &console.store;
     let is_new_person = match &member.email {
         Some(email) => store.person(email).await.is_err_and(|problem| problem.reason == Reason::NotFound),
         None => false,
     };
-    Ok(GrantedMember { member: store.grant(&call.caller, project(&call), &member).await?, is_new_person })
+    let member = store.grant(&call.caller, project(&call), &member).await?;
+    if project(&call).is_some() {
+        lifetimes::record_new(&console).await;
+    }
+    Ok(GrantedMember { member, is_new_person })
 }
 
 async fn revoke(call: Call) -> Outcome<Member> {

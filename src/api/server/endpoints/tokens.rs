@@ -6,6 +6,7 @@ use bko_api_core::page::{Page, PageQuery};
 use bko_api_core::tokens::{IssuedToken, NewToken, Token};
 
 use crate::console::Console;
+use crate::lifetimes;
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     let own = |method, path, id, summary| Route::new(method, path, id, Need::SignIn, summary);
@@ -43,7 +44,12 @@ async fn list_all(call: Call) -> Outcome<Page<Token>> {
 }
 
 async fn create(call: Call, token: NewToken) -> Outcome<IssuedToken> {
-    call.state::<Console>()?.store.add_token(&call.caller, &token).await
+    let console = call.state::<Console>()?;
+    let issued = console.store.add_token(&call.caller, &token).await?;
+    if token.ceiling.is_some_and(|limit| limit.project.is_some()) {
+        lifetimes::record_new(&console).await;
+    }
+    Ok(issued)
 }
 
 async fn revoke(call: Call) -> Outcome<Token> {

@@ -19,7 +19,7 @@ type Look = fn(&Found) -> Option<Vec<String>>;
 
 const ADDONS: &str = "add-ons, which run on and keep their data";
 
-const PARTS: [(Fate, &str, Look); 19] = [
+const PARTS: [(Fate, &str, Look); 18] = [
     (Fate::Stays, "config vars", |found| named(&found.config_vars)),
     (Fate::Stays, "volumes", |found| named(&found.volumes)),
     (Fate::Stays, ADDONS, |found| named(&found.addons)),
@@ -30,16 +30,13 @@ const PARTS: [(Fate, &str, Look); 19] = [
     (Fate::Stays, "access", |found| named(found.access.as_slice())),
     (Fate::Stays, "exposure", |found| named(found.exposure.as_slice())),
     (Fate::Stays, "RoleBindings made with kubectl", |found| named(&found.role_bindings)),
-    (Fate::Stays, "roles in the console, unless the console destroys the app", |found| present(found.keeps_roles)),
     (Fate::Ends, "instances, releases and builds", |found| present(found.has_app)),
     (Fate::Ends, "all other settings, and the attachments of add-ons", |found| present(found.has_app)),
     (Fate::Ends, "custom domains, whose DNS records you should remove", |found| named(&found.domains)),
     (Fate::Ends, "log drains, with their headers", |found| named(&found.drains)),
     (Fate::Ends, "credentials for Git servers and registries", |found| named(&found.credentials)),
     (Fate::Ends, "the consent to root", |found| present(found.may_be_root)),
-    (Fate::Ends, "roles in the console, if the console destroys the app", |found| {
-        present(found.has_app && !found.keeps_roles)
-    }),
+    (Fate::Ends, "roles in the console, and tokens that are limited to the project", |found| present(found.has_app)),
     (Fate::Ends, "the audit trail, for all but the platform's admins", |found| present(found.has_app)),
 ];
 
@@ -60,7 +57,6 @@ pub(super) struct Found {
     pub(super) access: Option<String>,
     pub(super) exposure: Option<String>,
     pub(super) role_bindings: Vec<String>,
-    pub(super) keeps_roles: bool,
     pub(super) domains: Vec<String>,
     pub(super) drains: Vec<String>,
     pub(super) credentials: Vec<String>,

@@ -29,7 +29,28 @@ async fn a_developer_of_both_apps_promotes_the_image_and_nothing_else(cluster: A
     console.admin.change(&staging, "PUT secrets", json!({"set": {"DEBUG": "canary-staging"}})).await?;
     console.admin.change(&shop, "PUT secrets", json!({"set": {"KEY": "canary-production"}})).await?;
     console.explained(by_the_api(console, &staging, &shop).await)?;
-    console.explained(shop.explained(by_the_command_line(&cluster, &staging, &shop).await))
+    console.explained(shop.explained(by_the_command_line(&cluster, console, &staging, &shop).await))
+}
+
+fn limited_token() -> Value {
+    json!({"name": "ci", "ceiling": {"role": "developer", "project": "promoted"}})
+}
+
+async fn by_a_limited_token(console: &Console, shop: &Project) -> Result<()> {
+    let (post, owner) = (format!("POST {PATH}"), console.person("carl").await?);
+    let (token, _) = console.token(&owner, limited_token()).await?;
+    for project in ["promoted", "elsewhere"] {
+        console.grant("carl", "developer", project).await?;
+    }
+    for from in ["staged", "elsewhere"] {
+        token.refused(&post, json!({"from": from}), FORBIDDEN).await?;
+    }
+    console.grant("carl", "developer", "staged").await?;
+    token.refused("GET /api/projects/staged", Value::Null, FORBIDDEN).await?;
+    ensure!(token.get(PATH).await?["from"] == "staged");
+    token.change(shop, "POST promotion", json!({"from": "staged"})).await?;
+    ensure!(shop.live(6).await?["spec"]["actor"] == "carl@example.org");
+    Ok(())
 }
 
 async fn by_the_api(console: &Console, staging: &Project, shop: &Project) -> Result<()> {
@@ -53,6 +74,12 @@ async fn by_the_api(console: &Console, staging: &Project, shop: &Project) -> Res
     let stale = dana.refused(&post, json!({"from": "staged", "release": 2}), (409, "Refused")).await?;
     mentions(&stale, &["staged runs v3 now"])?;
 
+    let (token, _) = console.token(&dana, limited_token()).await?;
+    mentions(
+        &token.call(&post, json!({"from": "staged"})).await?.body,
+        &["Forbidden", "app promote --from APP` once"],
+    )?;
+
     dana.change(shop, "POST promotion", json!({"from": "staged", "release": 3})).await?;
     let (theirs, own) = (staging.live(3).await?["spec"].take(), shop.live(3).await?["spec"].take());
     ensure!(own["image"]["reference"] == theirs["image"]["reference"], "{own}");
@@ -69,7 +96,7 @@ async fn by_the_api(console: &Console, staging: &Project, shop: &Project) -> Res
     mentions(&audit.to_string(), &["dana@example.org", "from=staged"])
 }
 
-async fn by_the_command_line(cluster: &Cluster, staging: &Project, shop: &Project) -> Result<()> {
+async fn by_the_command_line(cluster: &Cluster, console: &Console, staging: &Project, shop: &Project) -> Result<()> {
     let run = async |code, words: &str| {
         let words = format!("app {words} -a promoted --kubeconfig {}", cluster.kubeconfig().display());
         Terminal("promotions").exits(code, &words).await
@@ -85,6 +112,8 @@ async fn by_the_command_line(cluster: &Cluster, staging: &Project, shop: &Projec
 
     mentions(&run(0, "promote").await?, &["staged runs v3, and promoted runs v4", "Add a cart", "v5"])?;
     ensure!(shop.live(5).await?["spec"]["image"]["reference"] == staging.live(3).await?["spec"]["image"]["reference"]);
+
+    by_a_limited_token(console, shop).await?;
 
     staging.patch("App", "staged", json!({"metadata": {"labels": {preview::PARENT: "other"}}})).await?;
     mentions(&run(5, "promote").await?, &["staged is a preview"])

@@ -1,7 +1,7 @@
 //! The way of an image from one app to another. The caller needs the same right in both.
 
 use axum::http::Method;
-use bko_api::{Call, Endpoint, Reason, Right};
+use bko_api::{Call, Caller, Endpoint, Reason, Right};
 use bko_apps_core::promotion::Promotion;
 use bko_apps_core::{preview, validate};
 use kube::ResourceExt as _;
@@ -51,15 +51,29 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
+/// Whether a token that is limited to the target may take the image of `from`. Its owner needs the right there, and
+/// the target must have been promoted from there last. Otherwise a leaked token could fetch all of its owner's images.
+async fn is_pipeline_token(call: &Call, caller: &Caller, from: &str, right: Right) -> Outcome<bool> {
+    if !caller.grants.iter().any(|grant| grant.gives(right, Some(from))) {
+        return Ok(false);
+    }
+    let target = open(call, drop).await?.app().await?;
+    Ok(Promotion::last(&target).is_some_and(|last| last.from == from))
+}
+
 /// Lets the console into the other project. A refusal does not tell whether that exists.
 async fn enter(call: &Call, from: &str, right: Right) -> Outcome {
     validate::name(from).map_err(|fault| usage(format!("from: {fault}")))?;
     let Some(caller) = signed_in(call) else { return Ok(()) };
-    if !caller.may(right, Some(from)) {
+    if !caller.may(right, Some(from)) && !is_pipeline_token(call, caller, from, right).await? {
         let role = if right == Right::View { "viewer" } else { "developer" };
         let what = format!("you are no {role} in {from}, or there is no such app, or it is a preview");
-        let hint = "check its name with `bko-install app list`; no preview is promoted, and a token that is limited to \
-                    one project will not do";
+        let hint = if caller.ceiling.as_ref().is_some_and(|limit| limit.project.is_some()) {
+            "a token that is limited to one project promotes only from the app of the last promotion, and its owner \
+             needs the role there: sign in, and run `bko-install app promote --from APP` once"
+        } else {
+            "check its name with `bko-install app list`; no preview is promoted"
+        };
         return Err(because(Reason::Forbidden, what).hint(hint));
     }
     rights::ensure(&Context::new(call.state::<Console>()?.client.clone(), from, drop)?).await

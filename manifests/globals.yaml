@@ -9,6 +9,10 @@ values:
     optional: true
     default: ""
     description: Image of our own pods; empty means the image of the executable that installs
+  drill:
+    type: bool
+    default: false
+    description: Whether this is a restore drill, which makes no backups and starts no workers, schedules or notifications; `cluster restore --drill` sets it
   farm.enabled:
     type: bool
     default: true

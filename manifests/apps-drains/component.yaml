@@ -2,7 +2,7 @@ description: The forwarder that sends the logs of apps to their drains
 family: apps
 runlevel: rc3
 needs: [namespaces]
-enabled: apps.drains.enabled
+enabled: apps.drains.enabled and not drill
 images: [image]
 values:
   apps.drains.enabled:

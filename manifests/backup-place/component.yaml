@@ -73,6 +73,10 @@ values:
     max: 1000
     default: 14
     description: How many of its own archives the installation keeps
+  backup.changes:
+    type: bool
+    default: true
+    description: Whether releases, config vars, apps and access are saved within minutes of a change; it needs backup.schedule
   backup.log:
     type: bool
     default: true

@@ -4,6 +4,7 @@
 //! each database, volume, bucket and Redis, and an App's pass waits for that and builds an image that is gone.
 
 mod adapt;
+mod changes;
 mod closing;
 mod data;
 mod dumps;
@@ -11,17 +12,22 @@ mod images;
 mod restore;
 mod revocations;
 mod save;
+mod shared_sources;
 mod sources;
 mod standing;
 
-use bko_apps_core::api::MANAGER;
+use bko_apps_core::api::{API_VERSION, MANAGER};
 use bko_apps_core::config::NAMESPACE;
+use bko_apps_core::project;
 use bko_backup_cluster::Contributor;
 use bko_base::object::ObjectId;
 
 /// The part of apps in backups.
 pub const BACKUP: Contributor = Contributor {
-    save: |installation| Box::pin(save::contribution(installation)),
+    save: |installation| Box::pin(save::contribution(installation, save::Scope::Everything)),
+    save_changes: Some(|installation| Box::pin(save::contribution(installation, save::Scope::Changes))),
+    observe: |installation| Box::pin(save::observe(installation)),
+    project_path: |name| Some(format!("/apis/{API_VERSION}/namespaces/{}/apps/{name}", project::namespace(name))),
     leases: |_| vec![ObjectId::new("coordination.k8s.io", "v1", "Lease", Some(NAMESPACE), MANAGER)],
     stores: &["apps-registry"],
     adapt: adapt::adapt,

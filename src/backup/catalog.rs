@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use crate::download::Download;
 use crate::place::{Object, Place};
-use crate::record::{self, BEGUN, Backup, LONGEST_RECORD, RECORD, State};
+use crate::record::{self, BEGUN, Backup, LONGEST_RECORD, RECORD, Record, State};
 use crate::retention::{Keep, expired};
 
 impl Place {
@@ -21,6 +21,19 @@ impl Place {
         let mut backups: Vec<_> = futures::stream::iter(judged).buffered(8).try_collect().await?;
         backups.sort_by(|a, b| (b.created, &b.name).cmp(&(a.created, &a.name)));
         Ok(backups)
+    }
+
+    /// The good backup whose name sorts last. Unlike [`backups`](Self::backups), it usually reads only one record.
+    pub async fn last_good(&self) -> anyhow::Result<Option<Record>> {
+        let objects: BTreeMap<_, _> = self.list().await?.into_iter().map(|found| (found.name.clone(), found)).collect();
+        // A copy that somebody has renamed would sort after all the names that begin with a time.
+        let is_dated = |name: &&String| name.ends_with(".age") && name.starts_with(|c: char| c.is_ascii_digit());
+        for name in objects.keys().rev().filter(is_dated) {
+            if let State::Good(record) = self.judge(name, &objects).await?.state {
+                return Ok(Some(record));
+            }
+        }
+        Ok(None)
     }
 
     async fn judge(&self, name: &str, objects: &BTreeMap<String, Object>) -> anyhow::Result<Backup> {

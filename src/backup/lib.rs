@@ -8,6 +8,7 @@
 //! | [`Place`], [`S3Flags`] | a folder, or a prefix in a bucket |
 //! | [`Upload`], [`Download`] | one backup on its way there, or back |
 //! | [`Record`], [`Backup`] | what a place holds, and whether it counts |
+//! | [`owner`] | which installation may write to a location |
 //! | [`Keep`] | which backups may go |
 //! | [`ArchiveWriter`], [`Archive`] | many entries as one `tar.zst.age` |
 
@@ -17,6 +18,7 @@ mod digest;
 mod download;
 mod flags;
 mod keys;
+pub mod owner;
 mod place;
 mod record;
 mod retention;

@@ -1,4 +1,4 @@
-//! Where backups lie: a folder, or a prefix in a bucket. An object appears whole or not at all, and never changes.
+//! Where backups lie: a folder, or a prefix in a bucket. A backup appears whole or not at all, and never changes.
 
 mod endpoint;
 mod folder;
@@ -106,6 +106,20 @@ impl Place {
         Ok(place)
     }
 
+    /// The place that contains this one.
+    #[must_use]
+    pub fn parent(&self) -> Self {
+        let mut place = self.clone();
+        match &mut place.0 {
+            Kind::Folder(folder, _) if folder.file_name().is_some() && folder.components().count() > 1 => {
+                folder.pop();
+            }
+            Kind::Folder(folder, _) => folder.push(".."),
+            Kind::Bucket(_, prefix) => prefix.truncate(prefix.trim_end_matches('/').rfind('/').map_or(0, |at| at + 1)),
+        }
+        place
+    }
+
     /// The path or the URL of an object, for people.
     pub fn locate(&self, name: &str) -> String {
         match &self.0 {
@@ -181,6 +195,20 @@ impl Place {
             sink.commit().await
         };
         put.await.with_context(|| format!("cannot write {}", self.locate(name)))
+    }
+
+    /// Writes a small object that is not a backup, in place of any earlier one.
+    pub(crate) async fn overwrite(&self, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
+        let name = checked(name)?;
+        let written = match self.reach().await? {
+            Kind::Folder(path, mount) => folder::overwrite(path, name, bytes, mount.as_deref()).await,
+            Kind::Bucket(bucket, prefix) => {
+                let key = format!("{prefix}{name}");
+                let request = s3::Request::new(rusty_s3::Method::Put, &key, &[]);
+                bucket.ask(&s3::Request { body: bytes.to_vec().into(), ..request }).await.map(drop)
+            }
+        };
+        written.with_context(|| format!("cannot write {}", self.locate(name)))
     }
 
     /// Deletes an object. One that is not there is no error.

@@ -6,7 +6,9 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, bail};
 use bko_api::{Problem, Reason};
 use bko_api_store::{Admitted, Loaded};
-use bko_backup_cluster::{Conflict, Contribution, Contributor, Data, Installation, Reader, Restore, Stage, Step};
+use bko_backup_cluster::{
+    Conflict, Contribution, Contributor, Data, Installation, Reader, Restore, Saved, Stage, Step,
+};
 use futures::{StreamExt as _, stream};
 use tokio_util::io::{ReaderStream, StreamReader};
 
@@ -15,8 +17,11 @@ use super::{database, tunnel};
 /// What the console saves and restores.
 pub(crate) const BACKUP: Contributor = Contributor {
     save: |installation| Box::pin(async move { Ok(save(installation)) }),
+    observe: |installation| Box::pin(observe(installation)),
     stores: &["control-plane-db"],
-    restore: |restore| Box::pin(async move { Ok(Vec::from_iter(step(restore))) }),
+    restore: |restore| {
+        Box::pin(async move { check_drill(restore.installation).map(|()| Vec::from_iter(step(restore))) })
+    },
     warnings: |restore| Box::pin(warnings(restore)),
     ..Contributor::new("console")
 };
@@ -38,6 +43,16 @@ fn save(installation: &Installation) -> Contribution<'_> {
     }
 }
 
+/// A change of access is saved at once. Sessions and the audit trail are saved along with the next change.
+async fn observe(installation: &Installation) -> Result<Vec<Saved>> {
+    if !database::is_given(&installation.rendered) {
+        return Ok(Vec::new());
+    }
+    let reached = tunnel::reach(&installation.client, secret(installation)).await?;
+    let hash = reached.database.access_hash().await.map_err(told)?;
+    Ok(vec![Saved { project: None, object: hash.into() }])
+}
+
 async fn dump(installation: &Installation) -> Result<Reader> {
     let reached = tunnel::reach(&installation.client, secret(installation)).await?;
     let (to, from) = tokio::io::duplex(1 << 16);
@@ -54,6 +69,16 @@ async fn dump(installation: &Installation) -> Result<Reader> {
 
 fn told(problem: Problem) -> anyhow::Error {
     anyhow!("{problem}{}", problem.hint.as_ref().map(|hint| format!("; hint: {hint}")).unwrap_or_default())
+}
+
+fn check_drill(installation: &Installation) -> Result<()> {
+    if installation.is_drill() && !installation.text("console.database.secret").is_empty() {
+        bail!(
+            "the console's database is outside the cluster, so the drill would write to the real one; hint: give it \
+             its own with --set console.database.secret= --set console.database.enabled=true"
+        );
+    }
+    Ok(())
 }
 
 /// People and grants belong to the installation, so the contents of one project lack them.

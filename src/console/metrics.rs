@@ -19,15 +19,17 @@ pub(super) fn export(client: Client, namespace: String, registry: &mut Registry)
     registry.register("bko_backup_enabled", "Whether the cluster's archive is written on a schedule", enabled.clone());
     let help = "When the last archive that was read back began, or 0";
     registry.register("bko_backup_last_success_timestamp_seconds", help, success.clone());
-    registry.register("bko_backup_failed", "Whether the last archive that was begun has failed", failed.clone());
+    registry.register(
+        "bko_backup_failed",
+        "Whether the last archive has failed, or changes are not saved",
+        failed.clone(),
+    );
     async move {
         loop {
             if let Ok(Ok(found)) = tokio::time::timeout(PAUSE, status(&client, &namespace)).await {
                 enabled.get_or_create(&Vec::new()).set((found.enabled && !found.schedule.is_empty()).into());
                 success.get_or_create(&Vec::new()).set(found.outcome.last_success.map_or(0, |time| time.as_second()));
-                failed
-                    .get_or_create(&Vec::new())
-                    .set(found.outcome.last.is_some_and(|last| last.error.is_some()).into());
+                failed.get_or_create(&Vec::new()).set(found.error().is_some().into());
             }
             tokio::time::sleep(PAUSE).await;
         }

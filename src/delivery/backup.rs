@@ -13,6 +13,7 @@ use crate::server::{LEASE, MIGRATIONS_LEASE};
 /// Delivery's part in backups. Its key is saved with those of all components.
 pub const BACKUP: Contributor = Contributor {
     save: |installation| Box::pin(save(installation)),
+    observe: |installation| Box::pin(observe(installation)),
     leases: |installation| {
         let namespace = Some(installation.text("delivery.namespace"));
         [LEASE, MIGRATIONS_LEASE]
@@ -45,6 +46,15 @@ async fn save(installation: &Installation) -> Result<Contribution<'_>> {
         not_held: not_held.map(str::to_owned).into(),
         ..Contribution::default()
     })
+}
+
+/// Of a status only the pinned digest counts as a change, since the rest changes with every run.
+async fn observe(installation: &Installation) -> Result<Vec<Saved>> {
+    let mut objects = save(installation).await?.objects;
+    for Saved { object, .. } in &mut objects {
+        object["status"] = object["status"]["resolved"]["digest"].clone();
+    }
+    Ok(objects)
 }
 
 /// A version is resolved once for each generation, and an object that is made again has the first.

@@ -13,11 +13,15 @@ use bko_base::object::ObjectId;
 use bko_engine::cli::report;
 use bko_farm_core::backup::lasting;
 use bko_farm_core::names::{GROUP, LEASE};
+use bko_farm_core::tenancy::{OWNER_ID, REPOSITORY_ID};
+use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
 
 /// The farm's part in backups.
 pub const BACKUP: Contributor = Contributor {
     save: |installation| Box::pin(save(installation)),
+    save_changes: Some(|installation| Box::pin(save_changes(installation))),
+    observe: |installation| Box::pin(observe(installation)),
     leases: |installation| {
         let namespace = installation.text("namespaces.operator");
         vec![ObjectId::new("coordination.k8s.io", "v1", "Lease", Some(namespace), LEASE)]
@@ -32,8 +36,35 @@ pub const BACKUP: Contributor = Contributor {
 const SNAPSHOTS: &str = "snapshots.json";
 
 async fn save(installation: &Installation) -> Result<Contribution<'_>> {
+    let mut contribution = save_projects(installation).await?;
+    history::save(installation, &mut contribution).await?;
+    Ok(contribution)
+}
+
+/// The history of builds is too large to copy after each change.
+async fn save_changes(installation: &Installation) -> Result<Contribution<'_>> {
+    Ok(Contribution { borrowed: vec![history::FILE.to_owned()], ..save_projects(installation).await? })
+}
+
+/// Each project's spec and pins. Its status and its other annotations change with builds.
+async fn observe(installation: &Installation) -> Result<Vec<Saved>> {
+    let significant = |project: Value| {
+        let metadata = &project["metadata"];
+        let pins = [REPOSITORY_ID, OWNER_ID].map(|name| &metadata["annotations"][name]);
+        let object = json!({"metadata": {"namespace": metadata["namespace"]}, "spec": project["spec"], "pins": pins});
+        Saved { project: None, object }
+    };
+    Ok(projects(installation).await?.into_iter().filter_map(lasting).map(significant).collect())
+}
+
+async fn projects(installation: &Installation) -> Result<Vec<Value>> {
+    let namespace = installation.text("namespaces.builds");
+    api::list(&installation.client, &format!("/apis/{GROUP}/v1alpha1/namespaces/{namespace}/buildprojects")).await
+}
+
+async fn save_projects(installation: &Installation) -> Result<Contribution<'_>> {
     let (client, namespace) = (&installation.client, installation.text("namespaces.builds"));
-    let projects = api::list(client, &format!("/apis/{GROUP}/v1alpha1/namespaces/{namespace}/buildprojects")).await?;
+    let projects = projects(installation).await?;
     let mut contribution = Contribution::default();
     let handles = match installation.text("snapshots.class") {
         "" => Vec::new(),
@@ -54,7 +85,6 @@ async fn save(installation: &Installation) -> Result<Contribution<'_>> {
     }
     contribution.objects =
         projects.into_iter().filter_map(lasting).map(|object| Saved { project: None, object }).collect();
-    history::save(installation, &mut contribution).await?;
     Ok(contribution)
 }
 

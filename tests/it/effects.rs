@@ -76,6 +76,7 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
             let on = ["monitors.prometheusOperator", "delivery.enabled", "console.enabled"].map(|it| (it, json!(true)));
             [context("backup.url"), on.into()].concat()
         }
+        "drill" => apps(name),
         "console.enabled" => Vec::new(),
         "console.database.enabled" => vec![("console.enabled", json!(true))],
         _ if name.starts_with("console.oidc.") => {

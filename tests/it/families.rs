@@ -129,9 +129,11 @@ fn a_folder_for_backups_needs_no_key_and_each_of_its_claims_has_a_volume() {
     let settings = body("ConfigMap", Some("bko-apps"), "bko-apps")["data"]["settings.json"].as_str().unwrap();
     let place = serde_json::from_str::<bko_apps_core::config::Config>(settings).unwrap().backup;
     assert!(place.log && place.volumes && place.images && place.patience_seconds == 300, "{place:?}");
-    for (kind, namespace, name) in
-        [("CronJob", "buildkit-operator", "bko-backup"), ("Deployment", "bko-backup", "bko-backup-reader")]
-    {
+    for (kind, namespace, name) in [
+        ("CronJob", "buildkit-operator", "bko-backup"),
+        ("Deployment", "buildkit-operator", "bko-backup-changes"),
+        ("Deployment", "bko-backup", "bko-backup-reader"),
+    ] {
         assert!(body(kind, Some(namespace), name).to_string().contains(&format!(r#""claimName":"{}""#, place.claim)));
         let claim = body("PersistentVolumeClaim", Some(namespace), &place.claim);
         let volume = &body("PersistentVolume", None, claim["spec"]["volumeName"].as_str().unwrap())["spec"];

@@ -89,7 +89,9 @@ async fn install(world: &World, s3: &S3) -> Result<()> {
 }
 
 async fn back_up(world: &World) -> Result<()> {
-    let script = "bko-install cluster backup --to all.tar.zst.age
+    // A file needs a dump of every database, and the restored copy gets its first one in the background.
+    let script = "kubectl wait postgres --all --all-namespaces --for=jsonpath={.status.lastGoodBackup} --timeout=5m
+        bko-install cluster backup --to all.tar.zst.age
         age --decrypt --identity key.txt all.tar.zst.age | zstd --decompress >all.tar; tar --list --file all.tar
         tar --extract --to-stdout --file all.tar | grep --text --only-matching -E 'order-totals|acme/data' | sort -u";
     let held = ["apps/data/sources/", "console/data/database.dump", "\norder-totals\n", "\nacme/data\n"];

@@ -5,6 +5,17 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::address::{Address, Settings};
 use crate::{Loaded, Outcome, Summary, dump, kept, load, schema};
 
+/// Leaves out sessions, the audit trail and the times of last use, which change all day.
+const ACCESS_HASH: &str = "
+  SELECT to_json(encode(sha256(convert_to(coalesce(string_agg(line::text, '' ORDER BY line::text), ''), 'UTF8')), 'hex'))
+  FROM (
+    SELECT to_jsonb(t) - 'signed_in_at' AS line FROM bko_console.people t
+    UNION ALL SELECT to_jsonb(t) - 'used_at' FROM bko_console.tokens t
+    UNION ALL SELECT to_jsonb(t) FROM bko_console.teams t
+    UNION ALL SELECT to_jsonb(t) FROM bko_console.team_members t
+    UNION ALL SELECT to_jsonb(t) FROM bko_console.grants t
+  ) lines";
+
 /// Each call has a connection of its own, and needs no console.
 pub struct Database {
     settings: Settings,
@@ -19,6 +30,11 @@ impl Database {
     /// Writes all rows as they were at one moment. Consoles go on meanwhile.
     pub async fn dump(&self, to: impl AsyncWrite + Unpin) -> Outcome<Summary> {
         dump::write(&self.settings.client().await?, to).await
+    }
+
+    /// A hash that changes with people, teams, roles and tokens.
+    pub async fn access_hash(&self) -> Outcome<String> {
+        dump::ask(&self.settings.client().await?, ACCESS_HASH).await
     }
 
     /// Replaces all rows by those of a dump, or changes nothing. A database with people stays unless `replace` is set.

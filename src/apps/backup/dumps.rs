@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use bko_apps_addons_core::dump::{self, About, DUMP};
 use bko_apps_addons_core::postgres::LOG;
 use bko_apps_core::project;
-use bko_backup::{Backup, Identity, Place, Record, Upload};
+use bko_backup::{Backup, Identity, Place, Record, State, Upload};
 use bko_backup_cluster::{Contents, Contribution, Data, Installation, Reader};
 use bko_base::clock::Clock;
 use bko_base::object::Live;
@@ -33,6 +33,14 @@ fn seed<'a, 'd>(mut objects: impl Iterator<Item = &'a Value>, database: &'d Valu
     Some((namespace, ByteString::deserialize(&secret["data"][dump::SEED]).ok()?.0))
 }
 
+/// The folders with the dumps of a project's databases, which are the same in the location and in an archive.
+pub(super) fn folders(objects: &[Value]) -> impl Iterator<Item = String> {
+    objects.iter().filter(|object| object["kind"] == "Postgres").filter_map(|database| {
+        let (namespace, seed) = seed(objects.iter(), database)?;
+        Some(dump::folder(namespace, &seed, Live(database).name()?))
+    })
+}
+
 /// Whether its log is being stored, and a proved base leads to it.
 fn has_log(database: &Value) -> bool {
     let mut conditions = database["status"]["conditions"].as_array().into_iter().flatten();
@@ -45,7 +53,7 @@ pub(super) struct Dumps<'a> {
     place: Result<Option<Place>, String>,
     /// The installation's key, which the archive holds.
     key: &'a [u8],
-    /// Whether an archive without dumps is better than none. In the place itself it would push out a whole one.
+    /// Whether the archive goes elsewhere. It is then written even while the place is down, and needs every dump.
     may_lack: bool,
 }
 
@@ -57,6 +65,8 @@ struct Chosen {
     has_proved: bool,
     /// Why the newest dump is not that proved one.
     flaw: Option<String>,
+    /// Why the newest of the damaged dumps that were passed over cannot be read.
+    damage: Option<String>,
 }
 
 impl<'a> Dumps<'a> {
@@ -74,23 +84,35 @@ impl<'a> Dumps<'a> {
         for database in objects.iter().filter(|object| object["kind"] == "Postgres") {
             let name = Live(database).name().unwrap_or_default();
             let what = format!("the data of the database {name} of the project {project}");
+            let undumped = || {
+                format!(
+                    "{what}, which has no usable dump until you run `bko-install app pg backup {name} --app {project}`"
+                )
+            };
             match (self.place.clone(), seed(objects.iter(), database)) {
                 _ if database["status"]["provider"] == "external" => {
                     all.not_held.push(format!("{what}, which is external"));
                 }
                 (Ok(None), _) => all.not_held.push(format!("{what}, since no database is dumped without backup.url")),
+                (_, None) if self.may_lack => all.failed.push(undumped()),
                 (_, None) => all.missed.push(format!("{what}, which has no proved dump yet")),
-                (Err(why), _) => all.missed.push(format!("{what}, {why}")),
-                (Ok(Some(place)), Some((namespace, seed))) => {
+                (Err(why), _) => all.failed.push(format!("{what}, {why}")),
+                (Ok(Some(root)), Some((namespace, seed))) => {
                     let folder = dump::folder(namespace, &seed, name);
                     let identity = Identity::from_hex(&dump::secret(self.key, namespace, &seed))?;
-                    let place = place.below(&folder)?;
+                    let place = root.below(&folder)?;
                     match self.choose(&place, &identity).await {
-                        Ok(Chosen { flaw: None, has_proved: false, .. }) if has_log(database) => {
+                        Ok(Chosen { records, damage: None, .. }) if self.may_lack && records.is_empty() => {
+                            all.failed.push(undumped());
+                        }
+                        Ok(Chosen { flaw: None, damage: None, has_proved: false, .. }) if has_log(database) => {
                             all.not_held.push(format!("{what}, which has no dump yet and comes back from its log"));
                         }
                         Ok(chosen) => chosen.add(&place, &folder, project, &what, all)?,
-                        Err(error) if self.may_lack => all.missed.push(format!("{what}, {}", unreadable(&error))),
+                        // While the whole location is down, the archive cannot be written there either.
+                        Err(error) if self.may_lack || root.places().await.is_ok() => {
+                            all.failed.push(format!("{what}, {}", unreadable(&error)))
+                        }
                         Err(error) => return Err(error),
                     }
                 }
@@ -111,24 +133,31 @@ impl<'a> Dumps<'a> {
     /// The head of each file decides, since a record may name no key.
     async fn choose(&mut self, place: &Place, identity: &Identity) -> Result<Chosen> {
         let (backups, mut chosen) = (self.list(place).await?, Chosen::default());
-        for record in backups.iter().filter_map(Backup::record) {
+        for backup in &backups {
+            if backup.state == State::Damaged && backup.size.is_some() {
+                chosen.damage.get_or_insert(format!("{} does not match its record", place.locate(&backup.name)));
+            }
+            let Some(record) = backup.record() else { continue };
             let name = record.name.strip_suffix(DUMP).unwrap_or(&record.name);
             let Ok(about) = About::parse(&record.about) else {
                 chosen.flaw.get_or_insert(format!("this release does not understand its dump {name}"));
                 continue;
             };
-            if !place.read(&record.name).await?.is_opened_by(identity).await? {
-                chosen.flaw.get_or_insert(format!("the installation's key does not open its dump {name}"));
-                continue;
-            }
             if !about.is_proved && !chosen.records.is_empty() {
                 continue;
             }
-            if self.may_lack {
-                // A dump that fails in the middle of the archive would take the archive along.
-                let download = place.read(&record.name).await?.expecting(record.digest.clone());
-                let read = download.copy_to(&mut tokio::io::sink()).await;
-                read.with_context(|| format!("cannot read {}", place.locate(&record.name)))?;
+            match verify(place, record, identity).await {
+                Ok(true) => {}
+                Ok(false) => {
+                    chosen.flaw.get_or_insert(format!("the installation's key does not open its dump {name}"));
+                    continue;
+                }
+                // After a second failure the location is the likely cause, and each further dump would wait for it.
+                Err(_) if chosen.damage.is_some() => break,
+                Err(error) => {
+                    chosen.damage = Some(format!("cannot read {}: {error:#}", place.locate(&record.name)));
+                    continue;
+                }
             }
             chosen.records.push(record.clone());
             chosen.has_proved = about.is_proved;
@@ -139,6 +168,15 @@ impl<'a> Dumps<'a> {
         }
         Ok(chosen)
     }
+}
+
+/// Whether the key opens a dump. All of it is read, since one that fails in the middle would take the archive along.
+async fn verify(place: &Place, record: &Record, identity: &Identity) -> Result<bool> {
+    if !place.read(&record.name).await?.is_opened_by(identity).await? {
+        return Ok(false);
+    }
+    place.read(&record.name).await?.expecting(record.digest.clone()).copy_to(&mut tokio::io::sink()).await?;
+    Ok(true)
 }
 
 fn unreadable(error: &anyhow::Error) -> String {
@@ -158,8 +196,12 @@ pub(super) fn dated(created: Timestamp) -> String {
 impl Chosen {
     /// Each dump is held against its record as it is read.
     fn add(self, place: &Place, folder: &str, project: &str, what: &str, all: &mut Contribution<'_>) -> Result<()> {
+        if let Some(damage) = &self.damage {
+            all.failed.push(format!("{what} in its newest dump: {}", printable::line(damage, 500)));
+        }
         match (self.flaw, self.records.last().filter(|_| self.has_proved)) {
             (None, Some(_)) => {}
+            (None, None) if self.damage.is_some() => {}
             (None, None) => all.missed.push(format!("{what}, which has no proved dump yet")),
             (Some(flaw), None) => all.missed.push(format!("{what} in a proved dump: {flaw}")),
             (Some(flaw), Some(proved)) => {
@@ -217,7 +259,7 @@ pub(super) async fn put_back(
     let (folder, file) =
         named.with_context(|| format!("{name:?} is not the name of a dump of the project {project}"))?;
     let nowhere = "a database is filled from the backup location, and there is none; hint: set backup.url";
-    let place = installation.place().await?.context(nowhere)?.below(folder)?;
+    let place = installation.writable_place().await?.context(nowhere)?.below(folder)?;
     let (text, record) = record(contents, name).await?;
     if place.has(file).await? {
         let found = place.read(file).await?.copy_to(&mut tokio::io::sink()).await?;

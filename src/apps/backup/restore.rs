@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::dumps::{self, RECORD};
 use super::images::{self, IMAGES};
+use super::shared_sources::{self, SHARED};
 use super::sources::{self, SOURCES, told};
 use crate::ops::{Context, lifecycle};
 
@@ -28,6 +29,8 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
         if name.starts_with(SOURCES) {
             let line = format!("upload a source of the project {project}");
             steps.push(Step { line, stage, run: Box::pin(sources::put_back(client, contents, name)) });
+        } else if let Some(name) = name.strip_prefix(SHARED) {
+            steps.push(shared_sources::step(restore, project, name).await?);
         } else if name.starts_with(IMAGES) {
             steps.extend(images::steps(restore, name).await?);
         } else if let Some(name) = name.strip_suffix(RECORD) {

@@ -11,22 +11,89 @@ use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::{preview, project};
 use bko_backup_cluster::{Contribution, Installation, Saved, api};
 use bko_base::object::Live;
+use bko_base::printable;
 use serde_json::Value;
 
-use super::dumps::Dumps;
-use super::{data, images, sources};
+use super::dumps::{self, Dumps};
+use super::{changes, data, images, sources};
 
-pub(super) async fn contribution(installation: &Installation) -> Result<Contribution<'_>> {
-    let (client, mut all) = (&installation.client, Contribution::default());
-    let mut spaces = read(installation).await?;
-    let off = if installation.text("backup.url").is_empty() {
-        Some("nothing is backed up without backup.url")
-    } else {
-        installation.values.get("backup.volumes").is_none_or(|value| *value != true).then_some("backup.volumes is off")
-    };
-    let key = sources::key(client).await?;
+/// How much is copied.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    Everything,
+    /// No dumps, which are in the backup location anyway, and each source only once.
+    Changes,
+}
+
+/// The objects of apps in the cluster.
+#[derive(Default)]
+struct Inventory {
+    /// Those that belong to no project.
+    shared: Vec<Value>,
+    /// The objects of each project, or why they cannot be read.
+    projects: Vec<(String, Result<Vec<Value>>)>,
+    not_held: Vec<String>,
+}
+
+/// A project that cannot be read is left out, so that it does not cost the others their backup.
+pub(super) async fn contribution(installation: &Installation, scope: Scope) -> Result<Contribution<'_>> {
+    let Inventory { shared, projects, not_held } = inventory(installation).await?;
+    let key = sources::key(&installation.client).await?;
     let mut dumps = Dumps::new(installation, &key).await?;
-    all.objects.extend(own_secrets(installation).await?.into_iter().map(|object| Saved { project: None, object }));
+    let mut all = Contribution::default();
+    all.objects.extend(shared.into_iter().map(|object| Saved { project: None, object }));
+    for (name, objects) in projects {
+        let planned = async {
+            let (objects, mut part) = (objects?, Contribution::default());
+            sources::save(&installation.client, &key, (&name, &objects), scope, &mut part).await?;
+            images::save(installation, &key, &name, &objects, &mut part).await?;
+            anyhow::Ok((objects, part))
+        };
+        let (mut objects, part) = match planned.await {
+            Ok(planned) => planned,
+            Err(error) => {
+                let why = printable::line(&format!("{error:#}"), 500);
+                all.failed.push(format!("the present state of the project {name}, which cannot be read: {why}"));
+                all.left_out.push(name);
+                continue;
+            }
+        };
+        all.append(part);
+        match scope {
+            Scope::Everything => dumps.save(&name, &objects, &mut all).await?,
+            // The archive's images are taken only if the save has none, as after the registry has lost them.
+            Scope::Changes => {
+                all.borrowed.extend(dumps::folders(&objects).chain([format!("{}{name}", images::IMAGES)]))
+            }
+        }
+        data::save(&name, &mut objects, why_volumes_are_off(installation), &mut all);
+        if objects.iter().any(|object| object["kind"] == "App" && !Live(object).is_terminating()) {
+            all.projects.push(name.clone());
+        }
+        all.objects.extend(objects.into_iter().map(|object| Saved { project: Some(name.clone()), object }));
+    }
+    all.not_held.extend(not_held);
+    Ok(all)
+}
+
+/// What a save is compared by. A project that cannot be read is represented by its name.
+pub(super) async fn observe(installation: &Installation) -> Result<Vec<Saved>> {
+    let Inventory { shared, projects, .. } = inventory(installation).await?;
+    let of_projects = projects.into_iter().flat_map(|(name, objects)| objects.unwrap_or_else(|_| vec![name.into()]));
+    let objects = shared.into_iter().chain(of_projects).map(changes::significant);
+    Ok(objects.map(|object| Saved { project: None, object }).collect())
+}
+
+fn why_volumes_are_off(installation: &Installation) -> Option<&'static str> {
+    if installation.text("backup.url").is_empty() {
+        return Some("nothing is backed up without backup.url");
+    }
+    installation.values.get("backup.volumes").is_none_or(|value| *value != true).then_some("backup.volumes is off")
+}
+
+async fn inventory(installation: &Installation) -> Result<Inventory> {
+    let (client, mut spaces) = (&installation.client, read(installation).await?);
+    let mut all = Inventory { shared: own_secrets(installation).await?, ..Inventory::default() };
     let (mut certificates, mut has_previews) = (certificates(installation).await?, false);
     for namespace in api::list(client, &format!("/api/v1/namespaces?labelSelector={}", label::APP)).await? {
         let name = Live(&namespace).label(label::APP).unwrap_or_default().to_owned();
@@ -44,16 +111,11 @@ pub(super) async fn contribution(installation: &Installation) -> Result<Contribu
             has_previews = true;
             continue;
         }
-        let mut objects = vec![namespace];
-        objects.extend(secrets(installation, &name).await?.into_iter().chain(resources));
-        sources::save(client, &key, &name, &objects, &mut all).await?;
-        dumps.save(&name, &objects, &mut all).await?;
-        images::save(installation, &key, &name, &objects, &mut all).await?;
-        data::save(&name, &mut objects, off, &mut all);
-        objects.extend(of_project);
-        all.objects.extend(objects.into_iter().map(|object| Saved { project: Some(name.clone()), object }));
+        let secrets = secrets(installation, &name).await;
+        let objects = secrets.map(|secrets| [vec![namespace], secrets, resources, of_project].into_iter().flatten());
+        all.projects.push((name, objects.map(Iterator::collect)));
     }
-    all.objects.extend(certificates.into_iter().map(|object| Saved { project: None, object }));
+    all.shared.extend(certificates);
     all.not_held.extend(has_previews.then(|| "the previews of pull requests, which are made again".to_owned()));
     all.not_held.extend(spaces.keys().map(|space| format!("the objects of apps in {space}, which is no project")));
     Ok(all)
@@ -98,7 +160,7 @@ async fn certificates(installation: &Installation) -> Result<Vec<Value>> {
 /// All Secrets of a project but those that are made again.
 async fn secrets(installation: &Installation, name: &str) -> Result<Vec<Value>> {
     let (client, space) = (installation.acting_as(NAMESPACE, MANAGER), project::namespace(name));
-    let unread = || format!("cannot save the project {name}; hint: `bko-install app create {name}` mends its rights");
+    let unread = || format!("if its rights are lost, `bko-install app create {name}` fixes them");
     let mut secrets = api::list(&client, &format!("/api/v1/namespaces/{space}/secrets")).await.with_context(unread)?;
     secrets.retain(is_saved);
     Ok(secrets)

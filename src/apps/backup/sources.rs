@@ -13,6 +13,8 @@ use serde::Deserialize as _;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use super::save::Scope;
+use super::shared_sources;
 use crate::ops::store::{self, Sources};
 
 /// How the name of a source begins. `ID/SHA256` follows.
@@ -47,8 +49,8 @@ fn needed<'a>(app: &'a Value, objects: &'a [Value]) -> BTreeSet<&'a str> {
 pub(super) async fn save(
     client: &Client,
     key: &[u8],
-    name: &str,
-    objects: &[Value],
+    (name, objects): (&str, &[Value]),
+    scope: Scope,
     all: &mut Contribution<'_>,
 ) -> Result<()> {
     let (project, text): (_, Reader) = (Some(name.to_owned()), Box::pin(io::Cursor::new(check(key))));
@@ -63,13 +65,24 @@ pub(super) async fn save(
     let id = project::id(&App::deserialize(app).with_context(|| format!("cannot understand the App {name}"))?);
     for sha256 in needed(app, objects).into_iter().map(str::to_owned) {
         let sources = Sources::with_key(client, &id, key);
+        let stream = format!("{SOURCES}{id}/{sha256}");
         if !sources.holds(&sha256).await.map_err(told)? {
             all.missed.push(format!("the source {sha256} of the project {name}, which the source store lacks"));
+            all.borrowed.extend((scope == Scope::Changes).then_some(stream));
             continue;
         }
-        let name = format!("{SOURCES}{id}/{sha256}");
+        if scope == Scope::Changes {
+            shared_sources::save(sources, name, &stream, sha256, all).await?;
+            continue;
+        }
+        // A source that fails in the middle of the archive would take the archive along.
+        let mut bytes = Box::pin(sources.get(&sha256).await.map_err(told)?);
+        if let Err(error) = tokio::io::copy(&mut bytes, &mut tokio::io::sink()).await {
+            all.failed.push(format!("the source {sha256} of the project {name}, which cannot be read: {error}"));
+            continue;
+        }
         let open = Box::pin(async move { anyhow::Ok::<Reader>(Box::pin(sources.get(&sha256).await.map_err(told)?)) });
-        all.data.push(Data { name, project: project.clone(), open });
+        all.data.push(Data { name: stream, project: project.clone(), open });
     }
     Ok(())
 }
@@ -93,8 +106,12 @@ pub(super) async fn require_same_key(restore: &Restore<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The store checks the hash of what it takes.
 pub(super) async fn put_back(client: &Client, contents: &dyn Contents, name: &str) -> Result<()> {
+    upload(client, name, contents.read(name)).await
+}
+
+/// The store checks the hash of what it takes.
+pub(super) async fn upload(client: &Client, name: &str, open: impl Future<Output = Result<Reader>>) -> Result<()> {
     let named = name.strip_prefix(SOURCES).and_then(|rest| rest.split_once('/'));
     let named = named.filter(|(id, _)| id.bytes().all(|byte| byte.is_ascii_alphanumeric()));
     let (id, sha256) = named.with_context(|| format!("{name:?} is not the name of a source"))?;
@@ -103,7 +120,7 @@ pub(super) async fn put_back(client: &Client, contents: &dyn Contents, name: &st
         return Ok(());
     }
     let mut file = tokio::fs::File::from_std(tempfile::tempfile().context("cannot make a temporary file")?);
-    let bytes = tokio::io::copy(&mut contents.read(name).await?, &mut file).await?;
+    let bytes = tokio::io::copy(&mut open.await?, &mut file).await?;
     file.flush().await?;
     let mut file = file.into_std().await;
     file.rewind()?;

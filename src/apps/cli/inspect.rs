@@ -70,6 +70,9 @@ fn state(status: &AppStatus) -> String {
     if phase == AppPhase::Failed && status.live_release.is_some() && serves {
         return "Running, last change failed".into();
     }
+    if ready(&status.conditions).1.contains("; this is a restore drill") {
+        return format!("{phase:?}, restore drill");
+    }
     format!("{phase:?}")
 }
 

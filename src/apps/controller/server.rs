@@ -51,7 +51,13 @@ async fn term(server: Server, environment: Arc<dyn Environment>, metrics: Metric
     let work = |key| pass::run(context.clone(), key).boxed();
     let addons = context.environment.addons(&server);
     let notifications = context.environment.notifications(&server);
-    let beside = futures::future::join4(addons, notifications, notices::run(&context), previews::run(&context));
+    // A restore drill has production's receivers and forge tokens, and must not use them.
+    let outward = async {
+        if !context.environment.settings().config.drill {
+            futures::future::join3(notifications, notices::run(&context), previews::run(&context)).await;
+        }
+    };
+    let beside = futures::future::join(addons, outward);
     futures::join!(follow, reload(&context), context.queue.run(PASSES, &work), beside_the_edge(&context), beside);
 }
 

@@ -109,6 +109,8 @@ pub struct Config {
     pub backup: Place,
     /// Whether the forwarder of log drains is installed.
     pub drains: bool,
+    /// Whether this installation is a restore drill. It serves `web`, and starts nothing else by itself.
+    pub drill: bool,
     /// The server of buckets, if they are switched on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub garage: Option<Garage>,
@@ -257,6 +259,7 @@ impl Default for Config {
             backup: Place::default(),
             garage: None,
             drains: false,
+            drill: false,
         }
     }
 }

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use bko_apps_addons_core::location::MOUNT;
+use bko_apps_addons_core::location::{MOUNT, WRITER_MOUNT};
 use bko_apps_core::config;
+use bko_backup::owner::Writer;
 use bko_backup::{Addressing, Place, S3Flags, S3Settings};
 
 /// The root of the location. Nothing is asked of it yet.
@@ -15,6 +16,21 @@ pub fn open(place: &config::Place) -> anyhow::Result<Place> {
         return Ok(Place::mounted(root, &place.url));
     }
     Ok(Place::s3(&place.url, settings(place)?)?.with_patience(Duration::from_secs(place.patience_seconds.into())))
+}
+
+/// `None` before the installation's first heartbeat or archive.
+fn writer() -> anyhow::Result<Option<Writer>> {
+    let file = Path::new(WRITER_MOUNT).join("writer.json");
+    match std::fs::read(&file) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        read => serde_json::from_slice(&read?).with_context(|| format!("cannot understand {file:?}")),
+    }
+}
+
+/// Fails if this installation is a restore drill, or a restore has replaced it. Steps ask before they write or prune.
+pub(crate) async fn require_ownership(root: &Place) -> anyhow::Result<()> {
+    let Some(writer) = writer()? else { return Ok(()) };
+    writer.require_ownership(root).await
 }
 
 /// Where this process has the location, if that is a folder.
@@ -53,6 +69,12 @@ fn no_config() -> (String, String) {
 /// The part `folder` of the location, which must answer. A private authority is written into `scratch`.
 pub async fn rclone(place: &config::Place, folder: &str, scratch: &Path) -> anyhow::Result<Remote> {
     let (part, mut env) = (open(place)?.below(folder)?, vec![no_config()]);
+    if let Some(root) = root(place)
+        && writer()?.is_some_and(|writer| writer.drill)
+    {
+        // A drill does not even make an empty folder.
+        return Ok(Remote::folder(&Path::new(root).join(folder.trim_end_matches('/'))));
+    }
     if let Some(path) = part.make().await? {
         return Ok(Remote::folder(path));
     }

@@ -9,9 +9,9 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use crate::job::Job;
-use crate::promise;
 use crate::take::Taken;
 use crate::verdict::Verdict;
+use crate::{location, promise};
 
 /// So many proved ones stay whatever their age, or the first backup after a long pause would be the only one.
 const ALWAYS_KEPT: usize = 3;
@@ -57,6 +57,8 @@ pub(crate) async fn store(
     (at, digest): (Timestamp, &Digest),
     mut about: Value,
 ) -> anyhow::Result<()> {
+    let root = location::open(&job.order.place)?;
+    location::require_ownership(&root).await?;
     about[promise::FIELD] = job.order.retention_hours.into();
     let file = tokio::fs::File::open(job.file()).await.context("cannot open the dump")?;
     let mut upload = Upload::begin_encrypted(place, name, at).await?;
@@ -67,6 +69,11 @@ pub(crate) async fn store(
     if copied.as_ref().ok() != Some(digest) {
         upload.abort().await;
         bail!("the dump has changed on the Job's disk: {digest} were written, and {} read", copied?);
+    }
+    // An upload can take hours. Its record makes it count, and pruning follows.
+    if let Err(error) = location::require_ownership(&root).await {
+        upload.abort().await;
+        return Err(error);
     }
     upload.finish(about).await.map(drop)
 }

@@ -240,6 +240,21 @@ pub(crate) fn archive(note: Option<&ConfigMap>, hours: Option<u32>, watched: Tim
     Some(("archive".into(), sight))
 }
 
+/// The saves of changes between two archives.
+pub(crate) fn saves(note: Option<&ConfigMap>, now: Timestamp) -> Seen {
+    /// Longer than one save may take. `cluster check` has the same limit.
+    const SILENCE_SECONDS: u64 = 75 * 60;
+    let changes: Value = serde_json::from_str(note?.data.as_ref()?.get("changes.json")?).ok()?;
+    let age = elapsed::between(changes["checked"].as_str()?.parse().ok()?, now);
+    let silence = (age.as_secs() > SILENCE_SECONDS)
+        .then(|| format!("the Deployment bko-backup-changes has not reported for {}", elapsed::one_unit(age)));
+    let sight = changes["error"].as_str().map(str::to_owned).or(silence).map_or(Sight::Well, |detail| {
+        let (title, command) = ("The backup of changes has failed".into(), "bko-install cluster check".into());
+        Sight::Failing(Fault { kind: "backup", title, detail, command, ..Fault::default() })
+    });
+    Some(("saves".into(), sight))
+}
+
 #[cfg(test)]
 mod tests {
     use serde::de::DeserializeOwned;
@@ -370,6 +385,17 @@ mod tests {
         assert!(
             judged(json!({"error": "no bucket"}), Some(99), None).contains("has failed|bko-install cluster backup")
         );
+    }
+
+    #[test]
+    fn saves_fail_with_an_error_or_after_a_long_silence() {
+        let judged = |checked: i64, error: Option<&str>| {
+            let changes = json!({"checked": hour(checked), "error": error});
+            said(saves(Some(&read(json!({"data": {"changes.json": changes.to_string()}}))), hour(100)))
+        };
+        assert_eq!(judged(99, None), "Well");
+        let failed = "The backup of changes has failed|bko-install cluster check|";
+        assert_eq!([judged(98, None), judged(100, Some("no bucket"))], [failed; 2]);
     }
 
     #[test]

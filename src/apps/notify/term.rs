@@ -325,6 +325,8 @@ impl World {
         if let Some(namespace) = &settings.archive_namespace {
             let note = self.outcome.get(namespace, OUTCOME);
             seen.push(faults::archive(note.as_deref(), settings.archive_hours, self.since, now));
+            // Without a schedule nothing saves changes, and the note is stale.
+            seen.push(settings.archive_hours.and_then(|_| faults::saves(note.as_deref(), now)));
         }
         seen.into_iter().flatten().collect()
     }

@@ -5,6 +5,7 @@ mod verdict;
 use std::sync::Arc;
 
 use bko_apps_addons_core::holding::Holding;
+use bko_apps_addons_core::location::DRILL;
 use bko_apps_core::api::{App, ObjectBucket, Postgres, Redis, Volume, label};
 use bko_apps_core::config::Place;
 use bko_apps_core::{preview, project};
@@ -40,18 +41,21 @@ pub(crate) struct Safety {
 pub(crate) struct Installation {
     place: Option<Place>,
     archive: Option<Status>,
+    is_drill: bool,
 }
 
 impl Installation {
     pub(crate) async fn read(client: &Client) -> Self {
-        let Ok(place) = settings(client.clone()).await.map(|config| config.backup) else { return Self::default() };
+        let Ok((place, is_drill)) = settings(client.clone()).await.map(|config| (config.backup, config.drill)) else {
+            return Self::default();
+        };
         let archive = if place.url.is_empty() {
             Some(Status::default())
         } else {
             let read = bko_backup_cluster::status(client, &place.archive_namespace);
             tokio::time::timeout(SILENCE_TIMEOUT / 2, read).await.ok().and_then(Result::ok)
         };
-        Self { place: Some(place), archive }
+        Self { place: Some(place), archive, is_drill }
     }
 
     /// The answer about these pieces. What is wrong with the archive may name any project, so only an admin is told.
@@ -59,7 +63,12 @@ impl Installation {
         let place = self.place.as_ref();
         let pieces = objects.pieces(place, now);
         let archive = place.map(|_| verdict::archive(self.archive.as_ref(), &pieces, is_admin, now));
-        let data = Vec::from_iter(archive.into_iter().chain(pieces));
+        let mut data = Vec::from_iter(archive.into_iter().chain(pieces));
+        for piece in
+            data.iter_mut().filter(|piece| self.is_drill && ![State::Missing, State::Excluded].contains(&piece.state))
+        {
+            (piece.state, piece.detail) = (State::Off, DRILL.into());
+        }
         let warning = |kind| place.and_then(|place| lack(place, kind)).map(str::to_owned);
         Safety {
             is_safe: data.iter().all(Piece::is_safe),
@@ -175,7 +184,8 @@ mod tests {
             ],
             buckets: vec![object("shop", "files", json!({}), json!({}))],
         };
-        let installation = Installation { place: Some(Place::default()), archive: Some(Status::default()) };
+        let installation =
+            Installation { place: Some(Place::default()), archive: Some(Status::default()), is_drill: false };
         let safety = installation.answer(&objects.among(|name| name != "foreign"), false, Timestamp::UNIX_EPOCH);
         let named = safety.data.iter().map(|it| format!("{}/{}", it.project.as_deref().unwrap_or_default(), it.name));
         let want = ["/cluster", "destroyed/data", "shop/data", "shop/db", "shop/files", "shop/queue"];

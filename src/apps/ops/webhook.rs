@@ -83,6 +83,9 @@ pub(crate) async fn forge(ctx: &Context, app: &App, asker: Asker) -> Outcome<Opt
 
 pub(super) async fn register(ctx: &Context, app: &App, forge: &bko_forge::Repository, config: &Config) {
     let registered = async {
+        if config.drill {
+            return Err(refused("this installation is a restore drill"));
+        }
         let console = console_url(config).ok_or_else(|| {
             refused("the console's address is not known").hint("an administrator sets the value console.url")
         })?;
@@ -106,7 +109,8 @@ pub(super) async fn remove(ctx: &Context, app: &App, asker: Asker) {
     let Some(connection) = &app.spec.connection else { return };
     let removed = async {
         let Hook { url, .. } = stored(ctx).await?;
-        if url.is_empty() {
+        // The webhook that a restore drill knows is that of production.
+        if url.is_empty() || settings(ctx, asker).await?.is_some_and(|config| config.drill) {
             return Ok(());
         }
         store(ctx, app, &Hook::default()).await?;

@@ -1,22 +1,27 @@
 //! `cluster backup`: plan, write, read back, prune, and note how it went.
 #![expect(clippy::disallowed_methods, reason = "a backup is named after its time")]
 
+mod changes;
+mod expiry;
+mod fingerprint;
+mod watch;
+mod write;
 mod written;
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use bko_backup::{ArchiveWriter, Keep, Place, Recipient, S3Flags, SUFFIX, name_at};
+use bko_backup::{Keep, Recipient, S3Flags, SUFFIX, name_at};
 use bko_base::error::{Code, Failure, refused, usage};
 use bko_base::object::Live;
 use bko_engine::cli::{Global, OutputArgs, connect, report};
 use jiff::Timestamp;
 use kube::Client;
-use serde_json::{Value, json};
+use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
+use self::write::{Kind, Target};
 use self::written::Written;
-use crate::blobs::{self, IS_LISTED, Store, Tally};
 use crate::contract::Contributor;
 use crate::failpoint::Countdown;
 use crate::flags::InstallationArgs;
@@ -24,8 +29,9 @@ use crate::installation::{self, Found, Installation};
 use crate::layout::{Manifest, Planned};
 use crate::note::{JOURNAL, OUTCOME, PLACE};
 use crate::outcome::{Attempt, Noted};
-use crate::shelf::{self, OF_CLUSTER, OF_STATE_DIR, Shelved};
-use crate::{api, keys};
+use crate::shelf::{self, Shelved};
+use crate::summary::Summary;
+use crate::{api, keys, ownership};
 
 /// Write an archive.
 #[derive(Debug, clap::Args)]
@@ -52,22 +58,18 @@ pub struct BackupArgs {
     /// Act with the rights of the nightly Job
     #[arg(long, hide = true)]
     nightly: bool,
+    /// Keep running, and save each change of the installation
+    #[arg(long, hide = true, requires = "namespace", conflicts_with_all = ["to", "keep", "recipient"])]
+    watch: bool,
+    /// Stop after the first check for changes
+    #[arg(long, hide = true, requires = "watch")]
+    once: bool,
     /// Where the installed profile is, in case that is a file
     #[arg(long, hide = true, value_name = "FILE", conflicts_with = "profile")]
     profile_copy: Option<String>,
     /// Kill the process at this point of its work
     #[arg(long, hide = true, value_name = "N")]
     stop_at: Option<usize>,
-}
-
-/// Where one archive goes.
-struct Target {
-    place: Place,
-    name: String,
-    recipients: Vec<Recipient>,
-    keep: Option<Keep>,
-    /// Whether it is one file, with nothing beside it.
-    is_alone: bool,
 }
 
 /// One run.
@@ -82,6 +84,9 @@ struct Backup<'a> {
 pub(crate) async fn run(args: &BackupArgs, contributors: &[Contributor], global: &Global) -> Result<(), Failure> {
     let countdown = Countdown::new(args.stop_at);
     let backup = Backup { args, contributors, global, started: Timestamp::now(), countdown };
+    if args.watch {
+        return backup.watch().await;
+    }
     let written = match &args.state_dir {
         Some(folder) => {
             crate::flags::require_linux()?;
@@ -89,7 +94,12 @@ pub(crate) async fn run(args: &BackupArgs, contributors: &[Contributor], global:
         }
         None => backup.noted().await?,
     };
-    written.print(args.output.output, global)
+    written.print(args.output.output, global)?;
+    let Some(error) = written.error() else { return Ok(()) };
+    // Only on standard error, so that the output of --json stays one document.
+    report::complain(&format!("error: {error}\n\nhint: it holds everything else; fix the cause and back up again"));
+    // The nightly Job is not retried after this code, since each attempt would store another archive.
+    Err(Failure::silent(if args.nightly { Code::NotReady } else { Code::Failed }))
 }
 
 impl Backup<'_> {
@@ -108,12 +118,17 @@ impl Backup<'_> {
         OUTCOME.write(&client, namespace, &note, Some(&owner)).await?;
         self.countdown.tick();
         let result = self.of_cluster(&client, &found).await.map_err(api::explained);
-        let error = result.as_ref().err().and_then(|failure| failure.error.as_ref());
-        let error = error.map(|error| bko_base::printable::line(&format!("{error:#}"), 1000));
+        let error = match &result {
+            Ok(written) => written.error(),
+            Err(failure) => failure.error.as_ref().map(|error| format!("{error:#}")),
+        };
+        let error = error.map(|error| bko_base::printable::line(&error, 1000));
         let outcome = &mut note.outcome;
         outcome.last = Some(Attempt { started: self.started, finished: Some(Timestamp::now()), error });
         if let Ok(written) = &result {
-            outcome.last_success = Some(self.started);
+            if written.failed.is_empty() {
+                outcome.last_success = Some(self.started);
+            }
             outcome.not_held.clone_from(&written.not_held);
             outcome.missed.clone_from(&written.missed);
             outcome.warning.clone_from(&written.warning);
@@ -130,6 +145,18 @@ impl Backup<'_> {
             return Err(refused("a restore has not ended, so an archive would hold only a part of the installation")
                 .hint("run `bko-install cluster restore` again, or give it up with --abandon"));
         }
+        let installation = self.render(client, found)?;
+        let recipients = self.recipients_of(&installation)?;
+        let Some(to) = &self.args.to else { return self.in_own_place(&installation, found, recipients).await };
+        let target = self.target(to, &found.id, recipients)?;
+        let own = installation.text("backup.url");
+        if installation.rendered.families.contains("backup") && Path::new(to).starts_with(own) {
+            ownership::require(client, &found.id, &self.args.s3.place(own)?).await?;
+        }
+        self.write_elsewhere(&target, self.plan(&installation, found, target.kind).await?).await
+    }
+
+    fn render(&self, client: &Client, found: &Found) -> Result<Installation, Failure> {
         let settings = &found.record.run.settings;
         let mut flags = self.args.installation.bundle();
         if !self.global.platform.bundle()?.has_profiles(&settings.profile) {
@@ -138,29 +165,67 @@ impl Backup<'_> {
         let mut installation = Installation::render(client, self.global, &flags, settings)?;
         installation.is_nightly = self.args.nightly;
         installation.is_saved_elsewhere = self.args.to.is_some();
-        let configured = installation.values.get("backup.recipients").and_then(Value::as_array);
-        let recipients = self.recipients(configured.into_iter().flatten().filter_map(Value::as_str).collect())?;
-        if let Some(to) = &self.args.to {
-            let target = self.target(to, &found.id, recipients)?;
-            return self.write(target, self.plan(&installation, found).await?).await;
-        }
+        Ok(installation)
+    }
+
+    async fn in_own_place(
+        &self,
+        installation: &Installation,
+        found: &Found,
+        recipients: Vec<Recipient>,
+    ) -> Result<Written, Failure> {
         let place = installation.place().await?.ok_or_else(|| shelf::no_place("--to"))?;
         let last = installation.values.get("backup.keep").and_then(Value::as_u64).unwrap_or(u64::MAX);
         let keep = self.args.keep.unwrap_or(Keep { last: usize::try_from(last)?, ..Keep::NEWEST });
+        ownership::require(&installation.client, &found.id, &place).await?;
+
+        // An archive without a fingerprint only costs one more save.
+        let state = fingerprint::read(installation, found, self.contributors, &recipients).await.ok();
+        let planned = self.plan(installation, found, Kind::Archive).await?;
+        let fingerprint = self.confirm(state, installation, found, &recipients).await;
         let (own, name) = (shelf::of(&place, &found.id)?, name_at(self.started, SUFFIX));
-        let target = Target { place: own, name, recipients, keep: Some(keep), is_alone: false };
-        let mut written = self.write(target, self.plan(&installation, found).await?).await?;
+        let target = Target { place: own, name, created: self.started, recipients, kind: Kind::Archive };
+        let mut written = self.write(&target, planned, Summary { fingerprint, ..Summary::default() }).await?;
+
+        ownership::require(&installation.client, &found.id, &place).await?;
+        self.prune(&target.place, Some(keep), &mut written).await;
         written.archives = shelf::list(&place).await?.iter().take(500).map(Shelved::listed).collect();
         written.warning = place.hoards().await;
         Ok(written)
     }
 
-    async fn plan<'a>(&self, installation: &'a Installation, found: &Found) -> Result<Planned<'a>, Failure> {
+    async fn write_elsewhere(&self, target: &Target, planned: Planned<'_>) -> Result<Written, Failure> {
+        let mut written = self.write(target, planned, Summary::default()).await?;
+        self.prune(&target.place, self.args.keep, &mut written).await;
+        Ok(written)
+    }
+
+    /// The fingerprint from before a plan, if it is still the same. Otherwise the plan may hold a mix of two states.
+    async fn confirm(
+        &self,
+        before: Option<String>,
+        installation: &Installation,
+        found: &Found,
+        recipients: &[Recipient],
+    ) -> Option<String> {
+        let after = fingerprint::read(installation, found, self.contributors, recipients).await.ok()?;
+        before.filter(|before| *before == after)
+    }
+
+    async fn plan<'a>(
+        &self,
+        installation: &'a Installation,
+        found: &Found,
+        kind: Kind,
+    ) -> Result<Planned<'a>, Failure> {
+        let mut manifest = Manifest { is_save: kind == Kind::Save, ..Manifest::default() };
         let mut families = Vec::new();
         for contributor in self.contributors.iter().filter(|it| installation.rendered.families.contains(it.family)) {
-            let saved = (contributor.save)(installation).await;
+            let save = contributor.save_changes.filter(|_| manifest.is_save).unwrap_or(contributor.save);
+            let saved = save(installation).await;
             let mut saved = saved.with_context(|| format!("cannot save the family {}", contributor.family))?;
             saved.objects.retain(|saved| !Live(&saved.object).is_terminating());
+            manifest.add_gaps(contributor.family, &saved);
             families.push((contributor.family, saved));
         }
         let objects: Vec<_> = families.iter().flat_map(|(_, saved)| &saved.objects).collect();
@@ -170,7 +235,13 @@ impl Backup<'_> {
         let profile = bko_engine::cli::bundle::profile_text(&installation.rendered.profile)?.map(String::into_bytes);
         let (namespaces, place) = (installation.namespaces(), installation.text("backup.url").to_owned());
         Ok(Planned {
-            manifest: Manifest { record: Some(record), namespaces, place, ..Manifest::default() },
+            manifest: Manifest {
+                record: Some(record),
+                namespaces,
+                place,
+                installation: Some(found.id.clone()),
+                ..manifest
+            },
             profile,
             keys,
             families,
@@ -186,7 +257,13 @@ impl Backup<'_> {
         for (family, state) in self.contributors.iter().filter_map(|it| Some((it.family, it.state_dir?))) {
             families.push((family, (state.save)(folder).await?));
         }
-        self.write(target, Planned { manifest: Manifest::default(), profile: None, keys: Vec::new(), families }).await
+        let planned = Planned { manifest: Manifest::default(), profile: None, keys: Vec::new(), families };
+        self.write_elsewhere(&target, planned).await
+    }
+
+    fn recipients_of(&self, installation: &Installation) -> Result<Vec<Recipient>, Failure> {
+        let configured = installation.values.get("backup.recipients").and_then(Value::as_array);
+        self.recipients(configured.into_iter().flatten().filter_map(Value::as_str).collect())
     }
 
     fn recipients(&self, configured: Vec<&str>) -> Result<Vec<Recipient>, Failure> {
@@ -208,7 +285,7 @@ impl Backup<'_> {
                 return Err(usage(format!("--keep needs a backup location, and {to:?} is one archive")));
             }
             let (place, name) = s3.object(to)?;
-            return Ok(Target { place, name, recipients, keep: None, is_alone: true });
+            return Ok(Target { place, name, created: self.started, recipients, kind: Kind::File });
         }
         if !to.contains("://") && !to.ends_with('/') && !Path::new(to).is_dir() {
             let error = format!("{to:?} is neither an archive nor a folder");
@@ -217,80 +294,9 @@ impl Backup<'_> {
         Ok(Target {
             place: shelf::of(&s3.place(to)?, id)?,
             name: name_at(self.started, SUFFIX),
+            created: self.started,
             recipients,
-            keep: *keep,
-            is_alone: false,
-        })
-    }
-
-    /// Stores the blobs, and then writes the entries, whose manifest names the blobs that could not be read.
-    async fn fill(
-        &self,
-        archive: &mut ArchiveWriter,
-        target: &Target,
-        mut planned: Planned<'_>,
-    ) -> anyhow::Result<(Manifest, Tally)> {
-        let all: Vec<_> = planned.families.iter_mut().flat_map(|(_, saved)| std::mem::take(&mut saved.blobs)).collect();
-        let inside = all.iter().filter(|_| target.is_alone).flat_map(|it| &it.digests).map(|blob| blob.size);
-        archive.reserve(planned.families.iter().map(|(_, saved)| saved.bytes).chain(inside).sum())?;
-        let store = if all.is_empty() || target.is_alone {
-            Store::Inside(&mut *archive)
-        } else {
-            planned.manifest.blobs = Some(blobs::tag(&target.recipients));
-            Store::beside((&target.place, &target.name), &target.recipients, &all, self.started).await?
-        };
-        let tally = store.save(&all, &self.countdown).await?;
-        planned.manifest.not_held.extend(tally.missed.iter().cloned());
-        planned.manifest.missed.extend(tally.missed.iter().cloned());
-        Ok((planned.write(archive, &self.countdown).await?, tally))
-    }
-
-    async fn write(&self, target: Target, planned: Planned<'_>) -> Result<Written, Failure> {
-        let Target { place, name, recipients, keep, .. } = &target;
-        let mut archive = ArchiveWriter::begin(place, name, recipients, self.started).await?;
-        self.countdown.tick();
-        let (manifest, mut tally) = match self.fill(&mut archive, &target, planned).await {
-            Ok(filled) => filled,
-            Err(error) => {
-                archive.abort().await;
-                return Err(error.into());
-            }
-        };
-        self.countdown.tick();
-        let mut about = json!({"of": if manifest.record.is_some() { OF_CLUSTER } else { OF_STATE_DIR }});
-        if manifest.blobs.is_some() {
-            about[IS_LISTED] = true.into();
-        }
-        let entries = archive.entries().to_vec();
-        let record = archive.finish(about.clone(), about).await?;
-        self.countdown.tick();
-        let mut deleted = Vec::new();
-        if let Some(keep) = keep {
-            // A key that may not delete is a wise choice, and the new archive is good all the same.
-            match place.prune(keep, Timestamp::now()).await {
-                Ok(names) => deleted = names,
-                Err(error) => report::message(self.global, &format!("warning: older archives stay: {error:#}")),
-            }
-            match blobs::prune(place, Timestamp::now()).await {
-                Ok(count) => tally.deleted = count,
-                Err(error) => report::message(self.global, &format!("warning: older parts of images stay: {error:#}")),
-            }
-            self.countdown.tick();
-        }
-        let Manifest { not_held, missed, dated, beside, .. } = manifest;
-        let (location, digest, archives) = (place.locate(name), record.digest, Vec::new());
-        Ok(Written {
-            location,
-            digest,
-            entries,
-            not_held,
-            missed,
-            dated,
-            beside,
-            blobs: tally,
-            deleted,
-            warning: None,
-            archives,
+            kind: Kind::Archive,
         })
     }
 }

@@ -10,6 +10,7 @@ use bko_engine::cli::{Global, Output, OutputArgs, report};
 use serde_json::{Value, json};
 
 use crate::flags::InstallationArgs;
+use crate::latest::Wanted;
 use crate::shelf::{self, Shelved, Source, SourceArgs};
 
 /// List or verify archives.
@@ -32,7 +33,7 @@ pub(crate) async fn run(args: &BackupsArgs, global: &Global) -> Result<(), Failu
         args.source.source(global, args.installation.namespace.as_deref(), &args.installation.bundle()).await?;
     let (wanted, output) = (args.source.archive.as_deref(), args.output.output);
     let Some(identities) = identities else { return list(&source, wanted, output).await };
-    let (place, name) = source.choose(wanted, None, global).await?;
+    let (place, name) = source.choose(wanted, None, Wanted::default(), global).await?;
     let (index, location) = (Archive::verify(&place, &name, &identities).await?, place.locate(&name));
     if output == Output::Json {
         return report::print_json(&json!({"location": location, "verified": true, "index": index}));
@@ -43,7 +44,7 @@ pub(crate) async fn run(args: &BackupsArgs, global: &Global) -> Result<(), Failu
 }
 
 async fn list(source: &Source, wanted: Option<&str>, output: Output) -> Result<(), Failure> {
-    let mut all = shelf::list(&source.place).await?;
+    let mut all = shelf::list_all(&source.place).await?;
     let wanted = source.only.as_deref().or(wanted);
     all.retain(|shelved| wanted.is_none_or(|name| shelved.backup.name == name || shelved.listed().name == name));
     if output == Output::Json {
@@ -52,8 +53,9 @@ async fn list(source: &Source, wanted: Option<&str>, output: Output) -> Result<(
             item["state"] = shelved.backup.state.word().into();
             item
         };
-        let archives: Vec<Value> = all.iter().map(item).collect();
-        return report::print_json(&json!({"place": source.place.to_string(), "archives": archives}));
+        let archives: Vec<Value> = all.iter().filter(|it| !it.is_save).map(item).collect();
+        let saves: Vec<Value> = all.iter().filter(|it| it.is_save).map(item).collect();
+        return report::print_json(&json!({"place": source.place.to_string(), "archives": archives, "saves": saves}));
     }
     if all.is_empty() {
         return report::print(&printable(&format!("{} holds no archive", source.place)));

@@ -2,7 +2,10 @@
 //!
 //! They lie in `blobs/` beside the archives, each as a backup named `SHA256-KEYS-TIME.age`. `KEYS` stands for the
 //! recipients, so that what opens an archive opens its blobs. A cluster cannot read its archives, so `ARCHIVE.list` says
-//! in the clear which blobs one needs. An archive that is one file has its blobs inside.
+//! in the clear which blobs one needs. An archive that is one file has its blobs inside. Saves of changes share
+//! the blobs, and have their lists in their own folder.
+
+mod list;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,28 +16,20 @@ use bko_backup::{
 };
 use bko_base::printable;
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tokio::io::AsyncReadExt as _;
 
+use self::list::LIST;
+pub(crate) use self::list::prune_lists_of_saves;
 use crate::contract::{Blobs, Reader};
 use crate::failpoint::Countdown;
+use crate::shelf::SAVES;
 
 const FOLDER: &str = "blobs";
-/// How the name of a list ends. Its archive has the name without it.
-const LIST: &str = ".list";
-const LIST_FORMAT: u32 = 1;
-const LONGEST_LIST: usize = 64 << 20;
 /// The field of an archive's record that is true if it has a list.
 pub(crate) const IS_LISTED: &str = "blobs";
 /// A stored blob is read again on one of so many days, since all later archives would share its damage.
 const CHECK_DAYS: i64 = 7;
-
-/// What one archive needs, each as `SHA256-KEYS`.
-#[derive(Serialize, Deserialize)]
-struct List {
-    format: u32,
-    blobs: BTreeSet<String>,
-}
 
 /// What came of the blobs of one backup.
 #[derive(Debug, Default, Serialize)]
@@ -92,6 +87,8 @@ pub(crate) struct Beside<'a> {
     recipients: &'a [Recipient],
     files: BTreeMap<String, Vec<Backup>>,
     now: Timestamp,
+    /// Whether stored blobs are read again when that is due.
+    verifies: bool,
 }
 
 /// What became of one blob. A fault of the place is none of these, and fails the backup.
@@ -110,10 +107,21 @@ impl<'a> Store<'a> {
         all: &[Blobs],
         now: Timestamp,
     ) -> Result<Self> {
-        let (place, tag) = (shelf.below(FOLDER)?, tag(recipients));
-        let blobs = all.iter().flat_map(|it| &it.digests).map(|blob| key(blob, &tag)).collect();
-        place.put(&format!("{archive}{LIST}"), &serde_json::to_vec(&List { format: LIST_FORMAT, blobs })?).await?;
-        Ok(Self::Beside(Beside { files: files(&place).await?, place, recipients, now }))
+        let place = shelf.below(FOLDER)?;
+        list::write(&place, archive, recipients, all).await?;
+        Ok(Self::Beside(Beside { files: files(&place).await?, place, recipients, now, verifies: true }))
+    }
+
+    /// The same for a save, which leaves the verification of stored blobs to the archives.
+    pub(crate) async fn of_save(
+        (saves, save): (&Place, &str),
+        recipients: &'a [Recipient],
+        all: &[Blobs],
+        now: Timestamp,
+    ) -> Result<Self> {
+        let place = saves.parent().below(FOLDER)?;
+        list::write(saves, save, recipients, all).await?;
+        Ok(Self::Beside(Beside { files: files(&place).await?, place, recipients, now, verifies: false }))
     }
 
     /// Stores each blob once.
@@ -183,7 +191,7 @@ impl Beside<'_> {
     async fn keep(&self, blobs: &Blobs, blob: &Digest, countdown: &Countdown) -> Result<Stored> {
         let key = key(blob, &tag(self.recipients));
         if let Some(record) = self.files.get(&key).and_then(|files| newest_good(files))
-            && (!is_due(blob, self.now) || self.check(record).await.is_ok())
+            && (!self.verifies || !is_due(blob, self.now) || self.check(record).await.is_ok())
         {
             return Ok(Stored::Before);
         }
@@ -192,7 +200,16 @@ impl Beside<'_> {
         let poured = pour(blobs, blob, Some(&mut upload)).await;
         countdown.tick();
         match poured {
-            Ok(Stored::Now) => drop(upload.finish(serde_json::Value::Null).await?),
+            Ok(Stored::Now) => {
+                if let Err(error) = upload.finish(serde_json::Value::Null).await {
+                    // A save is retried every minute, and each attempt would leave a copy.
+                    let _ = self
+                        .place
+                        .remove(&Backup { name, created: self.now, size: None, state: State::Unfinished })
+                        .await;
+                    return Err(error);
+                }
+            }
             _ => upload.abort().await,
         }
         poured
@@ -208,7 +225,7 @@ fn is_due(blob: &Digest, now: Timestamp) -> bool {
     (sum + now.as_second() / 86_400) % CHECK_DAYS == 0
 }
 
-/// Deletes the blobs that no archive of the shelf needs, and says how many. In doubt it deletes none.
+/// Deletes the blobs that no archive or save of the shelf needs, and says how many. In doubt it deletes none.
 pub(crate) async fn prune(shelf: &Place, now: Timestamp) -> Result<usize> {
     let place = shelf.below(FOLDER)?;
     // An archive is begun before its list. So in this order, a list without an archive is that of one that is gone.
@@ -222,7 +239,7 @@ pub(crate) async fn prune(shelf: &Place, now: Timestamp) -> Result<usize> {
     for archive in archives {
         let name = format!("{}{LIST}", archive.name);
         match (lists.remove(&name), archive.state) {
-            (true, _) => needed.extend(read_list(&place, &name).await?),
+            (true, _) => needed.extend(list::read(&place, &name).await?),
             (false, State::Unfinished | State::Newer) => return Ok(0),
             (false, State::Good(record)) => ensure!(
                 record.about[IS_LISTED] != true,
@@ -232,8 +249,12 @@ pub(crate) async fn prune(shelf: &Place, now: Timestamp) -> Result<usize> {
             (false, _) => {}
         }
     }
-    let mut deleted = 0;
+    let (saves, mut known_saves, mut deleted) = (shelf.below(SAVES)?, BTreeSet::new(), 0);
     for (key, files) in &files {
+        if !needed.contains(key) {
+            // Before each deletion, since a save can begin at any time, and after a rollback it needs an old image.
+            needed.extend(list::read_new(&saves, &mut known_saves).await?);
+        }
         let is_ours = |file: &&Backup| !matches!(file.state, State::Unrecorded | State::Newer);
         let spare = match needed.contains(key) {
             true => expired(files, &Keep::NEWEST, now),
@@ -248,15 +269,6 @@ pub(crate) async fn prune(shelf: &Place, now: Timestamp) -> Result<usize> {
         place.delete(&name).await?;
     }
     Ok(deleted)
-}
-
-async fn read_list(place: &Place, name: &str) -> Result<BTreeSet<String>> {
-    let read = async {
-        let list: serde_json::Value = serde_json::from_slice(&place.read(name).await?.bytes(LONGEST_LIST).await?)?;
-        ensure!(list["format"] == LIST_FORMAT, "a later release wrote it");
-        anyhow::Ok(List::deserialize(list)?.blobs)
-    };
-    read.await.with_context(|| format!("cannot understand {}", place.locate(name)))
 }
 
 /// The blobs of an archive that is restored.

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::pin::Pin;
 
 use anyhow::{Result, anyhow};
-use bko_backup::Digest;
+use bko_backup::{Digest, Place};
 use bko_base::object::ObjectId;
 use futures::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
@@ -35,6 +35,12 @@ pub struct Contributor {
     pub family: &'static str,
     /// What it saves beyond the Secrets that its components declare or its values name, which are saved anyway.
     pub save: for<'a> fn(&'a Installation) -> Saving<'a>,
+    /// What it saves after a change, if that is less: a save must not copy large streams again.
+    pub save_changes: Option<for<'a> fn(&'a Installation) -> Saving<'a>>,
+    /// Its objects, in a stable order and reduced to the fields whose change is worth a save. It is asked every minute.
+    pub observe: for<'a> fn(&'a Installation) -> LocalBoxFuture<'a, Result<Vec<Saved>>>,
+    /// The API path of the object without which a project counts as lost.
+    pub project_path: fn(&str) -> Option<String>,
     /// The Leases of its controllers, which a restore holds until the steps of [`Stage::Stored`] are done.
     pub leases: fn(&Installation) -> Vec<ObjectId>,
     /// Components above `rc1` that its steps of [`Stage::Stored`] need, such as a database. Those that are off are
@@ -58,6 +64,9 @@ impl Contributor {
         Self {
             family,
             save: |_| Box::pin(async { Ok(Contribution::default()) }),
+            save_changes: None,
+            observe: |_| Box::pin(async { Ok(Vec::new()) }),
+            project_path: |_| None,
             leases: |_| Vec::new(),
             stores: &[],
             adapt: |_| {},
@@ -99,6 +108,47 @@ pub struct Contribution<'a> {
     pub dated: Vec<String>,
     /// What a restore takes from the installation's place, and no archive holds.
     pub beside: Vec<String>,
+    /// Like `missed`, for what could not be read. The archive is written, but it expires nothing and the backup fails.
+    pub failed: Vec<String>,
+    /// The projects that it holds. Their names are stored unencrypted.
+    pub projects: Vec<String>,
+    /// The projects of which it holds nothing, as `failed` explains. A restore takes them from an earlier archive.
+    pub left_out: Vec<String>,
+    /// The streams that a restore of a save takes from the last full archive. A name that ends with `/` is a folder.
+    pub borrowed: Vec<String>,
+}
+
+impl Contribution<'_> {
+    /// Adds a part that was planned separately, such as one project.
+    pub fn append(&mut self, part: Self) {
+        let Self {
+            objects,
+            data,
+            bytes,
+            blobs,
+            mut not_held,
+            missed,
+            dated,
+            beside,
+            failed,
+            projects,
+            left_out,
+            borrowed,
+        } = part;
+        not_held.retain(|what| !self.not_held.contains(what));
+        self.objects.extend(objects);
+        self.data.extend(data);
+        self.bytes += bytes;
+        self.blobs.extend(blobs);
+        self.not_held.extend(not_held);
+        self.missed.extend(missed);
+        self.dated.extend(dated);
+        self.beside.extend(beside);
+        self.failed.extend(failed);
+        self.projects.extend(projects);
+        self.left_out.extend(left_out);
+        self.borrowed.extend(borrowed);
+    }
 }
 
 /// An object of a cluster. It has no `Debug`, because it may be a Secret.
@@ -151,6 +201,18 @@ pub trait Contents {
     fn data(&self) -> &[Held];
     /// Reads a stream.
     fn read<'a>(&'a self, name: &'a str) -> LocalBoxFuture<'a, Result<Reader>>;
+    /// The projects that are asked for; empty for all.
+    fn projects(&self) -> &[String] {
+        &[]
+    }
+    /// The time up to which it knows a project, or that there was none of that name. `None` if it could not be saved.
+    fn saved_at(&self, _project: &str) -> Option<jiff::Timestamp> {
+        self.id().parse().ok()
+    }
+    /// The backup location from which data will be filled, if it can be read.
+    fn location(&self) -> Option<&Place> {
+        None
+    }
     /// Whether a part of some [`Blobs`] is there. It is not if the archive was copied without what lay beside it.
     fn has_blob(&self, _: &Digest) -> bool {
         false
@@ -227,4 +289,17 @@ pub struct Verdict {
     pub up: bool,
     /// How it stands, or what it waits for.
     pub message: String,
+}
+
+impl Verdict {
+    const UNKNOWN: &str = "unknown ";
+
+    /// About data in the backup location that the archive does not know. It fails even a restore that does not wait.
+    pub fn unknown(what: &str, message: String) -> Self {
+        Self { name: format!("{}{what}", Self::UNKNOWN), up: false, message }
+    }
+
+    pub(crate) fn is_unknown(&self) -> bool {
+        self.name.starts_with(Self::UNKNOWN)
+    }
 }

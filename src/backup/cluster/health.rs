@@ -27,7 +27,12 @@ pub fn health<'a>(cluster: &'a Cluster, rendered: &'a Rendered) -> Health<'a> {
                 warning.split_once("; hint: ").unwrap_or((warning, "see docs/operate/backup-location.md"));
             BACKUP.warn(what, hint)
         });
+        let is_drill = matches!(crate::ownership::published(&client).await, Ok(Some(writer)) if writer.drill);
         let verdict = match seen {
+            Ok((_, None)) if is_drill => BACKUP.warn(
+                "this installation is a restore drill, which only reads the backup location",
+                "delete the cluster when you have checked it",
+            ),
             Ok((_, Some(_))) => BACKUP.fail(
                 "a restore has not ended, so controllers may be paused and no backup is made",
                 "run `bko-install cluster restore` again, or give it up with --abandon",
@@ -52,6 +57,10 @@ fn judge(status: &Status, now: Timestamp) -> Finding {
         (Some(Attempt { started, error: Some(error), .. }), _) => {
             BACKUP.fail(format!("the backup of {started:.0} has failed: {error}"), again)
         }
+        _ if status.changes.error.is_some() => BACKUP.fail(
+            status.changes.error.clone().unwrap_or_default(),
+            "the Deployment bko-backup-changes tries again every minute, and its log has each attempt",
+        ),
         (_, None) => BACKUP.warn(format!("there is no backup of this installation in {} yet", status.url), again),
         (_, Some(last)) if status.overdue(now).is_some() => {
             BACKUP.fail(format!("a backup is overdue: the last good one is {} hours old", hours(last)), again)

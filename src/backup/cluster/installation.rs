@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bko_backup::owner::{NotOwner, Writer};
 use bko_backup::{Addressing, Credentials, Place, S3Settings};
 use bko_base::error::{Failure, not_ready};
 use bko_base::names::OPERATOR_NAMESPACE;
@@ -24,6 +25,7 @@ use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use crate::api;
+use crate::note::WRITER;
 
 /// Where the nightly Job has the folder that `backup.url` names.
 const MOUNT: &str = "/run/bko/location";
@@ -100,6 +102,30 @@ impl Installation {
         }
         let secret = api::get(&self.client, &format!("/api/v1/namespaces/bko-backup/secrets/{name}")).await?;
         let secret = secret.with_context(|| format!("Secret bko-backup/{name} with the bucket's key is missing"))?;
+        self.bucket(&secret).map(Some)
+    }
+
+    /// The same place, for a caller that will write to it.
+    ///
+    /// # Errors
+    /// Also when the installation is a restore drill, or a restore has replaced it.
+    pub async fn writable_place(&self) -> anyhow::Result<Option<Place>> {
+        let Some(place) = self.place().await? else { return Ok(None) };
+        anyhow::ensure!(!self.is_drill(), NotOwner::Drill);
+        if let Some(writer) = WRITER.read::<Writer>(&self.client, "bko-backup").await? {
+            writer.require_ownership(&place).await?;
+        }
+        Ok(Some(place))
+    }
+
+    /// Whether it is a restore drill.
+    pub fn is_drill(&self) -> bool {
+        self.values.get("drill") == Some(&Value::Bool(true))
+    }
+
+    /// The bucket that `backup.url` names, with the key in this Secret.
+    pub(crate) fn bucket(&self, secret: &Value) -> anyhow::Result<Place> {
+        let (url, name) = (self.text("backup.url"), self.text("backup.secret"));
         let read = |key: &str| {
             let bytes = secret["data"][key].as_str().and_then(|text| STANDARD.decode(text).ok());
             let text = bytes.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
@@ -115,7 +141,7 @@ impl Installation {
         };
         // A person would rather hear of an outage, and try again.
         let patience = self.values.get("backup.patienceSeconds").and_then(Value::as_u64).filter(|_| self.is_nightly);
-        Ok(Some(Place::s3(url, settings)?.with_patience(Duration::from_secs(patience.unwrap_or(0)))))
+        Ok(Place::s3(url, settings)?.with_patience(Duration::from_secs(patience.unwrap_or(0))))
     }
 
     /// A client for what the nightly Job may only do as this service account. A person acts with their own rights.

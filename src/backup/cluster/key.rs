@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use bko_backup::Credentials;
 use bko_base::error::{Failure, usage};
 use bko_engine::cli::{Global, Output, OutputArgs, connect, report};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::api;
 use crate::flags::InstallationArgs;
@@ -24,9 +24,24 @@ pub struct KeyArgs {
     pub(crate) output: OutputArgs,
 }
 
+/// The key in the environment.
+pub(crate) fn exported() -> Option<Credentials> {
+    Credentials::from_env().filter(|key| !key.key().trim().is_empty() && !key.secret().trim().is_empty())
+}
+
+/// The Secret that holds a key.
+pub(crate) fn secret(name: &str, key: &Credentials) -> Value {
+    // An empty token takes the place of one that belonged to the key before.
+    let [id, secret, token] =
+        [key.key(), key.secret(), key.token().unwrap_or_default()].map(|text| STANDARD.encode(text.trim()));
+    json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": "bko-backup"},
+        "data": {"AWS_ACCESS_KEY_ID": id, "AWS_SECRET_ACCESS_KEY": secret, "AWS_SESSION_TOKEN": token},
+    })
+}
+
 pub(crate) async fn run(args: &KeyArgs, global: &Global) -> Result<(), Failure> {
-    let key = Credentials::from_env().filter(|key| !key.key().trim().is_empty() && !key.secret().trim().is_empty());
-    let key = key.ok_or_else(|| {
+    let key = exported().ok_or_else(|| {
         usage("there is no key for the bucket").hint("export AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
     })?;
     let client = connect::connect(global).await?;
@@ -37,13 +52,7 @@ pub(crate) async fn run(args: &KeyArgs, global: &Global) -> Result<(), Failure> 
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "bko-backup"}});
         api::apply(&client, NAMESPACE, api::MANAGER, &namespace).await?;
     }
-    // An empty token takes the place of one that belonged to the key before.
-    let [id, secret, token] =
-        [key.key(), key.secret(), key.token().unwrap_or_default()].map(|text| STANDARD.encode(text.trim()));
-    let object = json!({
-        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": "bko-backup"},
-        "data": {"AWS_ACCESS_KEY_ID": id, "AWS_SECRET_ACCESS_KEY": secret, "AWS_SESSION_TOKEN": token},
-    });
+    let object = secret(name, &key);
     api::apply(&client, &format!("{NAMESPACE}/secrets/{name}"), api::MANAGER, &object).await?;
     if args.output.output == Output::Json {
         return report::print_json(&json!({"namespace": "bko-backup", "secret": name}));

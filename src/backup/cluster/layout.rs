@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use bko_backup::{Archive, ArchiveWriter, Digest, Identity, Place};
 use bko_core::plan::Record;
 use futures::future::LocalBoxFuture;
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -44,6 +45,40 @@ pub(crate) struct Manifest {
     /// It is only printed, since its ages are those of the time of writing.
     #[serde(skip)]
     pub(crate) dated: Vec<String>,
+    /// The ID of the installation that wrote it. Earlier releases did not record it.
+    #[serde(default)]
+    pub(crate) installation: Option<String>,
+    /// Whether it is a save of changes, which lies in a folder below the archives.
+    #[serde(default)]
+    pub(crate) is_save: bool,
+    /// The part of `missed` that could not be read.
+    #[serde(default)]
+    pub(crate) failed: Vec<String>,
+    /// The projects that could not be saved.
+    #[serde(default)]
+    pub(crate) left_out: Vec<String>,
+    /// The entries, or folders of entries, that a save leaves to the last full archive.
+    #[serde(default)]
+    pub(crate) borrowed: Vec<String>,
+}
+
+impl Manifest {
+    pub(crate) fn add_failures(&mut self, failures: &[String]) {
+        for list in [&mut self.not_held, &mut self.missed, &mut self.failed] {
+            list.extend_from_slice(failures);
+        }
+    }
+
+    /// Records what a restore has to find elsewhere for a family.
+    pub(crate) fn add_gaps(&mut self, family: &str, saved: &Contribution<'_>) {
+        self.add_failures(&saved.failed);
+        self.left_out.extend_from_slice(&saved.left_out);
+        self.borrowed.extend(saved.borrowed.iter().map(|name| data_path(family, name)));
+    }
+
+    fn borrows(&self, path: &str) -> bool {
+        self.borrowed.iter().any(|name| name == path || (name.ends_with('/') && path.starts_with(name)))
+    }
 }
 
 /// All that a backup will write.
@@ -102,16 +137,57 @@ pub(crate) struct Opened {
     blobs: Found,
     /// The time at which it was begun, which no other has.
     pub(crate) id: String,
+    /// The ID of the installation that wrote it, or empty if that is unknown.
+    pub(crate) installation: String,
+    /// The backup location that it lies in, unless it is a single file.
+    pub(crate) root: Option<Place>,
     pub(crate) manifest: Manifest,
     pub(crate) keys: Vec<Value>,
+    /// The earlier archives and saves that have what this one lacks.
+    pub(crate) earlier: Vec<(Lent, Opened)>,
+}
+
+/// What a restore takes from an earlier archive.
+pub(crate) enum Lent {
+    /// The streams of [`Manifest::borrowed`].
+    Streams,
+    /// Everything of these projects.
+    Projects(Vec<String>),
 }
 
 impl Opened {
     /// It lies in `shelf`, and these identities have opened it.
     pub(crate) async fn new(archive: Archive, shelf: &Place, identities: Vec<Identity>) -> Result<Self> {
         let (manifest, keys): (Manifest, _) = (archive.json(MANIFEST)?, archive.json(KEYS)?);
+        let shelf = if manifest.is_save { &shelf.parent() } else { shelf };
         let blobs = Found::new(shelf, manifest.blobs.as_deref(), identities).await?;
-        Ok(Self { id: archive.index().created.to_string(), archive, blobs, manifest, keys })
+        let folder = shelf.to_string();
+        let in_path = folder.trim_end_matches('/').rsplit_once("archives/").filter(|(_, id)| !id.contains('/'));
+        let installation = manifest.installation.clone().or(in_path.map(|(_, id)| id.to_owned())).unwrap_or_default();
+        Ok(Self {
+            id: archive.index().created.to_string(),
+            installation,
+            root: in_path.map(|_| shelf.parent().parent()),
+            archive,
+            blobs,
+            manifest,
+            keys,
+            earlier: Vec::new(),
+        })
+    }
+
+    pub(crate) fn created(&self) -> Timestamp {
+        self.archive.index().created
+    }
+
+    /// Whether the same installation wrote both. A folder of copied files can hold archives of several.
+    pub(crate) fn is_sibling_of(&self, other: &Self) -> bool {
+        self.installation == other.installation
+    }
+
+    fn holder_of(&self, blob: &Digest) -> Option<&Self> {
+        let mut all = [self].into_iter().chain(self.earlier.iter().map(|(_, opened)| opened));
+        all.find(|opened| opened.blobs.has(&opened.archive, blob))
     }
 
     /// What a family has saved of the chosen projects, or of all if none is. `whole` adds what is of no project.
@@ -127,7 +203,19 @@ impl Opened {
         for path in data.iter().map(|held| data_path(family, &held.name)) {
             ensure!(self.archive.has(&path), "the archive lacks {path:?}, which its manifest names");
         }
-        Ok(Part { opened: self, family: family.to_owned(), objects, data })
+        let mut part = Part {
+            opened: self,
+            family: family.to_owned(),
+            objects,
+            data,
+            lenders: BTreeMap::new(),
+            projects: projects.to_vec(),
+            location: None,
+        };
+        for (lent, earlier) in self.earlier.iter().filter(|(_, it)| it.manifest.families.contains_key(family)) {
+            part.complete(lent, earlier.part(family, projects, whole)?);
+        }
+        Ok(part)
     }
 
     /// The projects of which it holds anything.
@@ -148,6 +236,28 @@ pub(crate) struct Part<'a> {
     family: String,
     pub(crate) objects: Vec<Saved>,
     data: Vec<Held>,
+    /// The earlier archives that hold some of the streams, by the stream's name.
+    lenders: BTreeMap<String, &'a Opened>,
+    projects: Vec<String>,
+    pub(crate) location: Option<Place>,
+}
+
+impl Part<'_> {
+    fn complete(&mut self, lent: &Lent, earlier: Self) {
+        let is_lent = |project: &Option<String>| match (lent, project) {
+            (Lent::Projects(projects), Some(project)) => projects.contains(project),
+            _ => false,
+        };
+        self.objects.extend(earlier.objects.into_iter().filter(|saved| is_lent(&saved.project)));
+        for held in earlier.data {
+            let path = data_path(&self.family, &held.name);
+            let is_borrowed = matches!(lent, Lent::Streams) && self.opened.manifest.borrows(&path);
+            if (is_borrowed || is_lent(&held.project)) && !self.opened.archive.has(&path) {
+                self.lenders.insert(held.name.clone(), earlier.opened);
+                self.data.push(held);
+            }
+        }
+    }
 }
 
 impl Contents for Part<'_> {
@@ -164,14 +274,33 @@ impl Contents for Part<'_> {
     }
 
     fn read<'a>(&'a self, name: &'a str) -> LocalBoxFuture<'a, Result<Reader>> {
-        Box::pin(async move { Ok(Box::pin(self.opened.archive.reader(&data_path(&self.family, name))?) as Reader) })
+        let holder = self.lenders.get(name).unwrap_or(&self.opened);
+        Box::pin(async move { Ok(Box::pin(holder.archive.reader(&data_path(&self.family, name))?) as Reader) })
+    }
+
+    fn projects(&self) -> &[String] {
+        &self.projects
+    }
+
+    fn saved_at(&self, project: &str) -> Option<Timestamp> {
+        let names_it = |projects: &[String]| projects.iter().any(|name| name == project);
+        if !names_it(&self.opened.manifest.left_out) {
+            return Some(self.opened.created());
+        }
+        let lender = self.opened.earlier.iter().find(|(lent, _)| matches!(lent, Lent::Projects(all) if names_it(all)));
+        lender.map(|(_, earlier)| earlier.created())
+    }
+
+    fn location(&self) -> Option<&Place> {
+        self.location.as_ref()
     }
 
     fn has_blob(&self, blob: &Digest) -> bool {
-        self.opened.blobs.has(&self.opened.archive, blob)
+        self.opened.holder_of(blob).is_some()
     }
 
     fn blob<'a>(&'a self, blob: &'a Digest) -> LocalBoxFuture<'a, Result<Reader>> {
-        Box::pin(self.opened.blobs.read(&self.opened.archive, blob))
+        let holder = self.opened.holder_of(blob).unwrap_or(self.opened);
+        Box::pin(holder.blobs.read(&holder.archive, blob))
     }
 }

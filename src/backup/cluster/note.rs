@@ -22,8 +22,12 @@ pub(crate) struct Note {
 pub(crate) const PLACE: Note = Note { name: "bko-backup", key: "place.json" };
 /// What came of the last backups.
 pub(crate) const OUTCOME: Note = Note { name: "bko-backup-outcome", key: "outcome.json" };
+/// How the saves of changes stand. It shares a ConfigMap with [`OUTCOME`], so that the same readers see it.
+pub(crate) const CHANGES: Note = Note { key: "changes.json", ..OUTCOME };
 /// How far a restore has come. It is there only until that has ended.
 pub(crate) const JOURNAL: Note = Note { name: "bko-backup-restore", key: "restore.json" };
+/// For which installation the pods of backups write. It is in their namespace.
+pub(crate) const WRITER: Note = Note { name: "bko-backup-writer", key: "writer.json" };
 
 impl Note {
     pub(crate) fn path(self, namespace: &str) -> String {
@@ -33,6 +37,9 @@ impl Note {
     pub(crate) async fn read<T: DeserializeOwned>(self, client: &Client, namespace: &str) -> Result<Option<T>> {
         let Some(map) = api::get(client, &self.path(namespace)).await? else { return Ok(None) };
         let unread = || format!("cannot understand ConfigMap {namespace}/{}", self.name);
+        if self.key == CHANGES.key && map["data"][self.key].is_null() {
+            return Ok(None);
+        }
         let text = map["data"][self.key].as_str().unwrap_or_default();
         let note: Value = serde_json::from_str(text).with_context(unread)?;
         if note["version"].as_u64() > Some(VERSION) {
@@ -61,6 +68,8 @@ impl Note {
             "metadata": {"name": self.name, "namespace": namespace, "ownerReferences": Vec::from_iter(owner)},
             "data": {self.key: note.to_string()},
         });
-        api::apply(client, &self.path(namespace), api::MANAGER, &map).await.map(drop)
+        // With one field manager, each of two notes in a ConfigMap would remove the other.
+        let manager = if self.key == CHANGES.key { "bko-backup-changes" } else { api::MANAGER };
+        api::apply(client, &self.path(namespace), manager, &map).await.map(drop)
     }
 }

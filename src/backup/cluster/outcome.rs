@@ -1,6 +1,7 @@
 //! What the cluster remembers of its backups, for `cluster check`, metrics and the dashboard. It holds no secret.
 
 use anyhow::Result;
+use bko_base::clock::Clock;
 use bko_workload::cron;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
@@ -8,10 +9,13 @@ use kube::Client;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::note::{OUTCOME, PLACE};
+use crate::api;
+use crate::note::{CHANGES, OUTCOME, PLACE};
 
 /// How late a good backup may be, as for those of databases.
 const GRACE: SignedDuration = SignedDuration::from_hours(12);
+/// Longer than one save may take. The notifier of apps has the same limit.
+const CHANGES_SILENCE: SignedDuration = SignedDuration::from_mins(75);
 
 /// How the backups of an installation stand.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -29,9 +33,57 @@ pub struct Status {
     /// What has happened.
     #[serde(flatten)]
     pub outcome: Outcome,
+    /// How the saves of changes between two archives stand.
+    #[serde(default)]
+    pub changes: Changes,
+}
+
+/// What came of saving changes between two archives.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+#[schemars(rename = "ClusterBackupChanges")]
+pub struct Changes {
+    /// When this was recorded, which happens every few minutes.
+    #[schemars(with = "Option<String>")]
+    pub checked: Option<Timestamp>,
+    /// The backup location has all changes that were made before this time.
+    #[schemars(with = "Option<String>")]
+    pub saved_until: Option<Timestamp>,
+    /// Why changes are not being saved.
+    pub error: Option<String>,
+}
+
+impl Changes {
+    pub(crate) async fn read(client: &Client, namespace: &str) -> Result<Self> {
+        Ok(CHANGES.read(client, namespace).await?.unwrap_or_default())
+    }
+
+    pub(crate) async fn write(&self, client: &Client, namespace: &str) -> Result<()> {
+        let owner = api::get(client, &PLACE.path(namespace)).await?;
+        // No release can read this ConfigMap without an outcome in it.
+        if api::get(client, &OUTCOME.path(namespace)).await?.is_none() {
+            OUTCOME.write(client, namespace, &Noted::default(), owner.as_ref()).await?;
+        }
+        CHANGES.write(client, namespace, self, owner.as_ref()).await
+    }
+
+    /// A pod that does not run cannot report its own failure.
+    fn seen_at(mut self, now: Timestamp) -> Self {
+        if let Some(checked) = self.checked.filter(|time| now.duration_since(*time) > CHANGES_SILENCE) {
+            let error =
+                format!("changes are not saved: the Deployment bko-backup-changes last reported at {checked:.0}");
+            self.error.get_or_insert(error);
+        }
+        self
+    }
 }
 
 impl Status {
+    /// Why the last archive has failed, or else why changes are not being saved.
+    pub fn error(&self) -> Option<&str> {
+        self.outcome.last.as_ref().and_then(|last| last.error.as_deref()).or(self.changes.error.as_deref())
+    }
+
     /// By how much the backup that the schedule wants after the last good one is late, if that is too much.
     pub fn overdue(&self, now: Timestamp) -> Option<SignedDuration> {
         let due = cron::next(&self.schedule, &TimeZone::UTC, self.outcome.last_success?)?;
@@ -67,6 +119,8 @@ pub(crate) struct Place {
     endpoint: String,
     schedule: String,
     keep: usize,
+    /// Absent under a release that saves no changes.
+    changes: Option<bool>,
 }
 
 /// An outcome as it is noted.
@@ -131,8 +185,12 @@ pub struct Listed {
 pub async fn status(client: &Client, namespace: &str) -> Result<Status> {
     let Some(place) = PLACE.read::<Place>(client, namespace).await? else { return Ok(Status::default()) };
     let outcome = Noted::read(client, namespace, &place).await?.outcome;
+    let mut changes = Changes::default();
+    if place.changes.is_some() && !place.schedule.is_empty() {
+        changes = Changes::read(client, namespace).await?.seen_at(Clock::default().now());
+    }
     let Place { url, schedule, keep, .. } = place;
-    Ok(Status { enabled: true, url, schedule, keep, outcome })
+    Ok(Status { enabled: true, url, schedule, keep, outcome, changes })
 }
 
 #[cfg(test)]
@@ -140,6 +198,13 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+
+    #[test]
+    fn saves_that_are_no_longer_reported_count_as_failed() {
+        let minute = |minute: i64| Timestamp::from_second(minute * 60).unwrap();
+        let changes = Changes { checked: Some(minute(0)), ..Changes::default() };
+        assert_eq!([75, 76].map(|now| changes.clone().seen_at(minute(now)).error.is_some()), [false, true]);
+    }
 
     #[test]
     fn an_archive_counts_only_in_the_place_that_has_it() {

@@ -9,16 +9,19 @@ mod cluster;
 mod installer;
 mod journal;
 mod leases;
+mod location;
 mod objects;
 mod originals;
 mod plan;
 mod shape;
+mod silence;
 mod survey;
+mod takeover;
 
 use std::path::Path;
 
 use anyhow::Context as _;
-use bko_backup::{Archive, Identity};
+use bko_backup::Identity;
 use bko_base::error::{Failure, usage};
 use bko_base::names::OPERATOR_NAMESPACE;
 use bko_engine::cli::{Global, connect, report};
@@ -29,6 +32,7 @@ use self::journal::Journal;
 use self::plan::Plan;
 use crate::contract::Contributor;
 use crate::failpoint::Countdown;
+use crate::latest::{Opener, Wanted};
 use crate::layout::Opened;
 use crate::note::JOURNAL;
 use crate::shelf::{OF_CLUSTER, OF_STATE_DIR};
@@ -48,9 +52,10 @@ pub(crate) async fn run(args: &RestoreArgs, contributors: &[Contributor], global
     if args.abandon {
         return abandon(&client, namespace, begun, global).await;
     }
+    let wanted = Wanted::by_restore(&client, contributors, found.is_some(), &args.project).await?;
     // A newer archive must not change the one that an earlier run has begun with.
     let name = args.source.archive.as_deref().or(begun.as_ref().map(|begun| &*begun.name));
-    let (opened, plan) = open(args, name, OF_CLUSTER, global).await?;
+    let (opened, plan) = open(args, name, OF_CLUSTER, wanted, global).await?;
     cluster::restore(&client, &opened, plan, args, contributors, global).await
 }
 
@@ -59,13 +64,13 @@ async fn open<'a>(
     args: &RestoreArgs,
     name: Option<&str>,
     of: &str,
+    wanted: Wanted<'_>,
     global: &Global,
 ) -> Result<(Opened, Plan<'a>), Failure> {
     let identities = Identity::read(args.identity.as_deref().context("--identity is missing")?)?;
     let source = args.source.source(global, args.namespace.as_deref(), &args.init.bundle).await?;
-    let (place, name) = source.choose(name, Some(of), global).await?;
-    let archive = Archive::open(&place, &name, &identities).await?.with_most_values(args.max_json_values);
-    let opened = Opened::new(archive, &place, identities).await?;
+    let (place, name) = source.choose(name, Some(of), wanted, global).await?;
+    let opened = Opener { identities: &identities, max_json_values: args.max_json_values }.open(&place, &name).await?;
     let location = place.locate(&name);
     if opened.manifest.record.is_some() != (of == OF_CLUSTER) {
         let (what, hint) = match of {
@@ -84,7 +89,7 @@ async fn into_folder(
     contributors: &[Contributor],
     global: &Global,
 ) -> Result<(), Failure> {
-    let (opened, plan) = open(args, args.source.archive.as_deref(), OF_STATE_DIR, global).await?;
+    let (opened, plan) = open(args, args.source.archive.as_deref(), OF_STATE_DIR, Wanted::default(), global).await?;
     let mut parts = Vec::new();
     for family in opened.manifest.families.keys() {
         let state = contributors.iter().find(|it| it.family == family).and_then(|it| it.state_dir);

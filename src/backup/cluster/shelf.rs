@@ -12,11 +12,14 @@ use bko_engine::cli::bundle::BundleArgs;
 use bko_engine::cli::{Global, connect, report};
 
 use crate::installation::{self, Installation};
+use crate::latest::Wanted;
 use crate::outcome::Listed;
 
 /// What the record beside an archive says in `about.of`.
 pub(crate) const OF_CLUSTER: &str = "cluster";
 pub(crate) const OF_STATE_DIR: &str = "state-dir";
+/// The folder below an installation's archives that has its saves of changes.
+pub(crate) const SAVES: &str = "changes";
 
 /// Where one installation keeps its archives.
 pub(crate) fn of(place: &Place, id: &str) -> Result<Place> {
@@ -27,15 +30,16 @@ pub(crate) fn of(place: &Place, id: &str) -> Result<Place> {
 pub(crate) struct Shelved {
     pub(crate) place: Place,
     /// Empty for one that lies in the place itself.
-    installation: String,
+    pub(crate) installation: String,
+    pub(crate) is_save: bool,
     pub(crate) backup: Backup,
 }
 
 impl Shelved {
     pub(crate) fn listed(&self) -> Listed {
         let (installation, backup) = (self.installation.clone(), &self.backup);
-        let name =
-            if installation.is_empty() { backup.name.clone() } else { format!("{installation}/{}", backup.name) };
+        let path = [installation.as_str(), if self.is_save { SAVES } else { "" }, &backup.name];
+        let name = Vec::from_iter(path.into_iter().filter(|part| !part.is_empty())).join("/");
         let (size, proved) = (backup.size.unwrap_or_default(), backup.record().is_some());
         Listed { name, created: backup.created, installation, size, proved }
     }
@@ -43,14 +47,27 @@ impl Shelved {
 
 /// The archives of all installations, newest first.
 pub(crate) async fn list(place: &Place) -> Result<Vec<Shelved>> {
+    list_kind(place, false).await
+}
+
+/// The same with their saves of changes.
+pub(crate) async fn list_all(place: &Place) -> Result<Vec<Shelved>> {
+    let mut all = list(place).await?;
+    all.extend(list_kind(place, true).await?);
+    all.sort_by_key(|shelved| std::cmp::Reverse(shelved.backup.created));
+    Ok(all)
+}
+
+async fn list_kind(place: &Place, is_save: bool) -> Result<Vec<Shelved>> {
     let mut shelves = vec![(String::new(), place.clone())];
     for id in place.below("archives")?.places().await? {
         shelves.push((id.clone(), of(place, &id)?));
     }
     let mut all = Vec::new();
     for (id, place) in shelves {
+        let place = if is_save { place.below(SAVES)? } else { place };
         let backups = place.backups().await?.into_iter();
-        all.extend(backups.map(|backup| Shelved { place: place.clone(), installation: id.clone(), backup }));
+        all.extend(backups.map(|backup| Shelved { place: place.clone(), installation: id.clone(), is_save, backup }));
     }
     all.sort_by_key(|shelved| std::cmp::Reverse(shelved.backup.created));
     Ok(all)
@@ -107,22 +124,23 @@ pub(crate) fn no_place(flags: &str) -> Failure {
 }
 
 impl Source {
-    /// The archive of this name, else the newest good one of this kind.
+    /// The archive of this name, else the good one of this kind that is wanted.
     pub(crate) async fn choose(
         &self,
         name: Option<&str>,
         of: Option<&str>,
+        wanted: Wanted<'_>,
         global: &Global,
     ) -> Result<(Place, String), Failure> {
         if let Some(only) = &self.only {
             return Ok((self.place.clone(), only.clone()));
         }
-        let mut all = list(&self.place).await?;
+        let mut all = list_all(&self.place).await?;
         all.retain(|shelved| match name {
             Some(name) => shelved.listed().name == name || shelved.backup.name == name,
             None => shelved.backup.record().is_some_and(|record| of.is_none_or(|of| record.about["of"] == of)),
         });
-        let Some(newest) = all.first() else {
+        let Some(newest) = wanted.pick(&all) else {
             let which = name.map_or("that was read back".to_owned(), |name| format!("{name:?}"));
             let error = format!("{} has no archive {which}", self.place);
             return Err(failed(error).hint("`bko-install cluster backups` lists what is there"));
@@ -130,6 +148,10 @@ impl Source {
         if let Some(other) = all.iter().find(|other| other.installation != newest.installation) {
             let other = other.listed().name;
             report::message(global, &format!("warning: another installation has archives here too, such as {other}"));
+        }
+        let last = all.iter().find(|other| other.installation == newest.installation);
+        if let Some(later) = last.filter(|last| last.backup.created > newest.backup.created) {
+            report::message(global, &format!("note: `--archive {}` chooses a later state", later.listed().name));
         }
         Ok((newest.place.clone(), newest.backup.name.clone()))
     }

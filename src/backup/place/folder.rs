@@ -33,6 +33,12 @@ pub(super) async fn read(file: &Path) -> anyhow::Result<Chunks> {
     Ok(ReaderStream::with_capacity(File::open(file).await?, CHUNK).err_into().boxed())
 }
 
+pub(super) async fn overwrite(folder: &Path, name: &str, bytes: &[u8], mount: Option<&Mount>) -> anyhow::Result<()> {
+    let mut draft = Draft::create(folder, name, mount).await?;
+    draft.write(bytes).await?;
+    Ok(draft.sync().await?.persist(folder.join(name)).map_err(|failed| failed.error)?)
+}
+
 pub(super) async fn delete(file: &Path) -> anyhow::Result<()> {
     present(fs::remove_file(file).await)?;
     Ok(())
@@ -85,11 +91,15 @@ impl Draft {
         Ok(self.file.write_all(bytes).await?)
     }
 
-    pub(super) async fn commit(&mut self) -> anyhow::Result<()> {
+    async fn sync(&mut self) -> anyhow::Result<TempPath> {
         // Only `flush` reports a failure of the last write.
         self.file.flush().await?;
         self.file.sync_all().await?;
-        let temporary = self.temporary.take().context("it was committed before")?;
+        self.temporary.take().context("it was committed before")
+    }
+
+    pub(super) async fn commit(&mut self) -> anyhow::Result<()> {
+        let temporary = self.sync().await?;
         match temporary.persist_noclobber(self.folder.join(&self.name)) {
             Err(failed) if failed.error.kind() == ErrorKind::AlreadyExists => bail!(TAKEN),
             other => other.map_err(|failed| failed.error)?,

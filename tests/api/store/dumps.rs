@@ -18,6 +18,7 @@ pub(super) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_dump_is_loaded_whole_or_not_at_all).guard(),
         test!(a_migration_is_preceded_by_a_dump_to_go_back_to).guard(),
+        test!(the_access_hash_follows_access_and_not_activity),
     ]
 }
 
@@ -32,6 +33,24 @@ async fn filled(name: &'static str) -> Result<(Database, Store)> {
     database.sql(r"update people set name = E'\\.\n\\.\n\t é', groups = '{a,b}'").await?;
     store.append_audit(&[event(), event()]).await?;
     Ok((database, store))
+}
+
+async fn the_access_hash_follows_access_and_not_activity(_: Arc<Cluster>) -> Result<()> {
+    let (database, store) = filled("access_hash").await?;
+    let reader = whole(&database.url())?;
+    let mut before = reader.access_hash().await?;
+    store.append_audit(&[event()]).await?;
+    for (statement, is_change) in [
+        ("update people set signed_in_at = now()", false),
+        ("update people set disabled = true", true),
+        ("delete from grants", true),
+    ] {
+        database.sql(statement).await?;
+        let after = reader.access_hash().await?;
+        ensure!((after != before) == is_change, "{statement}");
+        before = after;
+    }
+    Ok(())
 }
 
 fn event() -> AuditEvent {

@@ -134,13 +134,16 @@ async fn a_file_is_written(world: &World, s3: &S3) -> Result<()> {
     for (mode, file) in [(Mode::Forbidden, "forbidden"), (Mode::Truncated, "truncated")] {
         s3.set(mode);
         let script = format!(
-            "bko-install cluster backup --to {file}.tar.zst.age
+            "bko-install cluster backup --to {file}.tar.zst.age || echo exit code $?
             age --decrypt --identity key.txt {file}.tar.zst.age | zstd --decompress | tar --list"
         );
         let printed = sh(world, &script).await;
         s3.set(Mode::Plain);
         let printed = printed?;
-        mentions(&printed, &["does not hold the data of the database db", "console/data/database.dump"])?;
+        mentions(
+            &printed,
+            &["exit code 1", "does not hold the data of the database db", "console/data/database.dump"],
+        )?;
         ensure!(!printed.contains("apps/data/databases/"), "{printed}");
     }
     Ok(())

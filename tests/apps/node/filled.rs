@@ -185,9 +185,9 @@ pub(crate) struct Older {
 
 impl Older {
     /// Installs, deploys, and backs everything up. The writer goes on.
-    pub(crate) async fn make(world: &World, s3: &S3, version: u8) -> Result<(Self, Writer)> {
+    pub(crate) async fn make(world: &World, s3: &S3, version: u8, flags: &str) -> Result<(Self, Writer)> {
         // A run fails after seconds, and does not wait minutes for the location.
-        world.stage("init", install(world, s3, "--set backup.patienceSeconds=0")).await?;
+        world.stage("init", install(world, s3, &format!("--set backup.patienceSeconds=0 {flags}"))).await?;
         world.stage("an app with data of every kind", deploy(world, version)).await?;
         let writer = Writer::start(world, APP, "db").await?;
         let backups = async {
@@ -202,6 +202,8 @@ impl Older {
             let lasts = |key: &str| !key.contains("/v1-") && (key.contains(".age") || key.contains("/snapshots/"));
             let mut objects = Vec::from_iter(s3.list(PREFIX).await?);
             objects.retain(|(key, _)| lasts(key) && !key.ends_with(".begun"));
+            // Saves of changes expire by their number.
+            objects.retain(|(key, _)| !key.contains("/changes/"));
             ensure!(objects.len() > 15, "{objects:#?}");
             Ok(Self { instant, backup, files: files(world, VOLUME).await?, objects })
         };

@@ -67,7 +67,7 @@ async fn nothing_is_written_without_it(world: &World) -> Result<()> {
         "exec 2>&1; set +e; rm {FOLDER}/BKO-BACKUP; before=$(find {FOLDER}/databases -type f)
         bko-install cluster backup; echo \"archive: $?\"
         {APP} pg backup db; echo \"dump: $?\"
-        [ \"$before\" = \"$(find {FOLDER}/databases -type f)\" -a ! -e {FOLDER}/archives ] && echo nothing is new
+        [ \"$before\" = \"$(find {FOLDER}/databases -type f)\" ] && ! ls {FOLDER}/archives/*/*.age* && echo nothing is new
         kubectl -n bko-backup delete pod -l app.kubernetes.io/name=bko-backup-reader
         {} >init.log 2>&1; grep -q 'is not mounted' init.log && echo init says so || tail init.log
         bko-install cluster check >check.log 2>&1; grep -q 'is not mounted' check.log && echo check says so
@@ -88,7 +88,9 @@ async fn archives(world: &World) -> Result<()> {
     run(world, "kubectl -n buildkit-operator create job nightly --from=cronjob/bko-backup").await?;
     eventually("the Job has written an archive", async || {
         let listed = run(world, "bko-install cluster backups").await?;
-        (listed.matches("good").count() == 2).then_some(()).context(listed)
+        let (saves, archives): (Vec<_>, Vec<_>) =
+            listed.lines().filter(|line| line.contains("good")).partition(|line| line.contains("/changes/"));
+        (archives.len() == 2 && !saves.is_empty()).then_some(()).context(listed)
     })
     .await
 }

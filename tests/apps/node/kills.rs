@@ -39,7 +39,8 @@ pub(crate) async fn a_killed_run_loses_nothing_older(node: Arc<Node>) -> Result<
 }
 
 async fn story(world: &World, s3: &S3) -> Result<()> {
-    let (older, writer) = Older::make(world, s3, 18).await?;
+    // A save of changes would spring the traps that wait for an archive or a base.
+    let (older, writer) = Older::make(world, s3, 18, "--set backup.changes=false").await?;
     let story = &Story { world, s3, older };
     let database = async {
         let backups = story.backups_of_the_database().await;

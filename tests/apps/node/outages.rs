@@ -31,7 +31,7 @@ pub(crate) async fn a_location_that_fails_loses_nothing_older(node: Arc<Node>) -
 }
 
 async fn story(world: &World, s3: &S3) -> Result<()> {
-    let (older, writer) = Older::make(world, s3, 15).await?;
+    let (older, writer) = Older::make(world, s3, 15, "").await?;
     filled::grow(world).await?;
     let full = world.stage("the location is full", every_backup_fails(world, s3, Mode::Full)).await;
     let during = filled::instant_amid(&writer).await?;

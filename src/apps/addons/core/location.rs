@@ -7,6 +7,12 @@ use serde_json::{Value, json};
 pub const MOUNT: &str = "/run/bko/location";
 /// The bucket as which the controller reads such a folder.
 pub const FOLDER_BUCKET: &str = "folder";
+/// Where such a container finds the installation that it writes for.
+pub const WRITER_MOUNT: &str = "/run/bko/writer";
+/// The ConfigMap that is mounted there. `cluster backup` and `cluster restore` write it.
+const WRITER: &str = "bko-backup-writer";
+/// Why a restore drill backs nothing up.
+pub const DRILL: &str = "this installation is a restore drill, which only reads the backup location";
 /// The group that may write that folder.
 const GROUP: i64 = 65532;
 const VOLUME: &str = "location";
@@ -20,10 +26,14 @@ pub fn grant(pod: &mut Value, containers: &[&str], place: &Place) {
         append(&mut pod["securityContext"]["supplementalGroups"], &[json!(GROUP)]);
         ("volumeMounts", vec![json!({"name": VOLUME, "mountPath": MOUNT})])
     };
+    // A volume, unlike a variable, reaches a pod that is older than the ConfigMap.
+    append(&mut pod["volumes"], &[json!({"name": "writer", "configMap": {"name": WRITER, "optional": true}})]);
+    let writer = [json!({"name": "writer", "mountPath": WRITER_MOUNT, "readOnly": true})];
     for list in ["initContainers", "containers"] {
         for container in pod.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
             if containers.iter().any(|name| container["name"] == *name) {
                 append(&mut container[field], &items);
+                append(&mut container["volumeMounts"], &writer);
             }
         }
     }
@@ -62,13 +72,15 @@ mod tests {
         let names = Vec::from_iter(env.iter().map(|variable| variable["name"].as_str().unwrap()));
         assert_eq!(names, ["ORDER", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "HTTPS_PROXY"]);
         assert_eq!(env[3]["valueFrom"]["secretKeyRef"]["optional"], true);
-        assert_eq!((&env[4]["value"], pod.get("volumes")), (&json!("http://a:$$b@proxy"), None));
+        assert_eq!(env[4]["value"], "http://a:$$b@proxy");
+        assert_eq!(pod["volumes"], json!([{"name": "writer", "configMap": {"name": WRITER, "optional": true}}]));
     }
 
     #[test]
     fn only_the_named_container_gets_the_folder() {
         let pod = granted(&Place { claim: "bko-backup-1".into(), secret: "reader".into(), ..Place::default() });
-        assert_eq!(pod["initContainers"][0]["volumeMounts"], json!([{"name": "location", "mountPath": MOUNT}]));
+        let writer = json!({"name": "writer", "mountPath": WRITER_MOUNT, "readOnly": true});
+        assert_eq!(pod["initContainers"][0]["volumeMounts"], json!([{"name": "location", "mountPath": MOUNT}, writer]));
         assert_eq!(pod["volumes"][0]["persistentVolumeClaim"]["claimName"], "bko-backup-1");
         assert_eq!(pod["securityContext"], json!({"supplementalGroups": [65532]}));
         assert!(!pod.to_string().contains("reader"));

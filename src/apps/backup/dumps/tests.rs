@@ -43,7 +43,32 @@ async fn saved_with(place: &Place, may_lack: bool, status: &Value) -> Result<(St
         all.dated
     );
     let days = all.data.iter().filter_map(|data| data.name.strip_suffix("-020000.dump.age")?.chars().last());
+    all.missed.extend(all.failed.iter().map(|what| format!("FAILED {what}")));
     Ok((days.collect(), all.missed.join("\n")))
+}
+
+#[tokio::test]
+async fn a_damaged_dump_is_reported_and_the_one_before_it_is_saved() {
+    for is_truncated in [false, true] {
+        let root = tempfile::tempdir().unwrap();
+        let (place, name) = (&Place::folder(root.path()), "20260302-020000.dump.age");
+        leave(place, 1, b"ours", true).await;
+        leave(place, 2, b"ours", true).await;
+        let mut bytes = folder(place).read(name).await.unwrap().bytes(1 << 20).await.unwrap();
+        let last = bytes.pop().unwrap();
+        bytes.extend((!is_truncated).then_some(!last));
+        folder(place).delete(name).await.unwrap();
+        folder(place).put(name, &bytes).await.unwrap();
+        let (days, missed) = saved(place, false).await.unwrap();
+        assert!(days == "1" && missed.starts_with("FAILED") && missed.contains(name), "{days}: {missed}");
+    }
+}
+
+#[tokio::test]
+async fn an_archive_that_goes_elsewhere_fails_without_a_dump_of_each_database() {
+    let (root, status) = (tempfile::tempdir().unwrap(), json!({"conditions": [{"type": LOG, "status": "True"}]}));
+    let (_, missed) = saved_with(&Place::folder(root.path()), true, &status).await.unwrap();
+    assert!(missed.starts_with("FAILED") && missed.contains("pg backup db --app shop"), "{missed}");
 }
 
 #[tokio::test]
@@ -71,6 +96,7 @@ async fn only_an_archive_that_goes_elsewhere_does_without_a_place_that_cannot_be
     assert!(saved(place, false).await.is_err());
     let (days, missed) = saved(place, true).await.unwrap();
     assert_eq!(days, "");
+    assert!(missed.starts_with("FAILED"), "{missed}");
     assert!(missed.contains("database db of the project shop, since the backup location cannot be read"), "{missed}");
 }
 

@@ -175,7 +175,7 @@ fn head(pass: &mut Pass<'_>, git: &Git, request: &str) -> Step<Result<String, Un
 /// The commit of a Git source that is to run. `built` has answered this request.
 fn commit(pass: &mut Pass<'_>, git: &Git, request: &str, built: Option<&str>) -> Step<Result<String, Unavailable>> {
     let fixed = match built {
-        Some(built) => is_held(pass.app).then(|| built.to_owned()),
+        Some(built) => (is_held(pass.app) || pass.config.drill).then(|| built.to_owned()),
         // The branch may have moved on to a commit that has yet to pass its checks.
         None if follows(pass.app) && source_file::repeats_automatic_build(pass) => {
             source_file::last_build(pass).and_then(|last| last.spec.revision.clone())

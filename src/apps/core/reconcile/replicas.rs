@@ -4,13 +4,28 @@ use super::context::Pass;
 use super::volumes;
 use crate::api::{Autoscale, Process};
 use crate::render;
+use crate::validate::WEB;
+
+/// A restore drill runs no workers, since they would act on the real world with the app's credentials.
+fn is_stopped(pass: &Pass<'_>, name: &str) -> bool {
+    pass.config.drill && name != WEB
+}
 
 pub(super) fn autoscale<'a>(pass: &Pass<'a>, name: &str, process: &Process) -> Option<&'a Autoscale> {
-    pass.app.spec.processes.get(name)?.autoscale.as_ref().filter(|_| !volumes::is_single(pass, process))
+    pass.app
+        .spec
+        .processes
+        .get(name)?
+        .autoscale
+        .as_ref()
+        .filter(|_| !volumes::is_single(pass, process) && !is_stopped(pass, name))
 }
 
 /// With autoscaling, the least.
 pub(super) fn wanted(pass: &Pass<'_>, name: &str, process: &Process) -> i32 {
+    if is_stopped(pass, name) {
+        return 0;
+    }
     let fixed = render::instances(pass.app, name, process);
     let wanted = autoscale(pass, name, process).map_or(fixed, |scale| scale.min);
     if volumes::is_single(pass, process) { wanted.min(1) } else { wanted }

@@ -95,7 +95,9 @@ fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
     if let Some(state) = rehearsal::awaited(pass, release)? {
         return Ok(state);
     }
+    // In a restore drill, the command could migrate an external database that production uses.
     if release.spec.processes.contains_key(RELEASE)
+        && !pass.config.drill
         && let Some(message) = release_command(pass, release)?
     {
         pass.again(POLL_INTERVAL);

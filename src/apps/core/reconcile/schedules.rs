@@ -40,9 +40,12 @@ pub(super) fn with_timeouts(pass: &Pass<'_>, mut all: BTreeMap<String, Process>)
 }
 
 /// Whether a CronJob must be suspended. It knows only the runs that it has started, and would start one beside another.
-/// A preview has only the runs that somebody asks for.
+/// A preview and a restore drill have only the runs that somebody asks for.
 pub(super) fn is_held(pass: &Pass<'_>, process: &str) -> bool {
-    pass.preview.is_some() || request(pass, process).is_some() || runs::under_way(pass, process).any(runs::is_manual)
+    pass.preview.is_some()
+        || pass.config.drill
+        || request(pass, process).is_some()
+        || runs::under_way(pass, process).any(runs::is_manual)
 }
 
 /// The name of the run that somebody asks for.
@@ -87,6 +90,7 @@ fn observe(pass: &mut Pass<'_>, name: &str, live: &Value) -> Step<ScheduleStatus
     let mut status = ScheduleStatus { cron, time_zone, timeout, since, next_at, ..old };
     runs::observe(pass, name, &mut status)?;
     if pass.preview.is_none()
+        && !pass.config.drill
         && let Some(seconds) = skips::count(&mut status, live, pass.now)
     {
         pass.again(seconds);

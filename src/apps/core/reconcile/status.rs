@@ -50,6 +50,9 @@ pub(super) fn finish(pass: &mut Pass<'_>, mut state: State) {
         let message = format!("v{} sleeps until its next request", pass.status.live_release.unwrap_or(0));
         state = State::new(AppPhase::Sleeping, "Sleeping", message);
     }
+    if pass.config.drill && matches!(state.phase, AppPhase::Running | AppPhase::Sleeping) {
+        state.message.push_str("; this is a restore drill, so workers and schedules do not run");
+    }
     pass.status.project_id = Some(pass.id.clone());
     pass.plan.writes.extend(writes(pass.app, pass.status.clone(), &state, pass.now));
 }

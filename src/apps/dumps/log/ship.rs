@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use bko_apps_addons_core::dump::log::{Piece, SEGMENT, segment_start};
+use bko_backup::owner::NotOwner;
 use bko_backup::{Hasher, Identity, Object, Place, Recipient};
 use jiff::Timestamp;
 use tokio::time::sleep;
@@ -16,6 +17,7 @@ use super::settings::{self, Settings};
 use super::spool::{Answer, Progress, Spool};
 use super::{segment, survey};
 use crate::job::Job;
+use crate::location;
 
 struct Shipper<'a> {
     job: &'a Job<'a>,
@@ -44,6 +46,7 @@ impl Shipper<'_> {
                 Ok(()) => self.settings.poll,
                 // Only a new container sees a folder that is mounted later.
                 Err(error) if bko_backup::is_unmounted(&error) => return Err(error),
+                Err(error) if error.is::<NotOwner>() => return Err(error),
                 Err(error) => {
                     self.ready.set(false);
                     failures.add(error)?
@@ -62,6 +65,7 @@ impl Shipper<'_> {
     async fn follow(&self, failures: &mut Failures) -> anyhow::Result<()> {
         let Some(mut seen) = self.spool.progress() else { return Ok(()) };
         let place = settings::place(self.job)?.with_patience(Duration::ZERO).below(&seen.chain.name())?;
+        let root = location::open(&self.job.order.place)?.with_patience(Duration::ZERO);
         let objects = place.list().await?;
         let mut open = survey::pieces(&objects, &seen.chain);
         if self.has_diverged(&place, &objects, &open, &seen).await? {
@@ -85,6 +89,7 @@ impl Shipper<'_> {
                 piece.bytes() == SEGMENT || stored_at.is_none_or(|at| at.elapsed() >= pause)
             };
             if let Some(piece) = next(&open, &progress).filter(is_due) {
+                location::require_ownership(&root).await?;
                 self.store(&place, &progress, &piece).await?;
                 self.spool.reply(&progress, Answer::Stored(piece.to))?;
                 replace(&place, &progress, &mut open, piece).await;

@@ -23,8 +23,12 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     let mut recipients = Recipient::parse_list(&job.order.place.recipients.join("\n"))?;
     let operators = Vec::from_iter(recipients.iter().map(ToString::to_string));
     recipients.push(Identity::from_hex(&job.secret(KEY)?)?.recipient());
-    let (password, staging) = (job.password()?, format!("{STAGING}/{name}"));
-    let rclone = Rclone::new(job, Some(&staging))?;
+    let earlier = job.wait(place.backups())?;
+    let records = earlier.iter().filter_map(Backup::record).map(|record| &record.about);
+    let repository = repository::choose(&job.secret(KEY)?, &operators, records);
+    let (password, staging) = (job.password(&repository)?, format!("{STAGING}/{name}"));
+    job.require_ownership()?;
+    let rclone = Rclone::new(job, repository, Some(&staging))?;
     let clear = |patience| rclone.run_within(patience, &["delete", "--rmdirs", &format!("here:{STAGING}")]);
     // What a killed run has left may be what fills the place.
     if !job.wait(place.below(STAGING)?.places())?.is_empty() {
@@ -61,10 +65,13 @@ fn snapshot(
     let repository = place.below(&rclone.repository)?;
     prepare(job, rclone, &repository)?;
     let Done { saved, remark, .. } = receive(job, rclone, place, &repository)?;
+    job.require_ownership()?;
     let added = staging::admit(job, rclone, place, staging, &saved.snapshot)?;
     let failure = proof::run(job, rclone, &saved)?.err();
     let unproved =
         failure.map(|error| format!("it cannot be restored: {}; hint: {DAMAGED}", sentence(&error))).or(remark);
+    // Each stage can take hours. The record and the pruning follow this one.
+    job.require_ownership()?;
     let (repository, proved) = (rclone.repository.clone(), unproved.is_none());
     let retention_hours = job.order.retention_hours;
     let format = if saved.sqlite.is_none() && repository == job.first_repository()? { 1 } else { FORMAT };

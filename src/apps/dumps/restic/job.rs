@@ -82,6 +82,11 @@ impl Job<'_> {
         crate::location::open(&self.order.place)?.below(&self.order.folder)
     }
 
+    /// Fails unless this installation may write to the backup location.
+    pub(super) fn require_ownership(&self) -> anyhow::Result<()> {
+        self.wait(crate::location::require_ownership(&crate::location::open(&self.order.place)?))
+    }
+
     /// How long the place may fail.
     pub(super) fn patience(&self) -> Duration {
         Duration::from_secs(self.order.place.patience_seconds.into())

@@ -219,7 +219,8 @@ fn scheduled(trouble: Option<String>, has_failed: bool, is_proved: bool) -> Verd
 pub(super) fn archive(status: Option<&Status>, data: &[Piece], is_admin: bool, now: Timestamp) -> Piece {
     let told = |why: String| if is_admin { why } else { "an administrator sees why".into() };
     let proved_at = status.and_then(|status| status.outcome.last_success);
-    let is_newer = |one: &&Piece| one.since > proved_at && ![State::Off, State::Excluded].contains(&one.state);
+    let saved_until = proved_at.max(status.and_then(|status| status.changes.saved_until));
+    let is_newer = |one: &&Piece| one.since > saved_until && ![State::Off, State::Excluded].contains(&one.state);
     let newer = data.iter().find(is_newer).map(|one| {
         let (project, more) = (one.project.as_deref().unwrap_or_default(), data.iter().filter(is_newer).count() - 1);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
@@ -228,7 +229,7 @@ pub(super) fn archive(status: Option<&Status>, data: &[Piece], is_admin: bool, n
     let (state, detail) = match status {
         None => (State::Waiting, "its state cannot be read".into()),
         Some(status) if !status.enabled => (State::Off, NO_LOCATION.into()),
-        Some(status) => match (status.outcome.last.as_ref().and_then(|last| last.error.clone()), status.overdue(now)) {
+        Some(status) => match (status.error().map(str::to_owned), status.overdue(now)) {
             (Some(error), _) => (State::Failed, told(error)),
             (_, Some(late)) => (State::Overdue, format!("a good backup is {} hours overdue", late.as_hours())),
             _ if status.outcome.last_success.is_none() => (State::Waiting, FIRST.into()),
@@ -385,6 +386,17 @@ mod tests {
             let data = [judge(None, 5).holding(DataKind::Volume, &Holding::from(&volume))];
             let piece = archive(Some(&status), &data, false, hour(5));
             assert_eq!((piece.state, piece.detail.ends_with("Volume shop/one")), (want, want == Waiting), "{volume:?}");
+        }
+    }
+
+    #[test]
+    fn saves_cover_new_data_but_hide_no_overdue_archive() {
+        let mut status = Status { enabled: true, schedule: "0 3 * * *".into(), ..Status::default() };
+        status.outcome.last_success = Some(hour(3));
+        let data = [Piece { since: Some(hour(4)), ..archive(None, &[], true, hour(4)) }];
+        for (now, error, want) in [(5, None, Proved), (40, None, Overdue), (5, Some("no bucket".to_owned()), Failed)] {
+            (status.changes.saved_until, status.changes.error) = (Some(hour(now)), error);
+            assert_eq!(archive(Some(&status), &data, true, hour(now)).state, want);
         }
     }
 

@@ -22,6 +22,8 @@ pub(super) struct Written {
     pub(super) not_held: Vec<String>,
     /// The part of that which it should hold.
     pub(super) missed: Vec<String>,
+    /// The part of that which could not be read.
+    pub(super) failed: Vec<String>,
     /// What it holds of an earlier time than its own.
     pub(super) dated: Vec<String>,
     /// What a restore takes from the installation's place.
@@ -38,6 +40,12 @@ pub(super) struct Written {
 }
 
 impl Written {
+    /// The error of a backup whose archive is incomplete.
+    pub(super) fn error(&self) -> Option<String> {
+        let lacking = self.failed.join("; ");
+        (!lacking.is_empty()).then(|| format!("{} is incomplete: it lacks {lacking}", self.location))
+    }
+
     pub(super) fn print(&self, output: Output, global: &Global) -> Result<(), Failure> {
         if let Some(warning) = &self.warning {
             report::message(global, &format!("warning: {warning}"));

@@ -73,6 +73,24 @@ impl Shelf {
 }
 
 #[tokio::test]
+async fn a_save_shares_the_parts_of_archives_and_protects_its_own() {
+    let (shelf, recipients, images) = (Shelf::new(), [identity(1).recipient()], [image(&["base", "new"])]);
+    shelf.back_up(day(1), 1, &[image(&["base", "old"])]).await;
+    let saves = shelf.0.below(SAVES).unwrap();
+    let store = Store::of_save((&saves, "1.age"), &recipients, &images, day(2)).await.unwrap();
+    assert_eq!(store.save(&images, &Countdown::new(None)).await.unwrap().new, 1);
+    assert_eq!(shelf.keep(1, day(2)).await.unwrap(), 0, "while the save is written");
+
+    saves.put("1.age", b"save").await.unwrap();
+    prune_lists_of_saves(&saves).await.unwrap();
+    assert_eq!(shelf.keep(1, day(3)).await.unwrap(), 0);
+    saves.delete("1.age").await.unwrap();
+    prune_lists_of_saves(&saves).await.unwrap();
+    assert_eq!(shelf.keep(1, day(3)).await.unwrap(), 1);
+    assert_eq!(shelf.read(day(1), 1, "base").await.unwrap(), "base");
+}
+
+#[tokio::test]
 async fn a_part_is_stored_once_and_goes_with_the_last_archive_that_needs_it() {
     let shelf = Shelf::new();
     let first = shelf.back_up(day(1), 1, &[image(&["base", "shop"]), image(&["base", "blog"])]).await;

@@ -34,6 +34,12 @@ pub struct RestoreArgs {
     /// Let a database, volume, bucket or Redis that has no backup begin empty, so that its app starts
     #[arg(long, conflicts_with_all = ["no_wait", "state_dir"])]
     pub(super) accept_empty: bool,
+    /// Test the backups: only read the backup location, and start no worker, schedule, webhook or notification
+    #[arg(long, conflicts_with_all = ["abandon", "state_dir"])]
+    pub(super) drill: bool,
+    /// Take the backup location over from the archive's installation without checking that nothing writes there
+    #[arg(long, conflicts_with_all = ["abandon", "drill", "state_dir"])]
+    pub(super) take_over: bool,
     /// Do not wait until data is filled and apps answer
     #[arg(long, conflicts_with = "state_dir")]
     pub(super) no_wait: bool,

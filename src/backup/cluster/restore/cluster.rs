@@ -10,13 +10,16 @@ use serde_json::Value;
 
 use super::args::RestoreArgs;
 use super::journal::{Journal, Reached};
+use super::location::{self, Location};
 use super::objects::Objects;
 use super::originals::Originals;
 use super::plan::Plan;
 use super::survey::{self, Goal, Sorted, names};
+use super::takeover::Takeover;
 use super::{installer, leases};
 use crate::contract::{Closing, Conflict, Contributor, Restore, Stage, Step};
 use crate::failpoint::Countdown;
+use crate::latest::left_out_projects;
 use crate::layout::{Manifest, Opened, Part};
 use crate::note::JOURNAL;
 use crate::{api, keys};
@@ -25,6 +28,7 @@ use crate::{api, keys};
 struct Run<'a> {
     goal: &'a Goal,
     objects: &'a Objects<'a>,
+    takeover: &'a Takeover<'a>,
     args: &'a RestoreArgs,
     global: &'a Global,
     countdown: &'a Countdown,
@@ -40,7 +44,14 @@ pub(super) async fn restore(
 ) -> Result<(), Failure> {
     let mut goal = Goal::of(client, opened, &plan.name, args, global).await?;
     let mut originals = Originals::default();
-    let (parts, notes) = parts(opened, &goal, contributors, &mut originals)?;
+    let location = match Location::of_copy(&goal.installation, opened).filter(|_| args.dry_run) {
+        Some(copy) => copy,
+        None => Location::find(&goal.installation, &opened.keys).await?,
+    };
+    let (mut parts, notes) = parts(opened, &goal, contributors, &mut originals)?;
+    for (_, part) in &mut parts {
+        part.location = location.readable().map(|access| access.root.clone());
+    }
     goal.journal.leases = parts.iter().flat_map(|(it, _)| (it.leases)(&goal.installation)).collect();
     let (installation, journal, conflict) = (&goal.installation, &goal.journal, args.conflict());
     let (is_fresh, waits, accepts_empty) = (journal.is_fresh, !args.no_wait, args.accept_empty);
@@ -48,7 +59,7 @@ pub(super) async fn restore(
         .iter()
         .map(|(_, contents)| Restore { installation, contents, conflict, is_fresh, waits, accepts_empty })
         .collect();
-    let (mut steps, mut closings) = (Vec::new(), Vec::new());
+    let (mut steps, mut closings) = (Vec::new(), left_out_projects(opened, &journal.asked.projects));
     let mut warnings = Vec::from_iter(journal.is_fresh.then(|| rotations(opened)));
     for ((contributor, _), view) in parts.iter().zip(&views) {
         steps.extend((contributor.restore)(view).await?);
@@ -61,17 +72,13 @@ pub(super) async fn restore(
     let (classes, mark) = (&journal.asked.classes, &journal.mark);
     let objects = Objects { client, classes, originals: &originals, mark, served: RefCell::default() };
     let countdown = Countdown::new(args.stop_at);
-    let run = Run { goal: &goal, objects: &objects, args, global, countdown: &countdown };
+    let takeover = Takeover { goal: &goal, location: &location, old: &opened.installation, args, global };
+    let run = Run { goal: &goal, objects: &objects, takeover: &takeover, args, global, countdown: &countdown };
     let mut plan = plan;
     plan.notes.extend(notes);
     plan.warnings = warnings;
-    if journal.is_fresh && installation.rendered.families.contains("backup") {
-        plan.notes.push(format!(
-            "this cluster will write and delete the backups of apps in {}; if another one still does, as in a \
-             rehearsal, give this one its own backup location with --set backup.url=…",
-            installation.text("backup.url")
-        ));
-    }
+    takeover.describe(&mut plan).await?;
+    plan.precondition = Some(Box::pin(takeover.begin()));
     let Manifest { place, beside, .. } = &opened.manifest;
     if !beside.is_empty() && place != installation.text("backup.url") {
         plan.notes.push(format!(
@@ -147,7 +154,11 @@ impl<'a> Run<'a> {
     async fn plan_keys(&'a self, plan: &mut Plan<'a>, opened: &'a Opened) -> Result<(), Failure> {
         let Goal { installation, journal, settings, .. } = self.goal;
         let homes = keys::homes(&installation.rendered, &installation.values);
-        let is_wanted = |key: &&Value| is_whole(journal) && homes.contains(Live(key).namespace().unwrap_or_default());
+        // The takeover stores whichever key to the bucket works.
+        let is_tried = |key: &Value| self.takeover.location.readable().is_some() && location::is_key(installation, key);
+        let is_wanted = |key: &&Value| {
+            is_whole(journal) && !is_tried(key) && homes.contains(Live(key).namespace().unwrap_or_default())
+        };
         let Sorted { missing: mut keys, differing } =
             Sorted::of(self.objects, &opened.keys.iter().filter(is_wanted).collect::<Vec<_>>()).await?;
         self.allow(&differing)?;
@@ -168,6 +179,8 @@ impl<'a> Run<'a> {
             }
             if journal.is_fresh {
                 installer::record_settings(installation, settings.clone()).await?;
+                self.countdown.tick();
+                self.takeover.claim().await?;
                 self.countdown.tick();
             }
             Ok(self.note(Reached::Keys).await?)

@@ -28,11 +28,16 @@ pub(super) struct Asked {
     pub(super) archive: String,
     pub(super) projects: Vec<String>,
     pub(super) classes: Classes,
+    #[serde(default)]
+    pub(super) drill: bool,
 }
 
 impl std::fmt::Display for Asked {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "the archive of {}", self.archive)?;
+        if self.drill {
+            f.write_str(" --drill")?;
+        }
         self.projects.iter().try_for_each(|project| write!(f, " --project {project}"))?;
         self.classes.iter().try_for_each(|(old, new)| write!(f, " --map-storage-class {old}={new}"))
     }

@@ -22,6 +22,8 @@ pub(super) struct Plan<'a> {
     pub(super) notes: Vec<String>,
     /// What a person must repeat afterwards. It is printed with the plan, and again at the end.
     pub(super) warnings: Vec<String>,
+    /// Runs after the confirmation and before the first step. If it fails, no restore has begun.
+    pub(super) precondition: Option<LocalBoxFuture<'a, Result<(), Failure>>>,
     steps: Vec<(String, Work<'a>)>,
 }
 
@@ -40,7 +42,15 @@ impl<'a> Plan<'a> {
         let beside = beside.iter().map(|what| format!("the backup location held {what}"));
         let notes = beside.chain(not_held.iter().map(|what| format!("the archive does not hold {what}")));
         let notes = notes.filter(|note| concerns(note, projects)).collect();
-        Self { name, location, created: opened.id.clone(), notes, warnings: Vec::new(), steps: Vec::new() }
+        Self {
+            name,
+            location,
+            created: opened.id.clone(),
+            notes,
+            warnings: Vec::new(),
+            precondition: None,
+            steps: Vec::new(),
+        }
     }
 
     pub(super) fn add(&mut self, line: impl Into<String>, run: impl Future<Output = Result<(), Failure>> + 'a) {
@@ -63,7 +73,7 @@ impl<'a> Plan<'a> {
         global: &Global,
         countdown: &Countdown,
     ) -> Result<(), Failure> {
-        let Self { location, created, notes, warnings, steps, .. } = self;
+        let Self { location, created, notes, warnings, precondition, steps, .. } = self;
         let lines: Vec<String> = steps.iter().map(|(line, _)| line.clone()).collect();
         // A reader that has gone away does not end a run that writes to a cluster.
         let tell = |text: &str, event: Value| match args.output() {
@@ -87,6 +97,9 @@ impl<'a> Plan<'a> {
         if !args.yes {
             confirm().await?;
         }
+        if let Some(precondition) = precondition {
+            precondition.await?;
+        }
         let announce = |number: usize, line: &str| {
             let event = json!({"event": "restoreStep", "number": number, "step": line});
             tell(&format!("[{number}/{}] {line}", lines.len()), event);
@@ -102,7 +115,8 @@ impl<'a> Plan<'a> {
         }
         ended.map_err(unfinished)?;
         tell(&format!("restored {location}"), json!({"event": "restored", "archive": archive, "warnings": warnings}));
-        if args.no_wait { Ok(()) } else { require_all(&verdicts) }
+        verdicts.retain(|verdict| !args.no_wait || verdict.is_unknown());
+        require_all(&verdicts)
     }
 }
 

@@ -72,6 +72,7 @@ impl Goal {
             let had_place = saved.is_none_or(|saved| saved.rendered.families.contains("backup"));
             let has = |component: &str| had_place && component == "backup-place";
             settings.defaults = kept_defaults(bundle::bundle(global)?, &settings.defaults, has);
+            set_drill(&mut settings, args.drill);
         }
         let mut installation = Installation::render(client, global, flags, &settings)?;
         if found.is_none() {
@@ -83,7 +84,28 @@ impl Goal {
             flags.require_image(&installation.values)?;
         }
         same_namespaces(opened, &installation)?;
+        check_drill(&installation, &journal)?;
         Ok(Self { installation, settings, journal, is_resumed })
+    }
+}
+
+/// As a default of the installation, it outlasts `cluster init` with `--reset-values` or another profile.
+fn set_drill(settings: &mut Settings, is_drill: bool) {
+    settings.overrides.remove("drill");
+    settings.defaults.remove("drill");
+    settings.defaults.extend(is_drill.then(|| ("drill".to_owned(), Value::Bool(true))));
+}
+
+fn check_drill(installation: &Installation, journal: &Journal) -> Result<(), Failure> {
+    if journal.is_fresh && journal.asked.drill != installation.is_drill() {
+        return Err(usage("a restore sets the value \"drill\" itself").hint("leave that value out, and use --drill"));
+    }
+    match (journal.asked.drill, installation.is_drill()) {
+        (true, false) => Err(refused("a drill needs an empty cluster, and this one has an installation")
+            .hint("choose another cluster with --context")),
+        (false, true) => Err(refused("this cluster holds a restore drill, which cannot become a real installation")
+            .hint("restore on an empty cluster, or add --drill to go on testing")),
+        _ => Ok(()),
     }
 }
 
@@ -94,7 +116,7 @@ fn asked(opened: &Opened, args: &RestoreArgs) -> Result<Asked, Failure> {
         return Err(usage(format!("the archive has no project {unknown:?}")).hint(hint));
     }
     let classes = args.map_storage_class.iter().cloned().collect();
-    Ok(Asked { archive: opened.id.clone(), projects: projects.into_iter().collect(), classes })
+    Ok(Asked { archive: opened.id.clone(), projects: projects.into_iter().collect(), classes, drill: args.drill })
 }
 
 /// The values of an installation as settings, with the classes renamed that its profile names too.

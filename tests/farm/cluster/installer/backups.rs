@@ -1,5 +1,7 @@
 //! `cluster backup`, `backups` and `restore` with the farm and delivery, a real S3 server, and Debian's age and tar.
 
+mod ownership;
+
 use std::sync::Mutex;
 
 use base64::Engine as _;
@@ -7,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use bko_testkit::process;
 use bko_testkit::s3::{BUCKET, CREDENTIALS, Mode, S3};
 
+pub(crate) use self::ownership::two_installations_never_write_to_one_backup;
 use super::*;
 
 const PROJECT: &str = "buildproject/p41bd34a2227aca39";
@@ -197,17 +200,22 @@ pub(crate) async fn a_lost_cluster_comes_back_from_the_bucket_and_the_key(cluste
     failures_delete_nothing(&site, &good).await?;
     stock_tools_open_it(&site).await?;
     conflicts_need_a_choice(&site).await?;
+    changes_are_saved(&site).await?;
+    assert_eq!(site.good().await?, good);
 
     site.lose().await?;
     site.bko(&format!("{} --dry-run", Site::restore())).await?.expect(0);
     assert_eq!(site.get(operator, &format!("namespace/{operator}")).await?, Value::Null);
-    site.killed(&Site::restore(), 4).await?;
-    site.killed(&Site::restore(), 11).await?;
+    // The last heartbeat is seconds old. A restore that has taken the location over watches it no more.
+    let unwatched = format!("{} --take-over", Site::restore());
+    site.killed(&unwatched, 4).await?;
+    site.killed(&unwatched, 11).await?;
     assert_eq!(site.get(operator, LEASE).await?["spec"]["holderIdentity"], "bko-install cluster restore");
     assert_eq!(site.get(operator, "deployment/bko-delivery").await?, Value::Null);
     site.bko("backup --to half.tar.zst.age").await?.expect(5).says("a restore has not ended");
     site.bko(&Site::restore()).await?.expect(0);
     site.is_restored(&keys).await?;
+    assert_eq!(site.get(&site.farm.names.builds, PROJECT).await?["spec"]["idleTimeoutSec"], 120, "the last change");
 
     // It keeps one archive, and that of the lost cluster is not its own.
     site.bko("backup").await?.expect(0);
@@ -272,6 +280,31 @@ async fn failures_delete_nothing(site: &Site, good: &[String]) -> anyhow::Result
     let report: Value = serde_json::from_str(&checked.out)?;
     let finding = report["findings"].as_array().into_iter().flatten().find(|finding| finding["check"] == "backup");
     assert_eq!(finding.context("no finding")?["verdict"], "fail");
+    Ok(())
+}
+
+/// Each `pass` is one minute of the Deployment, with its own rights. The last archive has failed before this.
+async fn changes_are_saved(site: &Site) -> anyhow::Result<()> {
+    let pass = async || site.bko("backup --nightly --watch --once --kubeconfig job").await;
+    let note = async |key: &str| {
+        let map = site.get(&site.farm.names.operator, "configmap/bko-backup-outcome").await?;
+        anyhow::Ok(serde_json::from_str::<Value>(map["data"][key].as_str().unwrap_or_default())?)
+    };
+    let patch = format!("kubectl -n $BUILDS patch {PROJECT} --type=merge");
+    site.sh(&format!(r#"{patch} -p '{{"spec": {{"idleTimeoutSec": 120}}}}'"#)).await?;
+    site.s3.set(Mode::Forbidden);
+    pass().await?.expect(1);
+    site.s3.set(Mode::Plain);
+    assert!(note("changes.json").await?["error"].is_string());
+    pass().await?.expect(0).says("saved the changes");
+    assert!(note("changes.json").await?["error"].is_null());
+    assert!(note("outcome.json").await?["last"]["error"].is_string(), "a save hides the failed archive");
+
+    let status = json!({"status": {"lastBuildTime": "2026-01-02T03:04:05Z"}});
+    site.sh(&format!("{patch} --subresource=status -p '{status}'")).await?;
+    pass().await?.expect(0);
+    let listed: Value = serde_json::from_str(&site.bko("backups --json").await?.out)?;
+    assert_eq!(listed["saves"].as_array().map(Vec::len), Some(1), "{listed}");
     Ok(())
 }
 

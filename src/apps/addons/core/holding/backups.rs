@@ -15,6 +15,7 @@ use super::run::{self, Outcome, Task};
 use super::site::capacity;
 use crate::dump::job::LISTED;
 use crate::dump::{self, PROVED, UNPROVED};
+use crate::location::DRILL;
 use crate::postgres::schedule::{FAILED, OVERDUE, RUNNING, Schedule, retention_hours};
 use crate::restic::Kind;
 use crate::restic::job::Order;
@@ -80,6 +81,8 @@ fn schedule(holding: &Holding) -> Result<Schedule, String> {
 fn exclusion(pass: &Pass<'_>) -> Option<&'static str> {
     if !pass.has_place() {
         Some(NO_PLACE)
+    } else if pass.config.drill {
+        Some(DRILL)
     } else if !pass.config.backup.volumes {
         Some("the installation takes no such backups; hint: an administrator sets the value backup.volumes to true")
     } else if pass.observed.is_preview {

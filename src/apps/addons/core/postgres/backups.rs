@@ -27,6 +27,7 @@ pub use self::streamer::{LOG_OF, ROLE, Streamers};
 use crate::dump::job::{LISTED, Order, Report};
 use crate::dump::listing::{self, Listing};
 use crate::dump::{self, PROVED, UNPROVED};
+use crate::location::DRILL;
 use crate::pass::{Pass, Phase, State, Write};
 use crate::whereabouts;
 
@@ -83,7 +84,7 @@ fn final_request(pass: &Pass<'_>, database: &Postgres, status: &PostgresStatus) 
     // Unasked, it waits for none that cannot be taken. The disk is kept either way.
     let can_be_taken = !pass.config.backup.url.is_empty() && pass.project.has_ready_pod();
     let is_policy = database.spec.deletion_policy.as_deref().map_or(can_be_taken, |policy| policy == "FinalBackup");
-    let is_wanted = is_policy && !pass.deletes_data(false);
+    let is_wanted = is_policy && !pass.deletes_data(false) && !pass.config.drill;
     let has_data = status.provider.is_some() && recovery::pending(database, status).is_none();
     // An unproved one will do, since the next would be no better.
     let is_stored = |one: &DatabaseBackup| one.phase == PROVED || one.phase == UNPROVED;
@@ -166,6 +167,9 @@ fn wanted(
     if let Some(asked) = asked.filter(|asked| status.observed_backup_request.as_deref() != Some(*asked)) {
         return Some(Some(asked.into()));
     }
+    if pass.config.drill {
+        return None;
+    }
     // No dump lies under the new name of a restored database, and the cluster's archive holds only dumps.
     let is_copy = database.spec.recovery.as_ref().is_some_and(|recovery| recovery.from != pass.name);
     if is_copy && status.backups.is_empty() && status.log.is_some() {
@@ -220,6 +224,9 @@ fn advance(pass: &mut Pass<'_>, database: &Postgres, status: &PostgresStatus, jo
     else {
         return jobs::failed(NO_PLACE);
     };
+    if pass.config.drill {
+        return jobs::failed(DRILL);
+    }
     // A retention that cannot be read deletes nothing.
     let retention_hours = schedule::retention_hours(&database.spec.backups.clone().unwrap_or_default()).ok();
     let order = Order { name: Some(name.clone()), retention_hours, ..Order::default() };
@@ -269,6 +276,7 @@ fn tell(pass: &Pass<'_>, database: &Postgres, status: &mut PostgresStatus) -> Op
         if status.log.is_some() { "" } else { "; it can return to a backup, and not to a point in time between two" };
     let (reason, message) = match (schedule(database, status), retention, last_failure(status)) {
         _ if pass.config.backup.url.is_empty() => ("NoPlace", format!("it is not backed up: {NO_PLACE}")),
+        _ if pass.config.drill => ("NoPlace", format!("it is not backed up: {DRILL}")),
         _ if pass.project.is_preview => (OF_PREVIEW, "the database of a preview is backed up only on request".into()),
         (Some(Err(why)), ..) => ("InvalidSchedule", format!("it is backed up only on request: {why}")),
         (.., Some(DatabaseBackup { name, phase, message, .. })) => {

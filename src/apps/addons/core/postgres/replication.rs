@@ -31,7 +31,7 @@ pub(super) struct Reader {
 
 /// Whether the logs of this project's built-in databases are backed up.
 pub(super) fn is_on(pass: &Pass<'_>) -> bool {
-    pass.config.backup.log && !pass.config.backup.url.is_empty() && !pass.project.is_preview
+    pass.config.backup.log && !pass.config.backup.url.is_empty() && !pass.project.is_preview && !pass.config.drill
 }
 
 /// What runs before a server starts while the log is off. That is nothing, unless it has been on.

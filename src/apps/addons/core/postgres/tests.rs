@@ -331,3 +331,16 @@ fn the_log_gets_no_room_that_the_claim_lacks_and_a_server_that_has_it_runs_on() 
     assert!(large.to_string().contains("max_wal_size=1GB"), "{large}");
     assert_eq!(ask(&mut world, "1Gi"), large);
 }
+
+#[test]
+fn a_drill_stores_neither_a_log_nor_a_dump() {
+    let mut world = World::streaming();
+    world.config.drill = true;
+    world.wait(50 * 3600);
+    world.says("Backups", "NoPlace", "restore drill");
+    assert!(world.database["status"]["backups"][0].is_null());
+    world.database["metadata"]["annotations"] = json!({"shpyrd.io/backup-at": "now"});
+    world.wait(60);
+    assert_eq!(world.database["status"]["backups"][0]["phase"], "Failed");
+    assert!(world.jobs().all.is_empty() && world.jobs().streamers.all.is_empty());
+}

@@ -202,3 +202,11 @@ fn a_connection_tells_a_commit_the_verdict_of_its_rehearsal() {
         assert!(found == state && description.contains(words), "{found:?} {description}");
     }
 }
+
+#[test]
+fn a_drill_deploys_no_push() {
+    let mut world = World::connected(json!({}));
+    world.settings.config.drill = true;
+    world.push("b", "web/main.go");
+    assert_eq!(world.built().0, "a");
+}

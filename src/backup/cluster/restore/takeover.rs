@@ -1,0 +1,124 @@
+//! How a restore becomes the only writer of a backup location, or a drill only a reader. IO: that location, and the
+//! API server.
+
+use anyhow::Result;
+use bko_backup::Place;
+use bko_backup::owner::{self, Writer};
+use bko_base::error::{Failure, failed, refused};
+use bko_engine::cli::{Global, report};
+use jiff::Timestamp;
+
+use super::args::RestoreArgs;
+use super::installer;
+use super::journal::Reached;
+use super::location::Location;
+use super::plan::Plan;
+use super::silence::Signs;
+use super::survey::Goal;
+use crate::{installation, ownership};
+
+pub(super) struct Takeover<'a> {
+    pub(super) goal: &'a Goal,
+    pub(super) location: &'a Location,
+    /// The ID of the installation that wrote the archive; empty if that is not known.
+    pub(super) old: &'a str,
+    pub(super) args: &'a RestoreArgs,
+    pub(super) global: &'a Global,
+}
+
+impl Takeover<'_> {
+    /// Whether this run makes a new writer. One that resumes after that would only see its own writes.
+    fn is_due(&self) -> bool {
+        let journal = &self.goal.journal;
+        journal.is_fresh && journal.reached < Reached::Keys && !self.args.drill
+    }
+
+    /// Tells a person what will happen to the location, or refuses one that cannot be checked.
+    pub(super) async fn describe(&self, plan: &mut Plan<'_>) -> Result<(), Failure> {
+        if let Some(problem) = &self.location.problem {
+            if self.is_due() && !self.args.dry_run && !self.args.take_over {
+                return Err(failed(problem.clone()).hint(
+                    "export its key, or correct it with --set backup.url=… or --set backup.endpoint=…; \
+                     if only the cluster can reach it and the old installation is off, pass --take-over",
+                ));
+            }
+            plan.warnings.push(format!("{problem}; so it is checked neither for other writers nor for newer data"));
+        }
+        if self.args.drill {
+            plan.warnings.push(
+                "this is a drill: it only reads the backup location, and starts no worker, schedule, release command, \
+                 package, log drain or notification; web processes do run, with their real credentials"
+                    .into(),
+            );
+        }
+        let Some(access) = self.location.readable().filter(|_| self.is_due()) else { return Ok(()) };
+        let (root, url) = (&access.root, self.goal.installation.text("backup.url"));
+        plan.notes.push(format!("this cluster takes over {url} from the old installation; a test needs --drill"));
+        if self.old.is_empty() || owner::last_heartbeat(root, self.old).await?.is_none() {
+            plan.notes.push(
+                "no heartbeat of the old installation is known, so it may run unnoticed, and an earlier release does \
+                 not stop writing by itself: make sure that it stays off, or revoke its key to the location"
+                    .into(),
+            );
+        }
+        Ok(())
+    }
+
+    /// Runs before the first write to the cluster: refuses a location that is in use, and stores a key that works.
+    pub(super) async fn begin(&self) -> Result<(), Failure> {
+        let Some(mut access) = self.location.readable() else { return Ok(()) };
+        if self.is_due() {
+            let now;
+            (access, now) = self.location.writable().await?;
+            if !self.args.take_over {
+                self.require_silence(&access.root, now).await?;
+            }
+        }
+        if let Some(message) = access.store_key(&self.goal.installation).await? {
+            report::message(self.global, &message);
+        }
+        Ok(())
+    }
+
+    async fn require_silence(&self, root: &Place, now: Timestamp) -> Result<(), Failure> {
+        let signs = Signs::read(root).await?;
+        let time = signs.remaining(now);
+        if time.is_zero() {
+            return Ok(());
+        }
+        let seconds = time.as_secs() + 1;
+        report::message(
+            self.global,
+            &format!("watching {root} for {seconds} s, to be sure that nothing still writes there"),
+        );
+        let Some(sign) = signs.watch(root, time).await? else { return Ok(()) };
+        Err(refused(format!("another installation still writes to {root}: {sign} has just been updated")).hint(
+            "to test your backups, add --drill; to replace that installation, switch it off and run this again; \
+             if it is an unrelated one that shares the location, add --take-over",
+        ))
+    }
+
+    /// Runs once the new installation has its record and so its ID, and before it has any pod.
+    pub(super) async fn claim(&self) -> Result<(), Failure> {
+        let installation = &self.goal.installation;
+        let Some(root) = installation.place().await? else { return Ok(()) };
+        let (client, namespace) = (&installation.client, &installation.rendered.operator_namespace);
+        let id = installation::expect(client, self.global, Some(namespace)).await?.id;
+        installer::make_namespace(installation, ownership::NAMESPACE).await?;
+        ownership::publish(client, &Writer { installation: id.clone(), drill: self.args.drill }).await?;
+        if self.is_due() && self.location.readable().is_some() {
+            for old in self.predecessors(&root).await? {
+                owner::replace(&root, &old, &id).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// An archive that does not name its installation may be of any that has used the location.
+    async fn predecessors(&self, root: &Place) -> Result<Vec<String>> {
+        if !self.old.is_empty() {
+            return Ok(vec![self.old.to_owned()]);
+        }
+        Ok([root.below("archives")?.places().await?, owner::installations(root).await?].concat())
+    }
+}

@@ -158,6 +158,7 @@ fn backups_soak() -> Vec<Vec<Tier>> {
         story("apps_node-images", "images::a_restore"),
         story("apps_node-images-released", "images::an_archive"),
         alone("apps_node-kills"),
+        alone("apps_node-last_state"),
     ];
     let second = [
         story("apps_node-volumes", "volumes::files"),

@@ -29,6 +29,7 @@ mod internet;
 mod journey;
 mod kept;
 mod kills;
+mod last_state;
 mod load;
 mod location;
 mod lost;
@@ -177,6 +178,16 @@ fn main() -> ExitCode {
             .serial()
             .only_in(Part::Soak),
         test!(lost::a_cluster_that_is_lost_under_writes_comes_back).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(last_state::changes_after_the_archive_survive_a_lost_server)
+            .limit(Duration::from_secs(2400))
+            .guard()
+            .serial()
+            .only_in(Part::Soak),
+        test!(takeover::a_drill_only_reads_and_a_restore_holds_what_it_does_not_know)
+            .limit(Duration::from_secs(3000))
+            .guard()
+            .serial()
+            .only_in(Part::Soak),
         test!(outages::a_location_that_fails_loses_nothing_older).limit(limit).guard().serial().only_in(Part::Soak),
         test!(kills::a_killed_run_loses_nothing_older).limit(limit).guard().serial().only_in(Part::Soak),
         test!(ordinary::apps_run_unchanged_or_say_why_not).limit(Duration::from_secs(2400)).only_in(Part::OrdinaryApps),

@@ -9,12 +9,15 @@ mod closing;
 mod data;
 mod dumps;
 mod images;
+pub(crate) mod import;
+pub(crate) mod inventory;
 mod restore;
 mod revocations;
 mod save;
 mod shared_sources;
 mod sources;
 mod standing;
+mod unknown;
 
 use bko_apps_core::api::{API_VERSION, MANAGER};
 use bko_apps_core::config::NAMESPACE;
@@ -32,7 +35,9 @@ pub const BACKUP: Contributor = Contributor {
     stores: &["apps-registry"],
     adapt: adapt::adapt,
     restore: |restore| Box::pin(restore::steps(restore)),
-    warnings: |restore| Box::pin(async move { revocations::warnings(restore.contents) }),
+    warnings: |restore| {
+        Box::pin(async move { [revocations::warnings(restore.contents), unknown::warnings(restore).await].concat() })
+    },
     closing: closing::closing,
     ..Contributor::new("apps")
 };

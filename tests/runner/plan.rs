@@ -165,6 +165,7 @@ fn backups_soak() -> Vec<Vec<Tier>> {
         story("apps_node-snapshots", "volumes::a_disk").with(&["tests/tools/csi"]),
         alone("apps_node-folder"),
         alone("apps_node-lost"),
+        alone("apps_node-takeover"),
         alone("apps_node-outages"),
     ];
     vec![first.into(), second.into()]

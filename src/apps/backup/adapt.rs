@@ -3,6 +3,7 @@
 use bko_apps_core::api::{API_VERSION, Build, annotation};
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::preview::data::CONSENTS;
+use bko_apps_core::schedule::START;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
@@ -47,6 +48,11 @@ fn app(app: &mut Value) {
     if app["status"]["liveRelease"].is_null() && !app["spec"]["source"].is_null() {
         app["metadata"]["annotations"][annotation::REBUILD_AT] = "restored".into();
     }
+    // The old installation has started the runs that were asked for.
+    if let Some(annotations) = app.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
+        annotations.retain(|name, _| !name.starts_with(START));
+    }
+    remove(app, "/metadata/annotations", annotation::HELD_RELEASE);
     let verified = verified_hosts(&app["status"]["domains"]);
     for stale in ["conditions", "processes", "domains"] {
         remove(app, "/status", stale);

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::data::{self, KINDS, Kind};
 use super::standing::{self, Standing, State, Wait};
+use super::unknown;
 
 const PAUSE: Duration = Duration::from_secs(2);
 /// Between two lines that say what is waited for.
@@ -56,7 +57,10 @@ pub(super) fn closing<'a>(restore: &'a Restore<'a>) -> Option<Closing<'a>> {
         (true, true) => "wait until the apps answer; data that has no backup begins empty",
         (true, false) => "wait until the apps answer; one whose data has no backup waits for a person",
     };
-    (!subjects.is_empty()).then(|| Closing { line: line.into(), run: Box::pin(watch(restore, subjects)) })
+    // The location may have projects although the archive has none.
+    let is_needed = !subjects.is_empty() || restore.contents.location().is_some();
+    let run = async move { Ok([watch(restore, subjects).await?, unknown::verdicts(restore).await?].concat()) };
+    is_needed.then(|| Closing { line: line.into(), run: Box::pin(run) })
 }
 
 async fn read(client: &Client) -> Result<Objects> {

@@ -10,11 +10,12 @@ use super::dumps::{self, RECORD};
 use super::images::{self, IMAGES};
 use super::shared_sources::{self, SHARED};
 use super::sources::{self, SOURCES, told};
+use super::unknown;
 use crate::ops::{Context, lifecycle};
 
 pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>> {
     sources::require_same_key(restore).await?;
-    let (installation, contents, mut steps) = (restore.installation, restore.contents, Vec::new());
+    let (installation, contents, mut steps) = (restore.installation, restore.contents, unknown::steps(restore).await?);
     let (client, stage) = (&installation.client, Stage::Stored);
     let of_kind = |kind: &'static str| {
         let objects = contents.objects().iter().filter(move |saved| saved.object["kind"] == kind);
@@ -33,7 +34,7 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
             steps.push(shared_sources::step(restore, project, name).await?);
         } else if name.starts_with(IMAGES) {
             steps.extend(images::steps(restore, name).await?);
-        } else if let Some(name) = name.strip_suffix(RECORD) {
+        } else if let Some(name) = name.strip_suffix(RECORD).filter(|_| !installation.is_drill()) {
             let line = format!("put {name} into the backup location, if that lacks it");
             steps.push(Step { line, stage, run: Box::pin(dumps::put_back(installation, contents, project, name)) });
         }

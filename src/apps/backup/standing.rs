@@ -21,7 +21,7 @@ pub(super) enum State {
     Busy,
     Coming,
     Failing,
-    /// Its data has no backup, so only a person can help.
+    /// Its data has no backup, or the archive does not know all of it, so only a person can help.
     Missing,
 }
 
@@ -72,6 +72,7 @@ pub(super) fn app(app: &App, data: &[State]) -> Standing {
     }
     let waits_for_data = is_held && matches!(&*ready.reason, "AddonFailed" | "DataMissing");
     let state = match phase {
+        _ if ready.reason == "UnknownData" => State::Missing,
         _ if waits_for_data && data.contains(&State::Missing) => State::Missing,
         // Its data is no longer missing, and the controller has yet to see that.
         _ if waits_for_data && !data.contains(&State::Failing) => State::Coming,

@@ -7,6 +7,7 @@ mod delete;
 mod kind;
 mod layout;
 mod notify;
+mod recover;
 
 use std::process::ExitCode;
 
@@ -27,6 +28,9 @@ pub(super) enum Verb {
     /// Say who hears of failed deploys, backups, certificates and add-ons, and of filling disks
     #[command(subcommand)]
     Notify(notify::Verb),
+    /// Decide about data that a restored archive did not know
+    #[command(subcommand)]
+    Recover(recover::Verb),
 }
 
 impl Run for Verb {
@@ -36,6 +40,7 @@ impl Run for Verb {
             Self::Delete(args) => delete::run(&args, global),
             Self::Ca(args) => ca::run(&args, global),
             Self::Notify(verb) => notify::run(&verb, global),
+            Self::Recover(verb) => recover::run(&verb, global),
         })
     }
 }

@@ -94,6 +94,10 @@ pub mod annotation {
     pub const DEPLOYED_AT: &str = "shpyrd.io/deployed-at";
     /// On an App: the reference's name for the same.
     pub const REBUILD_AT: &str = "shpyrd.io/rebuild-at";
+    /// On a restored App: the data in the backup location that its archive did not know. Nothing of the App runs.
+    pub const UNKNOWN_DATA: &str = "shpyrd.io/unknown-data";
+    /// On a restored App: the number of its latest release when a person ended that hold.
+    pub const HELD_RELEASE: &str = "shpyrd.io/held-release";
     /// On an App: each new value makes a release of the same content.
     pub const RESTARTED_AT: &str = "shpyrd.io/restarted-at";
     /// On an App: `TYPE,TYPE@` and any text. Each new value releases the sizes of these types, also after a rollback.

@@ -55,6 +55,7 @@ mod schedules;
 mod server;
 mod sites;
 mod streams;
+mod takeover;
 mod terminal;
 mod times;
 mod uploads;

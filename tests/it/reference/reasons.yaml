@@ -43,6 +43,8 @@ sections:
         The program would not write to a volume, because its home or its folder is elsewhere. The message has the fix.
       VolumeZone: A process can only mount volumes of one zone.
       WaitingForData, DataMissing: A volume is still being filled from its backup, or could not be filled.
+      UnknownData: >-
+        A restore has found [data that its archive does not know](../operate/restore.md#data-that-the-archive-does-not-know).
       HostTaken: Another app had that domain first.
       ReleaseCommandFailed: >-
         Fix what its last lines say, and deploy or change the config. Return to its restore point if it has done harm.

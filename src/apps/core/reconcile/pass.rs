@@ -121,7 +121,9 @@ fn steps(pass: &mut Pass<'_>) -> Step {
     scaling::tell(pass);
     rehearsals::follow(pass)?;
     route.keep(pass);
-    workloads::keep(pass, &workloads);
+    if !restored::is_superseded(pass, wish.as_ref()) {
+        workloads::keep(pass, &workloads);
+    }
     releases::tell_rolling(pass);
     schedules::follow(pass, &workloads)?;
     objects.extend(workloads);

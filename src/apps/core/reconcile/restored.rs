@@ -4,7 +4,9 @@
 
 use super::context::{POLL_INTERVAL, Pass, State, Step, Stop, ask};
 use super::{Question, Unavailable, Write, bindings, desired, images, status, volumes};
-use crate::api::{AppPhase, Build, BuildPhase, BuildSpec, Image, Reason, Release, ReleaseSpec, Restored, label};
+use crate::api::{
+    AppPhase, Build, BuildPhase, BuildSpec, Image, Reason, Release, ReleaseSpec, Restored, annotation, label,
+};
 use crate::bindings::{Addon, AddonKind};
 use crate::promotion::Promotion;
 use crate::{job, project, render};
@@ -12,6 +14,9 @@ use crate::{job, project, render};
 /// Returns what the App waits for. Its workloads and its other requests wait with it.
 pub(super) fn hold(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let Some(restored) = pass.status.restored.clone() else { return Ok(None) };
+    if let Some(state) = undecided(pass) {
+        return Ok(Some(state));
+    }
     // Of the releases without a build, only a promoted one has an image that the platform has made.
     let is_made = |live: &&Release| live.spec.build.is_some() || Promotion::last(pass.app).is_some();
     let built = pass.release(pass.status.live_release).filter(is_made);
@@ -30,6 +35,27 @@ pub(super) fn hold(pass: &mut Pass<'_>) -> Step<Option<State>> {
     }
     pass.status.restored = None;
     Err(Stop::Commit)
+}
+
+/// The app may have moved to other data after its archive was written, and only a person can know.
+fn undecided(pass: &Pass<'_>) -> Option<State> {
+    let data = Some(pass.annotation(annotation::UNKNOWN_DATA)).filter(|data| !data.is_empty())?;
+    let message = format!("the app is held, since the backup location has data that its archive does not know: {data}");
+    let hint = format!(
+        "restore and attach what the app needs, if anything; then an administrator runs \
+         `bko-install cluster recover start {}`",
+        pass.name
+    );
+    Some(State { hint: Some(hint), ..State::new(AppPhase::Failed, "UnknownData", message) })
+}
+
+/// Whether the App was changed during its hold, so that the archive's release must not start. It would write to the
+/// database that the app has left, for as long as the next release takes. `wish` is what that release waits for.
+pub(super) fn is_superseded(pass: &Pass<'_>, wish: Option<&State>) -> bool {
+    let Ok(held) = pass.annotation(annotation::HELD_RELEASE).parse::<u32>() else { return false };
+    let has_started = pass.observed.objects.iter().any(|it| it["kind"] == "Deployment" || it["kind"] == "CronJob");
+    let has_next = pass.status.latest_release > Some(held) || wish.is_some_and(|wish| wish.phase != AppPhase::Failed);
+    !has_started && has_next && pass.status.target_release <= Some(held)
 }
 
 /// Finds out whether the image is still there.

@@ -12,6 +12,7 @@ mod promotion;
 mod pull;
 mod rehearsals;
 mod restore_points;
+mod restored;
 mod routes;
 mod scaling;
 mod sites;

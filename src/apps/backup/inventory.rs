@@ -1,0 +1,128 @@
+//! The data of apps that a backup location holds, as the names of its files tell. IO: that location.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use anyhow::Result;
+use bko_apps_addons_core::dump::log::{BASES, Chain, Piece};
+use bko_apps_addons_core::{dump, restic};
+use bko_apps_core::project;
+use bko_backup::Place;
+use bko_base::dns;
+use jiff::Timestamp;
+
+use super::data::{KINDS, Kind};
+use super::dumps::RECORD;
+
+/// One database, volume, bucket or Redis that has a folder there.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Stored {
+    pub(crate) project: String,
+    /// Stands for the project's seed, from which its key is derived.
+    pub(crate) tag: String,
+    /// `None` for a database.
+    pub(super) storage: Option<restic::Kind>,
+    pub(super) name: String,
+}
+
+/// When data was backed up, by the clock of the cluster that had it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Activity {
+    /// When its newest backup, or the newest chain of its log, was begun.
+    pub(super) begun: Timestamp,
+    /// The time of its newest state, which a log takes beyond that.
+    pub(crate) until: Timestamp,
+}
+
+/// The [`Stored::tag`] of a seed.
+pub(super) fn tag(seed: &[u8]) -> String {
+    dump::folder("", seed, "").split('/').nth(2).unwrap_or_default().to_owned()
+}
+
+impl fmt::Display for Stored {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.kind().noun, self.name)
+    }
+}
+
+impl Stored {
+    pub(super) fn kind(&self) -> &'static Kind {
+        let [database, volume, redis, bucket] = &KINDS;
+        match self.storage {
+            None => database,
+            Some(restic::Kind::Volume) => volume,
+            Some(restic::Kind::Redis) => redis,
+            Some(restic::Kind::Bucket) => bucket,
+        }
+    }
+
+    /// The folder of its dumps, or of its restic repository, with a slash at its end.
+    pub(super) fn folder(&self) -> String {
+        let (namespace, tag, name) = (project::namespace(&self.project), &self.tag, &self.name);
+        match self.storage {
+            None => format!("databases/{namespace}/{tag}/{name}/"),
+            Some(kind) => format!("volumes/{namespace}/{tag}/{}/{name}/", kind.word()),
+        }
+    }
+
+    /// The folder of a database's log.
+    pub(super) fn log_folder(&self) -> Option<String> {
+        self.storage.is_none().then(|| self.folder().replacen("databases/", "logs/", 1))
+    }
+
+    /// The command that brings its newest state back. A database replays its log only under its own name, and the
+    /// other kinds refuse theirs.
+    pub(crate) fn restore_command(&self) -> String {
+        let Self { project, name, .. } = self;
+        let words = match self.storage {
+            None => format!("pg restore {name} --as {name}"),
+            Some(restic::Kind::Volume) => format!("volumes restore {name} --as {name}-restored --storage SIZE"),
+            Some(kind) => format!("{} restore {name} --as {name}-restored", kind.word()),
+        };
+        format!("bko-install app {words} --app {project}")
+    }
+
+    /// `None` if its folders hold neither a finished backup nor any log.
+    pub(crate) async fn activity(&self, root: &Place) -> Result<Option<Activity>> {
+        let (mut begun, mut until) = (newest_backup(&root.below(&self.folder())?).await?, None);
+        if let Some(log) = self.log_folder().map(|folder| root.below(&folder)).transpose()? {
+            begun = begun.max(newest_backup(&log.below(BASES)?).await?);
+            let chains = log.places().await?.into_iter().filter_map(|name| Chain::parse(&name).ok().flatten());
+            if let Some(chain) = chains.max() {
+                let files = log.below(&chain.name())?.list().await?;
+                until = files.iter().filter_map(|file| Some(Piece::parse(&file.name, chain.timeline)?.until)).max();
+                begun = begun.max(Some(chain.begun));
+            }
+        }
+        Ok(begun.map(|begun| Activity { begun, until: until.map_or(begun, |until| until.max(begun)) }))
+    }
+}
+
+async fn newest_backup(place: &Place) -> Result<Option<Timestamp>> {
+    let files = place.list().await?;
+    Ok(files.iter().filter_map(|file| dump::begun(file.name.strip_suffix(RECORD)?.split('.').next()?)).max())
+}
+
+/// These names go into commands and API paths, and a NAS may add folders of its own.
+async fn names(root: &Place, folder: &str) -> Result<Vec<String>> {
+    Ok(root.below(folder)?.places().await?.into_iter().filter(|name| dns::is_name(name)).collect())
+}
+
+/// The data of these projects, or of all if none is named.
+pub(crate) async fn list(root: &Place, projects: &[String]) -> Result<BTreeSet<Stored>> {
+    let mut all = BTreeSet::new();
+    for (top, kinds) in [("databases", &[None][..]), ("logs", &[None]), ("volumes", &restic::Kind::ALL.map(Some))] {
+        for namespace in names(root, top).await? {
+            let project = namespace.strip_prefix(&project::namespace("")).map(str::to_owned);
+            let Some(project) = project.filter(|name| projects.is_empty() || projects.contains(name)) else { continue };
+            for tag in names(root, &format!("{top}/{namespace}")).await? {
+                for &storage in kinds {
+                    let folder = format!("{top}/{namespace}/{tag}/{}", storage.map_or("", restic::Kind::word));
+                    let stored = |name| Stored { project: project.clone(), tag: tag.clone(), storage, name };
+                    all.extend(names(root, &folder).await?.into_iter().map(stored));
+                }
+            }
+        }
+    }
+    Ok(all)
+}

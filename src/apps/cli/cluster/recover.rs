@@ -1,0 +1,144 @@
+//! `cluster recover`: the decisions about data that a restored archive did not know. Shell.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use bko_apps_core::api::{App, annotation};
+use bko_apps_core::project;
+use bko_backup::Identity;
+use bko_backup_cluster::{Installation, InstallationArgs};
+use bko_base::error::{failed, not_ready, usage};
+use bko_base::names::dns_label;
+use bko_engine::cli::{Global, Output, OutputArgs, block_on, connect, report};
+use clap::{Args, Subcommand};
+use kube::api::{Patch, PatchParams};
+use kube::{Api, ResourceExt as _};
+use serde_json::json;
+
+use crate::backup::import::Importer;
+use crate::backup::inventory::{self, Stored};
+use crate::ops::{Outcome, ask};
+
+#[derive(Subcommand)]
+pub(crate) enum Verb {
+    /// Start an app that a restore has held, with the data that is attached to it now
+    Start(StartArgs),
+    /// Copy a project's backups whose key no archive has, so that the project can restore them
+    Import(ImportArgs),
+}
+
+#[derive(Args)]
+pub(crate) struct StartArgs {
+    /// The app
+    #[arg(value_parser = dns_label)]
+    app: String,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Args)]
+pub(crate) struct ImportArgs {
+    /// The app, which must exist
+    #[arg(value_parser = dns_label)]
+    app: String,
+    /// File with the private key of age; - is standard input
+    #[arg(long, short, value_name = "FILE")]
+    identity: PathBuf,
+    /// Which earlier project of this name, if the backup location has several
+    #[arg(long, value_name = "TAG")]
+    tag: Option<String>,
+    #[command(flatten)]
+    installation: InstallationArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub(super) fn run(verb: &Verb, global: &Global) -> Outcome {
+    let (output, result) = match verb {
+        Verb::Start(args) => (args.output.output, block_on(start(args, global))),
+        Verb::Import(args) => (args.output.output, block_on(Box::pin(import(args, global)))),
+    };
+    report::failed(output, &result);
+    result
+}
+
+async fn start(args: &StartArgs, global: &Global) -> Outcome {
+    let name = &args.app;
+    let apps = Api::<App>::namespaced(connect::connect(global).await?, &project::namespace(name));
+    let app = ask("read the App", apps.get_opt(name)).await?;
+    let app =
+        app.ok_or_else(|| failed(format!("there is no app {name:?}")).hint("`bko-install app list` names them"))?;
+    let was_held = app.annotations().contains_key(annotation::UNKNOWN_DATA);
+    if was_held {
+        let release = app.status.and_then(|status| status.latest_release).map(|number| number.to_string());
+        let annotations = json!({annotation::UNKNOWN_DATA: null, annotation::HELD_RELEASE: release});
+        let patch = Patch::Merge(json!({"metadata": {"annotations": annotations}}));
+        ask("update the App", apps.patch(name, &PatchParams::default(), &patch)).await?;
+    }
+    match args.output.output {
+        Output::Json => report::print_json(&json!({"app": name, "wasHeld": was_held})),
+        Output::Text if was_held => {
+            report::print(&format!("{name} starts once its data is ready; see `bko-install app info --app {name}`"))
+        }
+        Output::Text => report::print(&format!("{name} is not held")),
+    }
+}
+
+async fn import(args: &ImportArgs, global: &Global) -> Outcome {
+    let (name, identities) = (&args.app, Identity::read(&args.identity)?);
+    let client = connect::connect(global).await?;
+    let installed = Installation::installed(&client, global, &args.installation).await?;
+    let (installation, _) = installed.ok_or_else(|| {
+        not_ready("nothing is installed in this cluster").hint("run `bko-install cluster restore` first")
+    })?;
+    let apps = Api::<App>::namespaced(client.clone(), &project::namespace(name));
+    if ask("read the App", apps.get_opt(name)).await?.is_none() {
+        return Err(
+            failed(format!("there is no app {name:?}")).hint(format!("run `bko-install app create {name}` first"))
+        );
+    }
+    let importer = Importer::new(&installation, name, identities).await?;
+    let mut failures = Vec::new();
+    for from in choose(&importer, args).await? {
+        let to = importer.target(&client, &from).await?;
+        let command = to.restore_command();
+        match (importer.copy(&from, &to).await, args.output.output) {
+            (Err(error), _) => failures.push(format!("cannot import the {from}: {error:#}")),
+            (_, Output::Json) => {
+                report::print_json(&json!({"event": "imported", "data": from.to_string(), "command": command}))?
+            }
+            (_, Output::Text) => report::print(&format!("imported the {from}; restore it with `{command}`"))?,
+        }
+    }
+    if failures.is_empty() {
+        Ok(())
+    } else {
+        Err(failed(failures.join("\n")).hint("the same command goes on from here"))
+    }
+}
+
+/// The data of one earlier project. Another of the same name may have belonged to other people.
+async fn choose(importer: &Importer, ImportArgs { app, tag, .. }: &ImportArgs) -> Outcome<Vec<Stored>> {
+    let (mut all, mut tags) = (Vec::new(), BTreeMap::new());
+    for data in inventory::list(&importer.root, std::slice::from_ref(app)).await? {
+        if data.tag != importer.tag
+            && let Some(activity) = data.activity(&importer.root).await?
+        {
+            let until = tags.entry(data.tag.clone()).or_insert(activity.until);
+            *until = activity.until.max(*until);
+            all.push(data);
+        }
+    }
+    if all.is_empty() {
+        return Err(failed(format!("{} has no backups of {app:?} under another key", importer.root)).hint(
+            "the project restores its own with `bko-install app pg restore`, or that of volumes, bucket or redis",
+        ));
+    }
+    if tag.as_ref().map_or(tags.len() > 1, |tag| !tags.contains_key(tag)) {
+        let known = Vec::from_iter(tags.iter().map(|(tag, until)| format!("{tag} (last backup {until:.0})")));
+        return Err(usage(format!("--tag must name an earlier project {app:?}"))
+            .hint(format!("choose from {}", known.join(", "))));
+    }
+    all.retain(|data| tag.as_ref().is_none_or(|tag| *tag == data.tag));
+    Ok(all)
+}

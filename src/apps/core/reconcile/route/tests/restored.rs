@@ -1,0 +1,63 @@
+//! An app that a restore holds, and one in a restore drill.
+
+use kube_core::ResourceExt as _;
+use serde_json::json;
+
+use super::{World, image};
+use crate::api::{Restored, annotation};
+
+fn held() -> World {
+    let mut world = World::running(json!({}));
+    world.observed.objects.clear();
+    world.observed.app.status.as_mut().unwrap().restored = Some(Restored::default());
+    world.observed.app.annotations_mut().insert(annotation::UNKNOWN_DATA.into(), "database db2".into());
+    world.settle();
+    world
+}
+
+fn start(world: &mut World) {
+    let annotations = world.observed.app.annotations_mut();
+    annotations.remove(annotation::UNKNOWN_DATA);
+    annotations.insert(annotation::HELD_RELEASE.into(), "1".into());
+    world.settle();
+}
+
+#[test]
+fn an_app_with_unknown_data_waits_for_a_person() {
+    let mut world = held();
+    assert!(world.object("Deployment", "shop-web").is_null());
+    assert_eq!(world.conditions()[0], "Ready False UnknownData");
+    assert!(world.status().hint.as_ref().unwrap().contains("cluster recover start shop"));
+    start(&mut world);
+    assert_eq!(world.replicas(), 1);
+}
+
+#[test]
+fn the_archived_release_never_starts_if_the_app_was_changed_during_its_hold() {
+    let mut world = held();
+    world.edit(json!({"image": image("2"), "processes": {"web": {}, "release": {"command": ["migrate"]}}}));
+    start(&mut world);
+    assert!(world.object("Deployment", "shop-web").is_null());
+    let ended = json!({"conditions": [{"type": "Complete", "status": "True"}]});
+    world.observed.jobs[0].status = serde_json::from_value(ended).unwrap();
+    world.run();
+    assert_eq!((world.status().live_release, world.replicas()), (Some(2), 1));
+}
+
+#[test]
+fn a_drill_runs_only_web() {
+    let processes = json!({
+        "web": {},
+        "worker": {"command": ["work"], "autoscale": {"min": 2, "max": 4}},
+        "nightly": {"command": ["bill"], "schedule": "@daily"},
+        "release": {"command": ["migrate"]},
+    });
+    let mut world = World::new("edge", json!({"processes": processes}));
+    world.settings.config.drill = true;
+    world.run();
+    assert_eq!((world.status().live_release, world.replicas()), (Some(1), 1), "{:?}", world.status());
+    assert_eq!(world.object("Deployment", "shop-worker")["spec"]["replicas"], 0);
+    assert_eq!(world.object("CronJob", "shop-nightly")["spec"]["suspend"], true);
+    assert!(world.object("HorizontalPodAutoscaler", "shop-worker").is_null() && world.observed.jobs.is_empty());
+    assert!(world.status().conditions[0].message.contains("restore drill"));
+}

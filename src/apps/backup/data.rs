@@ -1,9 +1,11 @@
 //! Volumes, buckets, Redis and the log of databases. Their backups lie in the backup location, and an archive only says
 //! how they stand. Pure.
 
-use bko_apps_core::api::API_VERSION;
+use bko_apps_addons_core::dump;
+use bko_apps_core::api::{API_VERSION, RESTORED};
 use bko_backup_cluster::Contribution;
 use bko_base::object::Live;
+use jiff::Timestamp;
 use serde_json::Value;
 
 /// In the saved status of data that is not backed up on purpose. The App may say so, and `adapt` sees one object.
@@ -39,6 +41,14 @@ pub(super) fn has_storage(object: &Value) -> bool {
     }
 }
 
+/// The time of its own proved backup that it was filled from. A restored status lists none, and the location still has it.
+fn restored_backup(object: &Value) -> Option<Timestamp> {
+    let restored = object["status"]["conditions"].as_array()?.iter().find(|condition| condition["type"] == RESTORED)?;
+    let (name, rest) = restored["message"].as_str()?.strip_prefix("it began from the backup ")?.split_once(' ')?;
+    let is_own = object["spec"]["recovery"]["from"] == object["metadata"]["name"];
+    dump::begun(name).filter(|_| is_own && !rest.contains("was not proved"))
+}
+
 /// Says where the data of a project is, and marks what is opted out. `off` says why none of it is backed up.
 pub(super) fn save(project: &str, objects: &mut [Value], off: Option<&str>, all: &mut Contribution<'_>) {
     let asked =
@@ -61,6 +71,8 @@ pub(super) fn save(project: &str, objects: &mut [Value], off: Option<&str>, all:
             all.not_held.push(format!("{what}, which is not persistent and comes back empty"));
         } else if let Some(time) = object["status"]["lastGoodBackup"].as_str() {
             all.beside.push(format!("{what} as of {time}"));
+        } else if let Some(time) = restored_backup(object).filter(|_| off.is_none()) {
+            all.beside.push(format!("{what} as of {time}"));
         } else if let Some(why) = off.filter(|_| has_storage(object)) {
             all.not_held.push(format!("{what}, since {why}"));
         } else if has_storage(object) {
@@ -74,6 +86,25 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn restored_data_counts_the_backup_that_it_came_from() {
+        let saved = |from: &str, message: &str| {
+            let status = json!({"phase": "Bound", "conditions": [{"type": RESTORED, "message": message}]});
+            let (metadata, spec) = (json!({"name": "files"}), json!({"recovery": {"from": from}}));
+            let volume = json!({"apiVersion": API_VERSION, "kind": "Volume", "metadata": metadata, "spec": spec, "status": status});
+            let mut all = Contribution::default();
+            save("shop", &mut [volume], None, &mut all);
+            (all.beside.concat(), all.missed.len())
+        };
+        let filled = "it began from the backup 20260301-020000 of \"files\": 1 file with 1 byte";
+        let held = "the contents of the volume files of the project shop as of 2026-03-01T02:00:00Z";
+        assert_eq!(saved("files", filled), (held.into(), 0));
+        let unproved = format!("{filled}; warning: that backup was not proved, and may lack something");
+        for (from, message) in [("other", filled), ("files", "it began empty"), ("files", &unproved)] {
+            assert_eq!(saved(from, message), (String::new(), 1), "{from}: {message}");
+        }
+    }
 
     #[test]
     fn each_piece_of_data_is_named_with_what_would_become_of_it() {

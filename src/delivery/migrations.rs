@@ -86,7 +86,7 @@ struct Notes {
 
 /// Applies migrations until the future is dropped.
 pub fn run(context: Arc<Context>, shift: Arc<Shift>) -> BoxFuture<'static, ()> {
-    let queue = Queue::default();
+    let queue = Queue::for_long_passes();
     let controller = Arc::new(Controller { context, shift, queue: queue.clone(), notes: Mutex::default() });
     Box::pin(async move {
         controller.follow();

@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::http::{self, Bounds};
-use crate::lock;
+use crate::{liveness, lock};
 
 /// What must hold before this process takes traffic. Each part reports for
 /// itself; the process is ready when all of them are.
@@ -50,9 +50,16 @@ pub async fn serve(
 /// The admin endpoints, for a listener that serves more.
 pub fn routes(registry: Arc<Registry>, readiness: Readiness) -> Router {
     Router::new()
-        .route("/healthz", get(|| async { StatusCode::OK }))
+        .route("/healthz", get(health))
         .route("/readyz", get(ready).with_state(readiness))
         .route("/metrics", get(metrics).with_state(registry))
+}
+
+async fn health() -> impl IntoResponse {
+    let Some(object) = liveness::stuck_object() else { return (StatusCode::OK, String::new()) };
+    let minutes = liveness::PASS_TIMEOUT.as_secs() / 60;
+    tracing::error!(object.name = object, minutes, "a pass is stuck, so this process needs a restart");
+    (StatusCode::SERVICE_UNAVAILABLE, format!("a pass has been running for more than {minutes} minutes\n"))
 }
 
 async fn ready(State(readiness): State<Readiness>) -> impl IntoResponse {

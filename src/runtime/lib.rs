@@ -8,7 +8,7 @@
 //! | [`server`], [`flags`], [`admin`], [`shutdown`] | the shell: its flags, probes and end |
 //! | [`election`], [`lease`], [`cluster_time`] | who leads, and one clock for all replicas |
 //! | [`watches`], [`queue`] | caches, and the loop that runs passes |
-//! | [`backoff`] | pauses between attempts |
+//! | [`backoff`], [`read_timeout`] | pauses between attempts, and when one has failed by silence |
 //! | [`requests`], [`writer`], [`events`], [`reason`] | what a pass reads and writes, and why that failed |
 //! | [`mod@http`], [`accept`], [`crowd`], [`listen`], [`source`], [`tls`], [`internal`] | serving connections |
 //! | [`http_client`], [`s3`] | making them |
@@ -32,10 +32,12 @@ pub mod http_client;
 pub mod internal;
 pub mod lease;
 pub mod listen;
+mod liveness;
 pub mod os;
 pub mod pod_log;
 pub mod port_forward;
 pub mod queue;
+pub mod read_timeout;
 pub mod reason;
 pub mod requests;
 pub mod s3;

@@ -17,6 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use crate::backoff::Backoff;
+use crate::liveness::RunningPass;
 
 const RETRIES: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(60));
 
@@ -69,9 +70,15 @@ impl From<Option<Duration>> for Next {
 pub struct Queue {
     state: Arc<Mutex<State>>,
     added: Arc<Notify>,
+    has_long_passes: bool,
 }
 
 impl Queue {
+    /// A queue whose passes may take any time. In any other, a pass that seems stuck makes `/healthz` fail.
+    pub fn for_long_passes() -> Self {
+        Self { has_long_passes: true, ..Self::default() }
+    }
+
     /// Asks for a pass that begins after this call. Requests that wait are merged.
     pub fn add(&self, key: Key) {
         self.state().add(key);
@@ -96,7 +103,8 @@ impl Queue {
             let due = self.state().add_due(Instant::now());
             while passes.len() < concurrency {
                 let Some(key) = self.state().begin() else { break };
-                let pass = AssertUnwindSafe(work(key.clone())).catch_unwind();
+                let running = (!self.has_long_passes).then(|| RunningPass::begin(key.to_string()));
+                let pass = AssertUnwindSafe(work(key.clone())).catch_unwind().inspect(move |_| drop(running));
                 passes.spawn(pass.map(|next| (key, next.unwrap_or(Next::Retry))));
             }
             tokio::select! {

@@ -1,6 +1,7 @@
 //! Connects to the API server that the flags name. Shell.
 
 use bko_base::names::INSTALLER_MANAGER;
+use bko_runtime::read_timeout::with_read_timeout;
 use tokio::time::Instant;
 
 use super::Global;
@@ -12,15 +13,16 @@ use crate::cluster::client::{self, ConnectError, ConnectOptions};
 /// # Errors
 /// A [`ConnectError`], with its hint.
 pub async fn connect(global: &Global) -> Result<kube::Client, Failure> {
-    connect_as(INSTALLER_MANAGER, global).await
+    client::connect(&options(INSTALLER_MANAGER, global)).await.map_err(failure)
 }
 
-/// Connects with another user agent, which audit logs show.
+/// Connects with another user agent, which audit logs show. Servers connect this way, and nobody would interrupt one
+/// that hangs, so the client has a read timeout.
 ///
 /// # Errors
 /// A [`ConnectError`], with its hint.
 pub async fn connect_as(user_agent: &str, global: &Global) -> Result<kube::Client, Failure> {
-    client::connect(&options(user_agent, global)).await.map_err(failure)
+    client::connect(&options(user_agent, global)).await.map(with_read_timeout).map_err(failure)
 }
 
 /// Connects within the deadline of a run.

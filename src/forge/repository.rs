@@ -4,6 +4,7 @@
 //! since the caller comes back by itself. [`Forge`](crate::Forge) is the patient client for a person's own forge.
 
 mod archive;
+mod checks;
 mod comments;
 mod commits;
 mod hooks;

@@ -2,7 +2,7 @@
 
 use bko_apps_core::api::ForgeKind;
 use bko_apps_core::config::Config;
-use bko_apps_core::connection::{Check, Notice, Progress, Repository};
+use bko_apps_core::connection::{Check, Notice, Progress, Repository, status_name};
 use bko_apps_core::reconcile::Unavailable;
 use bko_forge::{Guard, Kind, State, Status, Trouble};
 
@@ -47,7 +47,8 @@ pub(crate) async fn checks(forge: &bko_forge::Repository, commit: &str) -> Resul
         State::Failure => Progress::Failure,
         State::Cancelled => Progress::Cancelled,
     };
-    let all = forge.checks(commit).await.map_err(unavailable)?;
+    // Our own status is pending while the commit waits, and must not hold back a skipped check.
+    let all = forge.checks_with(commit, |name| !name.starts_with(&status_name(""))).await.map_err(unavailable)?;
     Ok(all.into_iter().map(|check| Check { name: check.name, state: progress(check.state) }).collect())
 }
 

@@ -6,6 +6,7 @@ use bko_base::printable;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
+use super::checks::{judge, of_run, of_status, word};
 use super::{Need, Repository, hash, line, text};
 use crate::{Kind, Trouble};
 
@@ -17,7 +18,7 @@ const LONGEST_DESCRIPTION: usize = 140;
 pub enum State {
     /// It waits or runs.
     Pending,
-    /// It has passed, or nothing depends on it: it was skipped, or may fail.
+    /// It has passed, or may fail, or was skipped while all others have passed.
     Success,
     /// It has failed.
     Failure,
@@ -51,19 +52,24 @@ impl Repository {
     /// The checks of a commit by name, with those that [`Self::set_status`] has made.
     ///
     /// Two workflows of GitHub may each have a job of one name. Then the one that is furthest from success counts.
+    /// A skipped check is as far from success as the worst other one. An optional manual job is listed once it starts.
     pub async fn checks(&self, commit: &str) -> Result<Vec<Check>, Trouble> {
+        self.checks_with(commit, |_| true).await
+    }
+
+    /// The same, where only the checks whose name passes `is_of_ci` can have caused another to be skipped.
+    pub async fn checks_with(&self, commit: &str, is_of_ci: fn(&str) -> bool) -> Result<Vec<Check>, Trouble> {
         let commit = hash(commit)?;
         let statuses = self.statuses(&commit).await?;
-        let mut states: BTreeMap<String, State> =
-            statuses.iter().map(|(name, status)| (line(name), of_status(self.kind, status))).collect();
+        let mut outcomes =
+            Vec::from_iter(statuses.iter().map(|(name, status)| (line(name), of_status(self.kind, status))));
         if self.kind == Kind::GitHub {
             let path = format!("/commits/{commit}/check-runs?filter=latest");
             for run in self.all(Need::CheckRuns, &path, "/check_runs").await? {
-                let state = states.entry(line(text(&run, "/name"))).or_insert(State::Success);
-                *state = worse(*state, of_run(&run));
+                outcomes.push((line(text(&run, "/name")), of_run(&run)));
             }
         }
-        Ok(states.into_iter().map(|(name, state)| Check { name, state }).collect())
+        Ok(judge(outcomes, is_of_ci))
     }
 
     /// Writes only if the commit shows something else, so it is safe to repeat.
@@ -114,70 +120,5 @@ impl Repository {
             newest.insert(text(&status, name).to_owned(), status);
         }
         Ok(newest)
-    }
-}
-
-fn word(kind: Kind, status: &Value) -> &str {
-    text(status, if kind == Kind::GitHub { "/state" } else { "/status" })
-}
-
-/// A word that is not known has not passed.
-fn of_status(kind: Kind, status: &Value) -> State {
-    match word(kind, status) {
-        "failed" | "canceled" | "manual" if status["allow_failure"] == true => State::Success,
-        "success" | "skipped" => State::Success,
-        "failure" | "failed" | "error" | "warning" => State::Failure,
-        "canceled" => State::Cancelled,
-        _ => State::Pending,
-    }
-}
-
-fn of_run(run: &Value) -> State {
-    match (text(run, "/status"), text(run, "/conclusion")) {
-        ("completed", "success" | "neutral" | "skipped") => State::Success,
-        ("completed", "cancelled") => State::Cancelled,
-        ("completed", _) => State::Failure,
-        _ => State::Pending,
-    }
-}
-
-fn worse(one: State, other: State) -> State {
-    let order = [State::Failure, State::Cancelled, State::Pending];
-    order.into_iter().find(|state| [one, other].contains(state)).unwrap_or(State::Success)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_what_has_passed_or_need_not_is_a_success() {
-        for (word, may_fail, state) in [
-            ("failed", true, State::Success),
-            ("manual", true, State::Success),
-            ("running", true, State::Pending),
-            ("failed", false, State::Failure),
-            ("manual", false, State::Pending),
-            ("canceled", false, State::Cancelled),
-            ("a new word", false, State::Pending),
-        ] {
-            assert_eq!(of_status(Kind::GitLab, &json!({"status": word, "allow_failure": may_fail})), state, "{word}");
-        }
-        for (status, conclusion, state) in [
-            ("completed", "neutral", State::Success),
-            ("completed", "timed_out", State::Failure),
-            ("completed", "cancelled", State::Cancelled),
-            ("queued", "success", State::Pending),
-        ] {
-            assert_eq!(of_run(&json!({"status": status, "conclusion": conclusion})), state, "{conclusion}");
-        }
-    }
-
-    #[test]
-    fn of_two_runs_with_one_name_the_worse_counts() {
-        use State::{Cancelled, Failure, Pending, Success};
-        for (one, other) in [(Failure, Cancelled), (Cancelled, Pending), (Pending, Success), (Success, Success)] {
-            assert_eq!((worse(one, other), worse(other, one)), (one, one));
-        }
     }
 }

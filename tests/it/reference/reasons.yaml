@@ -48,6 +48,8 @@ sections:
       HostTaken: Another app had that domain first.
       ReleaseCommandFailed: >-
         Fix what its last lines say, and deploy or change the config. Return to its restore point if it has done harm.
+      RestorePointFailed: >-
+        The release command has not run. Fix the database's backups and redeploy, or set `rollout.backup` to `false`.
       RehearsalFailed, WaitingForAcceptance: >-
         The [rehearsal](#rehearsals) has failed or is held. Read its report; production is unchanged.
       CrashLoop: A process exited by itself, also with code 0, or ran out of memory, against which `app resize` helps.

@@ -11,17 +11,33 @@ use super::context::Pass;
 use super::{Write, bindings};
 use crate::api::{Postgres, Reason, Release, RestorePoint, annotation};
 use crate::bindings::{Addon, AddonKind};
+use crate::validate::Problem;
 
-/// Asks for the dumps that the release command needs. Returns what it waits for.
-pub(super) fn awaited(pass: &mut Pass<'_>, release: &Release) -> Option<String> {
+/// Why a release command may not start.
+pub(super) enum Obstacle {
+    /// What it waits for.
+    Waiting(String),
+    /// A restore point that it should have could not be taken.
+    Failed(Problem),
+}
+
+/// Why a database lacks the restore point that it should have.
+enum Lack {
+    Dumping,
+    NotReady,
+    Failed(String),
+}
+
+/// Asks for the dumps that the release command needs.
+pub(super) fn awaited(pass: &mut Pass<'_>, release: &Release) -> Option<Obstacle> {
     all(pass, release).err()
 }
 
 /// The same, and then writes the points into the Release. They are written once, and before the Job is resumed, so
 /// that none can be later than the command's start.
-pub(super) fn record(pass: &mut Pass<'_>, release: &Release) -> Option<String> {
+pub(super) fn record(pass: &mut Pass<'_>, release: &Release) -> Option<Obstacle> {
     match all(pass, release) {
-        Err(waiting) => return Some(waiting),
+        Err(obstacle) => return Some(obstacle),
         Ok(points) if points.is_empty() => {}
         Ok(points) => {
             let mut release = release.clone();
@@ -33,7 +49,7 @@ pub(super) fn record(pass: &mut Pass<'_>, release: &Release) -> Option<String> {
 }
 
 /// Those that the Release does not have yet. The data of a preview is not kept.
-fn all(pass: &mut Pass<'_>, release: &Release) -> Result<Vec<RestorePoint>, String> {
+fn all(pass: &mut Pass<'_>, release: &Release) -> Result<Vec<RestorePoint>, Obstacle> {
     if pass.preview.is_some() || !release.restore_points().is_empty() {
         return Ok(Vec::new());
     }
@@ -42,28 +58,36 @@ fn all(pass: &mut Pass<'_>, release: &Release) -> Result<Vec<RestorePoint>, Stri
     for binding in databases.filter(|binding| seen.insert(&binding.name)) {
         let addon = bindings::addon(pass, binding);
         match point(pass, release, addon) {
-            Some(point) => points.push(RestorePoint { database: binding.name.clone(), ..point }),
-            None => waiting.push(binding.name.as_str()),
+            Ok(point) => points.push(RestorePoint { database: binding.name.clone(), ..point }),
+            Err(Lack::Dumping) => waiting.push(binding.name.clone()),
+            Err(Lack::NotReady) => waiting.push(format!("{} (which is not ready)", binding.name)),
+            Err(Lack::Failed(why)) => {
+                let name = &binding.name;
+                let message =
+                    format!("the release command was not run, since Postgres {name} has no restore point: {why}");
+                return Err(Obstacle::Failed(Problem::new("RestorePointFailed", message)));
+            }
         }
     }
     if waiting.is_empty() {
         return Ok(points);
     }
-    Err(format!(
+    Err(Obstacle::Waiting(format!(
         "v{} waits for a backup of Postgres {}, as the restore point of its release command",
         release.spec.number,
         waiting.join(" and ")
-    ))
+    )))
 }
 
-/// `None` while its dump is waited for.
-fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Option<RestorePoint> {
-    let missing = |why: &str| Some(RestorePoint { missing: Some(why.into()), ..RestorePoint::default() });
-    let Some((addon, Postgres { metadata, spec, status: Some(status) })) =
+/// A point without a time says why the release command may run without one.
+fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Result<RestorePoint, Lack> {
+    let missing = |why: &str| Ok(RestorePoint { missing: Some(why.into()), ..RestorePoint::default() });
+    let Some((addon, Postgres { metadata, spec, status })) =
         addon.and_then(|addon| Some((addon, Postgres::deserialize(&addon.object).ok()?)))
     else {
-        return missing("it was not ready");
+        return missing("it was not found");
     };
+    let status = status.unwrap_or_default();
     let request = format!("release v{} {}", release.spec.number, release.metadata.uid.as_deref().unwrap_or_default());
     let dump = status.backups.iter().find(|backup| backup.request.as_ref() == Some(&request));
     let asked = metadata.annotations.as_ref().and_then(|all| all.get(annotation::BACKUP_AT));
@@ -74,31 +98,32 @@ fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Optio
     if pass.config.backup.url.is_empty() {
         return missing("the installation has no backup location");
     } else if is_coming && is_wanted && bindings::is_ready(addon) {
-        return None;
+        return Err(Lack::Dumping);
     } else if condition::is_true(&status.addon.conditions, "Log") {
-        return Some(RestorePoint { time: Some(MicroTime(pass.instant)), ..RestorePoint::default() });
+        return Ok(RestorePoint { time: Some(MicroTime(pass.instant)), ..RestorePoint::default() });
     }
     match dump {
         Some(dump) if ["Proved", "Unproved"].contains(&dump.phase.as_str()) => {
             let time = dump.started_at.as_ref().map(|time| MicroTime(time.0));
-            Some(RestorePoint { time, backup: Some(dump.name.clone()), ..RestorePoint::default() })
+            Ok(RestorePoint { time, backup: Some(dump.name.clone()), ..RestorePoint::default() })
         }
         _ if !is_wanted => missing("rollout.backup is false"),
-        _ if !bindings::is_ready(addon) => missing("it was not ready"),
-        Some(dump) => missing(&format!("its backup {} has failed", dump.name)),
+        Some(dump) if !is_coming => Err(Lack::Failed(format!("its backup {} has failed", dump.name))),
         // It is the way out of an outage.
         None if release.spec.reason == Reason::Rollback => missing("a rollback waits for no backup"),
         None if status.provider.as_deref() == Some("external") && spec.backups.is_none() => {
             missing("it is external, and has no spec.backups")
         }
+        // It may be back by the time that the command connects.
+        _ if !bindings::is_ready(addon) => Err(Lack::NotReady),
         // Somebody else waits for the answer to that request.
-        None if is_unanswered => None,
-        None if asked == Some(&request) => missing("its backup is no longer listed"),
-        None => {
+        _ if is_unanswered => Err(Lack::Dumping),
+        _ if asked == Some(&request) => Err(Lack::Failed("its backup is no longer listed".into())),
+        _ => {
             let mut object = addon.object.clone();
             object["metadata"]["annotations"][annotation::BACKUP_AT] = json!(request);
             pass.write(Write::Update(object));
-            None
+            Err(Lack::Dumping)
         }
     }
 }

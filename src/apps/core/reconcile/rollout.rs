@@ -112,6 +112,13 @@ fn is_suspended(job: &Job) -> bool {
     job.spec.as_ref().is_some_and(|spec| spec.suspend == Some(true))
 }
 
+fn hold_back(pass: &mut Pass<'_>, release: &Release, obstacle: restore_points::Obstacle) -> Step<Option<String>> {
+    match obstacle {
+        restore_points::Obstacle::Waiting(message) => Ok(Some(message)),
+        restore_points::Obstacle::Failed(problem) => fail(pass, release, problem.into()),
+    }
+}
+
 /// Runs it once: its Job is made suspended, and only the one that the status records is resumed.
 /// Returns what it does, unless it has succeeded.
 fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String>> {
@@ -129,8 +136,8 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
             let earlier = label(&other.metadata, label::RELEASE).unwrap_or_default();
             return Ok(Some(format!("v{number} waits for the release command of v{earlier} to end")));
         }
-        if let Some(waiting) = restore_points::awaited(pass, release) {
-            return Ok(Some(waiting));
+        if let Some(obstacle) = restore_points::awaited(pass, release) {
+            return hold_back(pass, release, obstacle);
         }
         pass.write(Write::create(&render::release_job(release, pass.config)));
         return Ok(Some(format!("the release command of v{number} runs")));
@@ -141,8 +148,8 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
     }
     let end = job::end(job);
     if end.is_none() && is_suspended(job) {
-        if let Some(waiting) = restore_points::record(pass, release) {
-            return Ok(Some(waiting));
+        if let Some(obstacle) = restore_points::record(pass, release) {
+            return hold_back(pass, release, obstacle);
         }
         let mut resumed = json!(job);
         resumed["spec"]["suspend"] = json!(false);

@@ -28,6 +28,10 @@ pub(super) fn of_reason(reason: &str) -> Option<String> {
         "Misconfigured" | "WriteRefused" => "mend what it names, or show it to the cluster's administrator",
         "DeadlineExceeded" => "if it only needs more time, raise rollout.deadline in shpyrd.yaml",
         "ReleaseCommandFailed" => "`bko-install app redeploy` runs the release command again",
+        "RestorePointFailed" => {
+            "`bko-install app pg info NAME` shows why; fix that and run `bko-install app redeploy`, or deploy without \
+             a restore point by setting rollout.backup to false in shpyrd.yaml"
+        }
         _ => return None,
     };
     Some(hint.into())

@@ -112,7 +112,7 @@ fn a_log_gives_the_moment_and_a_failure_the_way_back_to_the_first_try() {
 fn without_a_log_the_command_waits_for_its_own_dump_and_overwrites_no_request() {
     for (phase, want) in [
         ("Proved", "db at 1970-01-01T00:01:50Z from the backup b1"),
-        ("Failed", "db has no restore point (its backup b1 has failed)"),
+        ("Unproved", "db at 1970-01-01T00:01:50Z from the backup b1"),
     ] {
         let mut world = deploying(json!({"metadata": {"annotations": {annotation::BACKUP_AT: "theirs"}}}));
         assert_eq!(world.proceed(), [""; 0]);
@@ -125,8 +125,40 @@ fn without_a_log_the_command_waits_for_its_own_dump_and_overwrites_no_request() 
         assert_eq!(world.proceed(), [""; 0]);
         assert_eq!(world.points(), [want]);
         world.end_command("Failed");
-        assert_eq!(world.hint_of_latest().contains("--data-before"), phase == "Proved");
+        assert!(world.hint_of_latest().contains("--data-before"));
     }
+}
+
+#[test]
+fn the_command_does_not_run_after_its_dump_has_failed_or_vanished() {
+    for (is_listed, why) in [(true, "its backup b1 has failed"), (false, "its backup is no longer listed")] {
+        let mut world = deploying(json!({}));
+        let [request] = <[String; 1]>::try_from(world.proceed()).unwrap();
+        let unlisted = json!({"status": {"observedBackupRequest": request}});
+        world.change_database("db", if is_listed { dumped(&request, "Failed") } else { unlisted });
+        world.proceed();
+        let failure = world.status().failure.clone().unwrap();
+        assert!(failure.reason == "RestorePointFailed" && failure.message.ends_with(why), "{failure:?}");
+        assert_eq!((world.observed.jobs.len(), world.status().live_release), (0, Some(1)));
+        assert!(world.hint_of_latest().contains("rollout.backup"));
+
+        world.observed.app.annotations_mut().insert(annotation::DEPLOYED_AT.into(), "again".into());
+        let [request] = <[String; 1]>::try_from(world.proceed()).unwrap();
+        world.change_database("db", dumped(&request, "Proved"));
+        world.proceed();
+        world.end_command("Complete");
+        assert_eq!(world.status().live_release, Some(3));
+    }
+}
+
+#[test]
+fn the_command_waits_for_a_database_that_is_not_ready() {
+    let mut world = deploying(json!({}));
+    world.change_database("db", json!({"status": {"phase": "Pending"}}));
+    assert_eq!((world.proceed().len(), world.observed.jobs.len()), (0, 0));
+    assert!(world.status().conditions[0].message.contains("db (which is not ready)"));
+    world.change_database("db", json!({"status": {"phase": "Ready"}}));
+    assert_eq!((world.proceed().len(), world.observed.jobs.len()), (1, 0));
 }
 
 #[test]
@@ -141,7 +173,6 @@ fn a_release_that_can_have_no_point_goes_on_and_says_why() {
         world
     };
     goes_on("the installation has no backup location", |world| world.settings.config.backup.url.clear());
-    goes_on("it was not ready", |world| world.change_database("db", json!({"status": {"phase": "Pending"}})));
     goes_on("it is external, and has no spec.backups", |world| {
         world.change_database("db", json!({"status": {"provider": "external"}}));
     });

@@ -1,5 +1,5 @@
 //! What the last controller does as it ends: it leads the routes with affinity back to their Services. Nobody would
-//! take an ended instance off such a route, and its address may go to a pod of another project. IO: the API server.
+//! take an ended instance off such a route, or add a new one. IO: the API server.
 
 use std::sync::Arc;
 use std::time::Duration;

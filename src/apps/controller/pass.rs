@@ -1,5 +1,6 @@
 //! One pass over one App: observe, plan, write. IO: the API server, and whoever answers a question.
 
+mod affinity;
 mod observe;
 pub(crate) mod wake;
 mod write;

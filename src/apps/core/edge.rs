@@ -2,7 +2,7 @@
 //!
 //! Traefik serves any certificate that it can read to any host, so it reads only its own namespace. An app has an
 //! Ingress there, and a Service whose one endpoint is the cluster address of the app's own Service. With affinity, the
-//! endpoints are the app's instances.
+//! endpoints are the Services of the app's instances.
 
 mod certificate;
 mod observed;

@@ -16,6 +16,7 @@
 //! | [`bindings`] | the kinds of add-ons, and the variables that they give |
 //! | [`kinds`] | the kinds that the controllers write |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
+//! | [`affinity`] | the Service of each instance, for sticky sessions |
 //! | [`job`] | what the controller and a build's Job tell each other |
 //! | [`buildpacks`] | the names by which buildpacks are chosen |
 //! | [`foreign_files`] | the names of other platforms' files |
@@ -35,6 +36,7 @@
 extern crate self as kube;
 use kube_core as core;
 
+pub mod affinity;
 pub mod api;
 pub mod bindings;
 pub mod buildpacks;

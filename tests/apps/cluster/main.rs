@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
 mod addons;
+mod affinity;
 mod backups;
 mod bindings;
 mod buckets;
@@ -56,6 +57,7 @@ fn main() -> ExitCode {
         bindings::tests(),
         buckets::tests(),
         addons::tests(),
+        affinity::tests(),
         builds::tests(),
         restored::tests(),
         caches::tests(),

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bko_apps_core::api::label;
 use bko_apps_core::config::RoutingMode;
 use bko_apps_core::edge::{self, CertificateRecord, NAME, NAMESPACE, WILDCARD};
-use bko_apps_core::project;
 use bko_apps_core::validate::WEB;
+use bko_apps_core::{affinity, project};
 use bko_runtime::lock;
 use bko_runtime::queue::Key;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
@@ -100,7 +100,8 @@ impl Context {
             }
             self.queue_rivals(&key, changed);
         }
-        if matches!(kind, "Ingress" | "Deployment" | "EndpointSlice") && self.has_edge() {
+        let is_of_affinity = old.into_iter().chain(new).any(affinity::concerns);
+        if (is_of_affinity || matches!(kind, "Ingress" | "Deployment" | "EndpointSlice")) && self.has_edge() {
             self.wakes.add(key.clone());
         }
         if is_of_edge {

@@ -11,7 +11,7 @@ use bko_apps_core::edge;
 use bko_apps_core::reconcile::{self, Plan};
 use bko_runtime::queue::{Key, Next};
 
-use super::{Pass, Stop, failed};
+use super::{Pass, Stop, affinity, failed};
 use crate::caches::is_project;
 use crate::context::Context;
 
@@ -19,6 +19,12 @@ use crate::context::Context;
 const HEAD_START: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
+    let services = async { !is_project(&key) || affinity::keep_services(&context, &key).await };
+    let (has_services, next) = futures::join!(services, keep_route(context.clone(), key.clone()));
+    if next == Next::Done && !has_services { Next::Retry } else { next }
+}
+
+async fn keep_route(context: Arc<Context>, key: Key) -> Next {
     let is_waking = || edge::is_waking(&context.caches.route(&key));
     let is_due =
         || is_project(&key) && (is_waking() || lacks_access(&context, &key) || instances(&context, &key).is_some());

@@ -155,10 +155,21 @@ pub(super) async fn outage(app: Project<'_>) -> Result<()> {
         sticks(app, 2).await
     })
     .await?;
+    app.stage("a killed controller would leave no address of a pod", leads_only_to_services(app)).await?;
     let old = cookies(app, &app.world.internet.visitor()?.build()?).await?;
-    let moved = app.stage("no address of a pod outlasts the controller", new_instances_serve(app, &old));
+    let moved = app.stage("new instances serve without the controller", new_instances_serve(app, &old));
     without_controller_and_console(app.world, moved).await?;
     app.stage("affinity returns with the controller", sticks(app, 2)).await
+}
+
+async fn leads_only_to_services(app: Project<'_>) -> Result<()> {
+    let services = app.world.get(&format!("/api/v1/namespaces/app-{}/services", app.name)).await?;
+    let own = Vec::from_iter(items(&services["items"]).iter().map(|service| &service["spec"]["clusterIP"]));
+    let path = format!("/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices/{}", route_name(app.name));
+    let slice = app.world.get(&path).await?;
+    let routed = Vec::from_iter(items(&slice["endpoints"]).iter().map(|one| &one["addresses"][0]));
+    ensure!(routed.len() == 2 && routed.iter().all(|address| own.contains(address)), "{routed:?} of {own:?}");
+    Ok(())
 }
 
 async fn new_instances_serve(app: Project<'_>, old: &BTreeMap<String, String>) -> Result<()> {

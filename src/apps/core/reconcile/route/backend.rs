@@ -1,11 +1,11 @@
-//! Where a route leads: to the cluster address of `web`, or for affinity to its instances.
+//! Where a route leads: to the cluster address of `web`, or for affinity to those of its instances' Services.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::Value;
 
 use super::web;
+use crate::affinity;
 use crate::edge::annotation;
 use crate::reconcile::context::Pass;
 use crate::reconcile::{Plan, workloads};
@@ -42,21 +42,8 @@ fn service<'a>(app: &str, objects: &'a [Arc<Value>]) -> Option<Backend<'a>> {
     web::find(app, objects, "Service")?["spec"]["clusterIP"].as_str().map(Backend::at)
 }
 
-/// The ready instances. The Service stands in while there is none, since a retry can then find the next one, and while
-/// two releases listen on different ports, since an EndpointSlice has one.
+/// The ready instances. The Service of `web` stands in while there is none, since a retry can then find the next one.
 fn instances<'a>(app: &str, objects: &'a [Arc<Value>], service: Backend<'a>) -> Backend<'a> {
-    let (mut ports, mut addresses) = (BTreeSet::new(), BTreeSet::new());
-    for slice in web::slices(app, objects).filter(|slice| slice["addressType"] == service.address_type) {
-        let ready =
-            slice["endpoints"].as_array().into_iter().flatten().filter(|one| one["conditions"]["ready"] == true);
-        for address in ready.filter_map(|one| one["addresses"][0].as_str()) {
-            addresses.insert(address);
-            ports.insert(slice["ports"][0]["port"].as_i64());
-        }
-    }
-    let service = Backend { follows_instances: true, ..service };
-    match Vec::from_iter(ports)[..] {
-        [Some(port)] => Backend { addresses: Vec::from_iter(addresses), port, ..service },
-        _ => service,
-    }
+    let (addresses, service) = (affinity::addresses(app, objects), Backend { follows_instances: true, ..service });
+    if addresses.is_empty() { service } else { Backend { addresses, ..service } }
 }

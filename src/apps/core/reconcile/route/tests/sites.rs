@@ -3,9 +3,10 @@
 use serde_json::{Value, json};
 
 use super::{EDGE, OWN, World};
+use crate::affinity;
 use crate::api::DnsState;
 use crate::edge::{self, Traffic};
-use crate::reconcile::{Plan, follow_instances, gone};
+use crate::reconcile::{Plan, Write, follow_instances, gone};
 use crate::render::MIDDLEWARES;
 
 const APEX: &str = "shop.example";
@@ -13,16 +14,35 @@ const WWW: &str = "www.shop.example";
 const SERVICE: &str = "10.96.0.7:80";
 
 impl World {
-    /// Gives `web` a slice of instances, each with whether it is ready.
-    fn instances(&mut self, name: &str, port: u16, instances: &[(&str, bool)]) {
-        let metadata = json!({"name": name, "namespace": "app-shop", "labels": {edge::SERVICE_LABEL: "shop-web"}});
-        let endpoint =
-            |(address, ready): &(&str, bool)| json!({"addresses": [address], "conditions": {"ready": ready}});
+    /// Gives a Service its endpoints: the number of each pod, and whether it is ready.
+    fn slice_of(&mut self, service: &str, instances: &[(u8, bool)]) {
+        let metadata = json!({"name": service, "namespace": "app-shop", "labels": {edge::SERVICE_LABEL: service}});
+        let endpoint = |(number, ready): &(u8, bool)| {
+            let pod = json!({"name": format!("pod-{number}"), "uid": number.to_string()});
+            json!({"addresses": [format!("10.1.0.{number}")], "conditions": {"ready": ready}, "targetRef": pod})
+        };
         self.put(json!({
-            "kind": "EndpointSlice", "metadata": metadata, "ports": [{"port": port}],
-            "addressType": if instances[0].0.contains(':') { "IPv6" } else { "IPv4" },
+            "kind": "EndpointSlice", "metadata": metadata, "ports": [{"port": 8080}], "addressType": "IPv4",
             "endpoints": Vec::from_iter(instances.iter().map(endpoint)),
         }));
+    }
+
+    fn affinity_changes(&self) -> affinity::Changes {
+        affinity::changes("shop", &self.observed.edge.route, &self.observed.objects)
+    }
+
+    /// Gives `web` these instances. The Service of pod N gets the address 10.96.1.N.
+    fn instances(&mut self, instances: &[(u8, bool)]) {
+        self.slice_of("shop-web", instances);
+        for write in self.affinity_changes().writes {
+            let Write::Create(mut service) = write else { continue };
+            let number = service["spec"]["selector"][affinity::POD_LABEL].as_str().unwrap();
+            service["spec"]["clusterIP"] = json!(format!("10.96.1.{number}"));
+            self.put(service);
+        }
+        for instance in instances {
+            self.slice_of(&format!("instance-{}", instance.0), &[*instance]);
+        }
     }
 
     /// Where the edge connects.
@@ -83,16 +103,19 @@ fn affinity_leads_to_the_ready_instances_and_else_to_the_service() {
     let mut world = World::running(json!({"edge": {"affinity": true}}));
     assert_eq!(world.backends(), [SERVICE]);
     assert_eq!(world.annotation("Service", "sticky.cookie.name"), "__Host-shpyrd-affinity");
-    world.instances("old", 8080, &[("10.1.0.3", true), ("10.1.0.2", true), ("10.1.0.4", false)]);
-    world.instances("other-family", 8080, &[("fd00::2", true)]);
+    world.slice_of("shop-web", &[(2, true)]);
     world.settle();
-    assert_eq!(world.backends(), ["10.1.0.2:8080", "10.1.0.3:8080"]);
-    world.instances("new", 3000, &[("10.1.0.5", true)]);
+    assert_eq!(world.backends(), [SERVICE], "the address of a pod is never used");
+    assert_eq!(world.affinity_changes().unlabelled["2"], "pod-2");
+    world.instances(&[(3, true), (2, true), (4, false)]);
     world.settle();
-    assert_eq!(world.backends(), [SERVICE]);
-    world.instances("old", 8080, &[("10.1.0.3", false)]);
+    assert_eq!(world.backends(), ["10.96.1.2:80", "10.96.1.3:80"]);
+    world.instances(&[(3, false), (4, true)]);
+    assert_eq!(world.affinity_changes(), affinity::Changes::default(), "a routed address stays reserved");
     world.settle();
-    assert_eq!(world.backends(), ["10.1.0.5:3000"]);
+    assert_eq!(world.backends(), ["10.96.1.4:80"]);
+    let writes = world.affinity_changes().writes;
+    assert_eq!(Vec::from_iter(writes.iter().map(|write| (write.verb(), write.name()))), [("delete", "instance-2")]);
     world.edit(json!({"edge": null}));
     world.settle();
     assert_eq!(world.backends(), [SERVICE]);
@@ -102,8 +125,8 @@ fn affinity_leads_to_the_ready_instances_and_else_to_the_service() {
 #[test]
 fn instances_are_followed_without_a_pass_which_then_agrees() {
     let mut world = World::running(json!({"edge": {"affinity": true}}));
-    for (address, want) in [(("10.1.0.2", true), "10.1.0.2:8080"), (("10.1.0.2", false), SERVICE)] {
-        world.instances("all", 8080, &[address]);
+    for (instance, want) in [((2, true), "10.96.1.2:80"), ((2, false), SERVICE)] {
+        world.instances(&[instance]);
         for write in world.followed().unwrap().writes {
             world.apply(write);
         }
@@ -115,7 +138,7 @@ fn instances_are_followed_without_a_pass_which_then_agrees() {
 #[test]
 fn a_route_that_was_handed_back_to_the_service_follows_its_instances_again() {
     let mut world = World::running(json!({"edge": {"affinity": true}}));
-    world.instances("all", 8080, &[("10.1.0.2", true)]);
+    world.instances(&[(2, true)]);
     world.settle();
     let services = vec![world.object("Service", "shop-web").into()];
     for write in follow_instances("shop", &world.observed.edge.route, || services).unwrap().writes {
@@ -124,21 +147,21 @@ fn a_route_that_was_handed_back_to_the_service_follows_its_instances_again() {
     assert_eq!(world.backends(), [SERVICE]);
     assert!(world.followed().is_some());
     assert_eq!(world.settle(), ["EndpointSlice"]);
-    assert_eq!(world.backends(), ["10.1.0.2:8080"]);
+    assert_eq!(world.backends(), ["10.96.1.2:80"]);
 }
 
 #[test]
 fn a_route_with_the_waking_check_leads_to_the_service_in_spite_of_affinity() {
     let mut world =
         World::running(json!({"edge": {"affinity": true}, "processes": {"web": {"sleep": {"after": "10s"}}}}));
-    world.instances("all", 8080, &[("10.1.0.2", true)]);
+    world.instances(&[(2, true)]);
     world.settle();
     world.traffic = Traffic::Idle;
     assert_eq!(world.settle(), ["EndpointSlice", "Ingress"]);
     assert_eq!((world.backends(), world.followed()), (vec![SERVICE.to_owned()], None));
     world.traffic = Traffic::Busy;
     world.settle();
-    assert_eq!(world.backends(), ["10.1.0.2:8080"]);
+    assert_eq!(world.backends(), ["10.96.1.2:80"]);
 }
 
 #[test]

@@ -199,7 +199,7 @@ values:
     items: string
     format: cidr
     default: []
-    description: Private or in-cluster address ranges of Git servers and registries at which the console may try the credentials of every project, and of the forges that app connect may use
+    description: Private or in-cluster address ranges of the Git servers, forges and registries that every project may deploy from
   apps.generateKey:
     type: bool
     default: true

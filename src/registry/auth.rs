@@ -128,7 +128,8 @@ impl Client {
         }
         let mut pairs: Vec<_> = scopes.iter().map(|scope| ("scope", scope.as_str())).collect();
         pairs.extend(parameters.get("service").map(|service| ("service", service.as_str())));
-        let sent = self.token_request(&realm, pairs, login).timeout(STALLED).send().await;
+        let http = self.http(&realm).await?;
+        let sent = self.token_request(&http, &realm, pairs, login).timeout(STALLED).send().await;
         let open = Open::new(sent.map_err(|error| Error::network(realm.authority(), error))?, None);
         match open.response.status().as_u16() {
             200 => {}
@@ -143,11 +144,12 @@ impl Client {
 
     fn token_request<'a>(
         &self,
+        http: &reqwest::Client,
         realm: &Url,
         mut pairs: Vec<(&str, &'a str)>,
         login: &'a Login,
     ) -> reqwest::RequestBuilder {
-        let (http, mut query) = (self.http(realm), realm.clone());
+        let mut query = realm.clone();
         query.query_pairs_mut().extend_pairs(&pairs);
         match login {
             Login::Anonymous => http.get(query),

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use bko_runtime::http_client::{self, Proxy, USER_AGENT};
 use bko_runtime::lock;
+use futures::future::BoxFuture;
 use url::Url;
 
 use crate::auth::Session;
@@ -47,11 +48,18 @@ pub fn tls_config(authorities: &[u8]) -> Result<rustls::ClientConfig, Error> {
     http_client::tls::config(authorities).map_err(|error| Error::Configure(error.to_string()))
 }
 
+/// Decides whether and how a server is reached.
+pub trait Connector: Send + Sync {
+    /// The HTTP client for one request. It must follow no redirect.
+    fn client_for<'a>(&'a self, url: &'a Url) -> BoxFuture<'a, Result<reqwest::Client, Error>>;
+}
+
 /// Talks to any number of registries for one user. Clones share connections, budgets and tokens.
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
     pub(crate) session: Arc<Session>,
+    connector: Option<Arc<dyn Connector>>,
     mirrored: bool,
     /// Whether reads ask for the right to push too.
     pub(crate) writing: bool,
@@ -92,13 +100,25 @@ impl Client {
         };
         let (proxied, direct) = (build(Proxy::FromEnvironment)?, build(Proxy::Never)?);
         let shared = Arc::new(Shared { settings, proxied, direct, hosts: Mutex::default() });
-        Ok(Self { shared, session: Arc::new(Session::new(credentials)), mirrored: true, writing: false })
+        Ok(Self {
+            shared,
+            session: Arc::new(Session::new(credentials)),
+            connector: None,
+            mirrored: true,
+            writing: false,
+        })
     }
 
     /// A client for another user, with the same connections and budgets.
     #[must_use]
     pub fn with_credentials(&self, credentials: Credentials) -> Self {
         Self { session: Arc::new(Session::new(credentials)), ..self.clone() }
+    }
+
+    /// A client that asks `connector` before each request, also to a token service or the target of a redirect.
+    #[must_use]
+    pub fn with_connector(&self, connector: Arc<dyn Connector>) -> Self {
+        Self { connector: Some(connector), ..self.clone() }
     }
 
     /// A client that ignores mirrors, for a read that a write depends on.
@@ -129,8 +149,12 @@ impl Client {
         Backoff::new(self.settings().attempts)
     }
 
-    pub(crate) fn http(&self, url: &Url) -> &reqwest::Client {
-        if url.host_str().is_some_and(is_loopback) { &self.shared.direct } else { &self.shared.proxied }
+    pub(crate) async fn http(&self, url: &Url) -> Result<reqwest::Client, Error> {
+        match &self.connector {
+            Some(connector) => connector.client_for(url).await,
+            None if url.host_str().is_some_and(is_loopback) => Ok(self.shared.direct.clone()),
+            None => Ok(self.shared.proxied.clone()),
+        }
     }
 
     pub(crate) fn is_declared_plain(&self, name: &str) -> bool {

@@ -24,7 +24,7 @@ mod referrers;
 mod transport;
 
 pub use bytes::Bytes;
-pub use client::{Client, Settings, tls_config};
+pub use client::{Client, Connector, Settings, tls_config};
 pub use copy::Copied;
 pub use credentials::Credentials;
 pub use error::{Class, Error};

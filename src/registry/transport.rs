@@ -239,7 +239,7 @@ impl Client {
     }
 
     async fn send(&self, request: &Request<'_>, url: &Url, grant: Option<&str>) -> Result<Response, Error> {
-        let mut builder = self.http(url).request(request.method.clone(), url.clone()).header("accept", ACCEPT);
+        let mut builder = self.http(url).await?.request(request.method.clone(), url.clone()).header("accept", ACCEPT);
         if let Some((name, value)) = &request.header {
             builder = builder.header(*name, value);
         }

@@ -80,6 +80,8 @@ async fn install(world: &World, s3: &S3) -> Result<()> {
             "url": format!("s3://{BUCKET}/one"), "endpoint": format!("http://{}", s3.address), "secret": "s3",
             "recipients": [recipient.trim()],
         },
+        // For the Git server.
+        "apps": {"credentials": {"allowedNetworks": [format!("{}/32", bko_testkit::ADDRESS)]}},
         "delivery": {"enabled": true, "cells": [{"name": "c0", "namespace": "dk-c0"}]},
     });
     write("families.yaml", values.to_string())?;

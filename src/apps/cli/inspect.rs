@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::domains::describe;
 use super::session::{Cli, age, cell};
 use crate::api::Backend;
-use crate::ops::inspect::{Info, scaling_warning};
+use crate::ops::inspect::{Info, scaling_warning, source_warning};
 use crate::ops::{Cause, Outcome, activity, domains, ready};
 
 pub(super) fn version(number: Option<u32>) -> String {
@@ -157,6 +157,7 @@ pub(super) async fn info(cli: &Cli) -> Outcome {
     }
     let mut warnings = info.live.as_ref().map(|live| crate::ops::unsaved::warnings(&live.spec)).unwrap_or_default();
     warnings.extend(scaling_warning(&info.status));
+    warnings.extend(source_warning(&info.status));
     warnings.iter().for_each(|warning| cli.say(&format!("warning: {warning}")));
     json["warnings"] = json!(warnings);
     json["addons"] = json!(addons);

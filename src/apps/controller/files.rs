@@ -7,29 +7,55 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bko_apps_core::api::{Git, Image};
-use bko_apps_core::config::{Config, RoutingMode};
+use bko_apps_core::config::{Config, REGISTRY, RoutingMode};
 use bko_apps_core::connection::{Check, Notice, Repository};
 use bko_apps_core::preview::Request;
 use bko_apps_core::reconcile::{Settings, Unavailable};
 use bko_apps_notify::Notifier;
 use bko_dns::Resolver;
-use bko_registry::Credentials;
+use bko_forge::Guard;
+use bko_registry::{Credentials, Reference};
+use bko_runtime::http_client::{self, Proxy, USER_AGENT};
 use bko_runtime::lock;
 use bko_runtime::server::Server;
 use futures::future::BoxFuture;
 
 use crate::environment::{DnsAnswer, Environment, Lookup};
+use crate::guarded::GuardedClients;
 use crate::{forge, git, images, pull_requests, traefik};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
 struct Loaded {
     settings: Arc<Settings>,
     registries: bko_registry::Client,
-    git: reqwest::Client,
+    /// The same behind the guard against private addresses.
+    guarded_registries: bko_registry::Client,
+    git: GuardedClients,
+    source_store: reqwest::Client,
     /// Those of Git servers and forges, in PEM.
     authorities: Vec<u8>,
+}
+
+impl Loaded {
+    fn registries_for(&self, reference: &str) -> &bko_registry::Client {
+        if is_of_operator(&self.settings.config, reference) { &self.registries } else { &self.guarded_registries }
+    }
+}
+
+/// Whether the installation's own values name the registry of this image. Such a registry may be private, and so may
+/// its token service and its storage.
+fn is_of_operator(config: &Config, reference: &str) -> bool {
+    let host = |image: &str| Some(image.parse::<Reference>().ok()?.repository.host().to_owned());
+    let prefixes =
+        [REGISTRY, &config.external_registry].into_iter().chain(config.http_registries.iter().map(String::as_str));
+    let images = prefixes.map(|prefix| format!("{prefix}/any")).chain([config.image.clone(), config.builder.clone()]);
+    let wanted = host(reference);
+    wanted.is_some() && images.map(|image| host(&image)).any(|named| named == wanted)
 }
 
 struct EdgeClients {
@@ -102,11 +128,15 @@ impl Environment for Files {
     }
 
     fn image<'a>(&'a self, reference: &'a str, credentials: &'a [String], nodes: &'a [String]) -> Lookup<'a, Image> {
-        Box::pin(async move { images::inspect(&self.loaded().registries, reference, credentials, nodes).await })
+        Box::pin(async move {
+            images::inspect(self.loaded().registries_for(reference), reference, credentials, nodes).await
+        })
     }
 
     fn label<'a>(&'a self, reference: &'a str, credentials: &'a [String], name: &'a str) -> Lookup<'a, Option<String>> {
-        Box::pin(async move { images::label(&self.loaded().registries, reference, credentials, name).await })
+        Box::pin(
+            async move { images::label(self.loaded().registries_for(reference), reference, credentials, name).await },
+        )
     }
 
     fn head<'a>(&'a self, git: &'a Git, username: Option<&'a str>, token: Option<&'a str>) -> Lookup<'a, String> {
@@ -149,7 +179,7 @@ impl Environment for Files {
     fn store_commit<'a>(&'a self, repository: &'a Repository, commit: &'a str, id: &'a str) -> Lookup<'a, String> {
         Box::pin(async move {
             let (forge, loaded) = (self.forge(repository).await?, self.loaded());
-            pull_requests::store_commit(&forge, commit, &loaded.git, id, &loaded.settings.key).await
+            pull_requests::store_commit(&forge, commit, &loaded.source_store, id, &loaded.settings.key).await
         })
     }
 
@@ -206,10 +236,45 @@ fn read(settings: Settings, authority: &Path, credentials: Option<&Path>) -> any
 
 fn load(settings: Settings) -> anyhow::Result<Arc<Loaded>> {
     let authorities = format!("{}\n{}", settings.authority, settings.config.ca_bundle).trim().as_bytes().to_vec();
-    let git = git::client(&authorities).context("--ca-file or caBundle")?;
+    let guard = Guard::new(&settings.config.credential_networks, &settings.config.closed_networks);
+    let guard = guard.context("apps.credentials.allowedNetworks or apps.closedNetworks")?;
+    let git = git::clients(&authorities, guard.clone()).context("--ca-file or caBundle")?;
+    let tls = http_client::tls::config(&authorities)?;
+    let builder =
+        move |proxy| http_client::builder(tls.clone(), proxy).user_agent(USER_AGENT).connect_timeout(CONNECT_TIMEOUT);
+    let source_store = builder(Proxy::FromEnvironment).build()?;
     // A failed pass is repeated, so the client need not insist.
     let (plain_http, attempts) = (settings.config.http_registries.clone(), 2);
     let reach = bko_registry::Settings { authorities: authorities.clone(), plain_http, attempts, ..Default::default() };
     let registries = bko_registry::Client::new(reach, Credentials::default())?;
-    Ok(Arc::new(Loaded { settings: Arc::new(settings), registries, git, authorities }))
+    let guarded_registries = registries.with_connector(Arc::new(GuardedClients::new(guard, builder)));
+    Ok(Arc::new(Loaded {
+        settings: Arc::new(settings),
+        registries,
+        guarded_registries,
+        git,
+        source_store,
+        authorities,
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_registry_that_the_values_name_is_the_operators() {
+        let config = Config {
+            external_registry: "harbor.corp/apps".into(),
+            http_registries: vec!["10.0.0.5:5000".into()],
+            image: "images.corp/bko-install:1".into(),
+            ..Config::default()
+        };
+        for host in [REGISTRY, "harbor.corp", "10.0.0.5:5000", "images.corp"] {
+            assert!(is_of_operator(&config, &format!("{host}/team/shop:1")), "{host}");
+        }
+        for host in ["registry.bko-apps.svc:8081", "harbor.corp.example", "10.0.0.5", "a.example/harbor.corp", ""] {
+            assert!(!is_of_operator(&config, &format!("{host}/team/shop:1")), "{host}");
+        }
+    }
 }

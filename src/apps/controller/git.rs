@@ -8,30 +8,34 @@ use bko_apps_core::api::Git;
 use bko_apps_core::job;
 use bko_apps_core::reconcile::Unavailable::{self, Away, Missing};
 use bko_base::printable;
-use bko_runtime::http_client::{self, Proxy, USER_AGENT, of_tls, read_bounded, tls};
+use bko_forge::Guard;
+use bko_runtime::http_client::{self, USER_AGENT, of_tls, read_bounded, tls};
 use reqwest::redirect::{Attempt, Policy};
-use reqwest::{Client, StatusCode, Url};
+use reqwest::{StatusCode, Url};
 
+use crate::guarded::GuardedClients;
 use crate::refs;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const LARGEST: usize = 16 << 20;
 const REDIRECTS: usize = 3;
 
-/// A client that never leaves the origin to which it was given a token.
-pub(crate) fn client(authorities: &[u8]) -> anyhow::Result<Client> {
+/// Clients that never leave the origin to which they were given a token.
+pub(crate) fn clients(authorities: &[u8], guard: Guard) -> anyhow::Result<GuardedClients> {
     let redirect = |attempt: Attempt<'_>| {
         let stays = attempt.previous().iter().all(|before| before.origin() == attempt.url().origin());
         if stays && attempt.previous().len() <= REDIRECTS { attempt.follow() } else { attempt.stop() }
     };
-    let builder = http_client::builder(tls::config(authorities)?, Proxy::FromEnvironment);
-    // Some servers speak the protocol only to a client of this name.
-    let builder = builder.user_agent(format!("git/2 {USER_AGENT}"));
-    Ok(builder.redirect(Policy::custom(redirect)).timeout(TIMEOUT).build()?)
+    let tls = tls::config(authorities)?;
+    Ok(GuardedClients::new(guard, move |proxy| {
+        // Some servers speak the protocol only to a client of this name.
+        let builder = http_client::builder(tls.clone(), proxy).user_agent(format!("git/2 {USER_AGENT}"));
+        builder.redirect(Policy::custom(redirect)).timeout(TIMEOUT)
+    }))
 }
 
 pub(crate) async fn head(
-    client: &Client,
+    clients: &GuardedClients,
     git: &Git,
     username: Option<&str>,
     token: Option<&str>,
@@ -45,7 +49,7 @@ pub(crate) async fn head(
     let url = url.ok_or_else(|| Missing("source.git.url: want https://HOST/PATH".into()))?;
     let server = format!("the Git server \"{}\"", url.host_str().unwrap_or_default());
     let away = |error| unreached(&server, error);
-    let mut request = client.get(url);
+    let mut request = clients.client(&url).await?.get(url);
     if let Some(token) = token {
         let username = username.map(str::trim).filter(|name| !name.is_empty());
         request = request.basic_auth(username.unwrap_or(job::GIT_USER), Some(token.trim()));

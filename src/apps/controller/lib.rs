@@ -11,6 +11,7 @@
 //! | `reports` | the log of a running build, whose report queues its App |
 //! | `environment`, `files` | all that is not the API server, and the real one |
 //! | `images`, `git`, `refs`, `traefik` | the answers of registries, Git servers and the edge's pods |
+//! | `guarded` | keeps the reads of Git servers and registries away from private addresses |
 //! | `forge`, `notices` | the answers of a connected forge; the statuses that its commits get, in the background |
 //! | `previews`, `pull_requests` | the loop that keeps a project for each pull request; what it asks of a forge |
 //! | `layers`, `root` | files in an image; whether a project may have root |
@@ -24,6 +25,7 @@ mod environment;
 mod files;
 mod forge;
 mod git;
+mod guarded;
 mod hosts;
 mod images;
 mod layers;

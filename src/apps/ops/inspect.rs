@@ -33,6 +33,11 @@ pub(crate) fn scaling_warning(status: &AppStatus) -> Option<String> {
     condition::find(&status.conditions, AUTOSCALING).filter(|one| one.status == "False").map(|one| one.message.clone())
 }
 
+/// Why the app no longer follows its branch.
+pub(crate) fn source_warning(status: &AppStatus) -> Option<String> {
+    condition::find(&status.conditions, bko_apps_core::connection::SOURCE).map(|found| found.message.clone())
+}
+
 /// How the process types of a release differ from those of an earlier one.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 pub struct Types {

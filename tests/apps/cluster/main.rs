@@ -34,6 +34,7 @@ mod notify;
 mod openness;
 mod ops;
 mod previews;
+mod private_addresses;
 mod processes;
 mod project;
 mod refusals;
@@ -94,6 +95,7 @@ fn main() -> ExitCode {
         crashes::tests(),
         notify::tests(),
         previews::tests(),
+        private_addresses::tests(),
     ];
     let mut arguments = libtest_mimic::Arguments::from_args();
     // They mostly wait, each in a namespace of its own.

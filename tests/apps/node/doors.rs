@@ -20,7 +20,9 @@ pub(crate) async fn one_source_gives_one_app_by_every_door(node: Arc<Node>) -> R
 }
 
 async fn story(world: &World) -> Result<()> {
-    world.install_small("--set apps.builds.gitPollSeconds=10").await?;
+    let git_server = format!("apps: {{credentials: {{allowedNetworks: [{}/32]}}}}", bko_testkit::ADDRESS);
+    write("git-server.yaml", git_server)?;
+    world.install_small("--values git-server.yaml --set apps.builds.gitPollSeconds=10").await?;
     console::answers(world).await?;
     let (owner, developer) = (log_in(world, OWNER, "--role owner").await?, log_in(world, DEVELOPER, "").await?);
     write("shop/Dockerfile", DOCKERFILE)?;

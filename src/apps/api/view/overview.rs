@@ -13,7 +13,7 @@ use super::builds::BuildSummary;
 use super::rehearsals::RehearsalSummary;
 use super::releases::{ReleaseSummary, command, rollback_target};
 use super::situation::Situation;
-use crate::ops::inspect::scaling_warning;
+use crate::ops::inspect::{scaling_warning, source_warning};
 use crate::ops::instances::Instance;
 use crate::ops::snapshot::Snapshot;
 use crate::ops::{Cause, ready, version};
@@ -113,6 +113,7 @@ impl From<&Snapshot> for Overview {
             |cause: &Cause| status.latest_release.is_some_and(|n| cause.message.starts_with(&format!("v{n}:")));
         let mut warnings = crate::ops::unsaved::of_app(&now.app, now.release(status.latest_release));
         warnings.extend(scaling_warning(status));
+        warnings.extend(source_warning(status));
         Self {
             version: version::of(&now.app),
             phase: status.phase.unwrap_or_default(),

@@ -2,12 +2,13 @@
 //!
 //! The answer follows from what the forge says now and from the commit that was built last. A webhook is no part of it.
 
+use bko_base::condition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::context::{Pass, Step, ask};
 use super::{Question, Unavailable};
 use crate::api::{Connection, ConnectionStatus, HeadState, annotation};
-use crate::connection::{self, Repository};
+use crate::connection::{self, Repository, SOURCE};
 
 /// Seconds between two looks at checks that have not ended, and for how long. Not every forge tells of their end.
 const WHILE_CHECKED: (u64, i64) = (15, 3600);
@@ -35,6 +36,20 @@ pub(super) fn unread(pass: &mut Pass<'_>, why: &Unavailable) {
     if connection::follows(pass.app) {
         tell(pass, None, HeadState::Unknown, Some(why.clone()));
     }
+}
+
+/// Says that an App without a connection stays at its commit until somebody acts. Nothing else would show that.
+pub(super) fn stalled(pass: &mut Pass<'_>, why: &Unavailable) {
+    let Unavailable::Missing(why) = why else { return };
+    if connection::follows(pass.app) {
+        return;
+    }
+    // The stored condition has the time of the transition.
+    let stored = pass.app.status.as_ref().and_then(|status| condition::find(&status.conditions, SOURCE));
+    pass.status.conditions.extend(stored.cloned());
+    let message = format!("new commits are not deployed: {why}");
+    let new = condition::new(SOURCE, false, "SourceUnavailable", &message, None, pass.now);
+    condition::set(&mut pass.status.conditions, new);
 }
 
 /// The commit that the App is to have. `built` is the one that has answered its request: without one, a person has

@@ -6,7 +6,7 @@ use super::context::{Pass, State, Step, Stop, ask, hash};
 use super::{Observed, Question, Unavailable, Write, connection, openness, source_file, support};
 use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
 use crate::config::{Config, REGISTRY};
-use crate::connection::{follows, is_held};
+use crate::connection::{SOURCE, follows, is_held};
 use crate::credentials::{self, CredentialKind, Login};
 use crate::project::{self, User};
 use crate::validate::{ARCHITECTURES, Problem};
@@ -92,6 +92,7 @@ fn git_login(pass: &Pass<'_>, git: &Git) -> Option<Login> {
 }
 
 pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
+    pass.status.conditions.retain(|condition| condition.type_ != SOURCE);
     let released = pass.releases.last().map_or("", |release| release.spec.basis.image.as_str());
     let request = request(pass);
     match (&pass.app.spec.source, &pass.app.spec.image) {
@@ -203,7 +204,10 @@ fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) 
     let revision = match source.git.as_ref().map(|git| commit(pass, git, &request, last)).transpose()? {
         None => source.blob.as_ref().and_then(|blob| blob.r#ref.clone()),
         Some(Ok(commit)) => Some(commit),
-        Some(Err(_)) if known.is_some() => known.cloned().flatten(),
+        Some(Err(why)) if known.is_some() => {
+            connection::stalled(pass, &why);
+            known.cloned().flatten()
+        }
         Some(Err(Unavailable::Away(why))) => {
             return Ok(Answer::Waiting(State::new(AppPhase::Pending, "SourceUnavailable", why)));
         }

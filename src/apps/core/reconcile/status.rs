@@ -13,6 +13,7 @@ use crate::api::{
     AUTOSCALING, App, AppPhase, AppStatus, CertificateState, DOMAINS_READY, DomainStatus, MANAGER, READY,
     WAITING_FOR_ACCEPTANCE, annotation,
 };
+use crate::connection::SOURCE;
 
 const LONGEST_MESSAGE: usize = 1000;
 
@@ -80,10 +81,10 @@ pub(super) fn domains_ready(domains: &[DomainStatus], obstacle: Option<&str>, no
 }
 
 /// The status if it changes, and after it an Event for each new failure, each release that went live, and each new
-/// trouble of a host, a schedule or an autoscaler.
+/// trouble of a host, a schedule, an autoscaler or a followed branch.
 pub(super) fn writes(app: &App, mut status: AppStatus, state: &State, now: Timestamp) -> Vec<Write> {
     let before = condition::find(&status.conditions, READY).map(|ready| ready.reason.clone());
-    let others = [DOMAINS_READY, AUTOSCALING].map(|kind| condition::find(&status.conditions, kind).cloned());
+    let others = [DOMAINS_READY, AUTOSCALING, SOURCE].map(|kind| condition::find(&status.conditions, kind).cloned());
     let holds = matches!(state.phase, AppPhase::Running | AppPhase::Sleeping);
     status.conditions = ready(&status.conditions, holds, &state.reason, &state.message, now);
     status.conditions.extend(others.into_iter().flatten());
@@ -106,10 +107,12 @@ pub(super) fn writes(app: &App, mut status: AppStatus, state: &State, now: Times
         }
     }
     events.extend(schedules::warnings(app, &status).iter().map(|(reason, said)| event(app, true, reason, said, now)));
-    let told = app.status.as_ref().and_then(|old| condition::find(&old.conditions, AUTOSCALING));
-    let is_new = |new: &&Condition| new.status == "False" && told.is_none_or(|old| old.reason != new.reason);
-    let of_scaling = condition::find(&status.conditions, AUTOSCALING).filter(is_new);
-    events.extend(of_scaling.map(|new| event(app, true, &new.reason, &new.message, now)));
+    for kind in [AUTOSCALING, SOURCE] {
+        let told = app.status.as_ref().and_then(|old| condition::find(&old.conditions, kind));
+        let is_new = |new: &&Condition| new.status == "False" && told.is_none_or(|old| old.reason != new.reason);
+        let trouble = condition::find(&status.conditions, kind).filter(is_new);
+        events.extend(trouble.map(|new| event(app, true, &new.reason, &new.message, now)));
+    }
     [write(app, status)].into_iter().chain(events).collect()
 }
 

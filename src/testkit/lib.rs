@@ -49,6 +49,7 @@ mod part;
 pub mod pebble;
 pub mod pki;
 pub mod played_logs;
+pub mod policies;
 pub mod postgres;
 pub mod process;
 pub mod provider;

@@ -165,7 +165,7 @@ pub(crate) async fn a_loss_is_held(world: &World) -> Result<()> {
     let s3 = S3::start(world.node.tools(), ADDRESS).await?;
     world.stage("rehearsed: init with a place for backups", dumps::install(world, &s3, "")).await?;
     let enforcer = policies::enforce(world).await?;
-    a_delete_is_held(world).await.and(policies::end(world, enforcer).await)
+    a_delete_is_held(world).await.and(bko_testkit::policies::end(enforcer).await)
 }
 
 /// The same where there is such a place, and network policies are enforced.

@@ -38,6 +38,10 @@ values:
     type: bool
     default: true
     description: Whether projects.defaults gets a last rule by which the daemons of apps reserve little, unless it has one for apps/*
+  apps.previews.buildInternet:
+    type: bool
+    default: true
+    description: Whether the builds of previews of a repository's own branches reach the internet in spite of networkPolicy.forkEgressStrict
   apps.previews.max:
     type: int
     min: 0

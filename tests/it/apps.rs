@@ -170,6 +170,22 @@ fn network_policies_follow_those_of_the_farm() {
 }
 
 #[test]
+fn previews_of_own_branches_reach_the_internet_and_other_forks_do_not() {
+    let rendered = apps(&[]);
+    let spec = |kind: &str| {
+        &body(&rendered, &format!("NetworkPolicy buildkit-builds/buildkit-operator-{kind}-egress"))["spec"]
+    };
+    assert_eq!(
+        spec("branch")["podSelector"]["matchLabels"]["buildkit-operator.socialgouv.github.io/own-branch"],
+        "true"
+    );
+    assert_eq!(spec("branch")["egress"], spec("daemon")["egress"]);
+    assert_eq!(["branch", "fork"].map(|kind| spec(kind).to_string().contains("0.0.0.0/0")), [true, false]);
+    let closed = apps(&["apps.previews.buildInternet=false"]);
+    assert!(closed.objects.iter().all(|object| object.id.name != "buildkit-operator-branch-egress"));
+}
+
+#[test]
 fn the_farm_lets_previews_build_in_forks_of_their_parents() {
     let rendered = apps(&[]);
     let file = rendered.objects.iter().find_map(|object| object.body["data"]["oidc.yaml"].as_str()).unwrap();

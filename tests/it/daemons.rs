@@ -62,6 +62,16 @@ fn a_fork_is_labelled_untrusted_and_loses_its_cache_with_its_project() {
     assert_eq!(spec.template.metadata.unwrap().labels.unwrap()[untrusted], "true");
 }
 
+#[test]
+fn only_the_fork_of_an_apps_own_pull_request_is_labelled_for_the_internet() {
+    let (of_app, other) = ("apps/app-shop/build-1", "github.com/acme/shop");
+    for (key, repo, want) in [("fork7-p", of_app, true), ("forkp", of_app, false), ("fork7-p", other, false)] {
+        let yaml = render(&FORK.replace("forkp", key).replace(other, repo));
+        assert_eq!(yaml.contains("github.io/own-branch"), want, "{key} of {repo}");
+        assert!(yaml.contains("github.io/untrusted"));
+    }
+}
+
 /// The claims of a StatefulSet can never be changed: a daemon that exists keeps
 /// its cache where it is, whatever is chosen for new ones.
 #[test]

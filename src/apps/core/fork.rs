@@ -21,12 +21,18 @@ fn account(id: &str) -> String {
 /// shortened, since the farm then cannot tell its parent.
 pub fn lend(parent: &App, preview: &str) -> Option<(String, Value)> {
     preview.strip_prefix(parent.metadata.name.as_deref()?)?.strip_prefix("-pr-")?.parse::<u32>().ok()?;
+    Some(of_own_branch(parent, preview))
+}
+
+/// The same for any preview of the repository's own branch, since the account also opens the internet to its daemon.
+/// With a shortened name it is a fork of a project that does not exist, and begins with an empty cache.
+pub fn of_own_branch(parent: &App, preview: &str) -> (String, Value) {
     let id = project::id(parent);
     let account = json!({
         "apiVersion": "v1", "kind": "ServiceAccount", "automountServiceAccountToken": false,
         "metadata": {"name": account(&id), "namespace": project::namespace(preview), "labels": {label::APP: preview}},
     });
-    Some((id, account))
+    (id, account)
 }
 
 /// The Job of a build, which for a preview is an untrusted one.

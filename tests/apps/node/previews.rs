@@ -1,6 +1,7 @@
 //! From a pull request at real Gitea, over its preview and staging, to production.
 
 mod fork;
+mod packages;
 mod production;
 mod request;
 
@@ -51,6 +52,7 @@ struct Shop<'a> {
 pub(crate) async fn a_pull_request_goes_to_production(node: Arc<Node>) -> Result<()> {
     World::tell(node, async |world| {
         let _enforcer = policies::enforce(world).await?;
+        packages::serve(world).await?;
         let forge = Forge::beside_a_platform(world, "--set apps.defaultSize=shared-m").await?;
         console::answers(world).await?;
         let (_, browser) = tokio::try_join!(log_in(world, OWNER, "--role owner"), log_in(world, MEMBER, ""))?;
@@ -92,10 +94,12 @@ COPY version ./
 RUN --mount=type=cache,id=versions,target=/cache --mount=type=secret,id=API_KEY \
     echo "cached: [$(ls /cache | xargs)]" >build.txt && touch /cache/$(cat version) && \
     echo "secret: [$(cat /run/secrets/API_KEY)]" >>build.txt
+{}
 COPY --chmod=755 cgi-bin cgi-bin
 USER 1000
 "#,
-        world.node.registry_address()
+        world.node.registry_address(),
+        packages::download()
     )
 }
 

@@ -100,7 +100,7 @@ impl Preview {
     }
 
     fn cache(&self, parent: &App) -> Option<(String, Value)> {
-        fork::lend(parent, &self.name).filter(|_| !self.from_fork)
+        (!self.from_fork).then(|| fork::of_own_branch(parent, &self.name))
     }
 
     /// Its App before the first commit, with the parent's settings as far as it may have them.

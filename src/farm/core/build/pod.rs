@@ -30,6 +30,9 @@ pub use companion::{COMPANION, COMPANION_PORT, FEED_PORT};
 
 /// Label of the pod of a fork that builds for an app. No other fork may reach the registry of apps.
 const PREVIEW: &str = "buildkit-operator.socialgouv.github.io/preview";
+/// Label of such a pod if it builds a branch of the app's own repository. Only that preview has an identity that names
+/// its pull request, which no request can claim by itself.
+const OWN_BRANCH: &str = "buildkit-operator.socialgouv.github.io/own-branch";
 
 const RUNTIME_DIR: &str = "/run/user/1000";
 const SOCKET: &str = "unix:///run/user/1000/buildkit/buildkitd.sock";
@@ -72,6 +75,9 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
         labels.insert(UNTRUSTED.to_owned(), "true".to_owned());
         if project.spec.repo.starts_with("apps/") {
             labels.insert(PREVIEW.to_owned(), "true".to_owned());
+            if project.key.pull_request().is_some() {
+                labels.insert(OWN_BRANCH.to_owned(), "true".to_owned());
+            }
         }
     }
     let completed = base.with_mirror(settings).with_authority(&settings.own_registries, FARM_CA);

@@ -23,7 +23,7 @@ pub(super) async fn story(shop: &Shop<'_>) -> Result<()> {
     let app = &preview(number);
     all([
         world.stage("fork: no secret", shop.has_none_of(app, &[PREVIEW_KEY])).await,
-        world.stage("fork: no data and no cache", has_no_data_and_no_cache(shop, app)).await,
+        world.stage("fork: no data, no cache and no internet", has_no_data_and_no_cache(shop, app)).await,
         world.stage("fork: no host, and no way around the sign-in", has_no_host(shop, app)).await,
     ])
 }
@@ -77,7 +77,7 @@ async fn is_approved_anew(shop: &Shop<'_>, number: u64, first: &str) -> Result<(
 
 async fn has_no_data_and_no_cache(shop: &Shop<'_>, app: &str) -> Result<()> {
     let world = shop.world;
-    shop.shows(app, &["rows: []", "cached: []", "secret: []"]).await?;
+    shop.shows(app, &["rows: []", "cached: []", "secret: []", super::packages::BLOCKED]).await?;
     shop.has_builder("forkp").await?;
     let path = format!("/api/v1/namespaces/app-{STAGING}/pods?labelSelector=shpyrd.io/postgres%3Ddb");
     let database = world.get(&path).await?["items"][0].take();

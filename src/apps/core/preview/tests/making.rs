@@ -43,6 +43,19 @@ fn its_app_has_the_settings_of_the_parent_but_no_host_no_secret_and_one_instance
 }
 
 #[test]
+fn only_an_own_branch_gets_the_account_that_reaches_the_internet_whatever_its_name() {
+    let parent = shop(json!({"id": "parent"}));
+    for name in ["shop-pr-7", "sho-1a2b3c-pr-7"] {
+        let has_account = |from_fork| {
+            let preview = Preview { name: name.into(), ..preview(&parent, from_fork) };
+            let objects = preview.objects(&parent, &Default::default(), &[], &config());
+            objects.iter().any(|object| object["metadata"]["name"].as_str().unwrap().starts_with("fork.build-"))
+        };
+        assert_eq!([false, true].map(has_account), [true, false], "{name}");
+    }
+}
+
+#[test]
 fn its_project_has_the_quota_of_the_parent_and_empty_add_ons_and_a_fork_gets_no_root() {
     let bindings = json!([{"kind": "Postgres", "name": "db"}, {"kind": "Postgres", "name": "outside", "prefix": "O"}]);
     let parent = shop(json!({"bindings": bindings}));

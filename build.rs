@@ -1,4 +1,4 @@
-//! Names the commit for `--version`, and links the static executable so that it takes less room.
+//! Names the commit for `--version`, and sets how the static executable is linked.
 //!
 //! Packed relocations save 2 MB of the file. The C library that is linked in applies them at start;
 //! glibc can do so from 2.36 on.
@@ -19,6 +19,7 @@ fn main() {
     println!("cargo::rerun-if-changed=src/console/pages");
     name_version();
     link_compactly();
+    wrap_name_lookups();
 }
 
 /// Only `src/main.rs` reads this, so a new commit compiles no other package.
@@ -36,10 +37,22 @@ fn name_version() {
 
 fn link_compactly() {
     let is_native = ["HOST", "TARGET"].iter().all(|name| variable(name) == "x86_64-unknown-linux-gnu");
-    let is_static = variable("CARGO_ENCODED_RUSTFLAGS").contains("+crt-static");
-    if is_native && is_static && glibc_minor() >= Some(36) {
+    if is_native && is_static() && glibc_minor() >= Some(36) {
         println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs,-O2");
     }
+}
+
+/// `src/name_service.rs` has the wrapper, and the reason for it.
+fn wrap_name_lookups() {
+    println!("cargo::rustc-check-cfg=cfg(wraps_getaddrinfo)");
+    if is_static() && variable("TARGET").ends_with("-linux-gnu") {
+        println!("cargo::rustc-cfg=wraps_getaddrinfo");
+        println!("cargo::rustc-link-arg-bins=-Wl,--wrap=getaddrinfo");
+    }
+}
+
+fn is_static() -> bool {
+    variable("CARGO_ENCODED_RUSTFLAGS").contains("+crt-static")
 }
 
 fn variable(name: &str) -> String {

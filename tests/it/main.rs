@@ -49,6 +49,7 @@ mod local_cluster;
 mod metrics;
 mod mirror;
 mod monitors;
+mod name_service;
 mod named;
 mod openapi;
 mod operations;

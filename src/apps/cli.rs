@@ -73,14 +73,18 @@ pub const APPS: Extension = Extension {
 #[derive(Subcommand)]
 #[command(defer = true)]
 enum Command {
-    /// Build, release and run apps
+    #[command(about = ABOUT)]
     App(Box<AppArgs>),
     /// What the pods of apps run
     #[command(subcommand, hide = true)]
     AppAgent(Box<Agent>),
 }
 
+const ABOUT: &str = "Build, release and run apps";
+
+// These arguments are added after the verb has its description, which a flattened struct's comment would replace.
 #[derive(Args)]
+#[command(about = ABOUT)]
 #[command(mut_args = OutputArgs::inherited, mut_subcommands = hide_console_verb, after_long_help = CONSOLE_VERBS)]
 struct AppArgs {
     /// The app [default: `name` of shpyrd.yaml or app.yaml in the current folder]

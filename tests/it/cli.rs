@@ -132,6 +132,30 @@ fn help_of_every_command_is_what_the_reference_shows() {
 }
 
 #[test]
+fn every_command_prints_the_version() {
+    fn walk(command: &clap::Command) {
+        let short = command.get_arguments().find(|arg| arg.get_short() == Some('V'));
+        assert!(matches!(short.map(clap::Arg::get_action), Some(clap::ArgAction::Version)), "{command}");
+        command.get_subcommands().for_each(walk);
+    }
+    let mut root = commands::command(&PLATFORM);
+    root.build();
+    walk(&root);
+    let output = run(&["app", "redis", "update", "-V"]);
+    assert!(output.status.success(), "{}", stderr(&output));
+    assert!(String::from_utf8(output.stdout).unwrap().contains(bko_base::VERSION));
+}
+
+#[test]
+fn the_help_of_each_verb_begins_with_its_line_of_the_overview() {
+    for verb in commands::command(&PLATFORM).get_subcommands().filter(|verb| !verb.is_hide_set()) {
+        let help = String::from_utf8(run(&[verb.get_name(), "--help"]).stdout).unwrap();
+        let unwrapped = Vec::from_iter(help.split_whitespace()).join(" ");
+        assert!(unwrapped.starts_with(&verb.get_about().unwrap().to_string()), "{verb}: {help}");
+    }
+}
+
+#[test]
 fn help_lists_every_verb_once_under_its_family() {
     let help = String::from_utf8(run(&["--help"]).stdout).unwrap();
     let headings = |verb: &str| {

@@ -261,6 +261,8 @@ fn every_flag_is_read_by_somebody() {
     assert!(all.remove("rm"));
     // buildkit-operator's users pass it, and are told that it has no effect.
     assert!(all.remove("local_mount_path"));
+    // clap answers `-V` itself.
+    assert!(all.remove("program_version"));
     assert!(all.len() > 100, "{}", all.len());
     let source =
         [source(), source_of(&["src/api", "src/backup", "src/delivery", "src/apps", "src/verify", "src/verify.rs"])]

@@ -239,6 +239,11 @@ fn missing_hint(name: &str) -> String {
     format!("`bko-install app info` lists them, and `bko-install app pg create {name}` makes a database")
 }
 
+/// `-V` for a verb whose `--version` is the add-on's version.
+fn short_version_flag() -> clap::Arg {
+    clap::Arg::new("program_version").short('V').action(clap::ArgAction::Version).help("Print version")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

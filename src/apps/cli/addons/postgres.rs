@@ -19,7 +19,7 @@ use crate::ops::{Outcome, failed, usage};
 #[derive(Subcommand)]
 pub(in crate::cli) enum PostgresVerb {
     /// Make a database, and wait until it is ready
-    #[command(disable_version_flag = true)]
+    #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Create {
         #[command(flatten)]
         settings: Settings,
@@ -60,7 +60,7 @@ pub(in crate::cli) enum PostgresVerb {
         wait: WaitArgs,
     },
     /// Make a new database of a backup
-    #[command(disable_version_flag = true)]
+    #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Restore(RestoreArgs),
     /// Load a dump, in one transaction
     Import(ImportArgs),

@@ -12,7 +12,7 @@ use crate::ops::Outcome;
 #[derive(Subcommand)]
 pub(in crate::cli) enum RedisVerb {
     /// Make a key-value store, and wait until it is ready
-    #[command(disable_version_flag = true)]
+    #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Create {
         #[command(flatten)]
         settings: Settings,
@@ -27,7 +27,7 @@ pub(in crate::cli) enum RedisVerb {
         persistent: bool,
     },
     /// Change its size, its version or its backups, or let its disk grow
-    #[command(disable_version_flag = true)]
+    #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Update {
         #[command(flatten)]
         settings: Settings,
@@ -40,7 +40,7 @@ pub(in crate::cli) enum RedisVerb {
     #[command(flatten)]
     Data(DataVerb),
     /// Make a new one of a backup
-    #[command(disable_version_flag = true)]
+    #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Restore {
         #[command(flatten)]
         args: RestoreArgs,

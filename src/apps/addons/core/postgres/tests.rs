@@ -57,7 +57,7 @@ fn no_step_has_both_the_database_and_the_location() {
     };
     assert_eq!(Vec::from_iter(steps(&streamer).iter().map(reach)), ["receive: log", "ship: key and place"]);
     let want =
-        ["take-base: database", "fetch-log: nothing and place", "prove-base: key", "upload-base: nothing and place"];
+        ["take-base: database", "fetch-log: writer and place", "prove-base: key", "upload-base: writer and place"];
     assert_eq!(Vec::from_iter(steps(&base).iter().map(reach)), want);
     let secret = world.all::<Value>("Secret", BACKUP_NAMESPACE).remove(0);
     assert_eq!(secret["metadata"]["ownerReferences"][0]["uid"], streamer["metadata"]["uid"]);

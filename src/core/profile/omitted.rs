@@ -1,7 +1,7 @@
 //! Components of the default profile that another profile's `runlevels` leave out. Pure.
 //!
 //! A component that names its own level, such as the network policies, is installed anyway. The others stay out,
-//! because adding one, such as the gateway, could expose something. Both cases get a warning.
+//! because adding one could expose something. Both cases get a warning.
 
 use std::collections::BTreeMap;
 

@@ -48,7 +48,7 @@ fn recipe<'a>(args: &ExportArgs, earlier: &'a Earlier, global: &Global) -> Resul
 }
 
 /// An older image need not know the arguments that this executable's manifests give it. An export has the same bytes
-/// on every machine, so it records only the version of its executable, and two builds of a version look the same.
+/// on every machine, so it records only the version of its executable, and two commits of a version look alike.
 fn check_image(recipe: &Recipe, values: &Values, global: &Global) -> Result<(), Failure> {
     if values.image_source() != Some(&Source::Recorded) {
         return Ok(());

@@ -8,6 +8,7 @@ mod repository;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 
 use anyhow::{Context as _, Result};
@@ -132,6 +133,11 @@ impl Importer {
         for record in backups.iter().filter_map(Backup::record).filter(|record| record.about["repository"] == old) {
             let mut about = self.about(record)?;
             about["repository"] = new.as_str().into();
+            // The repository keeps its key, so later backups must avoid it if one of its recipients was removed.
+            let lists = [&about["recipients"], &record.about["recipients"]];
+            let recipients = lists.into_iter().filter_map(Value::as_array).flatten().filter_map(Value::as_str);
+            let recipients = json!(BTreeSet::from_iter(recipients));
+            about["recipients"] = recipients;
             let Some(mut upload) = self.begin(target, record).await? else { continue };
             upload.write(password.as_bytes()).await?;
             upload.finish(about).await?;

@@ -61,7 +61,17 @@ fn the_controller_has_the_rights_that_it_asks_for_and_nobody_reads_all_secrets_o
     let own: Vec<_> =
         list(&body(&rendered, "Role bko-apps/bko-apps")["rules"]).map(|rule| &rule["resources"]).collect();
     assert_eq!(own, [&json!(["leases"])]);
-    for role in rendered.objects.iter().filter(|object| object.id.kind == "ClusterRole") {
+    // The one right to pods is limited to projects by an admission policy, which the tier `apps` tries.
+    const LIMITED: &str = "bko-apps-affinity";
+    let limited = |kind: &str| body(&rendered, &format!("{kind} {LIMITED}"));
+    assert_eq!(
+        limited("ClusterRole")["rules"],
+        json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["patch"]}])
+    );
+    assert_eq!(limited("ValidatingAdmissionPolicy")["spec"]["failurePolicy"], "Fail");
+    let binding = json!({"policyName": LIMITED, "validationActions": ["Deny"]});
+    assert_eq!(limited("ValidatingAdmissionPolicyBinding")["spec"], binding);
+    for role in rendered.objects.iter().filter(|object| object.id.kind == "ClusterRole" && object.id.name != LIMITED) {
         for resource in list(&role.body["rules"]).flat_map(|rule| list(&rule["resources"])) {
             let kind = resource.as_str().unwrap().split('/').next().unwrap();
             assert!(!["secrets", "pods", "*"].contains(&kind), "{}: {resource}", role.id);

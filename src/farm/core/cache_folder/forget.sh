@@ -17,7 +17,7 @@ remove_blobs() {
 
 # Every history has the bucket _version, so finding it shows that the search works.
 has_no_builds() {
-    [ ! -s "$history" ] || { grep -qaF _version "$history" && ! grep -qaF application/vnd "$history"; }
+    [ ! -s "$history" ] || { grep -qaE _version "$history" && ! grep -qaE application/vnd "$history"; }
 }
 
 # The files are removed below. The history stays until the end, so that an interrupted run is repeated.

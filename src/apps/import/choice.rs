@@ -24,5 +24,5 @@ pub(crate) fn of_name(name: &str) -> &'static str {
 
 /// How a service that is another app gets its own file.
 pub(super) fn of_service(name: &str) -> String {
-    format!("rename the first shpyrd.yaml, and run `bko-install app init --service {name}`")
+    format!("rename the first shpyrd.yaml, and run `bko-install app init --service {name}` with a new app name")
 }

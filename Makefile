@@ -177,7 +177,7 @@ part-kubernetes: compiled
 	@$(RUN_PART) --set KUBEBUILDER_ASSETS=$(BKO_CACHE)/kubernetes
 
 # RELEASE names an earlier one.
-LAST_RELEASE = 58f59f6
+LAST_RELEASE = d646bee
 RELEASE = $(LAST_RELEASE)
 part-upgrade: compiled
 	@$(call TIMED,$(RELEASE)) previous=$$(tests/tools/released.sh $(RELEASE)) && $(RUN_PART) --set BKO_PREVIOUS=$$previous
@@ -242,7 +242,7 @@ lint:
 	cargo clippy --locked --all-targets -- -D warnings
 	cargo clippy --locked --test demo --test demo_apps -- -D warnings
 	@tests/tools/install.sh lint
-	shellcheck .ci/run tests/tools/{bases,git,notices,postgres,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data}.sh src/testkit/{machine,k3s}.sh
+	shellcheck .ci/run tests/tools/{bases,git,notices,postgres,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data,/workflows}.sh src/testkit/{machine,k3s}.sh
 	shellcheck tests/released/rustdoc.sh src/farm/host/incus/*.sh src/testkit/incus.sh tests/tools/incus.sh
 	shellcheck tests/tools/{integrations,benches}/*.sh benches/run.sh
 	shellcheck tests/tools/{cross,emulated,glibc,macos,sbom}.sh .github/actions/build/build.sh

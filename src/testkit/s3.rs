@@ -147,6 +147,16 @@ impl S3 {
         self.state.lock().unwrap().rules.clone()
     }
 
+    /// Copies the files of a folder into the bucket, below `prefix`.
+    pub async fn upload(&self, tools: &Tools, folder: &std::path::Path, prefix: &str) -> Result<()> {
+        let [(_, id), (_, secret)] = self.credentials;
+        let mut rclone = std::process::Command::new(tools.file("rclone"));
+        rclone.env_clear().args(["--config=/dev/null", "copy"]).arg(folder).arg(format!(":s3:{BUCKET}/{prefix}"));
+        rclone.args(["--s3-provider=Other", "--s3-no-check-bucket", "--s3-endpoint", &self.endpoint()]);
+        rclone.args(["--s3-access-key-id", id, "--s3-secret-access-key", secret]);
+        crate::process::output(rclone).await.map(drop)
+    }
+
     /// The objects whose keys begin so, whatever the mode.
     pub async fn list(&self, prefix: &str) -> Result<BTreeMap<String, Object>> {
         let ([(_, key), (_, secret)], mut found) = (self.credentials, BTreeMap::<String, Object>::new());

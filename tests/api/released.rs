@@ -9,43 +9,49 @@ use serde_json::Value;
 use crate::actors::{browser, column};
 use crate::console::{Console, Setup};
 
-const FOLDER: &str = "tests/released/58f59f6/console";
+const RELEASES: [&str; 2] = ["58f59f6", "d646bee"];
 const OWNER: (&str, &str) = ("ada@example.org", "recorded-password-7Tq");
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![test!(the_database_of_a_release_opens_whole).guard(), test!(the_dump_of_a_release_is_loaded_whole).guard()]
 }
 
-fn recorded(file: &str) -> Result<String> {
-    Ok(std::fs::read_to_string(format!("{FOLDER}/{file}"))?)
+fn recorded(release: &str, file: &str) -> Result<String> {
+    Ok(std::fs::read_to_string(format!("tests/released/{release}/console/{file}"))?)
 }
 
 async fn the_database_of_a_release_opens_whole(cluster: Arc<Cluster>) -> Result<()> {
-    let setup = Setup::with_database(&cluster, "released_tables").await?;
-    let url = setup.database.as_deref().context("no database")?;
-    // The server's user may not be able to read the checkout.
-    let file = setup.write("sql", &recorded("console.sql")?)?;
-    setup.installation.postgres.sql_at(url, &format!("\\i {file}")).await?;
-    opens_whole(&setup).await
+    for (release, database) in RELEASES.into_iter().zip(["released_tables", "released_tables_2"]) {
+        let setup = Setup::with_database(&cluster, database).await?;
+        let url = setup.database.as_deref().context("no database")?;
+        // The server's user may not be able to read the checkout.
+        let file = setup.write("sql", &recorded(release, "console.sql")?)?;
+        setup.installation.postgres.sql_at(url, &format!("\\i {file}")).await?;
+        opens_whole(&setup, release).await.context(release)?;
+    }
+    Ok(())
 }
 
 async fn the_dump_of_a_release_is_loaded_whole(cluster: Arc<Cluster>) -> Result<()> {
-    let setup = Setup::with_database(&cluster, "released_dump").await?;
-    let database = bko_api_store::Database::of(|key| setup.database.clone().filter(|_| key == "url"))?;
-    database.load(recorded("console.dump")?.as_bytes(), false).await?;
-    opens_whole(&setup).await
+    for (release, database) in RELEASES.into_iter().zip(["released_dump", "released_dump_2"]) {
+        let setup = Setup::with_database(&cluster, database).await?;
+        let database = bko_api_store::Database::of(|key| setup.database.clone().filter(|_| key == "url"))?;
+        database.load(recorded(release, "console.dump")?.as_bytes(), false).await?;
+        opens_whole(&setup, release).await.context(release)?;
+    }
+    Ok(())
 }
 
-async fn opens_whole(setup: &Setup) -> Result<()> {
+async fn opens_whole(setup: &Setup, release: &str) -> Result<()> {
     // The recorded credentials would otherwise expire, and this test with them.
     let renew = "UPDATE bko_console.tokens SET expires_at = now() + '1 day'; \
                  UPDATE bko_console.sessions SET expires_at = now() + '1 day'";
     setup.installation.postgres.sql_at(setup.database.as_deref().context("no database")?, renew).await?;
     let console = setup.start().await?;
-    console.explained(has_its_people(&console).await)
+    console.explained(has_its_people(&console, release).await)
 }
 
-async fn has_its_people(console: &Console) -> Result<()> {
+async fn has_its_people(console: &Console, release: &str) -> Result<()> {
     let people = console.admin.get("/api/workspace/people").await?;
     ensure!(column(&people, "email") == [OWNER.0, "grace@example.org"], "{people}");
     let teams = console.admin.get("/api/teams").await?;
@@ -58,8 +64,8 @@ async fn has_its_people(console: &Console) -> Result<()> {
     ensure!(trail["entries"].as_u64() >= Some(5) && trail["brokenAt"].is_null(), "{trail}");
 
     sign_in::by_password(&browser()?, &format!("{}/auth/signin", console.url), OWNER.0, OWNER.1).await?.is(200)?;
-    let saved: Value = serde_json::from_str(&recorded("sign-in.json")?)?;
-    for credential in [recorded("ci-token")?.trim(), saved["token"].as_str().context("no session")?] {
+    let saved: Value = serde_json::from_str(&recorded(release, "sign-in.json")?)?;
+    for credential in [recorded(release, "ci-token")?.trim(), saved["token"].as_str().context("no session")?] {
         let me = console.nobody.bearer(credential).get("/api/me").await?;
         ensure!(me["email"] == OWNER.0, "{me}");
     }

@@ -15,6 +15,8 @@ use serde_json::Value;
 
 /// The first release with the console and add-ons.
 const CONSOLE: &str = "58f59f6";
+/// The first release with connections and rehearsals.
+const REHEARSALS: &str = "d646bee";
 
 fn through<K: DeserializeOwned + Serialize>(object: &Value) -> Value {
     serde_json::to_value(serde_json::from_value::<K>(object.clone()).unwrap()).unwrap()
@@ -44,6 +46,7 @@ fn read_whole(objects: &[Value]) -> Vec<&str> {
             "PackageDeployment" => through::<delivery::PackageDeployment>(object),
             "Postgres" => through::<apps::Postgres>(object),
             "Redis" => through::<apps::Redis>(object),
+            "Rehearsal" => through::<apps::Rehearsal>(object),
             "Release" => through::<apps::Release>(object),
             "Store" => through::<delivery::Store>(object),
             "Volume" => through::<apps::Volume>(object),
@@ -63,17 +66,25 @@ fn recorded<T: DeserializeOwned>(release: &str, file: &str) -> T {
 fn every_stored_object_is_read_whole() {
     let families = ["App", "Build", "BuildProject", "Cell", "PackageDeployment", "Release", "Store", "Volume"];
     let addons = Vec::from_iter(BTreeSet::from_iter(families.into_iter().chain(["Postgres", "Redis"])));
-    for (release, want) in [("0a08b29", &["BuildProject"][..]), ("6ca6f3f", &families), (CONSOLE, &addons)] {
+    let all = Vec::from_iter(BTreeSet::from_iter(addons.iter().copied().chain(["Rehearsal"])));
+    let kinds = [("0a08b29", &["BuildProject"][..]), ("6ca6f3f", &families), (CONSOLE, &addons), (REHEARSALS, &all)];
+    for (release, want) in kinds {
         assert_eq!(read_whole(&recorded::<Vec<Value>>(release, "objects.json")), want, "{release}");
     }
 }
 
 #[tokio::test]
 async fn the_history_of_builds_answers_as_it_did() {
+    for release in [CONSOLE, REHEARSALS] {
+        history_answers_as_recorded(release).await;
+    }
+}
+
+async fn history_answers_as_recorded(release: &str) {
     let folder = tempfile::tempdir().unwrap();
-    let packed = std::fs::File::open(format!("tests/released/{CONSOLE}/history.tar.gz")).unwrap();
+    let packed = std::fs::File::open(format!("tests/released/{release}/history.tar.gz")).unwrap();
     tar::Archive::new(flate2::read::GzDecoder::new(packed)).unpack(&folder).unwrap();
-    let answers: Value = recorded(CONSOLE, "history.json");
+    let answers: Value = recorded(release, "history.json");
     let first = answers["builds"]["rows"].as_array().unwrap().last().unwrap();
     // By today's clock the builds have expired.
     let then = first["started"].as_str().unwrap().parse().unwrap();
@@ -81,7 +92,11 @@ async fn the_history_of_builds_answers_as_it_did() {
     let log = Log { build: first["id"].as_str().unwrap().to_owned(), ..Log::default() };
     assert!(!answers["log"]["lines"].as_array().unwrap().is_empty());
     for (name, question) in [("builds", Question::Builds(Builds::default())), ("log", Question::Log(log))] {
-        let answer: Value = serde_json::from_slice(&store.answer(question).await.unwrap()).unwrap();
+        let mut answer: Value = serde_json::from_slice(&store.answer(question).await.unwrap()).unwrap();
+        // The volume also has the builds that ran after the answer was recorded. Those come first.
+        if let Some(Value::Array(rows)) = answer.get_mut("rows") {
+            rows.drain(..rows.len() - answers[name]["rows"].as_array().unwrap().len());
+        }
         assert_eq!(lost(&answers[name], &answer, name), [""; 0]);
     }
 }

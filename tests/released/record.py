@@ -104,6 +104,17 @@ def data(folder: Path, location: Path) -> None:
     write(folder / "dump-keys.json", keys)
     # The server is idle, so this is the disk as a crash would leave it.
     pack(folder / "postgres.tar.xz", volume("app-notes", "postgres-db"), lambda _: True)
+    if Path("workflows.yaml").exists():
+        workflows(folder)
+
+
+def workflows(folder: Path) -> None:
+    """The location and the objects already hold the log, the repositories, images, connections and rehearsals."""
+    shutil.copyfile("moment", folder / "moment.txt")
+    state = stored("configmaps,secrets", "-n", "bko-apps", "--field-selector=metadata.name=bko-notify")
+    write(folder / "notifier.json", {it["kind"]: it for it in state})
+    digest = lab.kubectl("get", "apps.shpyrd.io", "-n", "app-notes", "notes")["spec"]["source"]["blob"]["sha256"]
+    shutil.copyfile(next(volume("bko-apps").rglob(f"{digest}*")), folder / "pushed.packs")
 
 
 def main(verb: str = "", name: str = "", *more: str) -> None:

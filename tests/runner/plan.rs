@@ -157,6 +157,7 @@ fn backups_soak() -> Vec<Vec<Tier>> {
         story("apps_node-pitr-garage", "pitr::so_it_does"),
         story("apps_node-images", "images::a_restore"),
         story("apps_node-images-released", "images::an_archive"),
+        story("apps_node-released", "released::"),
         alone("apps_node-kills"),
         alone("apps_node-last_state"),
     ];

@@ -1,5 +1,7 @@
 //! A dump and a database's disk as a release has left them. `tests/released/README.md` tells how they were recorded.
 
+mod location;
+
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
@@ -21,7 +23,12 @@ const ADD_AND_READ: &str = "WITH added AS (INSERT INTO notes (word) VALUES ('thi
                             SELECT * FROM notes UNION ALL SELECT * FROM added ORDER BY id";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    vec![test!(the_dump_of_a_release_is_found_and_restored), test!(the_disk_of_a_release_opens_whole)]
+    vec![
+        test!(the_dump_of_a_release_is_found_and_restored),
+        test!(the_disk_of_a_release_opens_whole),
+        test!(location::the_log_of_a_release_returns_to_a_moment),
+        test!(location::the_restic_repositories_of_a_release_are_restored),
+    ]
 }
 
 async fn the_dump_of_a_release_is_found_and_restored(cluster: Arc<Cluster>) -> Result<()> {

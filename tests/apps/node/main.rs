@@ -47,6 +47,7 @@ mod proofs;
 mod pushes;
 mod registry;
 mod rehearsals;
+mod released;
 mod restore;
 mod restore_point;
 mod room;
@@ -173,6 +174,7 @@ fn main() -> ExitCode {
             .guard()
             .serial()
             .only_in(Part::Soak),
+        test!(released::the_location_of_d646bee_is_restored_whole).limit(limit).guard().serial().only_in(Part::Soak),
         test!(folder::a_mounted_folder_holds_every_kind_and_its_absence_is_told)
             .limit(limit)
             .guard()

@@ -19,7 +19,7 @@ use crate::Machine;
 const REPO: &str = "github.com/acme/shop";
 const KEY: &str = "p41bd34a2227aca39";
 const FIRST: &str = "0a08b29";
-const RELEASES: [&str; 3] = [FIRST, "6ca6f3f", "58f59f6"];
+const RELEASES: [&str; 4] = [FIRST, "6ca6f3f", "58f59f6", "d646bee"];
 
 fn surface(section: &str) -> Result<Command> {
     let mut command = Command::new("tests/released/surface.py");

@@ -93,7 +93,7 @@ fn tests() -> Vec<Test<Node>> {
     // The part `upgrade`: from the last release, on a node that has seen nothing else.
     if std::env::var_os("BKO_PREVIOUS").is_some() {
         let upgrade = test!(builds::releases::the_last_release_is_upgraded_under_load_and_rolled_back);
-        return vec![upgrade.guard().limit(LONG)];
+        return vec![upgrade.guard().limit(2 * LONG)];
     }
     beside_each_other().into_iter().chain(one_after_the_other().into_iter().map(Test::serial)).collect()
 }

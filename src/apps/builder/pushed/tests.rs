@@ -125,3 +125,21 @@ fn nothing_is_taken_of_an_archive() {
     let mut source = &b"\x1f\x8b\n"[..];
     assert_eq!((packs(&mut source).unwrap(), source.len()), (None, 3));
 }
+
+#[test]
+fn the_history_that_a_release_has_stored_is_unpacked() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/released/d646bee");
+    let read = |file: &str| std::fs::read(format!("{folder}/{file}")).unwrap();
+    let objects: Vec<serde_json::Value> = serde_json::from_slice(&read("objects.json")).unwrap();
+    let app = objects.iter().find(|it| it["kind"] == "App" && it["metadata"]["name"] == "notes").unwrap();
+    let commit = app["spec"]["source"]["blob"]["ref"].as_str().unwrap();
+
+    let mut source = std::io::Cursor::new(read("pushed.packs"));
+    let packs = packs(&mut source).unwrap().unwrap();
+    assert_eq!(packs.earlier.len(), 1);
+    let (root, work) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let done = Repository(work.path().join("git")).unpack(source, &packs, commit, root.path(), LARGEST);
+    assert_eq!(done.err().map(|failure| failure.cause), None);
+    assert_eq!(text(&root, "message.txt"), "The second push.\n");
+    assert!(text(&root, "Procfile").starts_with("web:"), "the first push's files are missing");
+}

@@ -126,3 +126,20 @@ fn a_flood_fits_its_config_map_and_every_message_is_delivered_or_counted() {
     assert_eq!(told[0].title, format!("{dropped} messages were dropped"));
     assert_eq!(told.len() - 1 + usize::try_from(dropped).unwrap(), made);
 }
+
+/// A ledger that cannot be read begins anew in silence, so this compares all of it.
+#[test]
+#[expect(clippy::disallowed_methods, reason = "it reads a recording")]
+fn the_state_that_a_release_has_stored_is_read_whole() {
+    use serde_json::Value;
+
+    use crate::store::{Receivers, Stored};
+
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/released/d646bee/notifier.json");
+    let recorded: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+    let stored = Stored::deserialize(&recorded["ConfigMap"]).unwrap();
+    let ledger: Value = serde_json::from_str(recorded["ConfigMap"]["data"]["ledger.json"].as_str().unwrap()).unwrap();
+    assert!(stored.settings.is_some() && !stored.ledger.open.is_empty());
+    assert_eq!(serde_json::to_value(&stored.ledger).unwrap(), ledger);
+    assert!(Receivers::deserialize(&recorded["Secret"]).unwrap().all["pager"].is_ok());
+}

@@ -2,6 +2,7 @@
 //! `releases.sh` has the commands.
 
 mod data;
+mod workflows;
 
 use std::os::unix::fs::symlink;
 use std::path::{Path, absolute};
@@ -16,6 +17,7 @@ use bko_testkit::held::Held;
 use bko_testkit::{Node, eventually, process};
 
 use self::data::Data;
+use self::workflows::Workflows;
 
 const HOME: &str = "/run/bko/upgrade";
 
@@ -42,6 +44,8 @@ async fn story(user: &User) -> Result<()> {
     user.node.import(registry.path()).await?;
     let has_console = user.step(&["has_console"]).await.is_ok();
     let data = if has_console { Some(Data::prepare(user).await?) } else { None };
+    let has_workflows = user.step(&["has_workflows"]).await.is_ok();
+    let workflows = if has_workflows { Some(Workflows::prepare(user).await?) } else { None };
     let install = ["install", registry.reference()];
     match &data {
         Some(data) => tokio::try_join!(user.step(&install), data.assign_address()).map(drop)?,
@@ -51,6 +55,11 @@ async fn story(user: &User) -> Result<()> {
     let pages = Box::pin(use_the_release(user, has_families)).await?;
     if let Some(data) = &data {
         Box::pin(data.store()).await?;
+        if let Some(workflows) = &workflows {
+            Box::pin(workflows.store()).await?;
+            data.log_is_stored().await?;
+        }
+        user.sh("earlier cluster backup").await?;
     }
     if let Ok(folder) = std::env::var("BKO_RECORD_TO") {
         user.step(&["record", &folder]).await?;
@@ -75,10 +84,11 @@ async fn story(user: &User) -> Result<()> {
         user.builds_from_the_cache(executable).await?;
     }
     if let [package, app] = &pages[..] {
+        let defaults_before = user.step(&["app_defaults"]).await?;
         tokio::try_join!(user.step(&["publish", "current", "2.0.0"]), user.step(&["second_app"]))?;
         tokio::try_join!(shows(package, "2.0.0"), shows(app, "Hello again.\ngreeting: bonjour"))?;
         let defaults = user.step(&["app_defaults"]).await?;
-        ensure!(defaults.trim() == "path=/ headers= deadlines=,", "its next release has new defaults: {defaults}");
+        ensure!(defaults == defaults_before, "its next release has new defaults: {defaults}");
         // The pods that these replace have gone.
         eventually("no pod is ending", async || {
             user.sh("! kubectl get pods -A | grep -E '^(dk|app)-.*Terminating'").await
@@ -89,7 +99,14 @@ async fn story(user: &User) -> Result<()> {
         data.is_whole("current").await?;
         data.backups_open().await?;
     }
-    Box::pin(go_back(user, &pages, data.as_ref(), [&first, &images])).await
+    if let Some(workflows) = &workflows {
+        Box::pin(workflows.continue_after_upgrade()).await?;
+    }
+    Box::pin(go_back(user, &pages, data.as_ref(), [&first, &images])).await?;
+    if let Some(workflows) = &workflows {
+        workflows.continue_after_rollback().await?;
+    }
+    Ok(())
 }
 
 /// `first` and `images` are those of the servers before and after the upgrade.

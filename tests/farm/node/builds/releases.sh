@@ -6,6 +6,7 @@ export DK_REGISTRY=$HUB/data DK_PLAIN_HTTP=$HUB
 
 has_families() { earlier profile show apps >/dev/null 2>&1; }
 has_console() { earlier login --help >/dev/null 2>&1; }
+has_workflows() { earlier app connect --help >/dev/null 2>&1; }
 address() { kubectl -n "$1" get service "$2" -o 'jsonpath={.spec.clusterIP}'; }
 
 install() {
@@ -26,6 +27,7 @@ END
     local flags=(--profile dev)
     if has_families; then flags=(--profile apps --values families.yaml); fi
     if has_console; then flags+=(--values data.yaml); fi
+    if has_workflows; then flags+=(--values workflows.yaml); fi
     earlier cluster init --timeout 5m --values farm.yaml "${flags[@]}"
     earlier credentials >farm.env
     address buildkit-operator buildkit-operator-gateway >gateway

@@ -42,8 +42,7 @@ impl<'a> Data<'a> {
 
     pub(super) async fn store(&self) -> Result<()> {
         tokio::try_join!(self.people(), self.step(&["addons"]))?;
-        eventually("the history has a build", async || self.step(&["history"]).await).await?;
-        self.step(&["archive"]).await.map(drop)
+        eventually("the history has a build", async || self.step(&["history"]).await).await.map(drop)
     }
 
     async fn people(&self) -> Result<()> {
@@ -61,6 +60,22 @@ impl<'a> Data<'a> {
         let browser = Browser::new(https::client(&self.user.sh("cat ca.pem").await?, balancer)?.build()?);
         sign_in::by_password(&browser, &format!("https://{CONSOLE}/auth/signin"), EMAIL, PASSWORD).await?.is(200)?;
         Ok(browser)
+    }
+
+    /// Waits until the location has the write-ahead log of all earlier commits.
+    pub(super) async fn log_is_stored(&self) -> Result<()> {
+        // The first new file may have been on its way already.
+        for _ in 0..2 {
+            let before = self.s3.list("one/logs/").await?;
+            self.user.sh("earlier app -a notes pg psql db -- -c 'UPDATE notes SET word = word'").await?;
+            let has_grown = async || {
+                let files = self.s3.list("one/logs/").await?;
+                ensure!(files.keys().any(|name| !before.contains_key(name)), "the log has no new file");
+                Ok(())
+            };
+            eventually("the log is stored", has_grown).await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn record(&self, folder: &str) -> Result<()> {

@@ -60,8 +60,6 @@ history() {
     grep '"isFinal":true' log.json | grep 'a line for the history'
 }
 
-archive() { earlier cluster backup; }
-
 has_rows() { "$1" app -a notes pg psql "$2" -- -Atc 'SELECT * FROM notes ORDER BY id' | paste -sd'|' | grep -x "$rows"; }
 
 is_whole() {
@@ -78,19 +76,28 @@ backups_open() {
     current app -a notes pg restore db --as copy
     has_rows current copy
     current app -a notes pg delete copy --delete-data --confirm copy
+    local proved
+    proved=$(current app -a notes pg backups db | grep -c Proved)
     current app -a notes pg backup db
     current app -a notes pg backups db | tee backups.txt
-    [ "$(grep -c Proved backups.txt)" = 2 ]
+    [ "$(grep -c Proved backups.txt)" = $((proved + 1)) ]
     current cluster backups --identity key.txt
     current cluster restore --identity key.txt --project notes --conflict skip --dry-run
 }
 
+# download BUCKET_URL KEY:SECRET
+download() {
+    local s3=(curl -sS --fail --aws-sigv4 aws:amz:us-east-1:s3 --user "$2" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD') key
+    rm -rf bucket
+    for key in $("${s3[@]}" "$1?list-type=2" | grep -oP '(?<=<Key>)[^<]+'); do
+        "${s3[@]}" --create-dirs -o "bucket/$key" "$1/$key" || return
+    done
+}
+
 # record FOLDER BUCKET_URL KEY:SECRET: what the earlier release has stored, for tests/released.
 record() {
-    local s3=(curl -sS --fail --aws-sigv4 aws:amz:us-east-1:s3 --user "$3" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD') key
-    for key in $("${s3[@]}" "$2?list-type=2" | grep -oP '(?<=<Key>)[^<]+'); do
-        "${s3[@]}" --create-dirs -o "bucket/$key" "$2/$key"
-    done
+    # A file of the write-ahead log can be replaced between the listing and its download.
+    download "$2" "$3" || download "$2" "$3" || download "$2" "$3"
     earlier cluster database dump console.dump
     "$CHECKOUT/tests/released/record.py" data "$1" bucket/one
 }

@@ -1,0 +1,2 @@
+appVersion: 1.0.0
+digest: sha256:de9307002f0e7ef610137500e469fc1dbab6b70febed3e4ef6d374901fd64ed0

@@ -235,7 +235,7 @@ fuzz:
 	@tests/fuzz/gateway/run.sh $(TARGET_DIR)/fuzz $(FUZZ_SECONDS)
 
 RUFF_ARGS = --no-cache --config tests/released/ruff.toml --config 'src = ["tests/released"]' tests/released tests/api tests/apps/cluster/notify \
-	tests/apps/node/rehearsals tests/tools/sbom.py
+	tests/apps/cluster/restic tests/apps/node/rehearsals tests/tools/sbom.py
 
 lint:
 	cargo fmt --all --check

@@ -1,11 +1,11 @@
 """An app with a SQLite database whose transactions keep the sum of all balances at zero.
 
-    ledger.py create FILE JOURNAL_MODE ROWS
-    ledger.py write FILE [PRAGMA | reconnect]    commits until it is killed, and fails if a commit does
-    ledger.py crash FILE                         commits once, and dies within a large transaction
-    ledger.py extend FILE                        adds what only this app's SQLite understands
-    ledger.py commits FILE                       prints the number of commits
-    ledger.py check FILE                         the same, if the database is whole
+ledger.py create FILE JOURNAL_MODE ROWS
+ledger.py write FILE [PRAGMA | reconnect]    commits until it is killed, and fails if a commit does
+ledger.py crash FILE                         commits once, and dies within a large transaction
+ledger.py extend FILE                        adds what only this app's SQLite understands
+ledger.py commits FILE                       prints the number of commits
+ledger.py check FILE                         the same, if the database is whole
 """
 
 import os

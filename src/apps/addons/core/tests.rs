@@ -380,6 +380,7 @@ fn a_ready_database_rests_until_its_backup_is_due_unless_its_disk_has_yet_to_gro
     world.says("Ready", "PostgreSQL");
     assert_eq!(rest(&world), 180, "its first dump");
     world.addon["status"]["backups"] = json!([{"name": "20260101-000000", "phase": "Proved", "startedAt": BEGIN}]);
+    world.settle();
     assert_eq!(rest(&world), 900);
     world.now = "2026-01-01T00:15:00Z".parse().unwrap();
     assert_eq!(rest(&world), 300);

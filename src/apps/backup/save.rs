@@ -28,7 +28,7 @@ pub(super) enum Scope {
 /// The objects of apps in the cluster.
 #[derive(Default)]
 struct Inventory {
-    /// Those that belong to no project.
+    /// The objects that belong to no project.
     shared: Vec<Value>,
     /// The objects of each project, or why they cannot be read.
     projects: Vec<(String, Result<Vec<Value>>)>,

@@ -19,7 +19,7 @@ pub struct Guards {
 }
 
 impl Guards {
-    /// Those that an App's spec asks for.
+    /// The protections that an App's spec asks for.
     pub fn of(app: &App) -> Self {
         Self {
             access: app.spec.access.unwrap_or_default(),

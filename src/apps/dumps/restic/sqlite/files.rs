@@ -90,7 +90,7 @@ impl Stamp {
         Some(Self { inode: file.ino(), size: file.len(), modified: (file.mtime(), file.mtime_nsec()) })
     }
 
-    /// Those of the files that hold a database's data.
+    /// The stamps of the files that hold a database's data.
     pub(super) fn of_database(path: &Path) -> [Option<Self>; 3] {
         ["", WAL, JOURNAL].map(|suffix| Self::of(&sidecar(path, suffix)))
     }

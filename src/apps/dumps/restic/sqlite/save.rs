@@ -35,7 +35,7 @@ pub(in crate::restic) struct Databases {
     /// The bytes that further copies may take.
     space: u64,
     copied: BTreeSet<PathBuf>,
-    /// Those for whose copy there was no space, as they were before restic ran.
+    /// The databases for whose copy there was no space, as they were before restic ran.
     too_large: BTreeMap<PathBuf, [Option<Stamp>; 3]>,
     faults: BTreeMap<PathBuf, Fault>,
 }

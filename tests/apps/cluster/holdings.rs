@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::restic::Contents;
+use bko_apps_addons_core::holding::tag;
 use bko_apps_addons_core::restic::job::{NO_BACKUP, Report};
+use bko_apps_addons_core::restic::{Contents, Kind};
 use bko_apps_core::api::{annotation, label};
 use bko_apps_core::config::{Config, Place};
 use bko_testkit::fake_kubelet::FakeKubelet;
@@ -56,10 +57,16 @@ fn report() -> String {
     json!(Report { name: "20260301-020000".into(), contents, ..Report::default() }).to_string()
 }
 
+/// Selects the objects of this test's volumes. At night, those that other tests have left are backed up too.
+fn own_volumes() -> String {
+    let tags = ["data", "copy", "lost"].map(|name| tag(Kind::Volume, "app-saved", name));
+    format!("labelSelector={}+in+({})", label::DATA, tags.join(","))
+}
+
 /// Waits for the one Job of a purpose and its Secret, and returns its name and its pod.
 async fn job(side: &Project, purpose: &str) -> Result<(String, Value)> {
     let look = async || {
-        let all = side.list("Job", &format!("labelSelector=shpyrd.io/purpose={purpose}")).await?;
+        let all = side.list("Job", &format!("{},shpyrd.io/purpose={purpose}", own_volumes())).await?;
         let [job] = &all[..] else { anyhow::bail!("there are {}", all.len()) };
         let name = text(&job["metadata"]["name"]);
         side.get("Secret", name).await.map(|_| name.to_owned())
@@ -97,7 +104,7 @@ impl Story {
     async fn nothing_is_left(&self) -> Result<()> {
         let look = async || {
             for (side, kind) in [&self.project, &self.jobs].into_iter().flat_map(|it| [(it, "Job"), (it, "Secret")]) {
-                let left = side.list(kind, &format!("labelSelector={}", label::DATA)).await?;
+                let left = side.list(kind, &own_volumes()).await?;
                 ensure!(left.is_empty(), "{} has a {kind}", side.namespace);
             }
             Ok(())

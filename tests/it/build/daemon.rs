@@ -69,6 +69,7 @@ state=$1 buildkitd=$2
 exec 3<&0
 "$buildkitd" --root "$state/root" --addr tcp://127.0.0.1:0 --config "$state/buildkitd.toml" \
     --tlscacert "$state/ca.pem" --tlscert "$state/cert.pem" --tlskey "$state/key.pem" \
+    --otel-socket-path "$state/traces.sock" \
     --oci-worker-snapshotter=native --containerd-worker=false --oci-worker-net=host 3<&- </dev/null &
 pid=$!
 cat <&3 >/dev/null

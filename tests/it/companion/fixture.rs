@@ -67,13 +67,14 @@ impl Buildkitd {
     pub(super) async fn restart(&mut self) {
         let script = format!(
             "{}exec {} --root {root} --addr {} --containerd-worker=false \
-             --oci-worker-net=host --oci-worker-gc=false",
+             --oci-worker-net=host --oci-worker-gc=false --otel-socket-path {traces}",
             self.tmpfs
                 .map(|options| format!("mount -t tmpfs -o {options} tmpfs {} && ", self.path("root").display()))
                 .unwrap_or_default(),
             tool("buildkitd").display(),
             self.address(),
             root = self.path("root").display(),
+            traces = self.path("traces.sock").display(),
         );
         let log = fs::File::create(self.path("buildkitd.log")).unwrap();
         let child = Command::new("unshare")

@@ -75,7 +75,8 @@ impl Developer {
         Ok(printed)
     }
 
-    /// The same, but the push may end either way. The build reports the folder's `shpyrd.yaml`.
+    /// Pushes, ends the build, and returns whether the push succeeded and what it printed.
+    /// The build reports the folder's `shpyrd.yaml`.
     async fn push_and_build(&self, script: &str, number: u32, is_built: bool) -> Result<(bool, String)> {
         let text = std::fs::read_to_string(self.folder.path().join("app/shpyrd.yaml")).ok();
         let file = text.map(|text| SourceFile::new("", parse("shpyrd.yaml", &text).unwrap()).unwrap());

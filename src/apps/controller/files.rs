@@ -33,7 +33,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 struct Loaded {
     settings: Arc<Settings>,
     registries: bko_registry::Client,
-    /// The same behind the guard against private addresses.
+    /// A client for registries that refuses private addresses.
     guarded_registries: bko_registry::Client,
     git: GuardedClients,
     source_store: reqwest::Client,

@@ -125,7 +125,7 @@ impl Plan {
         plain
     }
 
-    /// The same for a service or a group that is a process type of its own, whatever the others are called.
+    /// Names the process type of a service or a group, so that it is merged with no other.
     pub(super) fn separate_process(&mut self, from: &Node<'_>, name: &str) -> String {
         let wanted = self.process(from, name);
         for reserved in [validate::WEB, validate::RELEASE] {

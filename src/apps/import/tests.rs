@@ -37,7 +37,7 @@ pub(super) fn import(files: &[(&str, &str)]) -> (Value, String) {
     (bko_base::document::parse_value(&imported.text).unwrap(), lines(&imported))
 }
 
-/// The same for a Compose file with these services, which are in flow style.
+/// Imports a Compose file with these services, which are in flow style.
 fn compose(services: &str) -> (Value, String) {
     import(&[("compose.yaml", &format!("services: {{{services}}}"))])
 }

@@ -33,7 +33,7 @@ pub(in crate::ops) struct Before {
     /// Whether the app ran without a route.
     #[serde(rename = "u", default)]
     pub(super) was_unrouted: bool,
-    /// Those of the App with the request in it. A file in the source may change them later.
+    /// The protections of the App once the request is applied. A file in the source may change them later.
     #[serde(rename = "g", default)]
     pub(super) guards: Guards,
 }

@@ -21,7 +21,8 @@ use self::workflows::Workflows;
 
 const HOME: &str = "/run/bko/upgrade";
 
-/// The images of our own servers.
+/// The images of our own servers. The controller replaces a database's log streamer, and the installer does not wait
+/// for that.
 const IMAGES: &str = "kubectl get deployments,daemonsets -A -o 'jsonpath={..image}' | tr ' ' '\\n' | grep bko-install";
 /// The pods of users, which no run of the installer may replace. A Job's pod only stands by for a build.
 const PODS: &str = "for namespace in buildkit-builds dk-c0 app-hello; do kubectl -n $namespace get pods \
@@ -71,12 +72,16 @@ async fn story(user: &User) -> Result<()> {
     let app_before = if has_families { Some(app_state(user, "report_runs").await?) } else { None };
 
     Box::pin(under_load(&pages, upgrade_under_builds(user))).await?;
+    let images = eventually("the servers are upgraded", async || {
+        let images = user.sh(IMAGES).await?;
+        ensure!(images.lines().all(|image| !first.contains(image)), "these still run:\n{images}");
+        Ok(images)
+    })
+    .await?;
     if let Some(before) = &app_before {
         let after = app_state(user, "is_followed").await?;
         ensure!(after == *before, "the upgrade has changed the app:\n{before}\n\n{after}");
     }
-    let images = user.sh(IMAGES).await?;
-    ensure!(images.lines().all(|image| !first.contains(image)), "these still run:\n{images}");
     let has_edge = user.sh("kubectl get namespace bko-apps-edge").await.is_ok();
     ensure!(has_edge == has_console, "the upgrade has changed the routing mode");
     user.sh("earlier credentials | cmp -s - farm.env && current credentials | cmp -s - farm.env").await?;
@@ -120,7 +125,12 @@ async fn go_back(user: &User, pages: &[String], data: Option<&Data<'_>>, [first,
         rollback.push_str(" --confirm-prune");
     }
     Box::pin(under_load(pages, user.sh(&rollback))).await?;
-    ensure!(user.sh(IMAGES).await? == first, "the servers were not rolled back");
+    eventually("the servers are rolled back", async || {
+        let found = user.sh(IMAGES).await?;
+        ensure!(found == first, "want these images:\n{first}\nfound:\n{found}");
+        Ok(())
+    })
+    .await?;
     user.builds_from_the_cache("earlier").await?;
     if let Some(data) = data {
         data.is_whole("earlier").await?;

@@ -132,7 +132,7 @@ app_state() {
     "${route[@]}" -o yaml | sed -n '/traefik[.]ingress/p'
 }
 
-# Only the later controller writes this, and it does so at the end of a pass.
+# A controller of 0.2.0 or later writes this at the end of a pass.
 is_followed() { in_app get apps.shpyrd.io hello -o 'jsonpath={.status.processes.report.schedule.running.name}' | grep .; }
 
 # The path and the headers of the health check, and the deadlines of a scheduled run.

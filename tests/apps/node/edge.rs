@@ -1,6 +1,6 @@
 //! The edge: real Traefik pods before `tests/tools/echo`, with certificates from Pebble.
 //!
-//! Each story has projects of its own, deployed from the image, so the stories run beside each other and beside builds.
+//! Each story has projects of its own, deployed from the image, so most run beside each other and beside builds.
 
 mod domains;
 mod forwarding;
@@ -45,8 +45,11 @@ pub(crate) async fn every_app_has_an_https_address(node: Arc<Node>) -> Result<()
         eprintln!("{}", world.state().await);
         return Err(error);
     }
+    let (served, rolled) = tokio::join!(stories(world, Length::Long), Box::pin(rollouts::story(world, Length::Long)));
     all([
-        stories(world, Length::Long).await,
+        served,
+        rolled,
+        Box::pin(waking::burst(world)).await,
         rollouts::a_new_edge_pod_answers_no_404(world).await,
         without_controller_and_console(world, public_apps_serve(world, Length::Long)).await,
         domains::the_platform_signs_a_wildcard(world).await,
@@ -57,9 +60,16 @@ pub(crate) async fn every_app_has_an_https_address(node: Arc<Node>) -> Result<()
 pub(crate) async fn stories(world: &World, length: Length) -> Result<()> {
     let told = tokio::join!(
         Box::pin(protocols::story(world)),
-        Box::pin(rollouts::story(world, length)),
         Box::pin(waking::story(world, length)),
         Box::pin(domains::story(world, length)),
     );
-    all(<[_; 4]>::from(told))
+    all(<[_; 3]>::from(told))
+}
+
+/// The stories that send load through the edge. They run alone, after [`stories`].
+///
+/// Traefik waits 30 seconds for a waking check, and must learn of a rollout within the app's `shutdownDelay`. Beside
+/// builds or each other, they would measure the machine's speed.
+pub(crate) async fn stories_under_load(world: &World) -> Result<()> {
+    all([Box::pin(rollouts::story(world, Length::Short)).await, Box::pin(waking::burst(world)).await])
 }

@@ -219,12 +219,13 @@ async fn story(world: &World) -> Result<()> {
         edge::stories(world, Length::Short),
         Box::pin(console::stories(world, remote_pulled.clone().drop_guard())),
     );
+    let loaded = edge::stories_under_load(world).await;
     let meanwhile = async {
         all([console::a_closed_app_stays_closed(world).await, edge::public_apps_serve(world, Length::Short).await])
     };
     let outage = edge::without_controller_and_console(world, meanwhile).await;
     let rest = if built.is_ok() { the_rest(world, enforcer).await } else { Ok(()) };
-    all([built, edge, console, outage, rest])
+    all([built, edge, console, loaded, outage, rest])
 }
 
 async fn builds(world: &World, remote_pulled: &CancellationToken) -> Result<()> {

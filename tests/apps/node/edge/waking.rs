@@ -18,6 +18,7 @@ use super::Length;
 use super::project::{Project, ask, post};
 use crate::world::{World, all, mentions, text};
 
+const NAPPING: &str = "napping";
 const FIRST_REQUESTS: usize = 1000;
 /// Longer than Traefik waits for one check.
 const SLOW_START: Duration = Duration::from_secs(40);
@@ -30,14 +31,20 @@ pub(super) async fn story(world: &World, length: Length) -> Result<()> {
     let slow = async {
         if length == Length::Long { a_slow_start_is_awaited(Project { world, name: "sluggish" }).await } else { Ok(()) }
     };
-    let (quick, slow) = tokio::join!(wakes(Project { world, name: "napping" }, length), slow);
+    let (quick, slow) = tokio::join!(wakes(Project { world, name: NAPPING }, length), slow);
     all([quick, slow])
+}
+
+/// Floods the app that [`story`] has left. That fills two cores, so it runs alone.
+pub(super) async fn burst(world: &World) -> Result<()> {
+    let app = Project { world, name: NAPPING };
+    app.stage("1,000 first requests", many_requests_cause_one_wake(app)).await
 }
 
 async fn wakes(app: Project<'_>, length: Length) -> Result<()> {
     // Only a browser gets the page, so other clients are held as without it.
     app.start(sleeps("page"), json!({})).await?;
-    let mut told = vec![app.stage("1,000 first requests", many_requests_cause_one_wake(app)).await];
+    let mut told = Vec::new();
     let moments: &[_] = match length {
         Length::Short => &[SleepState::Asleep],
         Length::Long => &[SleepState::Drowsy, SleepState::Asleep, SleepState::Drowsy, SleepState::Asleep],

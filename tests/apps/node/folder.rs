@@ -42,7 +42,10 @@ async fn install(world: &World) -> Result<()> {
     let make = format!("install -d -g 65532 -m 2770 {FOLDER}; touch {FOLDER}/BKO-BACKUP");
     let recipient = world.sh("", &format!("{make}; age-keygen -o key.txt 2>/dev/null; age-keygen -y key.txt")).await?;
     write("backup.yaml", format!("backup: {{url: {FOLDER}, recipients: [{}]}}", recipient.trim()))?;
-    addons::install(world, "--values backup.yaml --set prometheus.enabled=false --set apps.drains.enabled=false").await
+    // The log is replayed by the version that has written it, and the tools' image of 17 really has 15.
+    let postgres = world.node.archive("postgres.tar")?.reference().to_owned();
+    let flags = "--values backup.yaml --set prometheus.enabled=false --set apps.drains.enabled=false";
+    addons::install(world, &format!("{flags} --set apps.addons.images.postgres.15={postgres}")).await
 }
 
 async fn back_up(world: &World) -> Result<()> {

@@ -20,9 +20,12 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     write("key.txt", std::fs::read(folder.join("key.txt"))?)?;
     write("s3.env", s3.credentials.map(|(name, value)| format!("{name}={value}\n")).concat())?;
     tokio::try_join!(world.import("restic.tar"), world.import("rclone.tar"))?;
+    // The log is replayed by the version that has written it, and the tools' image of 17 really has 15.
+    let postgres = world.node.archive("postgres.tar")?.reference().to_owned();
     let flags = format!(
         "--image {} --values values.yaml --set backup.endpoint={} --set delivery.enabled=false \
-         --set prometheus.enabled=false --set apps.drains.enabled=false --set apps.buckets.enabled=false",
+         --set prometheus.enabled=false --set apps.drains.enabled=false --set apps.buckets.enabled=false \
+         --set apps.addons.images.postgres.15={postgres}",
         world.node.own_image().await?,
         s3.endpoint()
     );
@@ -30,7 +33,9 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     let printed = location::restore(world, s3, &flags).await?;
     mentions(&printed, &["\napp hello: v1 answers", "\napp notes: v2 answers", "\napp blog: v1 answers"])?;
 
-    let script = "kubectl -n app-notes exec deployment/notes-web -- cat message.txt /files/note.txt
+    // The restore waits for the data of a Redis that no app is bound to, but not for its server.
+    let script = "kubectl -n app-notes wait redis/cache --for=condition=Ready --timeout=2m
+        kubectl -n app-notes exec deployment/notes-web -- cat message.txt /files/note.txt
         bko-install app --app notes pg psql db -- -Atc \"SELECT string_agg(word, ' ' ORDER BY id) FROM notes\"
         bko-install app --app notes redis cli cache -- get counter";
     mentions(&world.sh("", script).await?, &["The second push.\na stored file\nfirst second\n41"])

@@ -29,16 +29,19 @@ const FUNCTIONS: &str = r#"exec 2>&1
 pub(crate) async fn a_drill_only_reads_and_a_restore_holds_what_it_does_not_know(node: Arc<Node>) -> Result<()> {
     let s3 = S3::start(node.tools(), ADDRESS).await?;
     let world = &World::new(node).await?;
-    let told = Box::pin(story(world, &s3)).await;
-    if told.is_err() {
+    let outcome = Box::pin(story(world, &s3)).await;
+    if outcome.is_err() {
         eprintln!("{}", location::state(world).await);
     }
-    told
+    outcome
 }
 
 async fn story(world: &World, s3: &S3) -> Result<()> {
     let flags = "--set apps.buckets.enabled=false --set backup.changes=false";
-    world.stage("init", location::install(world, s3, flags)).await?;
+    // The log is replayed by the version that has written it, and the tools' image of 17 really has 15.
+    let flags =
+        format!("{flags} --set apps.addons.images.postgres.15={}", world.node.archive("postgres.tar")?.reference());
+    world.stage("init", location::install(world, s3, &flags)).await?;
     world.stage("an app and its archive", archive(world, s3)).await?;
     let late = "bko-install app create late; database late db
         late redis create kv --persistent --size small; late redis cli kv -- set word 'key of late'; late redis backup kv";
@@ -93,11 +96,16 @@ async fn archive(world: &World, s3: &S3) -> Result<()> {
         (cd shop; shop deploy --image {}/{CLIENTS})
         in_web 'echo a stored file >/data/note'; shop volumes backup files
         set -a; . ./s3.env; kubectl -n bko-backup patch secret s3 --patch '{revoked}'
-        bko-install cluster backup --to s3://{BUCKET}/{PREFIX} --s3-endpoint {}; bko-install cluster backup-key",
+        bko-install cluster backup --to s3://{BUCKET}/{PREFIX} --s3-endpoint {} || echo exit code $?
+        bko-install cluster backup-key",
         world.node.registry_address(),
         s3.endpoint()
     );
-    run(world, &script).await.map(drop)
+    // The revoked key cannot list the dumps, so the command fails after it has written the archive.
+    mentions(
+        &run(world, &script).await?,
+        &["and read it back", "is incomplete", "SignatureDoesNotMatch", "exit code 1"],
+    )
 }
 
 /// There is one node, so the test sends the old server's heartbeats.

@@ -31,7 +31,7 @@ impl<'a> Data<'a> {
         tokio::try_join!(node.import(postgres.path()), node.import(traefik.path()), node.import(valkey.path()))?;
         node.add_host(load_balancer::ADDRESS.parse()?, &[CONSOLE, APP])?;
         let ([(_, key), (_, secret)], endpoint) = (CREDENTIALS, format!("http://{}", data.s3.address));
-        data.step(&["prepare", BUCKET, &endpoint, key, secret, valkey.reference()]).await?;
+        data.step(&["prepare", BUCKET, &endpoint, key, secret, valkey.reference(), postgres.reference()]).await?;
         Ok(data)
     }
 

@@ -4,7 +4,8 @@ set -euo pipefail
 url=https://shpyrd.apps.example.test
 rows='1|first|2|second'
 
-# prepare BUCKET ENDPOINT KEY SECRET VALKEY: the values that such a release gets besides.
+# prepare BUCKET ENDPOINT KEY SECRET VALKEY POSTGRES: the values that such a release gets besides.
+# The tools' image of PostgreSQL 17 really has 15, and a log is replayed by the version that wrote it.
 prepare() {
     age-keygen -o key.txt
     kubectl create namespace bko-backup
@@ -13,7 +14,7 @@ prepare() {
     cat >data.yaml <<END
 apps:
   routing: {domain: apps.example.test}
-  addons: {storageClass: local, images: {valkey: {"8": "$5"}}}
+  addons: {storageClass: local, images: {valkey: {"8": "$5"}, postgres: {"15": "$6", "17": "$6"}}}
 edge: {replicas: 1, resources: {requests: {cpu: 20m}}}
 console: {replicas: 1, database: {storageClass: local}}
 insight: {storageClass: local}

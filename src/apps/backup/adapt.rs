@@ -52,7 +52,6 @@ fn app(app: &mut Value) {
     if let Some(annotations) = app.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
         annotations.retain(|name, _| !name.starts_with(START));
     }
-    remove(app, "/metadata/annotations", annotation::HELD_RELEASE);
     let verified = verified_hosts(&app["status"]["domains"]);
     for stale in ["conditions", "processes", "domains"] {
         remove(app, "/status", stale);

@@ -143,6 +143,7 @@ fn end(cli: &Cli, Report { info, problem, log_tail, .. }: Report, mut json: Valu
         (Some(live), Some(target)) if live != target => {
             format!("v{live} is still the live release, but the processes are at v{target}.")
         }
+        (Some(_), _) if info.status.processes.is_empty() => "No release runs.".into(),
         (Some(live), _) => format!("Release v{live} still runs."),
         (None, _) => "No release is live.".into(),
     });

@@ -96,7 +96,8 @@ pub mod annotation {
     pub const REBUILD_AT: &str = "shpyrd.io/rebuild-at";
     /// On a restored App: the data in the backup location that its archive did not know. Nothing of the App runs.
     pub const UNKNOWN_DATA: &str = "shpyrd.io/unknown-data";
-    /// On a restored App: the number of its latest release when a person ended that hold.
+    /// On a restored App: the number of its latest release when a person ended that hold. No release up to that number
+    /// runs. The controller removes the annotation if the App was not changed during the hold.
     pub const HELD_RELEASE: &str = "shpyrd.io/held-release";
     /// On an App: each new value makes a release of the same content.
     pub const RESTARTED_AT: &str = "shpyrd.io/restarted-at";

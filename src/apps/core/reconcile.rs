@@ -16,6 +16,7 @@ mod desired;
 mod dry_run;
 mod environment;
 mod health_checks;
+mod held_release;
 mod identity;
 mod images;
 mod masking;

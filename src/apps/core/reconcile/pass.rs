@@ -8,9 +8,9 @@ use serde_json::Value;
 
 use super::context::{Pass, State, Step, Stop};
 use super::{
-    Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, dry_run, new_volumes, openness,
-    rehearsals, releases, restored, rollback, rollout, route, scaling, schedules, standby, status, support, volumes,
-    workloads,
+    Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, dry_run, held_release,
+    new_volumes, openness, rehearsals, releases, restored, rollback, rollout, route, scaling, schedules, standby,
+    status, support, volumes, workloads,
 };
 use crate::api::{App, AppPhase, READY, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
@@ -112,6 +112,7 @@ fn steps(pass: &mut Pass<'_>) -> Step {
         Some(state) => Some(state),
         None => desired::pursue(pass)?,
     };
+    held_release::unblock_if_unchanged(pass, wish.as_ref())?;
     let secret = releases::keep_secrets(pass);
     dry_run::answer(pass)?;
     builds::follow(pass)?;
@@ -121,9 +122,7 @@ fn steps(pass: &mut Pass<'_>) -> Step {
     scaling::tell(pass);
     rehearsals::follow(pass)?;
     route.keep(pass);
-    if !restored::is_superseded(pass, wish.as_ref()) {
-        workloads::keep(pass, &workloads);
-    }
+    workloads::keep(pass, &workloads);
     releases::tell_rolling(pass);
     schedules::follow(pass, &workloads)?;
     objects.extend(workloads);
@@ -145,7 +144,7 @@ fn steps(pass: &mut Pass<'_>) -> Step {
         Some(trouble) if !pass.is_release_coming() => trouble,
         _ => course,
     };
-    let state = wish.unwrap_or(course);
+    let state = held_release::explain(pass, wish.unwrap_or(course));
     let phase = state.phase;
     status::finish(pass, state);
     standby::keep(pass, phase)

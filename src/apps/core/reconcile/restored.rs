@@ -49,15 +49,6 @@ fn undecided(pass: &Pass<'_>) -> Option<State> {
     Some(State { hint: Some(hint), ..State::new(AppPhase::Failed, "UnknownData", message) })
 }
 
-/// Whether the App was changed during its hold, so that the archive's release must not start. It would write to the
-/// database that the app has left, for as long as the next release takes. `wish` is what that release waits for.
-pub(super) fn is_superseded(pass: &Pass<'_>, wish: Option<&State>) -> bool {
-    let Ok(held) = pass.annotation(annotation::HELD_RELEASE).parse::<u32>() else { return false };
-    let has_started = pass.observed.objects.iter().any(|it| it["kind"] == "Deployment" || it["kind"] == "CronJob");
-    let has_next = pass.status.latest_release > Some(held) || wish.is_some_and(|wish| wish.phase != AppPhase::Failed);
-    !has_started && has_next && pass.status.target_release <= Some(held)
-}
-
 /// Finds out whether the image is still there.
 fn look(pass: &mut Pass<'_>, live: &Release) -> Step<Option<State>> {
     let nodes = &pass.observed.architectures;

@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, State, Step, Stop, label};
 use super::environment::Environment;
-use super::{Write, releases, restore_points, status, volumes};
+use super::{Write, held_release, releases, restore_points, status, volumes};
 use crate::api::{AppPhase, READY, Release, RolloutFailure, label};
 use crate::render;
 use crate::validate::{Problem, RELEASE};
@@ -45,6 +45,7 @@ pub(super) fn advance(pass: &mut Pass<'_>, workloads: &[Value], are_releases_cur
             let problem = Problem::new(CANCELLED, "it was cancelled");
             fail(pass, release, Finding { problem, hint: live.map(back), pod: None })
         }
+        Some(release) if held_release::is_blocked(pass, latest) => Ok(preparing(release.spec.number)),
         Some(release) if pass.status.target_release == latest => roll(pass, release, health),
         Some(release) => prepare(pass, release),
         // The latest release was deleted on its way.

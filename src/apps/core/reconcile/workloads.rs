@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::context::{POLL_INTERVAL, Pass, Step, ask, hash};
-use super::{Question, Write, openness, quota, replicas, schedules, volumes};
+use super::{Question, Write, held_release, openness, quota, replicas, schedules, volumes};
 use crate::api::{Access, annotation, label};
 use crate::config::RoutingMode;
 use crate::render::Pace;
@@ -77,6 +77,9 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
         objects.push(json!(render::deployment(fenced, release, name, count, pace)));
         objects.extend((count >= 2).then(|| json!(render::budget(metadata.clone(), pass.name, name))));
         objects.extend(scale.map(|scale| json!(render::autoscaler(metadata, scale))));
+    }
+    if held_release::is_blocked(pass, pass.status.target_release) {
+        objects.retain(|object| object["kind"] == "Service");
     }
     let taken = if release.spec.processes.contains_key(WEB) { route(pass, &mut objects)? } else { None };
     Ok((objects, over.or(taken)))

@@ -44,6 +44,57 @@ fn the_archived_release_never_starts_if_the_app_was_changed_during_its_hold() {
     assert_eq!((world.status().live_release, world.replicas()), (Some(2), 1));
 }
 
+fn miss_the_deadline(world: &mut World) {
+    world.second += 601;
+    world.settle();
+    assert_eq!(world.status().failure.as_ref().map(|failure| failure.release), world.status().latest_release);
+}
+
+fn assert_stays_down(world: &World) {
+    assert!(world.object("Deployment", "shop-web").is_null());
+    let message = &world.status().conditions[0].message;
+    assert!(message.contains("stays down") && message.contains("app rollback 1"), "{message}");
+}
+
+#[test]
+fn failed_rollouts_leave_a_changed_app_down_until_a_fix_or_a_rollback() {
+    for rolls_back in [false, true] {
+        let mut world = held();
+        world.edit(json!({"image": image("2")}));
+        start(&mut world);
+        assert_eq!(world.replicas(), 1);
+        miss_the_deadline(&mut world);
+        assert_stays_down(&world);
+        if rolls_back {
+            world.observed.app.annotations_mut().insert(annotation::ROLLBACK_TO.into(), "1".into());
+        } else {
+            world.edit(json!({"image": image("3")}));
+        }
+        world.run();
+        assert_eq!((world.status().live_release, world.replicas()), (Some(3), 1));
+    }
+}
+
+#[test]
+fn a_new_binding_that_cannot_be_released_leaves_the_app_down() {
+    let mut world = held();
+    world.edit(json!({"bindings": [{"kind": "Postgres", "name": "missing"}]}));
+    start(&mut world);
+    assert_eq!(world.conditions()[0], "Ready False AddonMissing");
+    assert_stays_down(&world);
+}
+
+#[test]
+fn an_app_that_was_started_unchanged_returns_to_the_archived_release() {
+    let mut world = held();
+    start(&mut world);
+    world.run();
+    world.edit(json!({"image": image("2")}));
+    world.settle();
+    miss_the_deadline(&mut world);
+    assert_eq!((world.status().target_release, world.replicas()), (Some(1), 1));
+}
+
 #[test]
 fn a_drill_runs_only_web() {
     let processes = json!({

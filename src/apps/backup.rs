@@ -14,6 +14,7 @@ pub(crate) mod inventory;
 mod restore;
 mod revocations;
 mod save;
+mod scratch;
 mod shared_sources;
 mod sources;
 mod standing;

@@ -15,7 +15,7 @@ use bko_base::printable;
 use serde_json::Value;
 
 use super::dumps::{self, Dumps};
-use super::{changes, data, images, sources};
+use super::{changes, data, images, scratch, sources};
 
 /// How much is copied.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -109,6 +109,9 @@ async fn inventory(installation: &Installation) -> Result<Inventory> {
             Vec::from_iter(certificates.extract_if(.., |secret| Live(secret).label(label::APP) == Some(&name)));
         if Live(&namespace).label(preview::PARENT).is_some() {
             has_previews = true;
+            continue;
+        }
+        if resources.iter().any(scratch::is_app) {
             continue;
         }
         let secrets = secrets(installation, &name).await;

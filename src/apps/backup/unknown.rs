@@ -20,6 +20,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::inventory::{self, Stored};
+use super::scratch;
 
 /// For how long the log of a deleted database may go on, while its final dump is taken.
 const DELETION_GRACE: SignedDuration = SignedDuration::from_mins(5);
@@ -79,6 +80,10 @@ async fn compare(
             let own = objects.iter().filter(|saved| saved.project.as_ref() == Some(&data.project));
             own.map(|saved| &saved.object).find(|object| object["kind"] == kind && Live(object).name() == Some(name))
         };
+        let has_app = find("App", &data.project).is_some();
+        if !has_app && scratch::is_name(&data.project) {
+            continue;
+        }
         let seed = find("Secret", SEED_SECRET).and_then(|secret| ByteString::deserialize(&secret["data"][SEED]).ok());
         let has_key = seed.is_some_and(|seed| inventory::tag(&seed.0) == data.tag);
         let object = find(data.kind().name, &data.name).filter(|_| has_key);
@@ -88,7 +93,6 @@ async fn compare(
         let Some(activity) = data.activity(root).await? else { continue };
         let archived = saved_at(&data.project).unwrap_or_default();
         let is_newer = activity.begun > archived || activity.until.duration_since(archived) > DELETION_GRACE;
-        let has_app = find("App", &data.project).is_some();
         if is_newer || object.is_none() {
             all.push(Unknown { data, until: activity.until, is_newer, has_key, has_app, has_object: object.is_some() });
         }

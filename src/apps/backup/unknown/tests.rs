@@ -73,3 +73,11 @@ async fn known_data_unfinished_backups_and_other_projects_are_not_named() {
         assert!(found(path, &["shop".into()]).await.is_none(), "{path}");
     }
 }
+
+#[tokio::test]
+async fn the_data_of_a_scratch_app_is_not_named() {
+    for (project, is_named) in [("verify-00000000aa", false), ("verify-signatures", true), ("verify-2", true)] {
+        let path = format!("databases/app-{project}/4567/db/20260301-130000.dump.age.json");
+        assert_eq!(found(&path, &[]).await.is_some(), is_named, "{project}");
+    }
+}

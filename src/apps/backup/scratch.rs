@@ -1,0 +1,30 @@
+//! Recognizes the scratch app of `cluster verify`, which is neither saved nor restored. Pure.
+
+use bko_apps_core::api::label;
+use bko_base::object::Live;
+use serde_json::Value;
+
+/// Whether `cluster verify` makes such names. In the backup location, only the name tells whose data a folder holds.
+pub(super) fn is_name(project: &str) -> bool {
+    project.strip_prefix("verify-").is_some_and(|id| id.len() == 10 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+/// The name must match too, so that a copied label does not cost a real app its backup.
+pub(super) fn is_app(object: &Value) -> bool {
+    object["kind"] == "App" && Live(object).label(label::SCRATCH).is_some() && Live(object).name().is_some_and(is_name)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_an_app_with_both_the_name_and_the_label_is_left_out() {
+        let app = |name: &str, key: &str| json!({"kind": "App", "metadata": {"name": name, "labels": {key: "true"}}});
+        assert!(is_app(&app("verify-00000000aa", label::SCRATCH)));
+        assert!(!is_app(&app("verify-00000000aa", "other")));
+        assert!(!is_app(&app("verify-signatures", label::SCRATCH)));
+    }
+}

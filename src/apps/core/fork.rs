@@ -24,8 +24,9 @@ pub fn lend(parent: &App, preview: &str) -> Option<(String, Value)> {
     Some(of_own_branch(parent, preview))
 }
 
-/// The same for any preview of the repository's own branch, since the account also opens the internet to its daemon.
-/// With a shortened name it is a fork of a project that does not exist, and begins with an empty cache.
+/// The value of [`CACHE_OF`] and the ServiceAccount for a preview of the repository's own branch. Every such preview
+/// gets the account, since it also opens the internet to the preview's build daemon. The farm takes a preview with a
+/// shortened name for a fork of a project that does not exist, so that preview begins with an empty cache.
 pub fn of_own_branch(parent: &App, preview: &str) -> (String, Value) {
     let id = project::id(parent);
     let account = json!({

@@ -108,8 +108,8 @@ pub(super) fn writes(app: &App, mut status: AppStatus, state: &State, now: Times
     }
     events.extend(schedules::warnings(app, &status).iter().map(|(reason, said)| event(app, true, reason, said, now)));
     for kind in [AUTOSCALING, SOURCE] {
-        let told = app.status.as_ref().and_then(|old| condition::find(&old.conditions, kind));
-        let is_new = |new: &&Condition| new.status == "False" && told.is_none_or(|old| old.reason != new.reason);
+        let previous = app.status.as_ref().and_then(|old| condition::find(&old.conditions, kind));
+        let is_new = |new: &&Condition| new.status == "False" && previous.is_none_or(|old| old.reason != new.reason);
         let trouble = condition::find(&status.conditions, kind).filter(is_new);
         events.extend(trouble.map(|new| event(app, true, &new.reason, &new.message, now)));
     }

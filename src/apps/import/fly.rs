@@ -1,5 +1,6 @@
 //! `fly.toml` → a plan. Pure.
 
+mod exposure;
 mod machines;
 mod services;
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bko_apps_core::validate::WEB;
 
 use super::super::{Node, Plan, amounts};
-use super::{Group, chosen};
+use super::{Group, chosen, exposure};
 
 const DEFAULT_PORT: u16 = 8080;
 const ONLY_HTTP: &str = "the edge serves HTTP on the ports 80 and 443, and only to one port of web";
@@ -28,7 +28,10 @@ fn is_served(port: &Node<'_>) -> bool {
 /// The service that becomes the port of `web`.
 pub(super) fn main<'a>(top: &Node<'a>) -> Option<Node<'a>> {
     let over_tcp = all(top).into_iter().filter(|service| service.get("protocol").peek() != "udp");
-    over_tcp.min_by_key(|service| !is_http(service))
+    over_tcp.min_by_key(|service| {
+        let speaks_http = service.get("ports").items().iter().any(|port| exposure::has_handler(port, "http"));
+        (!is_http(service), !speaks_http && service.key() != "http_service")
+    })
 }
 
 fn port_of(service: &Node<'_>) -> Option<u16> {
@@ -61,6 +64,8 @@ pub(super) fn read(top: &Node<'_>, main: Option<&Node<'_>>, groups: &[Group], pl
         }
     } else if let Some(service) = main.filter(|service| !is_for_web(service)) {
         plan.keep_private(service, "the process group that runs as web gets no requests");
+    } else if let Some(service) = main {
+        exposure::write(top, service, plan);
     }
     let mut checks = Vec::new();
     for service in all(top) {

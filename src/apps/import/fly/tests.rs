@@ -92,3 +92,27 @@ fn a_release_command_is_said_to_lack_the_volume() {
     has(&notes, &["deploy.release_command: the release command runs without the volume at /data", "volumes.md"]);
     assert!(!import(&[("fly.toml", bare)]).1.contains("without the volume"));
 }
+
+#[test]
+fn a_file_for_flycast_stays_private_and_any_other_is_said_to_become_public() {
+    let own = "env = {URL = 'http://shop.flycast'}";
+    for (service, env, is_private) in [
+        ("http_service = {internal_port = 80, force_https = false}", "", true),
+        ("services = [{internal_port = 80, ports = [{port = 80, handlers = ['http']}]}]", "", true),
+        ("http_service = {internal_port = 80}", own, true),
+        ("http_service = {internal_port = 80, force_https = true}", own, false),
+        ("http_service = {internal_port = 80}", "env = {URL = 'http://api.flycast'}", false),
+        ("services = [{internal_port = 80, ports = [{port = 443, handlers = ['tls', 'http']}]}]", "", false),
+    ] {
+        let (file, notes) = import(&[("fly.toml", &format!("app = 'shop'\n{service}\n{env}"))]);
+        assert_eq!(file["exposure"] == "internal", is_private, "{service} {env}");
+        has(&notes, &[if is_private { "Flycast address, so the app stays private" } else { "`fly ips list`" }]);
+    }
+}
+
+#[test]
+fn http_on_an_unusual_port_comes_before_another_protocol() {
+    let text = "services = [{internal_port = 22, ports = [{port = 22}]}, \
+                {internal_port = 3000, ports = [{port = 3000, handlers = ['http']}]}]";
+    assert_eq!(import(&[("fly.toml", text)]).0["processes"]["web"]["port"], 3000);
+}

@@ -32,6 +32,8 @@ const NOT_HTTP: [&[u16]; 7] = [
 ];
 /// SSH, HTTPS and the debugger of Node.js.
 const ADMINISTRATIVE: [u16; 6] = [22, 443, 2022, 2222, 9229, 9230];
+/// Words in the names of variables, such as `SSH_LISTEN_PORT`, that give a port to another protocol.
+const OTHER_PROTOCOLS: [&str; 9] = ["SSH", "SFTP", "FTP", "SMTP", "IMAP", "POP3", "DNS", "LDAP", "MQTT"];
 const ONE_PORT: &str = "a process has one port, and the edge serves only HTTP";
 
 /// An item of `ports` or `expose`.
@@ -80,9 +82,28 @@ impl<'a> Listed<'a> {
     }
 }
 
+/// Whether a variable such as `SSH_PORT=10022` or `SMTP_ADDR=:2500` gives the port to one of these protocols.
+fn is_named_for(service: &Service<'_>, port: Option<u16>, protocols: &[&str]) -> bool {
+    service.environment.entries.iter().any(|(name, entry)| {
+        let name = name.to_ascii_uppercase();
+        // Earlier words may be the product's name, as in `LDAP_ADMIN_PORT`.
+        let subject = name.rsplit('_').find(|word| !["PORT", "LISTEN", "BIND", "ADDR", "ADDRESS"].contains(word));
+        let value = entry.value.template.rsplit(':').next().and_then(amounts::port);
+        port.is_some() && value == port && subject.is_some_and(|word| protocols.contains(&word))
+    })
+}
+
 fn listed<'a>(service: &Service<'a>, dotenv: &Dotenv) -> Vec<Listed<'a>> {
     let parsed = |key| service.keys.get(key).items().into_iter().map(|from| Listed::parse(from, dotenv));
-    parsed("ports").chain(parsed("expose").map(|one| Listed { reach: Reach::Private, ..one })).collect()
+    let exposed = parsed("expose").map(|one| Listed { reach: Reach::Private, ..one });
+    let mut all = Vec::from_iter(parsed("ports").chain(exposed));
+    for one in &mut all {
+        one.may_be_http &= !is_named_for(service, one.port, &OTHER_PROTOCOLS);
+        if service.is_isolated {
+            one.reach = Reach::Private;
+        }
+    }
+    all
 }
 
 fn widest(service: &Service<'_>, dotenv: &Dotenv, counts: impl Fn(&Listed<'_>) -> bool) -> Reach {
@@ -141,10 +162,11 @@ pub(super) fn of_web(service: &Service<'_>, command: &[String], dotenv: &Dotenv)
     let best = candidates.min_by_key(|one| {
         let is_unlikely = one.is_doubtful() && one.port != hint;
         let is_usual = one.port.is_some_and(|port| USUAL.contains(&port));
+        let is_named = is_named_for(service, one.port, &["HTTP", "WEB", "WEBUI", "UI"]);
         // A route needs no published port.
         let reach = service.route.is_none().then_some(one.reach);
         // A check may ask a port for management, so it counts less than a usual port that is listed too.
-        (is_unlikely, reach, one.port != stated, one.published != Some(80), !is_usual, one.port != checked)
+        (is_unlikely, reach, one.port != stated, one.published != Some(80), !is_usual, !is_named, one.port != checked)
     });
     let is_outranked = |one: &&Listed<'_>| {
         let is_usual = one.port.is_some_and(|port| USUAL.contains(&port));

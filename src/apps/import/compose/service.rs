@@ -63,6 +63,21 @@ pub(super) struct Service<'a> {
     pub(super) environment: Environment<'a>,
     /// How a proxy sends it requests.
     pub(super) route: Option<Route>,
+    /// Whether all its networks are `internal`, so that Docker publishes none of its ports.
+    pub(super) is_isolated: bool,
+}
+
+fn has_only_internal_networks(keys: &Merged<'_>, files: &Merged<'_>) -> bool {
+    let networks = keys.get("networks");
+    let joined = Vec::from_iter(networks.nodes().flat_map(Node::children));
+    let is_internal = |name: &str| {
+        let flag = files.get("networks").get(name).get("internal");
+        flag.nodes().last().and_then(Node::flag) == Some(true)
+    };
+    if joined.is_empty() {
+        return !keys.get("network_mode").exists() && is_internal("default");
+    }
+    joined.iter().all(|network| is_internal(network.peek().as_str().unwrap_or(network.key())))
 }
 
 /// A value by which services are told apart. It keeps the variables that nothing sets.
@@ -80,6 +95,7 @@ pub(super) fn all<'a>(files: &Merged<'a>, folder: &Folder<'_>, dotenv: &Dotenv) 
     let tags = built.filter_map(|one| Some((template(&one.keys.get("image"), dotenv)?, one.origin.clone())));
     let tags = Vec::from_iter(tags);
     for service in &mut all {
+        service.is_isolated = has_only_internal_networks(&service.keys, files);
         let is_it = |tag: &str| tag.trim_end_matches(":latest") == service.image.trim_end_matches(":latest");
         if let Some((_, origin)) = tags.iter().find(|(tag, _)| !service.is_built() && is_it(tag)) {
             service.origin.clone_from(origin);
@@ -147,6 +163,7 @@ impl<'a> Service<'a> {
         let mut service = Self {
             name: name.to_owned(),
             node: keys.first()?,
+            is_isolated: false,
             environment: Environment::of(&keys, folder, dotenv),
             keys,
             origin,

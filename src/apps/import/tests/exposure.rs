@@ -83,6 +83,10 @@ fn requests_go_to_the_port_that_speaks_http() {
         ("ports: ['127.0.0.1:8080:8080', '9000:9000'], expose: [80]", Some(9000)),
         ("ports: [8081, 8080], healthcheck: {test: 'curl http://localhost:8081'}", Some(8080)),
         ("environment: [SERVICE_URL_SHOP, SERVICE_URL_METRICS_2112]", None),
+        ("ports: [10022, 10880], environment: {SSH_LISTEN_PORT: 10022}", Some(10880)),
+        ("ports: [2500, 9000], environment: {MAIL_SMTP_ADDR: '0.0.0.0:2500'}", Some(9000)),
+        ("ports: [7000, 7001], environment: {WEBUI_PORT: 7001}", Some(7001)),
+        ("ports: [7000], environment: {LDAP_ADMIN_PORT: 7000}", Some(7000)),
         ("ports: ['5678:5678']", Some(5678)),
         ("labels: [traefik.tcp.services.ssh.loadbalancer.server.port=22]", None),
         ("ports: ['22:22', '443:443']", None),
@@ -94,4 +98,13 @@ fn requests_go_to_the_port_that_speaks_http() {
         );
     }
     has(&compose("web: {image: shop, ports: ['2222:22']}").1, &["ports[0]: port 22 is not served"]);
+}
+
+#[test]
+fn a_port_is_not_published_from_internal_networks() {
+    let networks = "networks: {default: {internal: true}, back: {internal: true}, front: {}}";
+    for (joined, is_private) in [("[back]", true), ("{back: {}}", true), ("[]", true), ("[back, front]", false)] {
+        let text = format!("services: {{web: {{image: a, ports: [80], networks: {joined}}}}}\n{networks}");
+        assert_eq!(import(&[("compose.yaml", &text)]).0["exposure"] == "internal", is_private, "{joined}");
+    }
 }

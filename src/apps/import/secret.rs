@@ -48,6 +48,7 @@ pub(super) fn is_secret(name: &str, value: &str) -> bool {
     (!is_switch(value) && has_secret_end(&upper))
         || login_passwords(&upper, value).next().is_some()
         || HASHES.iter().any(|start| value.replace("$$", "$").contains(start))
+        || has_bearer_token(value)
         || secret_options(value).next().is_some()
         || variables::is_credential(name, value)
         || !variables::secrets_of_urls(value).is_empty()
@@ -62,6 +63,11 @@ pub(super) fn is_for_secret(name: &str) -> bool {
 
 fn is_switch(value: &str) -> bool {
     ["", "0", "1", "true", "false", "yes", "no", "null", "none"].contains(&value.to_lowercase().as_str())
+}
+
+fn has_bearer_token(value: &str) -> bool {
+    let token = value.split_once("Bearer ").and_then(|(_, rest)| rest.split(' ').next());
+    token.is_some_and(|token| !token.starts_with('$') && token.bytes().any(|byte| byte.is_ascii_digit()))
 }
 
 fn has_secret_end(name: &str) -> bool {

@@ -4,6 +4,7 @@ use bko_apps_core::validate::RELEASE;
 
 use super::interpolation::Dotenv;
 use super::merged::Merged;
+use super::probe;
 use super::service::Service;
 
 /// Services with one of these words in their names are run by hand.
@@ -25,6 +26,8 @@ const WORKERS: [&str; 12] = [
     "serve",
     "sidekiq",
 ];
+/// Commands that keep a container running.
+const ENDLESS: [[&str; 2]; 3] = [["sleep", "infinity"], ["sleep", "inf"], ["tail", "f"]];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
@@ -66,6 +69,19 @@ fn is_awaited(service: &Service<'_>, all: &[Service<'_>]) -> bool {
     })
 }
 
+/// Whether its health check fetches a page from it. A check that it shares may only come from a common anchor.
+fn has_own_http_check(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) -> bool {
+    let test_of = |one: &Service<'_>| setting(&one.keys.get("healthcheck").get("test"), dotenv);
+    let test = test_of(service);
+    let is_shared = all.iter().any(|other| other.name != service.name && test_of(other) == test);
+    !is_shared && test.is_some_and(|test| probe::port(&test, &service.hosts).is_some())
+}
+
+fn never_ends(command: &str) -> bool {
+    let parts = Vec::from_iter(words(command).filter(|word| !word.is_empty()));
+    parts.windows(2).any(|pair| ENDLESS.contains(&[pair[0], pair[1]]))
+}
+
 pub(super) fn role(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) -> Role {
     let (keys, name, count) = (&service.keys, service.name.to_lowercase(), replicas(service, dotenv));
     // A variable that nothing sets may switch it off.
@@ -80,14 +96,14 @@ pub(super) fn role(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) 
     let is_lasting = match policy.or_else(|| setting(&keys.get("restart"), dotenv)).as_deref() {
         Some("always" | "unless-stopped" | "any") => true,
         Some("no" | "none" | "false") => false,
-        _ => is_named_migration(service) && has(&WORKERS),
+        _ => is_named_migration(service) && (has(&WORKERS) || has_own_http_check(service, all, dotenv)),
     };
     let listens = service.route.is_some() || keys.get("ports").exists() || keys.get("expose").exists();
     let has_several = count.is_some_and(|count| count.parse::<u32>().is_ok_and(|count| count > 1));
     if is_lasting || listens || has_several {
         Role::Lasting
     } else if is_named_migration(service) {
-        if has(&BY_HAND) || has(&WORKERS) { Role::Task } else { once }
+        if has(&BY_HAND) || has(&WORKERS) || never_ends(&command) { Role::Task } else { once }
     } else if words(&name).any(|word| WORKERS.contains(&word)) {
         Role::Lasting
     } else if words(&name).any(|word| TASKS.contains(&word) || word == "makemigrations") {

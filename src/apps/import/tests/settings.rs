@@ -18,6 +18,9 @@ fn only_a_migration_that_runs_and_ends_is_the_release_command() {
         ("migration", "command: up, deploy: {replicas: '${MIGRATE:-0}'}", None),
         ("migration", "command: up, scale: 0", None),
         ("migration", "command: 'artisan migrate:fresh'", None),
+        ("migration-api", "command: go, healthcheck: {test: 'curl localhost:81'}", Some("migration-api")),
+        ("migrations", "command: sleep infinity", None),
+        ("migrations", "command: [tail, -f, /dev/null]", None),
         ("migrate-down", "command: go", None),
     ] {
         let (file, _) = compose(&format!("web: {{image: a}}, {name}: {{image: a, {keys}}}"));
@@ -33,6 +36,7 @@ fn a_login_or_the_hash_of_a_password_is_asked_for() {
         ("CREATE_SUPERUSER", "me@example.org:s3cr3t"),
         ("SFTP_USERS", "ann:s3cr3t:1001 bob:s3cr3t:1002"),
         ("FIRST", "admin:s3cr3t7hq2zk9w"),
+        ("UPSTREAM", "Bearer s3cr3t99"),
         ("ADMIN_HASH", "$2y$10$s3cr3t"),
     ] {
         let text = format!("services: {{web: {{image: a, environment: {{{name}: $VALUE}}}}}}");

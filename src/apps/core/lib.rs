@@ -53,6 +53,7 @@ pub mod image;
 pub mod job;
 pub mod kinds;
 pub mod mounts;
+pub mod ports;
 pub mod preview;
 pub mod procfile;
 pub mod project;

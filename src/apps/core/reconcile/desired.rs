@@ -227,6 +227,7 @@ fn past(pass: &Pass<'_>) -> Past {
     Past {
         image_defaults: running.is_none_or(|spec| spec.image_defaults),
         has_own_web: running.is_some_and(has_own_web),
+        web_port: running.and_then(|spec| spec.processes.get(validate::WEB)?.port),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::api::{HealthCheck, ImageConfig};
 use crate::command;
+use crate::ports::may_be_http;
 
 /// Of several exposed ports, the first of these. An image also has the ports of its base, such as 80.
 const USUAL_PORTS: [i32; 6] = [8080, 3000, 8000, 5000, 4000, 80];
@@ -11,12 +12,17 @@ const OTHER_PORTS: [i32; 6] = [22, 443, 2222, 5005, 8443, 9229];
 const PROMPTS: [&str; 14] =
     ["ash", "bash", "bun", "deno", "erl", "iex", "irb", "jshell", "node", "perl", "php", "python", "sh", "zsh"];
 
-/// The port of `web`, among those that no other process has.
-pub(super) fn port(config: &ImageConfig, taken: &[i32]) -> Option<i32> {
+/// The port of `web`, among those that no other process has. `live` is its port in the running release.
+pub(super) fn port(config: &ImageConfig, taken: &[i32], live: Option<i32>) -> Option<i32> {
     let free: Vec<i32> = config.exposed.iter().copied().filter(|port| !taken.contains(port)).collect();
     let own = config.port.filter(|port| !taken.contains(port) && (free.is_empty() || free.contains(port)));
+    let mut plain = free.iter().copied().filter(|port| !OTHER_PORTS.contains(port));
+    let lowest = plain.clone().next();
+    // An app may serve HTTP on the port of another protocol, so one that runs there stays there.
+    let likely = plain.find(|port| Some(*port) == live || u16::try_from(*port).is_ok_and(may_be_http));
     own.or(USUAL_PORTS.into_iter().find(|port| free.contains(port)))
-        .or(free.iter().copied().find(|port| !OTHER_PORTS.contains(port)))
+        .or(likely)
+        .or(lowest)
         .or(config.port.filter(|port| !taken.contains(port)))
         .or(free.first().copied())
 }
@@ -90,11 +96,19 @@ mod tests {
             (&[80, 3000], None, &[], Some(3000)),
             (&[22, 7000, 7001], None, &[], Some(7000)),
             (&[3000, 9000], Some(9000), &[], Some(9000)),
+            (&[1025, 1110, 8025], None, &[], Some(8025)),
+            (&[22, 6379], None, &[], Some(6379)),
             (&[], Some(5001), &[], Some(5001)),
             (&[3000, 9000], None, &[3000], Some(9000)),
         ] {
             let config = ImageConfig { exposed: exposed.into(), port: variable, ..ImageConfig::default() };
-            assert_eq!(port(&config, taken), want, "{exposed:?}");
+            assert_eq!(port(&config, taken, None), want, "{exposed:?}");
         }
+    }
+
+    #[test]
+    fn a_running_app_stays_on_the_port_of_another_protocol() {
+        let config = ImageConfig { exposed: vec![2525, 4545], ..ImageConfig::default() };
+        assert_eq!([Some(2525), None].map(|live| port(&config, &[], live)), [Some(2525), Some(4545)]);
     }
 }

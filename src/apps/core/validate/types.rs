@@ -30,6 +30,8 @@ pub(crate) struct Past {
     pub(crate) image_defaults: bool,
     /// Whether the live release has a `web` that is its image's own command.
     pub(crate) has_own_web: bool,
+    /// The port of `web` in the live release.
+    pub(crate) web_port: Option<i32>,
 }
 
 /// The process types of an app's first release: those of the image, and those of the App that have a command.
@@ -38,7 +40,7 @@ pub(crate) struct Past {
 /// # Errors
 /// `UnknownProcess`, `TwoWebPorts`, or a size that is wrong.
 pub fn resolve(settings: &Settings, image: &Image, config: &Config) -> Result<Settings, Problem> {
-    Past { image_defaults: true, has_own_web: false }.resolve(settings, image, config)
+    Past { image_defaults: true, has_own_web: false, web_port: None }.resolve(settings, image, config)
 }
 
 impl Past {
@@ -95,7 +97,7 @@ impl Past {
         let (commands, mut all) = (self.commands(settings, image)?, BTreeMap::new());
         let said = image.config.as_ref().filter(|_| self.image_defaults);
         let taken: Vec<i32> = settings.values().filter_map(|process| process.port).collect();
-        let web_port = said.and_then(|said| defaults::port(said, &taken)).unwrap_or(WEB_PORT);
+        let web_port = said.and_then(|said| defaults::port(said, &taken, self.web_port)).unwrap_or(WEB_PORT);
         let is_offered =
             |name: &String| name != WEB && name != RELEASE && said.is_some_and(|said| said.offered.contains(name));
         let has_other = commands.keys().any(|name| name != RELEASE && !is_offered(name));
@@ -151,8 +153,8 @@ mod tests {
     use super::*;
     use crate::image::{describe, with_procfile};
 
-    const NEW: Past = Past { image_defaults: true, has_own_web: false };
-    const EARLIER: Past = Past { image_defaults: false, has_own_web: false };
+    const NEW: Past = Past { image_defaults: true, has_own_web: false, web_port: None };
+    const EARLIER: Past = Past { image_defaults: false, has_own_web: false, web_port: None };
 
     fn image(config: Value, procfile: Value) -> Image {
         let image = describe("i".into(), &json!({"config": config}), Vec::new());

@@ -257,7 +257,8 @@ async fn the_app_waits_for_missing_data(app: App<'_>) -> Result<()> {
 }
 
 async fn a_store_comes_back(app: App<'_>) -> Result<()> {
-    app.run("redis create queue --persistent --size tiny").await?;
+    // A nightly backup during the story would become the newest one.
+    app.run("redis create queue --persistent --size tiny --no-backups").await?;
     app.run("redis cli queue -- set word first").await?;
     app.run("redis backup queue").await?;
     app.run("redis cli queue -- set word later").await?;
@@ -278,7 +279,7 @@ async fn a_bucket_comes_back(app: App<'_>) -> Result<()> {
             format!("--aws-sigv4 aws:amz:garage:s3 --user {id}:{secret} -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'");
         app.world.sh("", &format!("curl --fail-with-body -sS {sign} {words} http://{garage}:3900/{name}/a/note")).await
     };
-    app.run("bucket create files").await?;
+    app.run("bucket create files --no-backups").await?;
     curl("files", "-X PUT -H 'content-type: text/markdown' --data-binary first").await?;
     app.run("bucket backup files").await?;
     curl("files", "-X DELETE").await?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use bko_apps_core::api::{API_VERSION, App};
+use bko_apps_core::project;
 use bko_backup_cluster::{Closing, Restore, Verdict, api};
 use bko_base::object::Live;
 use bko_engine::cli::report;
@@ -80,7 +81,8 @@ async fn watch(restore: &Restore<'_>, mut subjects: Vec<Subject<'_>>) -> Result<
         for subject in &mut subjects {
             let states = states.entry(subject.project).or_default();
             let live = objects.get(&key(subject.saved));
-            let standing = subject.judge(live, states)?;
+            let app = ["App".to_owned(), project::namespace(subject.project), subject.project.to_owned()];
+            let standing = subject.judge(live, states, objects.contains_key(&app))?;
             if subject.kind.is_none() || !subject.wait.ignores(standing.0, now) {
                 subject.standing = standing;
             }
@@ -125,10 +127,10 @@ impl Subject<'_> {
         self.kind.map_or(format!("app {name}"), |kind| format!("{} {name} of the project {}", kind.noun, self.project))
     }
 
-    fn judge(&self, live: Option<&Value>, data: &[State]) -> Result<Standing> {
+    fn judge(&self, live: Option<&Value>, data: &[State], has_app: bool) -> Result<Standing> {
         let Some(live) = live else { return Ok((State::Up, "it was deleted meanwhile".into())) };
         if self.kind.is_some() {
-            return Ok(standing::data(live));
+            return Ok(if has_app { standing::data(live) } else { standing::data_without_app(live, self.project) });
         }
         let app = App::deserialize(live).with_context(|| format!("cannot understand the {}", self.name()))?;
         Ok(match standing::app(&app, data) {

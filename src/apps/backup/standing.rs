@@ -23,6 +23,8 @@ pub(super) enum State {
     Failing,
     /// Its data has no backup, or the archive does not know all of it, so only a person can help.
     Missing,
+    /// It is a volume that a destroyed app has left. Only an App gives it a disk.
+    WithoutApp,
 }
 
 /// A state, and the same for people.
@@ -46,6 +48,20 @@ pub(super) fn data(object: &Value) -> Standing {
         _ => State::Coming,
     };
     (state, message.to_owned())
+}
+
+/// How the data of a project without an App stands. Add-ons are filled all the same, but volumes are not.
+pub(super) fn data_without_app(object: &Value, project: &str) -> Standing {
+    match data(object) {
+        (State::Coming, _) if object["kind"] == "Volume" && object["status"]["phase"].is_null() => {
+            let message = format!(
+                "its app was destroyed, so it stays in the backup location; to get it back, run \
+                 `bko-install app create {project}`"
+            );
+            (State::WithoutApp, message)
+        }
+        standing => standing,
+    }
 }
 
 /// Of a live App, given the states of its project's data.
@@ -108,7 +124,7 @@ impl Wait {
                 (self.last_busy, self.failed) = (now, None);
                 return true;
             }
-            State::Missing => return true,
+            State::Missing | State::WithoutApp => return true,
             State::Busy => {
                 *self = Self { last_busy: now, failed: None, awaits_retry: self.awaits_retry && self.failed.is_none() };
             }
@@ -185,6 +201,17 @@ mod tests {
         let filled = json!({"conditions": [condition(RESTORED, true, "FromTheLog")]});
         assert_eq!(data(&json!({"spec": {"recovery": {}}, "status": filled})), (Up, "fromthelog".into()));
         assert_eq!(data(&json!({"spec": {}, "status": filled})), (Up, String::new()));
+    }
+
+    #[test]
+    fn the_volume_of_a_destroyed_app_is_named_at_once_and_its_database_is_waited_for() {
+        let kept = |kind: &str| data_without_app(&json!({"kind": kind, "spec": {"recovery": {"from": "a"}}}), "shop");
+        let (state, message) = kept("Volume");
+        // `--accept-empty` would discard the data if it counted as missing.
+        assert_eq!(state, State::WithoutApp);
+        assert!(message.contains("`bko-install app create shop`"), "{message}");
+        assert!(Wait::default().is_over(state, Duration::ZERO));
+        assert_eq!(kept("Postgres").0, Coming);
     }
 
     #[test]

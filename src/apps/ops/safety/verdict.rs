@@ -203,7 +203,8 @@ fn since(metadata: &ObjectMeta, conditions: &[Condition], backups: &[DatabaseBac
 fn restoring(has_recovery: bool, phase: Option<&str>, conditions: &[Condition]) -> Option<Verdict> {
     (has_recovery && !condition::is_true(conditions, RESTORED)).then(|| match phase {
         Some("Failed") => (State::Missing, ready(conditions).1.into()),
-        _ => (State::Waiting, "it is being restored".into()),
+        None => (State::Waiting, "its restore has not begun; a volume is restored only while its app exists".into()),
+        Some(_) => (State::Waiting, "it is being restored".into()),
     })
 }
 

@@ -14,6 +14,10 @@ values:
     max: 20
     default: 2
     description: Pods of the console
+  console.resources.requests.cpu:
+    type: quantity
+    default: 100m
+    description: CPU request of a pod of the console, which is also its share of a busy node
   console.url:
     type: string
     format: origin

@@ -39,6 +39,21 @@ fn rules(rendered: &Rendered) -> Vec<Value> {
 }
 
 #[test]
+fn a_busy_node_neither_starves_the_console_nor_takes_its_only_pod_out_of_service() {
+    for (set, cpu, missed_probes) in [
+        ("console.replicas=1", "100m", 60),
+        ("console.replicas=2", "100m", 3),
+        ("console.resources.requests.cpu=250m", "250m", 3),
+    ] {
+        let rendered = embedded("apps", &[set]).unwrap();
+        let container = &pod(&rendered, CONSOLE)["containers"][0];
+        assert_eq!(container["resources"]["requests"]["cpu"], cpu, "{set}");
+        assert_eq!(container["readinessProbe"]["failureThreshold"], missed_probes, "{set}");
+        assert_eq!(container["livenessProbe"]["failureThreshold"], 6, "{set}");
+    }
+}
+
+#[test]
 fn the_edge_implies_the_console_and_apps_imply_its_database() {
     for (profile, set, console, database) in [
         ("default", &[][..], false, false),

@@ -133,8 +133,11 @@ fn values(node: &Node, internet: &Internet, images: [&str; 6]) -> Value {
         },
         "insight": {"storageClass": "local"},
         // Only the farm's other users need it. No pod can resolve its names.
-        "gateway": {"domains": [DOMAIN], "replicas": 1, "service": {"type": "NodePort"}},
-        "server": {"replicas": 1},
+        "gateway": {
+            "domains": [DOMAIN], "replicas": 1, "service": {"type": "NodePort"},
+            "resources": {"requests": {"cpu": "20m"}},
+        },
+        "server": {"replicas": 1, "resources": {"requests": {"cpu": "40m"}}},
         "cache": {"sizeGi": 1},
         "daemon": {"requests": {"cpu": "50m"}},
     })

@@ -201,8 +201,9 @@ impl Farm {
     /// Reserves a place in the repository's quota of projects until the value is dropped. Projects
     /// that other replicas create meanwhile are not counted.
     fn reserve(&self, project: &Project, key: &ProjectKey) -> Result<Making<'_>, ProvisionError> {
-        let known = self.view.projects().state();
+        // A project enters the view before it leaves `making`, so the view is read under the lock.
         let mut making = lock(&self.making);
+        let known = self.view.projects().state();
         let known = known.iter().map(|there| (there.spec.key.as_str(), there.spec.repo.as_str()));
         let all = known.chain(making.iter().map(|(key, repo)| (key.as_str(), repo.as_str())));
         tenancy::room(all, key, &project.repo, self.settings.max_projects_per_repository)?;

@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
+use bko_base::clock::Clock;
 use bko_base::printable;
 use bko_runtime::http_client::{self, Proxy, USER_AGENT};
 use reqwest::{Method, StatusCode};
 use serde_json::Value;
 
-use crate::{Description, Kind, PullRequest};
+use crate::{Description, Kind, PullRequest, rate_limit};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 const MOST_PAGES: usize = 200;
 const ATTEMPTS: u64 = 3;
+/// If the forge asks for a longer wait, the command fails and says how long it is.
+const MAX_PAUSE_SECONDS: u64 = 60;
 
 /// What went wrong. No variant holds the token.
 #[derive(Debug, thiserror::Error)]
@@ -147,19 +150,25 @@ impl Forge {
         loop {
             let response = self.request(&method, &url, &body).send().await.map_err(Error::Send)?;
             let status = response.status();
-            let pause = response.headers().get("retry-after").and_then(|value| value.to_str().ok()?.parse().ok());
+            let headers = response.headers().clone();
             let text = response.text().await.map_err(Error::Send)?;
             if status.is_success() {
                 return serde_json::from_str(&text).map_err(|_| self.not_understood());
             }
+            let is_limited = rate_limit::is_refusal(status, &headers, text.as_bytes());
+            let pause = rate_limit::wait_seconds(&headers, Clock::default().now()).map(i64::unsigned_abs);
+            let is_too_long = is_limited && pause.is_some_and(|seconds| seconds > MAX_PAUSE_SECONDS);
             // A POST that failed in the server may have acted.
-            let again = if status.is_server_error() { method != Method::POST } else { pause.is_some() };
-            if !again || attempt == ATTEMPTS {
+            let again = if status.is_server_error() { method != Method::POST } else { is_limited && pause.is_some() };
+            if !again || is_too_long || attempt == ATTEMPTS {
                 let said = printable::line(&text.replace(&self.token, "***"), 400);
-                let hint = self.hint(status, path, &said);
+                let hint = match pause.filter(|_| is_limited) {
+                    Some(seconds) => Some(format!("the forge limits requests: try again in {seconds} s")),
+                    None => self.hint(status, path, &said),
+                };
                 return Err(Error::Refused { request: format!("{method} {url}"), status, said, hint });
             }
-            tokio::time::sleep(Duration::from_secs(pause.unwrap_or(attempt).min(60))).await;
+            tokio::time::sleep(Duration::from_secs(pause.unwrap_or(attempt).min(MAX_PAUSE_SECONDS))).await;
             attempt += 1;
         }
     }

@@ -6,15 +6,18 @@
 //! Git never sees the forge's token. It pushes with its user's credentials, signing and hooks.
 
 pub mod address;
+mod cache;
 mod client;
 mod dialect;
 pub mod files;
 pub mod git;
 mod guard;
+mod rate_limit;
 mod repository;
 mod signature;
 mod trouble;
 
+pub use cache::Cache;
 pub use client::{Error, Forge};
 pub use dialect::{Description, Kind, PullRequest};
 pub use guard::Guard;

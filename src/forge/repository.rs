@@ -11,12 +11,14 @@ mod hooks;
 mod refusal;
 mod requests;
 mod statuses;
+mod transport;
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bko_base::printable;
-use bko_runtime::http_client::{self, Proxy, USER_AGENT, read_bounded, tls};
+use bko_runtime::http_client::{self, Proxy, USER_AGENT, tls};
 use reqwest::header::HeaderMap;
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value;
@@ -28,6 +30,7 @@ use self::refusal::Need;
 pub use self::requests::Request;
 pub use self::statuses::{Check, State, Status};
 use crate::address::Address;
+use crate::cache::{Cache, Key};
 use crate::{Guard, Kind, Trouble};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -47,6 +50,9 @@ pub struct Repository {
     /// For the server that has the archives.
     tls: rustls::ClientConfig,
     guard: Guard,
+    cache: Arc<Cache>,
+    /// The token at this server. A rate limit holds for all its repositories.
+    account: Key,
 }
 
 struct Answer {
@@ -54,6 +60,7 @@ struct Answer {
     headers: HeaderMap,
     /// Null if it is no JSON, and none if it is too large.
     body: Option<Value>,
+    is_cached: bool,
 }
 
 struct Listing {
@@ -71,7 +78,14 @@ impl Repository {
         let tls = tls::config(authorities)
             .map_err(|error| Trouble::new(error.to_string(), "an administrator mends the value registries.caBundle"))?;
         let (host, http) = (url.host_str().unwrap_or_default().to_owned(), client(&url, tls.clone(), guard).await?);
-        Ok(Self { kind, host, url: url.into(), token, http, tls, guard: guard.clone() })
+        let account = Key::new(&token, &url.origin().ascii_serialization());
+        Ok(Self { kind, host, url: url.into(), token, http, tls, guard: guard.clone(), cache: Arc::default(), account })
+    }
+
+    /// Shares responses and rate limits with the other repositories that have this cache and the same token.
+    #[must_use]
+    pub fn with_cache(self, cache: Arc<Cache>) -> Self {
+        Self { cache, ..self }
     }
 
     /// The branch that a clone begins with. An answer also shows that the kind and the token are right.
@@ -109,23 +123,10 @@ impl Repository {
         if self.token.is_empty() { request } else { request.bearer_auth(&self.token) }
     }
 
-    /// Whatever the forge answers.
-    async fn exchange(&self, method: Method, path: &str, body: Value) -> Result<Answer, Trouble> {
-        let mut request = self.prepare(method, path);
-        if !body.is_null() {
-            request = request.json(&body);
-        }
-        let unreached = |error| refusal::unreached(&self.host, error);
-        let mut response = request.send().await.map_err(unreached)?;
-        let bytes = read_bounded(&mut response, LARGEST).await.map_err(unreached)?;
-        let body = (bytes.len() <= LARGEST).then(|| serde_json::from_slice(&bytes).unwrap_or_default());
-        Ok(Answer { status: response.status(), headers: response.headers().clone(), body })
-    }
-
     /// The body of a success.
     fn accept(&self, need: Need, answer: Answer) -> Result<Value, Trouble> {
         if !answer.status.is_success() {
-            return Err(refusal::of(self.kind, &self.host, need, answer.status, &answer.headers));
+            return Err(refusal::of(self.kind, &self.host, need, answer.status));
         }
         answer.body.ok_or_else(|| {
             Trouble::new(format!("{} answered with more than {} MiB", self.host, LARGEST >> 20), "check the address")
@@ -138,11 +139,13 @@ impl Repository {
 
     /// Up to `pages` pages of the list at `pointer` of an answer. The address of a further page is never the forge's.
     async fn list(&self, need: Need, path: &str, pointer: &str, pages: usize) -> Result<Listing, Trouble> {
-        let size = if self.kind == Kind::Gitea { "limit=50" } else { "per_page=100" };
+        let (parameter, size) = if self.kind == Kind::Gitea { ("limit", 50) } else { ("per_page", 100) };
         let joint = if path.contains('?') { '&' } else { '?' };
         let mut items = Vec::new();
         for page in 1..=pages {
-            let answer = self.exchange(Method::GET, &format!("{path}{joint}{size}&page={page}"), Value::Null).await?;
+            let path = format!("{path}{joint}{parameter}={size}&page={page}");
+            let answer = self.exchange(Method::GET, &path, Value::Null).await?;
+            let is_cached = answer.is_cached;
             let has_next = answer
                 .headers
                 .get_all("link")
@@ -156,6 +159,8 @@ impl Repository {
                 _ => return Err(self.not_understood()),
             };
             let is_empty = found.is_empty();
+            // An ETag covers only the body, so a full page may have gained a next one since it was stored.
+            let has_next = has_next || (is_cached && found.len() >= size);
             items.extend(found);
             if is_empty || !(has_next || total > items.len() as u64) {
                 return Ok(Listing { items, is_whole: true });

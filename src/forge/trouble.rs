@@ -1,6 +1,9 @@
 //! Why a forge has not done what it was asked, in words that a tenant may read. Pure.
 
 use bko_base::error::{Failure, refused};
+use jiff::Timestamp;
+
+const RATE_LIMIT_HINT: &str = "wait until then, or use the token of another account";
 
 /// Of an answer it holds only the status.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,6 +24,15 @@ impl Trouble {
 
     pub(crate) fn temporary(message: impl Into<String>, hint: impl Into<String>) -> Self {
         Self { is_temporary: true, ..Self::new(message, hint) }
+    }
+
+    pub(crate) fn rate_limit(host: &str, until: Timestamp) -> Self {
+        Self::temporary(format!("{host} limits requests with this token until {until}"), RATE_LIMIT_HINT)
+    }
+
+    /// Whether a rate limit is the cause. The message then says when it ends.
+    pub fn is_rate_limit(&self) -> bool {
+        self.hint == RATE_LIMIT_HINT
     }
 
     /// As an operation ends with it.

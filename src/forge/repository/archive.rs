@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::Write;
 use std::time::Duration;
 
+use bko_runtime::http_client::read_bounded;
 use reqwest::header::LOCATION;
 use reqwest::{Method, Response};
 
@@ -11,6 +12,7 @@ use super::{Need, Repository, client, hash, refusal};
 use crate::{Kind, Trouble};
 
 const TIMEOUT: Duration = Duration::from_secs(300);
+const MAX_ERROR_BYTES: usize = 4096;
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 
 impl Repository {
@@ -23,12 +25,15 @@ impl Repository {
             Kind::Gitea => format!("/archive/{commit}.tar.gz"),
         };
         let unreached = |error| refusal::unreached(&self.host, error);
+        self.check_pause()?;
         let mut response = self.prepare(Method::GET, &path).timeout(TIMEOUT).send().await.map_err(unreached)?;
         if response.status().is_redirection() {
             response = self.follow(response).await?;
         }
         if !response.status().is_success() {
-            return Err(refusal::of(self.kind, &self.host, Need::Archive, response.status(), response.headers()));
+            let body = read_bounded(&mut response, MAX_ERROR_BYTES).await.unwrap_or_default();
+            self.note_limit(response.status(), response.headers(), &body)?;
+            return Err(refusal::of(self.kind, &self.host, Need::Archive, response.status()));
         }
         let (mut size, mut start) = (0, Vec::<u8>::new());
         while let Some(chunk) = response.chunk().await.map_err(unreached)? {

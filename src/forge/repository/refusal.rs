@@ -57,14 +57,9 @@ impl Need {
     }
 }
 
-pub(super) fn of(kind: Kind, host: &str, need: Need, status: StatusCode, headers: &HeaderMap) -> Trouble {
+pub(super) fn of(kind: Kind, host: &str, need: Need, status: StatusCode) -> Trouble {
     let message = format!("{host} answered {status} when asked to {}", need.action());
-    // GitHub also answers 403 at a limit.
-    let is_limited = headers.contains_key("retry-after") || number(headers, "x-ratelimit-remaining") == Some(0);
     let hint = match status.as_u16() {
-        code if code == 429 || (code == 403 && is_limited) => {
-            return Trouble::temporary(message, "it limits requests, so try again later");
-        }
         408 | 409 | 500.. => return Trouble::temporary(message, "try again later"),
         300..=399 => "if the repository has moved, connect its new address".into(),
         401 => "the token is wrong or has expired".into(),
@@ -98,18 +93,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_limit_passes_and_a_missing_right_does_not() {
-        for (status, name, value, is_temporary) in [
-            (403, "x-ratelimit-remaining", "0", true),
-            (403, "retry-after", "7", true),
-            (429, "x-ratelimit-remaining", "9", true),
-            (502, "x-ratelimit-remaining", "9", true),
-            (403, "x-ratelimit-remaining", "9", false),
-            (404, "x-ratelimit-remaining", "0", false),
-        ] {
-            let mut headers = HeaderMap::new();
-            headers.insert(name, value.parse().unwrap());
-            let trouble = of(Kind::GitHub, "h", Need::Hooks, StatusCode::from_u16(status).unwrap(), &headers);
+    fn an_outage_passes_and_a_missing_right_does_not() {
+        for (status, is_temporary) in [(502, true), (403, false), (404, false)] {
+            let trouble = of(Kind::GitHub, "h", Need::Hooks, StatusCode::from_u16(status).unwrap());
             assert_eq!(trouble.is_temporary, is_temporary, "{trouble}");
             assert_eq!(trouble.hint.contains("Webhooks: write"), !is_temporary, "{trouble}");
         }

@@ -57,7 +57,8 @@ impl Repository {
         self.checks_with(commit, |_| true).await
     }
 
-    /// The same, where only the checks whose name passes `is_of_ci` can have caused another to be skipped.
+    /// The checks of a commit, as [`Self::checks`] lists them, except that only a check whose name passes `is_of_ci`
+    /// can have caused another to be skipped.
     pub async fn checks_with(&self, commit: &str, is_of_ci: fn(&str) -> bool) -> Result<Vec<Check>, Trouble> {
         let commit = hash(commit)?;
         let statuses = self.statuses(&commit).await?;
@@ -105,6 +106,21 @@ impl Repository {
             return Ok(());
         }
         self.accept(Need::Statuses, answer).map(drop)
+    }
+
+    /// Sets a status that must not decide whether a pull request can be merged.
+    ///
+    /// GitLab has no such status: each becomes a required job of the commit's newest pipeline. A pipeline of our own,
+    /// under another `ref`, would be the newest and attract the statuses of other tools. So GitLab gets no new status,
+    /// and one that exists is updated only until it has passed, so that it does not block a merge for ever.
+    pub async fn set_advisory_status(&self, commit: &str, status: &Status) -> Result<(), Trouble> {
+        if self.kind == Kind::GitLab {
+            let shown = self.statuses(&hash(commit)?).await?;
+            if shown.get(&status.name).is_none_or(|shown| word(self.kind, shown) == "success") {
+                return Ok(());
+            }
+        }
+        self.set_status(commit, status).await
     }
 
     /// The newest status of each name.

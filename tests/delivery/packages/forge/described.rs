@@ -1,14 +1,19 @@
 //! GitHub and GitLab, as stand-ins that hold every request against the vendor's description.
 
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
-use bko_forge::{Guard, Kind, Repository, State};
+use bko_forge::{Cache, Guard, Kind, Repository, State};
 use bko_testkit::service::{Service, finish, program};
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{archived, checks, numbers, open, status};
 
 const TOKEN: &str = "canary-token";
+/// Its quota is two requests.
+const SCARCE_TOKEN: &str = "canary-scarce";
 
 struct StandIn(Service);
 
@@ -108,6 +113,7 @@ async fn of_a_bad_answer_a_tenant_learns_the_status_alone() {
         ("huge", TOKEN, "more than 8 MiB", false),
         ("down", TOKEN, "503 Service Unavailable", true),
         ("limited", TOKEN, "limits requests", true),
+        ("secondary", TOKEN, "limits requests", true),
     ] {
         let repository = open(Kind::GitHub, &server.url(&format!("team/{name}")), token).await;
         let trouble = repository.open_requests(&[1]).await.unwrap_err();
@@ -120,4 +126,51 @@ async fn of_a_bad_answer_a_tenant_learns_the_status_alone() {
 
     let closed = Repository::open(Kind::GitHub, &server.url("team/shop"), TOKEN, b"", &Guard::default()).await;
     assert!(closed.is_err_and(|trouble| trouble.hint.contains("apps.credentials.allowedNetworks")));
+}
+
+#[tokio::test]
+async fn answers_and_rate_limits_are_shared_only_by_one_token() {
+    let (server, second) = (StandIn::start(), Arc::new(AtomicI64::new(0)));
+    let shown = second.clone();
+    let cache = Arc::new(Cache::with_clock(move || Timestamp::from_second(shown.load(Ordering::SeqCst)).unwrap()));
+    let url = server.url("team/shop");
+    let shop = async |kind: Kind, token: &str| open(kind, &url, token).await.with_cache(cache.clone());
+    for token in [TOKEN, TOKEN, SCARCE_TOKEN, SCARCE_TOKEN] {
+        assert_eq!(shop(Kind::GitHub, token).await.default_branch().await.unwrap(), "main");
+    }
+    assert_eq!(server.state()["used"], json!({TOKEN: 1, SCARCE_TOKEN: 1}));
+    assert!(shop(Kind::GitHub, "expired").await.default_branch().await.is_err());
+
+    // This request is the last of the quota. After it, one is sent only when the forge's half hour is over.
+    shop(Kind::GitHub, SCARCE_TOKEN).await.request(1).await.unwrap();
+    let commit = "a".repeat(40);
+    for (kind, now, requests, until) in
+        [(Kind::GitHub, 1700, 5, "T00:30"), (Kind::GitHub, 1830, 6, "T01:00"), (Kind::GitLab, 3690, 7, "T01:31")]
+    {
+        second.store(now, Ordering::SeqCst);
+        let repository = shop(kind, SCARCE_TOKEN).await;
+        let trouble = repository.compare(&commit, &commit).await.unwrap_err();
+        assert!(trouble.is_rate_limit() && trouble.message.contains(until), "{trouble}");
+        assert_eq!(archived(&repository, &commit, 1000).await, Err(trouble));
+        assert_eq!(server.state()["requests"], requests);
+    }
+    shop(Kind::GitHub, TOKEN).await.default_branch().await.unwrap();
+}
+
+#[tokio::test]
+async fn an_advisory_status_adds_no_job_to_a_pipeline_of_gitlab() {
+    let (server, commit) = (StandIn::start(), "b".repeat(40));
+    let gitlab = open(Kind::GitLab, &server.url("team/shop"), TOKEN).await;
+    for state in [State::Pending, State::Failure, State::Success] {
+        gitlab.set_advisory_status(&commit, &status(state, "")).await.unwrap();
+    }
+    assert!(checks(&gitlab, &commit).await.is_empty());
+
+    gitlab.set_status(&commit, &status(State::Pending, "")).await.unwrap();
+    gitlab.set_advisory_status(&commit, &status(State::Success, "")).await.unwrap();
+    assert_eq!(checks(&gitlab, &commit).await, ["bko/shop Success"]);
+
+    let (github, commit) = (open(Kind::GitHub, &server.url("team/shop"), TOKEN).await, "a".repeat(40));
+    github.set_advisory_status(&commit, &status(State::Failure, "")).await.unwrap();
+    assert_eq!(checks(&github, &commit).await[0], "bko/shop Failure");
 }

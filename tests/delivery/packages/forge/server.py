@@ -2,14 +2,17 @@
 
 Usage: server.py PORT GITHUB_OPENAPI. A request that breaks the vendor's description gets 400, and the log says why.
 GitHub's answers are the examples of its OpenAPI. GitLab's parameters and fields are those of docs.gitlab.com/api.
+Each token has a quota. Answers have ETags, and at GitHub a 304 costs nothing.
 """
 
 import copy
 import gzip
+import hashlib
 import itertools
 import json
 import re
 import sys
+import time
 import traceback
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from urllib.parse import parse_qsl
@@ -29,7 +32,10 @@ STATE = dict(
     comments=[dict(id=3, body="Nice.", edits=0)],
     hooks=[dict(id=4, url="https://other.example", secret="of another")],
     followed=0,
+    requests=0,
+    used={},
 )
+QUOTAS = {"canary-token": 5000, "canary-scarce": 2}
 # Repositories that answer badly: status, body, headers.
 BAD = dict(
     moved=(301, b"canary", {"Location": "/followed"}),
@@ -37,6 +43,7 @@ BAD = dict(
     huge=(200, b" " * (9 << 20) + b"[]", {}),
     down=(503, b"canary", {}),
     limited=(403, b"canary", {"Retry-After": "7"}),
+    secondary=(403, dict(message="You have exceeded a secondary rate limit, canary."), {}),
 )
 MISSING = (404, dict(message="Not Found"), {})
 
@@ -267,8 +274,28 @@ class Handler(BaseHTTPRequestHandler):
         if path.startswith("/codeload/"):
             assert token is None, "the token has followed a redirect"
             return 200, gzip.compress(path.split("/")[2].encode()), {}
-        if token != "Bearer canary-token":
+        if token not in [f"Bearer {known}" for known in QUOTAS]:
             return 401, dict(message="canary"), {}
+        return self.metered(token.removeprefix("Bearer "), path, query, body)
+
+    def metered(self, token, path, query, body):
+        STATE["requests"] += 1
+        is_github, used = path.startswith("/api/v3/"), STATE["used"]
+        if used.setdefault(token, 0) >= QUOTAS[token]:
+            status, answer, headers = 403 if is_github else 429, dict(message="API rate limit exceeded"), {}
+        else:
+            status, answer, headers = self.route(path, query, body)
+            if (self.command, status) == ("GET", 200):
+                # Equal for all tokens, so that a client which mixes up their answers gets a 304 that a test can see.
+                headers = dict(headers, ETag=f'W/"{hashlib.sha256(repr(answer).encode()).hexdigest()}"')
+                if self.headers.get("If-None-Match") == headers["ETag"]:
+                    status, answer = 304, b""
+            used[token] += not (is_github and status == 304)
+        prefix = "X-RateLimit" if is_github else "RateLimit"
+        quota = dict(Limit=QUOTAS[token], Remaining=QUOTAS[token] - used[token], Reset=int(time.time()) + 1800)
+        return status, answer, headers | {f"{prefix}-{name}": value for name, value in quota.items()}
+
+    def route(self, path, query, body):
         if found := re.fullmatch(r"/api/v3/repos/team/(\w+)(.*)", path):
             return BAD.get(found[1]) or github(self.command, found[2], query, body)
         return gitlab(self.command, re.fullmatch(r"/api/v4/projects/team%2Fshop(.*)", path)[1], query, body)

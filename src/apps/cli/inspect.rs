@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use bko_apps_addons_core::rehearsal_report::verdict;
 use bko_apps_core::api::{
-    AppPhase, AppStatus, Build, ConnectionStatus, ProcessStatus, Rehearsal, ReleaseSpec, WAITING_FOR_ACCEPTANCE,
+    AppPhase, AppStatus, Build, ConnectionStatus, HeadState, ProcessStatus, Rehearsal, ReleaseSpec,
+    WAITING_FOR_ACCEPTANCE,
 };
 use bko_apps_core::{dry_run, validate};
 use bko_base::table;
@@ -26,7 +27,7 @@ pub(super) fn short(revision: Option<&str>) -> String {
 
 /// What has become of the newest commit of a connected branch.
 pub(super) fn newest_commit(status: &ConnectionStatus) -> Option<String> {
-    match (status.head.as_deref(), &status.message) {
+    match (status.head.as_deref().filter(|_| status.state != HeadState::Unknown), &status.message) {
         (None, message) => message.clone(),
         (head, None) => Some(short(head)),
         (head, Some(message)) => Some(format!("{} is not built: {message}", short(head))),

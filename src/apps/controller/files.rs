@@ -54,6 +54,7 @@ fn is_of_operator(config: &Config, reference: &str) -> bool {
     let prefixes =
         [REGISTRY, &config.external_registry].into_iter().chain(config.http_registries.iter().map(String::as_str));
     let images = prefixes.map(|prefix| format!("{prefix}/any")).chain([config.image.clone(), config.builder.clone()]);
+    let images = images.chain(config.private_images.iter().cloned());
     let wanted = host(reference);
     wanted.is_some() && images.map(|image| host(&image)).any(|named| named == wanted)
 }
@@ -81,6 +82,7 @@ pub(crate) struct Files {
     certificates: bko_apps_certificates::Metrics,
     addons: bko_apps_addons::Metrics,
     notifier: Option<Notifier>,
+    forge_cache: Arc<bko_forge::Cache>,
 }
 
 impl Files {
@@ -95,7 +97,8 @@ impl Files {
     ) -> anyhow::Result<Self> {
         let edge = (config.routing.mode == RoutingMode::Edge).then(|| EdgeClients::new(&config)).transpose()?;
         let settings = read(Settings { config, key, ..Settings::default() }, &authority, credentials.as_deref())?;
-        Ok(Self { authority, credentials, loaded: Mutex::new(load(settings)?), edge, certificates, addons, notifier })
+        let loaded = Mutex::new(load(settings)?);
+        Ok(Self { authority, credentials, loaded, edge, certificates, addons, notifier, forge_cache: Arc::default() })
     }
 
     fn edge(&self) -> Result<&EdgeClients, Unavailable> {
@@ -104,7 +107,8 @@ impl Files {
 
     async fn forge(&self, repository: &Repository) -> Result<bko_forge::Repository, Unavailable> {
         let loaded = self.loaded();
-        forge::open(repository, &loaded.settings.config, &loaded.authorities).await
+        let opened = forge::open(repository, &loaded.settings.config, &loaded.authorities).await?;
+        Ok(opened.with_cache(self.forge_cache.clone()))
     }
 
     fn loaded(&self) -> Arc<Loaded> {

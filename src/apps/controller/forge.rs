@@ -2,7 +2,7 @@
 
 use bko_apps_core::api::ForgeKind;
 use bko_apps_core::config::Config;
-use bko_apps_core::connection::{Check, Notice, Progress, Repository, status_name};
+use bko_apps_core::connection::{Check, Notice, Progress, RATE_LIMITED, Repository, is_preview_status, status_name};
 use bko_apps_core::reconcile::Unavailable;
 use bko_forge::{Guard, Kind, State, Status, Trouble};
 
@@ -25,7 +25,9 @@ pub(crate) async fn open(
 }
 
 pub(crate) fn unavailable(trouble: Trouble) -> Unavailable {
-    if trouble.is_temporary {
+    if trouble.is_rate_limit() {
+        Unavailable::Away(format!("{RATE_LIMITED}{trouble}"))
+    } else if trouble.is_temporary {
         Unavailable::Away(trouble.to_string())
     } else {
         Unavailable::Missing(trouble.to_string())
@@ -61,5 +63,8 @@ pub(crate) async fn set_status(forge: &bko_forge::Repository, notice: &Notice) -
         Progress::Cancelled => State::Cancelled,
     };
     let status = Status { name, state, description, url: url.unwrap_or_default() };
+    if is_preview_status(&status.name) {
+        return forge.set_advisory_status(&commit, &status).await.map_err(unavailable);
+    }
     forge.set_status(&commit, &status).await.map_err(unavailable)
 }

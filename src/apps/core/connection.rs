@@ -1,6 +1,7 @@
 //! An App that is connected to a repository at a forge: which commits concern it, and when one may be built. Pure.
 
 mod paths;
+mod webhook;
 
 use std::fmt;
 
@@ -9,6 +10,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube_core::ResourceExt as _;
 
 pub use self::paths::{has_paths, touches};
+pub use self::webhook::webhook_concerns;
 use crate::api::annotation::{DEPLOYED_AT, HELD};
 use crate::api::{App, Connection, ForgeKind, HeadState};
 use crate::config::{Config, RoutingMode};
@@ -17,6 +19,8 @@ use crate::{edge, project};
 
 /// The condition that an App has, as false, while it cannot read the branch that it follows without a connection.
 pub const SOURCE: &str = "Source";
+/// What the text of an unavailable answer begins with if the forge's rate limit is the cause.
+pub const RATE_LIMITED: &str = "rate limit: ";
 /// What the names of our own statuses begin with.
 const OURS: &str = "bko/";
 
@@ -88,6 +92,11 @@ pub struct Notice {
 /// The name of an app's statuses.
 pub fn status_name(app: &str) -> String {
     format!("{OURS}{app}")
+}
+
+/// Whether a status of this name reports a preview, and not a deploy.
+pub fn is_preview_status(name: &str) -> bool {
+    name.strip_prefix(OURS).is_some_and(|rest| rest.ends_with("/preview"))
 }
 
 /// Where people and forges reach the console, without a slash at the end.
@@ -175,6 +184,11 @@ mod tests {
         assert_eq!(state(&["test"], &[("lint", Success)]), Some(WaitingForChecks));
         assert_eq!(state(&["test"], &[("lint", Failure), ("test", Success)]), None);
         assert_eq!(state(&["bko/staging"], &[("bko/staging", Failure)]), Some(ChecksFailed));
+    }
+
+    #[test]
+    fn an_app_named_preview_has_an_ordinary_status() {
+        assert_eq!(["bko/shop/preview", "bko/preview", "bko/shop"].map(is_preview_status), [true, false, false]);
     }
 
     #[test]

@@ -23,6 +23,7 @@ mod edge;
 mod export;
 mod files;
 mod fixture;
+mod forge_quota;
 mod holdings;
 mod hosts;
 mod images;
@@ -95,6 +96,7 @@ fn main() -> ExitCode {
         crashes::tests(),
         notify::tests(),
         previews::tests(),
+        forge_quota::tests(),
         private_addresses::tests(),
     ];
     let mut arguments = libtest_mimic::Arguments::from_args();

@@ -1,4 +1,4 @@
-//! Where forges call. Anybody may, so each call is bounded, and nothing of its body is read but for its signature.
+//! Where forges call. Anybody may, so each call is bounded, and its body is parsed only if it is signed.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -8,7 +8,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::Method;
 use bko_api::{Call, Endpoint, Need, Reason, Route};
 use bko_apps_core::api::App;
-use bko_apps_core::project;
+use bko_apps_core::{connection, project};
 use bko_runtime::lock;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
@@ -31,6 +31,14 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// By the version of their App, so that forged calls do not reach the API server.
 static SECRETS: Mutex<BTreeMap<String, (String, Instant)>> = Mutex::new(BTreeMap::new());
 const REMEMBERED: Duration = Duration::from_secs(10);
+const EVENT_HEADERS: [&str; 4] = ["x-github-event", "x-gitlab-event", "x-gitea-event", "x-forgejo-event"];
+
+#[derive(PartialEq)]
+enum Verdict {
+    Unsigned,
+    Irrelevant,
+    Relevant,
+}
 
 /// A webhook that was heard.
 #[derive(Serialize, JsonSchema)]
@@ -50,10 +58,14 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 async fn receive(call: Call, body: Body) -> Outcome<Heard> {
     let project = call.parameter("project").to_owned();
     let late = |_| because(Reason::Timeout, format!("the webhook took more than {} s", TIMEOUT.as_secs()));
-    if !tokio::time::timeout(TIMEOUT, is_signed(&call, &project, body)).await.map_err(late)?? {
+    let verdict = tokio::time::timeout(TIMEOUT, judge(&call, &project, body)).await.map_err(late)??;
+    if verdict == Verdict::Unsigned {
         // One answer for both, so that it tells nobody which projects there are.
         let failure = because(Reason::NotFound, "there is no such webhook, or its signature is wrong");
         return Err(failure.hint("`bko-install app connect URL` registers it anew"));
+    }
+    if verdict == Verdict::Irrelevant {
+        return Ok(Heard { project });
     }
     let pause = until_mark(&mut lock(&MARKS), &project, instant());
     if let Some(pause) = pause {
@@ -83,17 +95,19 @@ fn share(source: &str) -> Arc<Semaphore> {
     share
 }
 
-async fn is_signed(call: &Call, name: &str, body: Body) -> Outcome<bool> {
+async fn judge(call: &Call, name: &str, body: Body) -> Outcome<Verdict> {
     let _own = share(&call.source).acquire_owned().await;
     let _place = PLACES.acquire().await;
     let long = |_| because(Reason::TooLarge, format!("the body is cut off, or has more than {LARGEST} bytes"));
     let body = to_bytes(body, LARGEST).await.map_err(long)?;
     let (apps, namespace) = (call.state::<Console>()?.apps().await?, Some(project::namespace(name)));
     let own = apps.iter().find(|app| app.metadata.namespace == namespace && app.name_any() == name);
-    match own.filter(|app| app.spec.connection.is_some()) {
-        Some(app) => Ok(bko_forge::is_signed(&secret(call, app).await?, &call.headers, &body)),
-        None => Ok(false),
+    let Some(app) = own.filter(|app| app.spec.connection.is_some()) else { return Ok(Verdict::Unsigned) };
+    if !bko_forge::is_signed(&secret(call, app).await?, &call.headers, &body) {
+        return Ok(Verdict::Unsigned);
     }
+    let event = EVENT_HEADERS.into_iter().find_map(|name| call.headers.get(name)?.to_str().ok()).unwrap_or_default();
+    Ok(if connection::webhook_concerns(app, event, &body) { Verdict::Relevant } else { Verdict::Irrelevant })
 }
 
 async fn secret(call: &Call, app: &App) -> Outcome<String> {

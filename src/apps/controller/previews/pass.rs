@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bko_apps_addons_core::rehearsal_report;
 use bko_apps_core::api::{App, Rehearsal, annotation};
-use bko_apps_core::connection::{self, Repository};
+use bko_apps_core::connection::{self, RATE_LIMITED, Repository};
 use bko_apps_core::preview::{self, Message, Observed, Plan, Preview, Question, Request};
 use bko_apps_core::project::namespace;
 use bko_apps_core::reconcile::{Settings, Unavailable};
@@ -125,7 +125,9 @@ impl Pass<'_> {
                 *self.memory = Memory { basis, ..Memory::default() };
             }
         }
-        let (obstacles, unheard) = (reasons(&self.memory.obstacles), reasons(&self.memory.unheard));
+        let (mut obstacles, unheard) = (reasons(&self.memory.obstacles), reasons(&self.memory.unheard));
+        // A preview that waits for the end of a rate limit has not failed.
+        obstacles.retain(|_, why| !why.starts_with(RATE_LIMITED));
         let told = self.memory.told.clone();
         let reports = self.reports(&apps).await?;
         Ok((Observed { parent, namespaces, apps, obstacles, told, unheard, reports, ..Observed::default() }, secrets))
@@ -151,21 +153,37 @@ impl Pass<'_> {
             match preview::plan(observed, &self.settings.config, self.now()) {
                 Ok(plan) => return Ok(plan),
                 Err(Question::Requests(known)) => observed.requests = Some(self.requests(&parent, known).await),
-                Err(Question::Paths(number)) => {
-                    let changed = match &self.memory.basis.1 {
-                        Some(repository) => self.context.environment.changed_by(repository, number).await.ok(),
-                        None => None,
-                    };
-                    // In doubt it gets a preview.
-                    let concerns = changed.flatten().is_none_or(|paths| connection::touches(&parent, &paths));
-                    observed.concerns.insert(number, concerns);
-                }
+                Err(Question::Paths(number)) => match self.concerns(&parent, number).await {
+                    Ok(concerns) => {
+                        observed.concerns.insert(number, concerns);
+                    }
+                    Err(why) => observed.requests = Some(Err(why)),
+                },
                 Err(Question::Taken(number)) => {
                     let name = namespace(&preview::name(&self.key.name, number));
                     let found = self.context.requests.of::<Namespace>(None).get_metadata(&name).await?;
                     observed.taken.insert(number, found.is_some());
                 }
             }
+        }
+    }
+
+    /// Whether a request changes the parent's paths. In doubt it does, except at a rate limit: then the list of requests
+    /// counts as unread, so that the previews stay as they are until the next try.
+    async fn concerns(&mut self, parent: &App, number: u32) -> Result<bool, String> {
+        let Some(repository) = self.memory.basis.1.clone() else { return Ok(true) };
+        let changed = self.context.environment.changed_by(&repository, number).await;
+        match changed {
+            Ok(Some(paths)) => Ok(connection::touches(parent, &paths)),
+            Err(Unavailable::Away(why)) if why.starts_with(RATE_LIMITED) => {
+                let Setback { why, until } = Setback::new(Unavailable::Away(why), self.now(), self.poll());
+                if let Some(listing) = &mut self.memory.listing {
+                    listing.requests = Err(why.clone());
+                    listing.until = until;
+                }
+                Err(why)
+            }
+            _ => Ok(true),
         }
     }
 

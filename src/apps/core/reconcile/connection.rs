@@ -8,10 +8,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::context::{Pass, Step, ask};
 use super::{Question, Unavailable};
 use crate::api::{Connection, ConnectionStatus, HeadState, annotation};
-use crate::connection::{self, Repository, SOURCE};
+use crate::connection::{self, RATE_LIMITED, Repository, SOURCE};
 
 /// Seconds between two looks at checks that have not ended, and for how long. Not every forge tells of their end.
 const WHILE_CHECKED: (u64, i64) = (15, 3600);
+/// Seconds between two tries at a rate limit. They send no request until the limit ends.
+const RATE_LIMIT_INTERVAL: u64 = 15;
 const NO_TOKEN: &str = "the project has no token for the forge: run `bko-install app connect URL` again";
 
 /// Begins the status of the connection. What a pass does not get to stays as it was.
@@ -34,7 +36,16 @@ pub(super) fn pause(pass: &mut Pass<'_>, why: &str) {
 pub(super) fn unread(pass: &mut Pass<'_>, why: &Unavailable) {
     let (Unavailable::Missing(why) | Unavailable::Away(why)) = why;
     if connection::follows(pass.app) {
-        tell(pass, None, HeadState::Unknown, Some(why.clone()));
+        tell_unknown(pass, why.clone());
+    }
+}
+
+/// Keeps the last commit that is known to change nothing, because the next comparison begins there.
+fn tell_unknown(pass: &mut Pass<'_>, why: String) {
+    let unchanged = stored(pass).filter(|before| before.unchanged_from.is_some());
+    tell(pass, unchanged.and_then(|before| before.head.as_deref()), HeadState::Unknown, Some(why));
+    if let Some(status) = &mut pass.status.connection {
+        status.unchanged_from = unchanged.and_then(|before| before.unchanged_from.clone());
     }
 }
 
@@ -61,6 +72,15 @@ pub(super) fn choose(pass: &mut Pass<'_>, built: Option<&str>, head: String) -> 
         tell(pass, Some(&head), HeadState::Taken, None);
         return Ok(head);
     };
+    // A rate limit ends at a known time, so waiting is better than building every app of the repository.
+    if let Some(Err(Unavailable::Away(why))) = &pass.observed.answers.changed
+        && why.starts_with(RATE_LIMITED)
+    {
+        let message = format!("commit {head:.7} cannot be compared yet: {why}");
+        tell_unknown(pass, message);
+        pass.again(RATE_LIMIT_INTERVAL);
+        return Ok(built.into());
+    }
     if !is_changed(pass, built, &head)? {
         tell(pass, Some(&head), HeadState::Unchanged, Some("it changes no path of the app".into()));
         pass.status.connection.get_or_insert_default().unchanged_from = Some(built.into());

@@ -97,6 +97,21 @@ fn a_connection_builds_only_what_changes_its_folder() {
 }
 
 #[test]
+fn a_comparison_that_a_rate_limit_refuses_is_repeated_from_the_same_commit() {
+    let mut world = World::connected(json!({}));
+    world.push("b", "api/main.go");
+    world.observed.answers.head = Some(Ok(commit("c")));
+    world.observed.answers.changed = Some(Err(Unavailable::Away(format!("{}until noon", connection::RATE_LIMITED))));
+    world.settle();
+    assert_eq!(world.built(), ("a".into(), Some(HeadState::Unknown)));
+    assert_eq!(world.plan().again.unwrap().as_secs(), 15);
+    world.observed.answers.changed = None;
+    assert!(matches!(world.question(), Question::Changed { from, .. } if from == commit("b")));
+    world.push("c", "web/index.js");
+    assert_eq!(world.built(), ("ac".into(), Some(HeadState::Taken)));
+}
+
+#[test]
 fn a_connection_builds_a_commit_once_its_checks_have_passed() {
     let mut world = World::connected(json!({"waitForChecks": true}));
     world.observed.answers.checks = Some(Err(Unavailable::Away("it is away".into())));

@@ -56,6 +56,7 @@ mod operations;
 mod ownership;
 mod pages;
 mod plans;
+mod policy_directions;
 mod preflight;
 mod profiles;
 mod public_functions;
@@ -68,6 +69,7 @@ mod router;
 mod runtime;
 mod server;
 mod sign_in;
+mod stand_ins;
 mod supply;
 mod values;
 

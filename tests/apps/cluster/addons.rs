@@ -54,7 +54,8 @@ async fn a_database_keeps_its_version_and_outlives_its_object(cluster: Arc<Clust
     let (uri, claim) = (key(&project, "db-app", "uri").await?, project.get(CLAIM, "postgres-db").await?);
     let policy = project.get("NetworkPolicy", "db-postgres").await?;
     ensure!(policy["spec"]["ingress"][0]["from"][0] == json!({"podSelector": {}}), "{policy}");
-    ensure!(policy["spec"]["egress"].is_null() && policy["spec"]["policyTypes"][1] == "Egress", "{policy}");
+    let policy = project.get("NetworkPolicy", "db-postgres.egress").await?;
+    ensure!(policy["spec"]["egress"].is_null() && policy["spec"]["policyTypes"] == json!(["Egress"]), "{policy}");
     for (spec, want) in [
         (json!({"version": "18"}), "the major version cannot change"),
         (json!({"provider": "cnpg"}), "the provider cannot change"),

@@ -3,11 +3,12 @@
 //! The image gives only the programs. Command, user and data folder are ours, so no entrypoint of its maker runs.
 
 use bko_apps_core::api::annotation::UNFILLED;
+use bko_apps_core::private_images::add_pull_secrets;
 use bko_apps_core::quantity::{millis, show};
 use serde_json::{Value, json};
 
 use crate::health;
-use crate::network::{clients, keep_policy};
+use crate::network::{clients, delete_policies, keep_policy};
 use crate::pass::{Pass, Phase, State, Write, hash};
 use crate::size::Wanted;
 
@@ -175,6 +176,7 @@ impl Server<'_> {
             // An update keeps what it does not name.
             pod["initContainers"] = Value::Null;
         }
+        add_pull_secrets(&mut pod, pass.config);
         pod
     }
 }
@@ -210,7 +212,7 @@ pub(crate) fn grow(pass: &mut Pass<'_>, claim: &Value, storage: i128) -> String 
 pub(crate) fn remove(pass: &mut Pass<'_>, service: &str, deletes_data: bool) {
     let name = pass.kind.server(pass.name);
     pass.delete("StatefulSet", &name);
-    pass.delete("NetworkPolicy", &name);
+    delete_policies(pass);
     pass.delete("Service", service);
     if deletes_data {
         pass.delete("PersistentVolumeClaim", &pass.kind.claim(pass.name));

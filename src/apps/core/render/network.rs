@@ -140,28 +140,40 @@ fn to_servers(config: &Config) -> Option<NetworkPolicyEgressRule> {
         .then(|| NetworkPolicyEgressRule { to: Some(to), ports: Some(vec![tcp(80), tcp(config.edge.https_port)]) })
 }
 
-/// The pods of a rehearsal reach only each other's scratch servers, which the project's restores may fill. It is there
-/// between rehearsals too, so that no such pod is ever without it.
-fn rehearsals(name: &str) -> NetworkPolicySpec {
+/// The pods of a rehearsal reach only each other's scratch servers, which the project's restores may fill. The policies
+/// are there between rehearsals too, so that no such pod is ever without them.
+///
+/// Each direction has its own policy. kube-router applies all rules of a policy with both types to a packet in either
+/// direction, so the ingress rule would also let these pods out to each other's closed ports.
+fn rehearsals(name: &str) -> [(String, NetworkPolicySpec); 2] {
     let own = NetworkPolicyPeer { pod_selector: Some(having(label::REHEARSAL)), ..NetworkPolicyPeer::default() };
     let pod_selector = Some(selector(&[("shpyrd.io/dump-of", &project::namespace(name))]));
     let restores = NetworkPolicyPeer { pod_selector, ..namespace("bko-backup") };
-    NetworkPolicySpec {
+    let ingress = NetworkPolicySpec {
         pod_selector: own.pod_selector.clone(),
-        policy_types: Some(vec!["Ingress".into(), "Egress".into()]),
+        policy_types: Some(vec!["Ingress".into()]),
         // All ports are open, so that a pod which cannot reach one knows that its egress is filtered.
         ingress: Some(vec![
             NetworkPolicyIngressRule { from: Some(vec![own.clone()]), ports: None },
             NetworkPolicyIngressRule { from: Some(vec![restores]), ports: Some(vec![tcp(5432)]) },
         ]),
+        egress: None,
+    };
+    let egress = NetworkPolicySpec {
+        pod_selector: own.pod_selector.clone(),
+        policy_types: Some(vec!["Egress".into()]),
+        ingress: None,
         egress: Some(vec![NetworkPolicyEgressRule {
             to: Some(vec![own]),
             ports: Some(rehearsal::PORTS.map(tcp).into()),
         }]),
-    }
+    };
+    // In an upgrade the second still has both directions. It may lose one only after the first is written.
+    let policy = rehearsal::policy(name);
+    [(format!("{policy}.ingress"), ingress), (policy, egress)]
 }
 
-/// One for the app's pods, one that also lets builds reach the farm and the registry, one for load balancers, and one
+/// One for the app's pods, one that also lets builds reach the farm and the registry, one for load balancers, and two
 /// for rehearsals.
 pub(crate) fn policies(app: &App, name: &str, config: &Config) -> Vec<NetworkPolicy> {
     let to = |peers: Vec<NetworkPolicyPeer>| NetworkPolicyEgressRule { to: Some(peers), ports: None };
@@ -176,6 +188,7 @@ pub(crate) fn policies(app: &App, name: &str, config: &Config) -> Vec<NetworkPol
         protocol: Some(protocol.into()),
         end_port: None,
     };
+    // Both directions allow everything among these pods, so neither can widen the other under kube-router.
     let mut all = NetworkPolicySpec {
         pod_selector: Some(app_pods()),
         policy_types: Some(vec!["Ingress".into(), "Egress".into()]),
@@ -198,7 +211,7 @@ pub(crate) fn policies(app: &App, name: &str, config: &Config) -> Vec<NetworkPol
     [(name.to_owned(), all), (format!("{name}-build"), builds)]
         .into_iter()
         .chain(balancers(app, config).map(|spec| (format!("{name}-{WEB}"), spec)))
-        .chain([(rehearsal::policy(name), rehearsals(name))])
+        .chain(rehearsals(name))
         .map(|(policy, spec)| NetworkPolicy { metadata: owned_by(app, name, policy), spec: Some(spec) })
         .collect()
 }
@@ -217,9 +230,9 @@ mod tests {
             "ingress": [{"from": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}],
         });
         assert_eq!(json!(policies(&app, "shop", &config))[2]["spec"], want);
-        assert_eq!(policies(&app, "shop", &Config::default()).len(), 3);
+        assert_eq!(policies(&app, "shop", &Config::default()).len(), 4);
         app.spec.exposure = Some(Exposure::Internal);
-        assert_eq!(policies(&app, "shop", &config).len(), 3);
+        assert_eq!(policies(&app, "shop", &config).len(), 4);
     }
 
     #[test]
@@ -233,14 +246,14 @@ mod tests {
     }
 
     #[test]
-    fn only_one_policy_selects_a_rehearsal_and_it_opens_only_scratch_servers() {
+    fn only_one_policy_lets_a_rehearsal_out_and_it_opens_only_scratch_servers() {
         let all = json!(policies(&App::new("shop", Default::default()), "shop", &Config::default()));
         let left_out = json!({"key": label::REHEARSAL, "operator": "DoesNotExist"});
         assert_eq!(all[0]["spec"]["podSelector"]["matchExpressions"][2], left_out);
         let own = json!({"podSelector": {"matchExpressions": [{"key": label::REHEARSAL, "operator": "Exists"}]}});
         let ports = [5432, 5433, 6379, 9000].map(|port| json!({"port": port, "protocol": "TCP"}));
-        assert_eq!(all[2]["metadata"]["name"], "shop-rehearsal");
-        assert_eq!(all[2]["spec"]["egress"], json!([{"to": [own], "ports": ports}]));
+        assert_eq!(all[3]["metadata"]["name"], "shop-rehearsal");
+        assert_eq!(all[3]["spec"]["egress"], json!([{"to": [own], "ports": ports}]));
     }
 
     /// The rules of all pods beyond those for projects, DNS and the internet.

@@ -12,7 +12,7 @@ use crate::validate::RELEASE;
 /// The ports at which the pods of a rehearsal reach each other: PostgreSQL, its watcher, Valkey and S3.
 pub const PORTS: [u16; 4] = [5432, 5433, 6379, 9000];
 
-/// The NetworkPolicy of a project's rehearsals.
+/// The NetworkPolicy for the egress of a project's rehearsals.
 pub fn policy(app: &str) -> String {
     format!("{app}-rehearsal")
 }

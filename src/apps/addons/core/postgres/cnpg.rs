@@ -6,6 +6,7 @@ mod state;
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::{annotation, label};
+use bko_apps_core::private_images::pull_secrets;
 use bko_apps_core::project::{CONSOLE_ROLE, FORWARDER, ROLE};
 use serde_json::{Value, json};
 
@@ -65,7 +66,7 @@ pub(super) fn keep(
     // For so long a server that is to stop waits for the idle connections of a pool, and takes no new ones. The
     // operator's default is 180, and any other value is somebody's choice.
     let patience = live.and_then(|live| live["spec"]["smartShutdownTimeout"].as_u64()).filter(|it| *it != 180);
-    let spec = json!({
+    let mut spec = json!({
         "instances": instances,
         "imageName": wanted.image,
         "inheritedMetadata": inherited,
@@ -78,6 +79,9 @@ pub(super) fn keep(
         "smartShutdownTimeout": patience.unwrap_or(5),
         "storage": disks.storage,
     });
+    if let Some(secrets) = pull_secrets(&[wanted.image.as_str()], pass.config) {
+        spec["imagePullSecrets"] = json!(secrets);
+    }
     let mut metadata = json!(pass.kept(name.into()));
     metadata["annotations"] = json!({VERSION: version, HIBERNATION: "off"});
     let cluster = json!({"apiVersion": API_VERSION, "kind": "Cluster", "metadata": metadata, "spec": spec});
@@ -136,11 +140,11 @@ pub(super) fn remove(pass: &mut Pass<'_>, deletes_data: bool) {
     if deletes_data {
         return pass.delete("Cluster", pass.name);
     }
-    // The operator stops no server that it cannot reach, so the policy must not go with the add-on.
-    let policy = pass.own("NetworkPolicy", &pass.kind.server(pass.name)).ok().flatten();
+    // The operator stops no server that it cannot reach, so the policies must not go with the add-on.
+    let policies = network::policy_names(pass).map(|name| pass.own("NetworkPolicy", &name).ok().flatten());
     let owner =
         json!({"apiVersion": API_VERSION, "kind": "Cluster", "name": pass.name, "uid": live["metadata"]["uid"]});
-    if let Some(policy) = policy.filter(|policy| policy["metadata"]["ownerReferences"][0] != owner) {
+    for policy in policies.into_iter().flatten().filter(|policy| policy["metadata"]["ownerReferences"][0] != owner) {
         let mut kept = policy.clone();
         kept["metadata"]["ownerReferences"] = json!([owner]);
         pass.write(Write::Update(kept));

@@ -137,11 +137,33 @@ fn a_kept_cluster_keeps_the_policy_that_lets_its_operator_in() {
     world.database["metadata"]["deletionTimestamp"] = json!(BEGIN);
     world.settle();
     assert_eq!(world.one("Cluster")["metadata"]["annotations"]["cnpg.io/hibernation"], "on");
-    assert_eq!(world.one("NetworkPolicy")["metadata"]["ownerReferences"][0]["kind"], "Cluster");
+    let policies = world.all::<Value>("NetworkPolicy", "app-shop");
+    let owners = policies.iter().map(|policy| &policy["metadata"]["ownerReferences"][0]["kind"]);
+    assert_eq!(Vec::from_iter(owners), ["Cluster"; 2]);
     later["metadata"]["uid"] = json!("2");
     world.database = later;
     world.settle();
     assert_eq!(world.one("NetworkPolicy")["metadata"]["ownerReferences"][0]["uid"], "2");
+}
+
+#[test]
+fn a_policy_with_both_directions_is_narrowed_after_the_other_one_exists() {
+    for mut world in [running(json!({})), World::running(json!({}), false)] {
+        let [egress, mut both]: [Value; 2] = world.all::<Value>("NetworkPolicy", "app-shop").try_into().unwrap();
+        both["spec"]["policyTypes"] = json!(["Ingress", "Egress"]);
+        both["spec"]["egress"] = egress["spec"]["egress"].clone();
+        both["metadata"]["annotations"] = json!({});
+        world.remove(&egress);
+        world.put(both);
+        world.settle();
+        // They are listed in the order of their last writes.
+        let [first, second]: [Value; 2] = world.all::<Value>("NetworkPolicy", "app-shop").try_into().unwrap();
+        assert_eq!(first["spec"], egress["spec"]);
+        assert_eq!(first["spec"]["policyTypes"], json!(["Egress"]));
+        assert_eq!(second["metadata"]["name"], "db-postgres");
+        assert_eq!(second["spec"]["policyTypes"], json!(["Ingress"]));
+        assert!(second["spec"]["egress"].is_null());
+    }
 }
 
 #[test]

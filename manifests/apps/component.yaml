@@ -99,6 +99,12 @@ values:
     choices: [public, authenticated, identified]
     default: public
     description: Who may open a new app; all but public need the edge and the console's database, and existing apps keep their access
+  apps.policyWaitSeconds:
+    type: int
+    min: 0
+    max: 300
+    default: 0
+    description: Most seconds for which a new instance or run waits until its network policies apply; 0 means not at all. init chooses 30 on a k3s that enforces policies itself
   apps.watchSeconds:
     type: int
     min: 0

@@ -117,6 +117,17 @@ pub fn has_service_lb(nodes: &[Value]) -> bool {
     nodes.iter().any(|node| Distribution::of(node) == Some(Distribution::K3s)) && !nodes.iter().any(is_off)
 }
 
+/// Whether k3s's own kube-router enforces network policies. It learns of a new pod only after that pod has started.
+pub fn has_kube_router(nodes: &[Value]) -> bool {
+    const SWITCH: &str = "--disable-network-policy";
+    let is_off = |node: &Value| {
+        // The switch may be the last word, and then has no value.
+        let noted = node["metadata"]["annotations"]["k3s.io/node-args"].as_str().unwrap_or_default();
+        noted.contains(SWITCH) && Distribution::K3s.flag(node, &[SWITCH]).pop().is_none_or(|next| next != "false")
+    };
+    nodes.iter().any(|node| Distribution::of(node) == Some(Distribution::K3s)) && !nodes.iter().any(is_off)
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

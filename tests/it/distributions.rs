@@ -75,6 +75,22 @@ fn the_folders_are_read_only_where_all_nodes_agree() {
 }
 
 #[test]
+fn pods_wait_for_their_policies_only_where_k3s_enforces_them() {
+    const SWITCH: &str = "--disable-network-policy";
+    let seconds = |version: &str, arguments: &[&str]| {
+        let mut server = node("box", version);
+        server["metadata"]["annotations"] = json!({"k3s.io/node-args": json!(arguments).to_string()});
+        read("apps.policyWaitSeconds", &cluster(version, &[(NODES, &[node("agent", version), server])]))
+    };
+    assert_eq!(seconds(K3S, &["server", "--disable", "traefik"]), Some(json!(30)));
+    assert_eq!(seconds(K3S, &["server", SWITCH, "false"]), Some(json!(30)));
+    assert_eq!(seconds(K3S, &["server", SWITCH]), None);
+    assert_eq!(seconds(K3S, &["server", SWITCH, "true"]), None);
+    assert_eq!(seconds(K3S, &["server", SWITCH, "--flannel-backend", "none"]), None);
+    assert_eq!(seconds("v1.34.3", &[]), None);
+}
+
+#[test]
 fn the_hosts_of_the_nodes_are_touched_only_where_one_runs_crio() {
     let entry = |runtimes: [&str; 2]| {
         let nodes = runtimes.map(|it| json!({"status": {"nodeInfo": {"containerRuntimeVersion": it}}}));

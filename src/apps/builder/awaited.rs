@@ -1,4 +1,4 @@
-//! The wait before a run, until its add-ons accept a connection. IO: DNS and TCP.
+//! The wait before an app's code, until its network policies apply and its add-ons accept a connection. IO: DNS and TCP.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -6,11 +6,13 @@ use std::time::Duration;
 use bko_engine::cli::exit::finish;
 use bko_engine::cli::platform::Run;
 use bko_engine::cli::{Global, block_on, report};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 
 /// For a network that drops what it does not allow.
 const ATTEMPT: Duration = Duration::from_secs(3);
+/// A server of the cluster that is silent for so long counts as closed. Its kernel would answer even under load.
+const SILENCE_TIMEOUT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Wait until each address accepts a connection, or the time is over
@@ -19,21 +21,52 @@ pub struct AwaitArgs {
     /// The most that it waits for all of them
     #[arg(long, value_name = "N")]
     seconds: u64,
+    /// First wait until the network policies close this address
+    #[arg(long, value_name = "HOST:PORT")]
+    closed: Option<String>,
+    /// The most that it waits for that
+    #[arg(long, value_name = "N", default_value_t = 30)]
+    closed_seconds: u64,
     /// Where to connect; one without a port is passed over
     #[arg(value_name = "HOST:PORT")]
     addresses: Vec<String>,
 }
 
-/// It succeeds either way: the run may not need the add-on, and otherwise says itself what is wrong.
+/// It succeeds either way: the run may not need the add-on, and otherwise says itself what is wrong. And a cluster
+/// that enforces no policies must still run apps.
 impl Run for AwaitArgs {
     fn run(self, global: &Global) -> ExitCode {
         finish(block_on(async {
+            if let Some(address) = &self.closed
+                && timeout(Duration::from_secs(self.closed_seconds), closed(address)).await.is_err()
+            {
+                let text = format!(
+                    "{address} is still open or cannot be resolved after {} s, so the network policies may not apply; \
+                     hint: if the cluster enforces none, set apps.policyWaitSeconds=0",
+                    self.closed_seconds
+                );
+                report::message(global, &text);
+            }
             if timeout(Duration::from_secs(self.seconds), accepted(&self.addresses)).await.is_err() {
                 let text = format!("an add-on accepts no connection after {} s; the command starts now", self.seconds);
                 report::message(global, &text);
             }
             Ok(())
         }))
+    }
+}
+
+/// Returns when the name resolves and its server is out of reach. The resolver's answer shows that the network works,
+/// since some networks refuse everything until they know the pod.
+async fn closed(address: &str) {
+    loop {
+        if let Ok(Ok(mut found)) = timeout(ATTEMPT, lookup_host(address)).await
+            && let Some(server) = found.next()
+            && !matches!(timeout(SILENCE_TIMEOUT, TcpStream::connect(server)).await, Ok(Ok(_)))
+        {
+            return;
+        }
+        sleep(PAUSE).await;
     }
 }
 
@@ -48,9 +81,30 @@ async fn accepted(addresses: &[String]) {
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpSocket;
+    use tokio::net::{TcpListener, TcpSocket};
 
     use super::*;
+
+    #[tokio::test]
+    async fn it_waits_while_a_closed_address_accepts_connections() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let mut wait = std::pin::pin!(closed(&address));
+        for _ in 0..3 {
+            tokio::select! {
+                () = &mut wait => panic!("the wait ended while the address was open"),
+                connection = listener.accept() => drop(connection.unwrap()),
+            }
+        }
+        drop(listener);
+        timeout(Duration::from_secs(30), wait).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_failed_lookup_is_no_sign_of_a_policy() {
+        // Without a port, the lookup fails before it asks a resolver.
+        assert!(timeout(PAUSE * 3, closed("127.0.0.1")).await.is_err());
+    }
 
     #[tokio::test]
     async fn it_waits_while_a_connection_is_refused() {

@@ -40,6 +40,10 @@ pub struct Config {
     pub image: String,
     /// An image with `buildctl`.
     pub buildctl_image: String,
+    /// The platform's images that need a login, by their original names. Unless the registry is external, the other
+    /// fields name them at its relay instead.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub private_images: Vec<String>,
     /// The farm's routing API.
     pub farm_url: String,
     /// `DOMAIN:PORT` of the Services of its daemons; empty to dial what the routing API answers.
@@ -84,6 +88,8 @@ pub struct Config {
     pub quota: BTreeMap<String, String>,
     /// Whether projects get network policies.
     pub network_policy: bool,
+    /// The longest that a new pod waits until those policies apply to it; 0 for not at all.
+    pub policy_wait_seconds: u32,
     /// The resolvers that those policies let pods ask.
     pub dns_peers: Vec<NetworkPolicyPeer>,
     /// Networks that they keep pods from, although their addresses are public.
@@ -224,6 +230,7 @@ impl Default for Config {
         Self {
             image: String::new(),
             buildctl_image: String::new(),
+            private_images: Vec::new(),
             farm_url: String::new(),
             farm_daemons: String::new(),
             farm_namespaces: Vec::new(),
@@ -246,6 +253,7 @@ impl Default for Config {
             globals: BTreeMap::new(),
             quota: BTreeMap::new(),
             network_policy: true,
+            policy_wait_seconds: 0,
             dns_peers: usual_resolvers(),
             closed_networks: Vec::new(),
             server_addresses: Vec::new(),

@@ -24,6 +24,7 @@ mod new_volumes;
 mod notices;
 mod openness;
 mod pass;
+mod policy_wait;
 mod quota;
 mod rehearsals;
 mod releases;

@@ -1,6 +1,7 @@
 //! A Release or a Build → Kubernetes objects. Pure.
 //!
 //! The instances of a process are a function of its Release alone, so that returning to a release finds the same template.
+//! Only their wait for network policies depends on the installation, and `reconcile::policy_wait` keeps that the same.
 
 mod awaited;
 mod build;
@@ -16,6 +17,7 @@ mod standby;
 use std::collections::BTreeMap;
 
 pub use awaited::await_addons;
+pub(crate) use awaited::{WAIT_CONTAINER, await_policies};
 pub(crate) use build::{build_job, build_resources, build_timeout};
 pub(crate) use edge::{Backend, EdgeRoute, MIDDLEWARES, ROUTE_ANNOTATIONS, edge_slice};
 pub use identity::as_volume_owner;

@@ -52,7 +52,7 @@ pub async fn create(
 ) -> Outcome<(String, Vec<String>)> {
     let mut pod = render::one_off(release, command.to_vec());
     // Whoever may not read the settings may still run a command.
-    let config = if release.spec.bindings.is_empty() { None } else { ctx.config().await.ok() };
+    let config = ctx.config().await.ok();
     if let (Some(spec), Some(config)) = (&mut pod.spec, &config) {
         render::await_addons(spec, release, config);
     }

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::context::{POLL_INTERVAL, Pass, Step, ask, hash};
-use super::{Question, Write, held_release, openness, quota, replicas, schedules, volumes};
+use super::{Question, Write, held_release, openness, policy_wait, quota, replicas, schedules, volumes};
 use crate::api::{Access, annotation, label};
 use crate::config::RoutingMode;
 use crate::render::Pace;
@@ -58,8 +58,8 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
             objects.push(json!(render::cron_job(fenced, release, name, schedules::is_held(pass, name), pass.config)));
             continue;
         }
-        let present = live(pass, &json!({"kind": "Deployment", "metadata": {"name": metadata.name}}));
-        let present = present.and_then(|live| i32::try_from(live["spec"]["replicas"].as_i64()?).ok());
+        let existing = live(pass, &json!({"kind": "Deployment", "metadata": {"name": metadata.name}}));
+        let present = existing.and_then(|live| i32::try_from(live["spec"]["replicas"].as_i64()?).ok());
         let (wanted, scale) = (replicas::wanted(pass, name, process), replicas::autoscale(pass, name, process));
         let count = match present {
             _ if dormancy.is_down => 0,
@@ -74,7 +74,9 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
             Some(_) if quota::fits_twice(pass, &release.spec.processes) => Pace::Together,
             _ => Pace::OneByOne,
         };
-        objects.push(json!(render::deployment(fenced, release, name, count, pace)));
+        let mut deployment = render::deployment(fenced, release, name, count, pace);
+        policy_wait::add(pass, &mut deployment, existing, release, name)?;
+        objects.push(json!(deployment));
         objects.extend((count >= 2).then(|| json!(render::budget(metadata.clone(), pass.name, name))));
         objects.extend(scale.map(|scale| json!(render::autoscaler(metadata, scale))));
     }

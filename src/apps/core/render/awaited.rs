@@ -1,7 +1,7 @@
-//! The wait of a run for its add-ons.
+//! The init container in which a pod waits for its network policies and its add-ons.
 //!
-//! kube-router refuses a pod's connections to a server with a policy until it has learnt of that pod. An instance is
-//! restarted after such a refusal, but a run has one attempt.
+//! kube-router learns of a pod only after its first container has started. Until then nothing filters the pod's own
+//! connections, and every server with a policy refuses them.
 
 use k8s_openapi::api::core::v1::{
     Capabilities, Container, EnvVar, EnvVarSource, PodSpec, SecretKeySelector, SecurityContext,
@@ -11,8 +11,42 @@ use crate::api::{Binding, Release};
 use crate::bindings::AddonKind;
 use crate::config::Config;
 
-/// Lets the pod of a run wait until the add-ons of its release accept a connection.
+/// The container's name, which no process type can have.
+pub(crate) const WAIT_CONTAINER: &str = "0-addons";
+/// How much later than the pod's own node that of an add-on may learn of the pod. It is short, because an add-on that
+/// is down delays each instance by as much.
+const ADMISSION_SECONDS: u32 = 5;
+
+/// Lets the pod of a run wait until its policies apply, and the add-ons of its release accept a connection.
 pub fn await_addons(pod: &mut PodSpec, release: &Release, config: &Config) {
+    let least = if config.policy_wait_seconds > 0 { ADMISSION_SECONDS } else { 0 };
+    add_wait(pod, release, config, config.addons.wait_seconds.max(least));
+}
+
+/// The same for an instance, on a cluster whose policies apply late.
+pub(crate) fn await_policies(pod: &mut PodSpec, release: &Release, config: &Config) {
+    if config.policy_wait_seconds > 0 {
+        add_wait(pod, release, config, ADMISSION_SECONDS);
+    }
+}
+
+/// The flags that name a server which accepts every pod, and which only the project's egress rules close.
+fn policy_flags(config: &Config) -> Vec<String> {
+    if config.policy_wait_seconds == 0 {
+        return Vec::new();
+    }
+    // The API server is the better one, since it is up before any pod after a reboot. But its address may be public,
+    // and is then closed only if the installation knows it.
+    let closed = if config.server_addresses.is_empty() {
+        crate::config::STORE.trim_start_matches("https://")
+    } else {
+        "kubernetes.default.svc:443"
+    };
+    vec![format!("--closed={closed}"), format!("--closed-seconds={}", config.policy_wait_seconds)]
+}
+
+/// `seconds` limits the wait for add-ons.
+fn add_wait(pod: &mut PodSpec, release: &Release, config: &Config, seconds: u32) {
     let (mut addresses, mut env) = (Vec::new(), Vec::new());
     for binding in &release.spec.bindings {
         if let Some([host, port]) = server_variables(binding) {
@@ -22,17 +56,16 @@ pub fn await_addons(pod: &mut PodSpec, release: &Release, config: &Config) {
             addresses.extend(config.garage.iter().map(|it| it.endpoint.trim_start_matches("http://").to_owned()));
         }
     }
-    let seconds = config.addons.wait_seconds;
-    if addresses.is_empty() || seconds == 0 || !config.network_policy || !place(pod, release, config) {
+    let awaited = [policy_flags(config), addresses].concat();
+    if awaited.is_empty() || seconds == 0 || !config.network_policy || !place(pod, release, config) {
         return;
     }
     let words = ["app-agent".to_owned(), "await".to_owned(), format!("--seconds={seconds}")];
     pod.init_containers = Some(vec![Container {
-        // No process type can have this name.
-        name: "0-addons".into(),
+        name: WAIT_CONTAINER.into(),
         image: Some(config.image.clone()),
         image_pull_policy: Some("IfNotPresent".into()),
-        args: Some(words.into_iter().chain(addresses).collect()),
+        args: Some(words.into_iter().chain(awaited).collect()),
         env: Some(env).filter(|env| !env.is_empty()),
         // So the pod takes no more of a quota.
         resources: pod.containers.first().and_then(|run| run.resources.clone()),

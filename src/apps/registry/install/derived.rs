@@ -4,7 +4,7 @@
 
 use bko_apps_core::config::NAMESPACE;
 use bko_core::derive::{Derivation, NODES};
-use bko_core::distribution::Distribution;
+use bko_core::distribution::{Distribution, has_kube_router};
 use bko_core::manifest::Rendered;
 use bko_core::preflight::requirements::Observed;
 use bko_core::preflight::{Check, Finding};
@@ -38,6 +38,11 @@ pub(super) const DERIVATIONS: &[Derivation] = &[
     super::host_ports::ADDRESS,
     super::builds::MEMORY,
     super::builds::ADDRESSES,
+    // An upgrade may read it, since running instances get the wait only with their next release.
+    Derivation::new("apps.policyWaitSeconds", &[NODES], |_, observed| {
+        has_kube_router(observed.items(NODES)).then_some(30.into())
+    })
+    .late(),
 ];
 
 fn runs_crio(node: &Value) -> bool {

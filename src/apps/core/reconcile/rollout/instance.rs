@@ -91,6 +91,10 @@ impl<'a> Instance<'a, '_> {
     /// The messages of its Events with this reason, the newest first.
     fn said(&self, reason: &'static str) -> impl Iterator<Item = &str> {
         let events = self.events.iter().rev().filter(move |event| event.reason.as_deref() == Some(reason));
+        // That the image of an init container was pulled says nothing about the app's.
+        let events = events.filter(|event| {
+            event.involved_object.field_path.as_ref().is_none_or(|path| !path.starts_with("spec.initContainers"))
+        });
         events.filter_map(|event| event.message.as_deref())
     }
 

@@ -7,6 +7,8 @@ mod declared;
 mod dry_run;
 mod health_checks;
 mod hosts;
+mod policies;
+mod policy_wait;
 mod previews;
 mod promotion;
 mod pull;

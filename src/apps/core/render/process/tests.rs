@@ -153,6 +153,21 @@ fn runs_wait_for_their_add_ons_and_get_no_password_for_that() {
 }
 
 #[test]
+fn where_policies_apply_late_a_run_without_add_ons_waits_until_a_server_is_closed() {
+    for (servers, closed) in [
+        (json!(["203.0.113.7/32"]), "--closed=kubernetes.default.svc:443"),
+        (json!([]), "--closed=registry.bko-apps.svc:5001"),
+    ] {
+        for pod in runs(json!({}), json!({"policyWaitSeconds": 30, "serverAddresses": servers})) {
+            let want = json!(["app-agent", "await", "--seconds=5", closed, "--closed-seconds=30"]);
+            assert_eq!(pod["initContainers"][0]["args"], want);
+        }
+    }
+    let open = json!({"policyWaitSeconds": 30, "networkPolicy": false});
+    assert!(runs(json!({}), open).iter().all(|pod| pod["initContainers"].is_null()));
+}
+
+#[test]
 fn a_run_waits_only_on_a_node_that_can_run_our_image() {
     for (theirs, waits, node) in [
         (json!(["amd64"]), true, "amd64"),

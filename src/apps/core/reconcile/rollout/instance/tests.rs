@@ -247,6 +247,18 @@ fn one_failed_pull_fails_nothing_however_old_the_pod_is() {
 }
 
 #[test]
+fn the_pulled_image_of_an_init_container_hides_no_failed_pull() {
+    let pod: Pod = serde_json::from_value(pod(tcp(), &waiting("ImagePullBackOff"), &json!({}), 0)).unwrap();
+    let about = json!({"fieldPath": "spec.initContainers{0-addons}"});
+    let event = json!({"metadata": {}, "involvedObject": about, "reason": "Pulled", "message": "already present"});
+    let event: Event = serde_json::from_value(event).unwrap();
+    let (now, events) = (Timestamp::from_second(NOW).unwrap(), vec![&event]);
+    let instance =
+        Instance { pod: &pod, name: "web", events, now, deadline: 600, has_grace: false, quote: &str::to_owned };
+    assert!(matches!(instance.health(), Health::Failing(_)));
+}
+
+#[test]
 fn a_full_cluster_is_told_without_the_noise_of_the_scheduler() {
     let unplaced = |fault: &str| {
         let message = format!("0/1 nodes are available: 1 {fault}. no new claims to deallocate, preemption: 0/1 nodes");

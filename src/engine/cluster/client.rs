@@ -2,6 +2,7 @@
 //! way in which that can go wrong.
 
 mod fields;
+mod first_request;
 mod kubeconfig;
 mod proxy;
 mod token_file;
@@ -273,11 +274,12 @@ pub async fn connect(options: &ConnectOptions<'_>) -> Result<kube::Client, Conne
     }
     let address = config.cluster_url.to_string().trim_end_matches('/').to_owned();
     let plugin = config.auth_info.exec.as_ref().map(|exec| exec.command.clone().unwrap_or_default());
+    let is_in_pod = access.is_in_pod;
     let client = transport::client(access).map_err(|error| no_credentials(address.clone(), plugin.clone(), &error))?;
     let wait_until = super::request::now() + CONNECT * 2;
     let until = deadline.map_or(wait_until, |deadline| deadline.min(wait_until));
-    let error = match tokio::time::timeout_at(until, client.apiserver_version()).await {
-        Ok(Ok(_)) => return Ok(client),
+    let error = match tokio::time::timeout_at(until, first_request::send(&client, is_in_pod)).await {
+        Ok(Ok(())) => return Ok(client),
         Ok(Err(error)) => probe_error(address, plugin, error),
         Err(_) if until < wait_until => ConnectError::Deadline { address },
         Err(_) => ConnectError::Unreachable { address, why: "no answer in time".into() },

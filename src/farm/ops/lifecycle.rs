@@ -1,7 +1,7 @@
 //! Makes the bucket of the cold cache expire unused caches. IO: reads its lifecycle rules, and writes them if ours differ.
-#![expect(clippy::disallowed_methods, reason = "shell: dates requests")]
+#![expect(clippy::disallowed_methods, reason = "shell: dates requests, and asks whether it runs in a pod")]
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
 use bko_base::error::failed;
@@ -16,6 +16,9 @@ use jiff::Timestamp;
 use crate::client::{api_trust, pem};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a pod repeats its first request.
+const NEW_POD_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// S3 allows a bucket 1,000 rules.
 const LONGEST_ANSWER: usize = 16 << 20;
 
@@ -59,7 +62,7 @@ struct Bucket {
 
 impl Bucket {
     async fn apply(&self, expiry: Expiry) -> Result<bool, Failure> {
-        let (status, text) = self.send(Method::Get, String::new()).await?;
+        let (status, text) = self.read().await?;
         let live = match error_code(&text).as_deref() {
             _ if status.is_success() => Some(&*text),
             Some("NoSuchLifecycleConfiguration") => None,
@@ -69,6 +72,19 @@ impl Bucket {
         let Some(merged) = merged else { return Ok(false) };
         let (status, text) = self.send(Method::Put, merged).await?;
         if status.is_success() { Ok(true) } else { Err(self.refused("write", status, &text)) }
+    }
+
+    /// Some networks refuse a new pod's connections at first, and the Job's next attempt would be a new pod too.
+    async fn read(&self) -> anyhow::Result<(StatusCode, String)> {
+        let is_in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+        let started = Instant::now();
+        loop {
+            let answer = self.send(Method::Get, String::new()).await;
+            if answer.is_ok() || !is_in_pod || started.elapsed() >= NEW_POD_TIMEOUT {
+                return answer;
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
     }
 
     async fn send(&self, method: Method, body: String) -> anyhow::Result<(StatusCode, String)> {

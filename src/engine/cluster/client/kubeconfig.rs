@@ -19,6 +19,8 @@ pub(super) struct Access {
     pub(super) config: Config,
     pub(super) proxy: Option<Proxy>,
     pub(super) token_file: Option<TokenFile>,
+    /// Whether it is that of a pod's service account.
+    pub(super) is_in_pod: bool,
 }
 
 pub(super) fn access(options: &ConnectOptions<'_>) -> Result<Access, ConnectError> {
@@ -26,7 +28,7 @@ pub(super) fn access(options: &ConnectOptions<'_>) -> Result<Access, ConnectErro
         Some(found) => found,
         None => match Config::incluster() {
             // A pod's proxy is for the world outside: its NO_PROXY seldom names the API server's address.
-            Ok(config) => return Ok(Access { config, proxy: None, token_file: None }),
+            Ok(config) => return Ok(Access { config, proxy: None, token_file: None, is_in_pod: true }),
             Err(_) => first_of(&Distribution::KUBECONFIGS.map(Path::new))?,
         },
     };
@@ -49,7 +51,7 @@ pub(super) fn access(options: &ConnectOptions<'_>) -> Result<Access, ConnectErro
         Some(proxy) => Some(proxy),
         None => Proxy::of_environment(&config.cluster_url, |name| std::env::var(name).ok())?,
     };
-    Ok(Access { config, proxy, token_file })
+    Ok(Access { config, proxy, token_file, is_in_pod: false })
 }
 
 /// The kubeconfig, and what messages call it. `None` if none is named and the usual one is missing.

@@ -27,7 +27,7 @@ use super::CONNECT;
 use super::kubeconfig::Access;
 use super::proxy::{self, Protocol, Proxy};
 
-pub(super) fn client(Access { mut config, proxy, mut token_file }: Access) -> kube::Result<Client> {
+pub(super) fn client(Access { mut config, proxy, mut token_file, .. }: Access) -> kube::Result<Client> {
     let with_token = MapRequestLayer::new(move |mut request: Request<Body>| {
         if let Some(file) = &mut token_file {
             request.headers_mut().insert(AUTHORIZATION, file.header());

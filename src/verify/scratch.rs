@@ -11,6 +11,7 @@ use std::time::Duration;
 use bko_apps::ops::lifecycle;
 use bko_apps_addons_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_apps_core::project;
+use bko_apps_core::scratch::{self as scratch_app, ID_BYTES};
 use bko_base::error::{failed, refused};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -32,7 +33,6 @@ const DUMPS: &str = "bko-install/verify-dumps";
 const PULSE: Duration = Duration::from_secs(3);
 const SILENCE: Duration = Duration::from_secs(20);
 const PLACE_TIMEOUT: Duration = Duration::from_secs(30);
-const ID_BYTES: usize = 5;
 
 pub(super) struct Scratch {
     id: String,
@@ -52,8 +52,8 @@ impl Scratch {
     /// The run that has made this namespace, if one has.
     fn of(namespace: &Value) -> Option<Self> {
         let id = namespace["metadata"]["labels"][LABEL].as_str()?;
-        let scratch = hex::decode(id).is_ok_and(|bytes| bytes.len() == ID_BYTES).then(|| Self { id: id.into() })?;
-        (scratch.namespace() == name(namespace)).then_some(scratch)
+        let scratch = Self { id: id.into() };
+        (scratch_app::is_name(&scratch.app()) && scratch.namespace() == name(namespace)).then_some(scratch)
     }
 
     pub(super) fn namespace(&self) -> String {
@@ -61,7 +61,7 @@ impl Scratch {
     }
 
     pub(super) fn app(&self) -> String {
-        format!("verify-{}", self.id)
+        scratch_app::name(&self.id)
     }
 
     /// The namespace of the app.

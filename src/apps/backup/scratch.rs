@@ -1,13 +1,9 @@
 //! Recognizes the scratch app of `cluster verify`, which is neither saved nor restored. Pure.
 
 use bko_apps_core::api::label;
+use bko_apps_core::scratch::is_name;
 use bko_base::object::Live;
 use serde_json::Value;
-
-/// Whether `cluster verify` makes such names. In the backup location, only the name tells whose data a folder holds.
-pub(super) fn is_name(project: &str) -> bool {
-    project.strip_prefix("verify-").is_some_and(|id| id.len() == 10 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
-}
 
 /// The name must match too, so that a copied label does not cost a real app its backup.
 pub(super) fn is_app(object: &Value) -> bool {

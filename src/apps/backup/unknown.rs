@@ -20,7 +20,6 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::inventory::{self, Stored};
-use super::scratch;
 
 /// For how long the log of a deleted database may go on, while its final dump is taken.
 const DELETION_GRACE: SignedDuration = SignedDuration::from_mins(5);
@@ -81,7 +80,7 @@ async fn compare(
             own.map(|saved| &saved.object).find(|object| object["kind"] == kind && Live(object).name() == Some(name))
         };
         let has_app = find("App", &data.project).is_some();
-        if !has_app && scratch::is_name(&data.project) {
+        if !has_app && bko_apps_core::scratch::is_name(&data.project) {
             continue;
         }
         let seed = find("Secret", SEED_SECRET).and_then(|secret| ByteString::deserialize(&secret["data"][SEED]).ok());

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bko_api::{Caller, Reason, Right};
+use bko_apps_addons_core::names::MANAGED_BY;
 use bko_apps_core::api::{App, AppSpec, label};
 use bko_apps_core::config::{Config, RoutingMode};
 use bko_apps_core::{edge, project, root};
@@ -231,6 +232,8 @@ async fn of_others(ctx: &Context) -> Outcome<Vec<String>> {
         let api = dynamic(ctx, api_version, kind);
         for object in ask(format!("list each {kind}"), api.list_metadata(&ListParams::default())).await? {
             let ours = object.labels().get(label::APP) == Some(&ctx.name)
+                // The Jobs and Secrets of a running rehearsal or volume backup lack the app's label.
+                || object.labels().get(label::MANAGED_BY).is_some_and(|manager| manager == MANAGED_BY)
                 // CloudNativePG hands on only this label.
                 || object.labels().contains_key(label::POSTGRES)
                 || (kind == "PersistentVolumeClaim" && object.labels().contains_key(label::VOLUME))
@@ -254,6 +257,24 @@ fn stands_for(owner: &OwnerReference, kind: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn the_jobs_of_a_rehearsal_or_a_volume_backup_do_not_block_deleting_the_data() {
+        let list = |items: Value| {
+            let body = json!({"metadata": {}, "items": items}).to_string();
+            move || std::future::ready(body.clone())
+        };
+        let jobs = list(json!([
+            {"metadata": {"name": "rehearsal", "labels": {label::REHEARSAL: "1", label::MANAGED_BY: MANAGED_BY}}},
+            {"metadata": {"name": "backup", "labels": {label::DATA: "a", label::MANAGED_BY: MANAGED_BY}}},
+            {"metadata": {"name": "foreign", "labels": {label::MANAGED_BY: "Helm"}}},
+        ]));
+        let router = axum::Router::<()>::new()
+            .route("/apis/batch/v1/namespaces/app-shop/jobs", axum::routing::get(jobs))
+            .fallback(list(json!([])));
+        let ctx = Context::new(kube::Client::new(router, ""), "shop", drop).unwrap();
+        assert_eq!(of_others(&ctx).await.unwrap(), ["Job foreign"]);
+    }
 
     #[test]
     fn the_certificates_of_a_cluster_hold_up_no_destruction_and_the_claims_of_a_strangers_do() {

@@ -10,10 +10,13 @@ mod farm;
 mod installation;
 mod obstacles;
 mod policies;
+mod rehearsal;
 mod report;
 mod scratch;
 mod sources;
 mod trial;
+mod unavailable;
+mod volume;
 mod web;
 
 use std::net::SocketAddr;

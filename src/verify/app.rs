@@ -18,7 +18,7 @@ use super::obstacles::Watched;
 use super::scratch::Scratch;
 use super::sources::{self, Files};
 use super::trial::{Trial, persist};
-use super::{Outcome, database, policies, web};
+use super::{Outcome, database, policies, rehearsal, volume, web};
 
 pub(super) struct App<'a> {
     pub(super) trial: &'a Trial<'a>,
@@ -55,9 +55,15 @@ pub(super) async fn verify(trial: &Trial<'_>, scratch: &Scratch) {
     tokio::join!(trial.step("deploy", &watched, deploy), database::create(app));
     let data = async {
         database::write(app).await;
-        tokio::join!(policies::verify(app), database::back_up_and_restore(app));
+        tokio::join!(policies::verify(app), database::back_up(app));
     };
     tokio::join!(Box::pin(web::app(app)), Box::pin(data));
+    // Mounting the volume stops the instance that the steps above use. A project runs two backup Jobs at a time.
+    let storage = async {
+        database::restore(app).await;
+        volume::verify(app).await;
+    };
+    tokio::join!(Box::pin(rehearsal::verify(app)), Box::pin(storage));
     if trial.args.builder {
         languages(app).await;
     }
@@ -93,6 +99,11 @@ fn advice(cause: &str, image: &str) -> &'static str {
     }
 }
 
+fn with_settings(settings: &Value) -> Outcome<Deploy> {
+    let file = settings_file::parse("shpyrd.yaml", &settings.to_string()).map_err(failed)?;
+    Ok(Deploy { settings: Some(file.into()), settings_from_source: Some(false), ..Deploy::default() })
+}
+
 impl<'a> App<'a> {
     async fn new(trial: &'a Trial<'a>, scratch: &'a Scratch) -> Outcome<Self> {
         let (context, config) = (trial.context(&scratch.app())?, trial.config().await?);
@@ -108,8 +119,9 @@ impl<'a> App<'a> {
     /// Its builds, its instances and its daemon. Nothing waits for a pod that stands by.
     pub(super) fn watched(&self) -> [Watched; 2] {
         let builds = self.trial.installation.text("namespaces.builds");
+        let excluded = [label::POSTGRES, label::STANDBY, label::REHEARSAL].map(|key| format!("%21{key}"));
         [
-            Watched::Labelled(self.scratch.project(), format!("%21{},%21{}", label::POSTGRES, label::STANDBY)),
+            Watched::Labelled(self.scratch.project(), excluded.join(",")),
             Watched::Daemons(builds.into(), self.scratch.app_repo()),
         ]
     }
@@ -122,11 +134,15 @@ impl<'a> App<'a> {
         self.backend.upload(&sha256, archive.len() as u64, file).await?;
         let deploy = Deploy {
             source: Some(Source { blob: Some(Blob { sha256, url: None, r#ref: None }), ..Source::default() }),
-            settings: Some(settings_file::parse("shpyrd.yaml", sources::SETTINGS).map_err(failed)?.into()),
-            settings_from_source: Some(false),
-            ..Deploy::default()
+            ..with_settings(&sources::settings())?
         };
         self.release(Order::Deploy(Box::new(deploy))).await
+    }
+
+    /// A deploy of the image that the step `deploy` has built, which saves another build.
+    pub(super) async fn same_image_with(&self, settings: &Value) -> Outcome<Deploy> {
+        let (first, _) = self.backend.release(1).await?;
+        Ok(Deploy { image: Some(first.spec.image.reference), ..with_settings(settings)? })
     }
 
     /// Follows a request to its end.

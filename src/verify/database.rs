@@ -13,10 +13,11 @@ use bko_apps_core::quantity::millis;
 use bko_base::error::failed;
 use serde_json::Map;
 
-use super::Outcome;
 use super::api::{self, name};
 use super::app::App;
 use super::obstacles::Watched;
+use super::trial::{POLICY_TIMEOUT, persist};
+use super::{Outcome, unavailable};
 
 pub(super) const DATABASE: &str = "db";
 const COPY: &str = "copy";
@@ -58,10 +59,12 @@ pub(super) async fn write(app: &App<'_>) {
     }
     let work = async {
         app.release(Order::Attach(Postgres, DATABASE.into(), None)).await?;
-        let create = format!("CREATE TABLE verify AS SELECT '{}'::text AS word", app.scratch.app());
+        let create = format!("CREATE TABLE IF NOT EXISTS verify AS SELECT '{}'::text AS word", app.scratch.app());
         let script = r#"PGCONNECT_TIMEOUT=15 exec psql "$DATABASE_URL" -qAt -v ON_ERROR_STOP=1 -c "$1" -c "$2""#;
-        let command = ["sh", "-c", script, "sh", &create, SELECT].map(str::to_owned).into();
-        let read = api::exec(&app.trial.client, &app.scratch.project(), name(&app.pod().await?), command).await;
+        let command = ["sh", "-c", script, "sh", &create, SELECT].map(str::to_owned);
+        let (project, pod) = (app.scratch.project(), app.pod().await?);
+        let attempt = async || api::exec(&app.trial.client, &project, name(&pod), command.to_vec()).await;
+        let read = persist(POLICY_TIMEOUT, attempt).await;
         let hint = "the app must reach cluster DNS, as networkPolicy.dnsPeers says, and pods on other nodes";
         has_row(app, &read.map_err(|failure| if failure.hint.is_some() { failure } else { failure.hint(hint) })?)?;
         Ok("the app wrote a row into the attached database, and read it".into())
@@ -74,7 +77,14 @@ fn has_row(app: &App<'_>, read: &str) -> Outcome {
     if read == want { Ok(()) } else { Err(failed(format!("want the row {want:?}, found {read:?}"))) }
 }
 
-pub(super) async fn back_up_and_restore(app: &App<'_>) {
+/// Fails unless this database has the app's row, and no other.
+pub(super) async fn expect_row(app: &App<'_>, database: &str) -> Outcome {
+    let server = Server::of(&app.context, Postgres, database).await?;
+    let command = server.client(["-qAt", "-c", SELECT].map(str::to_owned).into());
+    has_row(app, &api::exec(&app.trial.client, &app.scratch.project(), &server.pod, command).await?)
+}
+
+pub(super) async fn back_up(app: &App<'_>) {
     let (trial, backend, limit) = (app.trial, &app.backend, app.trial.args.timeout);
     let back_up = async {
         app.scratch.note_dumps(trial).await?;
@@ -85,19 +95,20 @@ pub(super) async fn back_up_and_restore(app: &App<'_>) {
         }
         Ok("dumped, proved, stored and read back".into())
     };
-    if app.config.backup.url.is_empty() {
-        let hint = "set the value backup.url; until then no database is backed up";
-        trial.skip("backup", "the installation has no backup location", Some(hint));
+    if let Some((why, hint)) = unavailable::backups(&app.config) {
+        trial.skip("backup", why, hint);
     } else if trial.needs("backup", &["row"]) {
         trial.step("backup", &[app.scratch.dump_jobs()], back_up).await;
     }
+}
+
+pub(super) async fn restore(app: &App<'_>) {
+    let (trial, backend, limit) = (app.trial, &app.backend, app.trial.args.timeout);
     let restore = async {
         let copy = Restore { name: COPY.into(), ..Restore::default() };
         backend.restore(DATABASE, copy).await?;
         backend.until_ready(Postgres, COPY, limit).await?;
-        let server = Server::of(&app.context, Postgres, COPY).await?;
-        let command = server.client(["-qAt", "-c", SELECT].map(str::to_owned).into());
-        has_row(app, &api::exec(&trial.client, &app.scratch.project(), &server.pod, command).await?)?;
+        expect_row(app, COPY).await?;
         Ok("a new database has the row from the backup".into())
     };
     if trial.needs("restore", &["backup"]) {

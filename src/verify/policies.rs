@@ -14,7 +14,7 @@ use super::app::App;
 use super::database::DATABASE;
 use super::obstacles::Watched;
 use super::sources::{PORT, PROBE};
-use super::trial::persist;
+use super::trial::{POLICY_TIMEOUT, persist};
 
 const STEP: &str = "policies";
 const STRANGER: &str = "stranger";
@@ -55,6 +55,11 @@ async fn hold(app: &App<'_>) -> Outcome<String> {
         database = api::get(&trial.client, &path).await?.unwrap_or_default();
         ways.push(("from another namespace to the database", &stranger, &database, postgres::PORT));
     }
+    persist(POLICY_TIMEOUT, async || expect_closed(app, &ways).await).await
+}
+
+/// Each way has a description, the two pods and a port.
+async fn expect_closed(app: &App<'_>, ways: &[(&str, &Value, &Value, u16)]) -> Outcome<String> {
     let found = try_join_all(ways.iter().map(|(_, from, to, port)| reaches(app, from, to, *port))).await?;
     let open = Vec::from_iter(ways.iter().zip(found).filter(|(_, is_open)| *is_open).map(|(way, _)| way.0));
     if open.is_empty() {

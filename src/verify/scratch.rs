@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::path::Path;
 use std::time::Duration;
 
 use bko_apps::ops::lifecycle;
@@ -79,7 +80,7 @@ impl Scratch {
         format!("apps/{}/", self.project())
     }
 
-    /// Selects the Jobs that dump and restore its databases.
+    /// Selects the Jobs that back up and restore its data.
     fn dump_labels(&self) -> String {
         format!("{DUMP_OF}%3D{}", self.project())
     }
@@ -164,7 +165,7 @@ impl Scratch {
             api::delete(&trial.client, &format!("{job}?propagationPolicy=Foreground")).await?;
             until_gone(trial, &job).await?;
         }
-        let folders = ["databases", "logs"].map(|kind| format!("{kind}/{}/", self.project()));
+        let folders = ["databases", "logs", "volumes"].map(|kind| format!("{kind}/{}/", self.project()));
         let emptied = async {
             let Some(root) = trial.installation.place().await? else { return Ok(()) };
             let mut places = folders.iter().map(|folder| root.below(folder)).collect::<anyhow::Result<Vec<_>>>()?;
@@ -176,6 +177,7 @@ impl Scratch {
                     place.delete(&object.name).await?;
                 }
             }
+            remove_folders(trial.installation.text("backup.url"), &folders)?;
             anyhow::Ok(())
         };
         let why = match timeout(PLACE_TIMEOUT, emptied).await {
@@ -183,8 +185,8 @@ impl Scratch {
             Ok(Err(error)) => format!("{error:#}"),
             Err(_) => "the backup location does not answer this machine".into(),
         };
-        let hint = format!("delete {} in the backup location, if they are there", folders.join(" and "));
-        trial.warn(step, failed(format!("a dump may be left: {why}")).hint(hint));
+        let hint = format!("delete {} in the backup location, if they are there", folders.join(", "));
+        trial.warn(step, failed(format!("a backup may be left: {why}")).hint(hint));
         Ok(())
     }
 
@@ -202,6 +204,12 @@ impl Scratch {
             trial.warn(step, failure.hint("delete these PersistentVolumes, and their disks"));
         }
     }
+}
+
+/// Unlike a bucket, a mounted backup location keeps a folder after its last file is deleted.
+fn remove_folders(location: &str, folders: &[String]) -> std::io::Result<()> {
+    let paths = folders.iter().map(|folder| Path::new(location).join(folder));
+    paths.filter(|path| path.is_absolute() && path.is_dir()).try_for_each(std::fs::remove_dir_all)
 }
 
 pub(super) async fn until_gone(trial: &Trial<'_>, path: &str) -> Outcome {
@@ -261,6 +269,18 @@ mod tests {
         let before = [run("00000000aa", "7"), run("00000000bb", "7")];
         let after = [run("00000000aa", "7"), run("00000000bb", "12"), run("00000000cc", "1")];
         assert_eq!(Vec::from_iter(silent(&before, &after).iter().map(Scratch::app)), ["verify-00000000aa"]);
+    }
+
+    #[test]
+    fn a_mounted_location_loses_only_the_folders_of_the_run() {
+        let location = tempfile::tempdir().unwrap();
+        let volumes = location.path().join("volumes");
+        for folder in ["app-verify-00000000aa/tag/volume", "app-shop"] {
+            std::fs::create_dir_all(volumes.join(folder)).unwrap();
+        }
+        let folders = ["logs", "volumes"].map(|kind| format!("{kind}/app-verify-00000000aa/"));
+        remove_folders(location.path().to_str().unwrap(), &folders).unwrap();
+        assert_eq!(["app-verify-00000000aa", "app-shop"].map(|name| volumes.join(name).exists()), [false, true]);
     }
 
     #[test]

@@ -4,15 +4,13 @@ use std::io;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use serde_json::{Value, json};
 
 /// Names and texts.
 pub(super) type Files = Vec<(&'static str, String)>;
 
 pub(super) const PROBE: &str = include_str!("probe.pl");
 pub(super) const PORT: u16 = 8080;
-/// The installation's variables may be secret, and its default access may close the app.
-pub(super) const SETTINGS: &str =
-    "access: public\nglobals: false\nrollout: {watch: 0s}\nprocesses:\n  web: {port: 8080}\n";
 
 const NODE: &str = r#"require("http")
   .createServer((_, answer) => answer.end(`node ${process.env.SHPYRD_PROJECT}`))
@@ -58,6 +56,11 @@ Socket.tcp_server_loop(Integer(ENV["PORT"])) do |client|
   end
 end
 "#;
+
+/// Its `shpyrd.yaml`. The installation's variables may be secret, and its default access may close the app.
+pub(super) fn settings() -> Value {
+    json!({"access": "public", "globals": false, "rollout": {"watch": "0s"}, "processes": {"web": {"port": PORT}}})
+}
 
 /// Reads the name of an image, which goes into a Dockerfile.
 pub(super) fn image(text: &str) -> Result<String, &'static str> {
@@ -123,7 +126,7 @@ mod tests {
 
     #[test]
     fn the_settings_are_valid_and_name_the_port() {
-        let file = settings_file::parse("shpyrd.yaml", SETTINGS).unwrap();
+        let file = settings_file::parse("shpyrd.yaml", &settings().to_string()).unwrap();
         assert!(file.warnings.is_empty());
         assert_eq!(file.settings.processes["web"].port, Some(PORT.into()));
     }

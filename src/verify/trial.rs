@@ -18,6 +18,10 @@ use super::obstacles::{Lookout, Watched};
 use super::report::{About, Report, Step, Verdict};
 use super::{Outcome, VerifyArgs};
 
+/// How long a network plugin may take to learn of a new pod. Until then, kube-router does not filter the pod's
+/// traffic, and other pods' policies refuse it.
+pub(super) const POLICY_TIMEOUT: Duration = Duration::from_secs(15);
+
 pub(super) struct Trial<'a> {
     pub(super) args: &'a VerifyArgs,
     pub(super) global: &'a Global,

@@ -45,8 +45,6 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
 }
 
 async fn install(world: &World, s3: &S3) -> Result<()> {
-    let node = &world.node;
-    let (postgres, buildkit) = (node.archive("postgres.tar")?, node.archive("buildkit-rootless.tar")?);
     write("s3.env", CREDENTIALS.map(|(name, value)| format!("{name}={value}\n")).concat())?;
     let script = "age-keygen -o key.txt 2>/dev/null; kubectl create namespace bko-backup >/dev/null
         kubectl -n bko-backup create secret generic s3 --from-env-file=s3.env >/dev/null; age-keygen -y key.txt";
@@ -59,12 +57,21 @@ async fn install(world: &World, s3: &S3) -> Result<()> {
         "delivery": {"enabled": true},
     });
     write("families.yaml", values.to_string())?;
-    // The node's registry stands for Docker Hub, and has only these images of the installation.
-    let images: Value = bko_base::yaml::from_str(&std::fs::read_to_string("manifests/images.yaml")?)?;
-    for (archive, image) in [(&postgres, &images["postgres"]["17"]), (&buildkit, &images["buildkit"])] {
-        node.push(archive, text(image).trim_start_matches("docker.io/")).await?;
-    }
+    tokio::try_join!(provide_images(world), publish(world, "buildkit-rootless.tar", "/buildkit"))?;
     world.install_small("--values families.yaml").await
+}
+
+/// Provides the base image of the scratch app, and the images that back up its volume.
+pub(crate) async fn provide_images(world: &World) -> Result<()> {
+    let base = publish(world, "postgres.tar", "/postgres/17");
+    tokio::try_join!(base, world.import("restic.tar"), world.import("rclone.tar")).map(drop)
+}
+
+/// Pushes an archive to the node's registry, which stands for Docker Hub, as this entry of the default images.
+async fn publish(world: &World, archive: &str, entry: &str) -> Result<()> {
+    let images: Value = bko_base::yaml::from_str(&std::fs::read_to_string("manifests/images.yaml")?)?;
+    let image = text(images.pointer(entry).context("there is no such default image")?);
+    world.node.push(&world.node.archive(archive)?, image.trim_start_matches("docker.io/")).await.map(drop)
 }
 
 async fn line(world: &World, flags: &str) -> Result<String> {
@@ -111,7 +118,7 @@ fn names(report: &Value, faults: &[(&str, &[&str])]) -> Result<()> {
 async fn passes(world: &World, s3: &S3) -> Result<()> {
     let report = verify(world, 0, "").await?;
     let want = "installation scratch farm delivery console project deploy dns certificate https database row policies \
-                backup restore removal";
+                backup restore rehearsal volume removal";
     ensure!(steps(&report, "ok").join(" ") == want, "{report}");
     nothing_is_left(world, s3).await
 }
@@ -122,7 +129,7 @@ async fn nothing_is_left(world: &World, s3: &S3) -> Result<()> {
             {{ grep verify- || true; }} | {{ grep -v {BYSTANDER} || true; }}
         kubectl -n {BUILDS} get buildprojects,statefulsets,pods,pvc -o name
         kubectl -n bko-backup get jobs,deployments -l shpyrd.io/dump-of -o name
-        find {:?} -type f '(' -path '*/databases/*' -o -path '*/logs/*' ')'",
+        find {:?} -type f '(' -path '*/databases/*' -o -path '*/logs/*' -o -path '*/volumes/*' ')'",
         s3.objects
     );
     let left = world.sh("", &script).await?;
@@ -208,8 +215,10 @@ async fn late_faults(world: &World, enforcer: Process) -> Result<()> {
     };
     let plant = format!("nft delete table inet kube-network-policies || true; {}", key("canary-wrong"));
     let flags = format!("--only apps --dns-server {}", empty.address());
+    let report = broken(world, &plant, &flags, &key(CREDENTIALS[1].1)).await?;
+    ensure!(steps(&report, "skip") == ["https", "restore", "rehearsal", "volume"], "{report}");
     names(
-        &broken(world, &plant, &flags, &key(CREDENTIALS[1].1)).await?,
+        &report,
         &[
             ("dns", &["DNS has no address", "*.apps.example.com"]),
             ("certificate", &["the authority refuses"]),

@@ -9,6 +9,7 @@ use bko_apps_core::bindings::AddonKind::{self, Postgres};
 use bko_base::error::not_ready;
 
 use super::Backend;
+use crate::api::wire::BackupRequest;
 use crate::ops::addons::{self, Resource};
 use crate::ops::data::{self, Data};
 use crate::ops::data_kind::DataKind;
@@ -128,6 +129,12 @@ impl Backend {
             }
         };
         self.watch_by((kind, name, "backups"), limit, || self.data(kind, name), look).await
+    }
+
+    /// Backs up a volume, and waits until that backup has succeeded or failed.
+    pub async fn back_up_volume(&self, name: &str, limit: Duration) -> Outcome<DatabaseBackup> {
+        let BackupRequest { request } = self.call("backUpData", &[DataKind::Volume.name(), name])?.send().await?;
+        self.until_data_is_backed_up((DataKind::Volume, name), &request, limit).await
     }
 
     /// Waits until one holds the backup that it is made of. It fails as soon as that does.

@@ -72,7 +72,7 @@ impl Backend {
     }
 
     /// Asks for a rehearsal of what the deploy would release, and returns the request's name.
-    pub(crate) async fn rehearse(&self, deploy: &Deploy) -> Outcome<String> {
+    pub async fn rehearse(&self, deploy: &Deploy) -> Outcome<String> {
         Ok(self.deployment("rehearse", deploy, None)?.send::<RehearsalRequest>().await.map_err(advise_upgrade)?.request)
     }
 

@@ -1,5 +1,6 @@
 //! A real Gitea whose webhooks reach the console through the edge, and what people do there.
 
+use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
@@ -27,10 +28,16 @@ impl<'a> Forge<'a> {
             "credentials": {"allowedNetworks": [format!("{ADDRESS}/32")]}, "builds": {"gitPollSeconds": 86_400},
         });
         write("forge.yaml", json!({"apps": apps}).to_string())?;
-        let (ip, flags) = (ADDRESS.parse()?, format!("--values forge.yaml {flags}"));
+        let flags = format!("--values forge.yaml {flags}");
+        let (forge, ()) = tokio::try_join!(Self::start(world), world.install_small(&flags))?;
+        Ok(forge)
+    }
+
+    /// Starts Gitea at the node's address.
+    pub(crate) async fn start(world: &'a World) -> Result<Self> {
+        let ip = ADDRESS.parse()?;
         let start = move || Gitea::start_calling(ip, &format!("shpyrd.{DOMAIN}"), &Path::new(HOME).join("roots.pem"));
-        let (gitea, ()) =
-            tokio::try_join!(async { tokio::task::spawn_blocking(start).await? }, world.install_small(&flags))?;
+        let gitea = tokio::task::spawn_blocking(start).await??;
         let mut forge = Self { world, gitea, token: String::new() };
         let wish = json!({"name": "platform", "scopes": ["write:repository", "write:issue"]});
         forge.token = text(&forge.call("POST", &format!("users/{USER}/tokens"), wish).await?["sha1"]).to_owned();
@@ -46,6 +53,10 @@ impl<'a> Forge<'a> {
     /// What Gitea has below a repository's path, such as `shop/hooks`.
     pub(crate) async fn get(&self, path: &str) -> Result<Value> {
         self.call("GET", &format!("repos/{USER}/{path}"), Value::Null).await
+    }
+
+    pub(crate) fn port(&self) -> Result<u16> {
+        Ok(self.gitea.host().parse::<SocketAddr>()?.port())
     }
 
     pub(crate) fn log(&self) -> String {

@@ -154,7 +154,7 @@ fn url(app: &str) -> String {
 }
 
 /// A build, a database and a rollout take longer than one wait may.
-async fn patiently<T>(what: &str, look: impl AsyncFn() -> Result<T>) -> Result<T> {
+pub(crate) async fn patiently<T>(what: &str, look: impl AsyncFn() -> Result<T>) -> Result<T> {
     match eventually(what, &look).await {
         Ok(seen) => Ok(seen),
         Err(_) => eventually(what, &look).await,

@@ -6,39 +6,6 @@
 
 search_path='"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"'
 
-programs_into() { # ROOT PROGRAM...
-    local root=$1 program
-    shift
-    for program; do
-        install -D "$(realpath "$program")" "$root$program"
-        libraries_into "$root" "$program"
-    done
-}
-
-user_into() { # ROOT NAME ID HOME
-    echo "$2:x:$3:$3::$4:/bin/sh" >>"$1/etc/passwd"
-    echo "$2:x:$3:" >>"$1/etc/group"
-}
-
-# The shell is dash, and /bin is a link, as in debian:slim.
-debian_into() {
-    local root=$1 folder
-    mkdir -p "$root"/{etc,proc,dev,sys,home,run,var/log,usr/local/bin}
-    mkdir -m 700 "$root/root"
-    mkdir -m 1777 "$root/tmp"
-    for folder in bin sbin lib lib64; do
-        mkdir "$root/usr/$folder"
-        ln -s "usr/$folder" "$root/$folder"
-    done
-    programs_into "$root" /usr/bin/{dash,cat,chmod,chown,cp,env,id,ln,ls,mkdir,rm,sleep,touch} /usr/sbin/useradd
-    ln -s dash "$root/usr/bin/sh"
-    printf '%s: files\n' passwd group >"$root/etc/nsswitch.conf"
-    echo 'hosts: files dns' >>"$root/etc/nsswitch.conf"
-    echo 'USERGROUPS_ENAB yes' >"$root/etc/login.defs"
-    user_into "$root" root 0 /root
-    user_into "$root" nobody 65534 /nonexistent
-}
-
 node_into() {
     local root=$1 module
     programs_into "$root" /usr/bin/node

@@ -94,6 +94,9 @@ util-linux unshare
 gcc cc
 libc6-dev /usr/include/stdlib.h
 git git
+musl-tools musl-gcc
+make make
+bzip2 bzip2
 LIST
     [[ $mode != all && $mode != apps && $mode != test ]] || cat <<'LIST'
 pebble pebble-challtestsrv
@@ -267,6 +270,7 @@ apps_programs() {
     done
     mkdir -p "${bin%/bin}/echo"
     go_tools echo "${bin%/bin}/echo"
+    musl_busybox
     made_as_root edge-images "$here/echo"/* "$here/prebuilt.txt" "${image_lists[@]}"
     made_as_root server-images "$here"/{servers.sh,prebuilt.txt} "${image_lists[@]}"
 }
@@ -316,134 +320,18 @@ sigs.k8s.io/gateway-api@v1.6.3 config/crd/standard/gateway.networking.k8s.io_htt
     touch "$bin/crds/.$(key <<<"$list")"
 }
 
-# names PREFIX: the default image that begins so, and then those of releases, which the test of an upgrade installs.
-names() { grep --no-filename --only-matching "docker\.io/$1.*" "${image_lists[@]}" | paste -sd ' '; }
-
-# archive OUT REFERENCES ROOT CONFIG: a folder as a one-layer image, the same bytes for the same files.
-archive() {
-    local out=$1 references=$2 root=$3 config=$4 work layer digest
-    [ -n "$references" ] || fail "$out has no name" "list its image in manifests/images.yaml"
-    work=$(mktemp -d -p "$scratch")
-    tar --create --file "$work/layer.tar" --directory "$root" --sort=name --mtime=@0 --numeric-owner --format=posix \
-        --pax-option=delete=atime,delete=ctime,exthdr.name=%d/PaxHeaders/%f --xattrs --xattrs-include='security.*' .
-    layer=$(sha256sum "$work/layer.tar" | cut -d' ' -f1)
-    printf '{"architecture":"%s","os":"linux","config":%s,"rootfs":{"type":"layers","diff_ids":["sha256:%s"]}}' \
-        "$(go_arch)" "$config" "$layer" >"$work/config.json"
-    digest=$(sha256sum "$work/config.json" | cut -d' ' -f1)
-    mv "$work/config.json" "$work/$digest.json"
-    printf '[{"Config":"%s.json","RepoTags":["%s"],"Layers":["layer.tar"]}]' "$digest" "${references// /\",\"}" >"$work/manifest.json"
-    tar --create --file "$out.new" --directory "$work" --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner \
-        "$digest.json" layer.tar manifest.json
-    mv "$out.new" "$out"
-}
-
-go_arch() { case $(uname -m) in x86_64) echo amd64 ;; aarch64) echo arm64 ;; *) uname -m ;; esac; }
-
-busybox_into() {
-    local program
-    mkdir -p "$1"
-    cp "$(command -v busybox)" "$1/busybox"
-    for program in $(busybox --list); do [ "$program" = busybox ] || ln -sf busybox "$1/$program"; done
-}
-
-libraries_into() { # ROOT PROGRAM...
-    local root=$1 library
-    shift
-    for library in $(ldd "$@" | grep -o '/[^ ]*\.so[^ ]*' | grep -v ':$' | sort -u); do install -D "$(realpath "$library")" "$root$library"; done
-}
-
-# With its helpers for HTTP and submodules, and the scripts that those read.
-git_into() {
-    local root=$1 helpers
-    helpers=$(git --exec-path)
-    install -D "$(command -v git)" "$root/usr/bin/git"
-    install -D -t "$root$helpers" "$helpers"/git-{remote-http,submodule,sh-setup,sh-i18n}
-    ln -s git-remote-http "$root$helpers/git-remote-https"
-    mkdir -p "$root/usr/share/git-core/templates"
-    libraries_into "$root" "$root/usr/bin/git" "$helpers/git-remote-http"
-}
-
-pause_image() {
-    local root=$1
-    cc -Os -static -o "$bin/pause" "$here/pause.c"
-    install "$bin/pause" "$root/pause"
-    archive "$bin/pause.tar" registry.k8s.io/pause:3.10 "$root" '{"Entrypoint":["/pause"],"User":"65535:65535"}'
-}
-
-busybox_image() {
-    local root=$1
-    busybox_into "$root/bin"
-    mkdir -p "$root"/{etc,proc,dev,sys,root,home}
-    mkdir -m 1777 "$root/tmp"
-    echo 'root:x:0:0:root:/root:/bin/sh' >"$root/etc/passwd"
-    echo 'root:x:0:' >"$root/etc/group"
-    local version
-    version=$(busybox | sed -n '1s/^BusyBox v\([0-9]*\.[0-9]*\).*/\1/p')
-    archive "$bin/busybox.tar" "docker.io/library/busybox:$version" "$root" '{"Cmd":["sh"],"Env":["PATH=/bin"]}'
-}
-
-# Debian's build of Distribution, where upstream's image has its own.
-registry_image() {
-    local root=$1
-    busybox_into "$root/bin"
-    mkdir -p "$root"/{etc,proc,dev,sys}
-    cp "$(command -v docker-registry)" "$root/bin/registry"
-    libraries_into "$root" "$(command -v docker-registry)"
-    archive "$bin/registry.tar" bko.test/registry:debian "$root" '{"Env":["PATH=/bin"]}'
-}
-
-# As upstream's image: user 1000, rootlesskit, buildkitd, buildkit-runc, git and the maps of subordinate ids.
-buildkit_image() {
-    local root=$1 version home=/home/user
-    version=$(cd "$here/buildkit" && sed -n 's,^.*github.com/moby/buildkit \(v[^ ]*\).*,\1,p' go.mod | head -1)
-    busybox_into "$root/bin"
-    mkdir -p "$root"/{etc/ssl/certs,proc,dev,sys,root,run/user/1000,usr/bin,var/lib,home/user/.local/tmp,home/user/.local/share/buildkit}
-    mkdir -m 1777 "$root/tmp"
-    cp "$bin"/{rootlesskit,buildkitd,buildctl} "$root/usr/bin/"
-    cp "$(command -v runc)" "$root/usr/bin/buildkit-runc"
-    cp "$(command -v newuidmap)" "$(command -v newgidmap)" "$root/usr/bin/"
-    libraries_into "$root" "$(command -v runc)" "$(command -v newuidmap)" "$(command -v newgidmap)"
-    git_into "$root"
-    cp /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/"
-    printf 'root:x:0:0:root:/root:/bin/sh\nuser:x:1000:1000::%s:/bin/sh\n' $home >"$root/etc/passwd"
-    printf 'root:x:0:\nuser:x:1000:\n' >"$root/etc/group"
-    echo user:100000:65536 | tee "$root/etc/subuid" >"$root/etc/subgid"
-    chown -R 1000:1000 "$root/home/user" "$root/run/user/1000"
-    # Capabilities of the files: as setuid root they may not write the maps of a pod's user.
-    chmod 755 "$root"/usr/bin/*
-    setcap cap_setuid+ep "$root/usr/bin/newuidmap"
-    setcap cap_setgid+ep "$root/usr/bin/newgidmap"
-    archive "$bin/buildkit-rootless.tar" "docker.io/moby/buildkit:$version-rootless" "$root" "{
-        \"User\":\"1000:1000\", \"Entrypoint\":[\"rootlesskit\",\"buildkitd\"], \"Volumes\":{\"$home/.local/share/buildkit\":{}},
-        \"Env\":[\"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin\", \"HOME=$home\", \"USER=user\",
-            \"XDG_RUNTIME_DIR=/run/user/1000\", \"TMPDIR=$home/.local/tmp\", \"BUILDKIT_HOST=unix:///run/user/1000/buildkit/buildkitd.sock\"]}"
-}
-
-# The program is where its maker's image has it. There is no shell, so nothing can rely on that image's entrypoint.
-traefik_image() {
-    install -D --strip "$bin/traefik" "$1/usr/local/bin/traefik"
-    # A position-independent build needs no library, but a loader.
-    local loader
-    loader=$(readelf --program-headers "$bin/traefik" | sed -n 's/.*interpreter: \(.*\)]$/\1/p')
-    [ -z "$loader" ] || install -D "$(realpath "$loader")" "$1$loader"
-    archive "$bin/traefik.tar" "$(names library/traefik:)" "$1" '{"Entrypoint":["/entrypoint.sh"],"Cmd":["traefik"]}'
-}
-
-echo_image() {
-    install "${bin%/bin}/echo/echo" "$1/echo"
-    archive "$bin/echo.tar" bko.test/echo:1 "$1" '{"Cmd":["/echo"],"User":"65532:65532"}'
-}
-
-images() { # NAME…
-    umask 022
-    scratch=$(mktemp -d)
-    trap 'rm -rf "$scratch"' EXIT
-    local image
-    for image in "$@"; do
-        say "making the image of $image"
-        mkdir "$scratch/$image"
-        "${image}_image" "$scratch/$image"
-    done
+musl_busybox() {
+    local stamp
+    stamp=$bin/.busybox-musl-$(key "$here/musl-busybox.sh")
+    [ ! -e "$stamp" ] || return 0
+    if ! command -v apt-get >/dev/null; then
+        [ -x "$bin/busybox-musl" ] || fail "the source of BusyBox cannot be fetched without apt-get" \
+            "put a static BusyBox with musl, such as Alpine's busybox.static, at $bin/busybox-musl"
+        return
+    fi
+    say "building BusyBox with musl (a minute, once)"
+    logged "$here/musl-busybox.sh" "$bin/busybox-musl" || fail "BusyBox could not be built" "see above"
+    touch "$stamp"
 }
 
 # As a wheel, else built from source: minutes.
@@ -630,10 +518,11 @@ django_packages() {
 
 made_as_root() { # MODE FILE...: runs this script in that mode, unless it has with the same files
     local stamp
-    stamp=$bin/.$1-$(key "$0" "${@:2}")
+    stamp=$bin/.$1-$(key "$0" "$here"/{images,systems,musl-busybox}.sh "$here"/entrypoints/* "${@:2}")
     [ ! -e "$stamp" ] || return 0
     can_be_root || fail "making images with owners and file capabilities needs root" \
         "run: sudo BKO_CACHE=${bin%/bin} $here/install.sh $mode"
+    rm -f "$bin/.$1-"*
     as_root env BKO_CACHE="${bin%/bin}" bash "$here/install.sh" "$1"
     touch "$stamp"
 }
@@ -652,6 +541,11 @@ integration() ( # NAME
     ! declare -F make_images >/dev/null ||
         made_as_root "integration-$1" "$here"/{servers.sh,"integrations/$1.sh"} "${image_lists[@]}" <(ls -A "$folder")
 )
+
+# shellcheck source=tests/tools/systems.sh
+. "$here/systems.sh"
+# shellcheck source=tests/tools/images.sh
+. "$here/images.sh"
 
 mkdir -p "$bin"
 if [[ ${1:-} = integration-* ]]; then # this script again, as root
@@ -742,4 +636,5 @@ all)
     ;;
 *) fail "nothing is called \"$mode\"" "the head of $0 has the names" ;;
 esac
+musl_busybox
 made_as_root images "$here/pause.c" "$here"/{buildkit,rootlesskit}/go.mod

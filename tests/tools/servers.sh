@@ -1,29 +1,39 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # install.sh sets $bin and $here
 # Read by install.sh: stand-ins for the makers' images of servers, whatever version their tags say.
-# Users, paths and volumes are those of the makers. An entrypoint that is a script is missing, so no pod can rely on it.
+# Shells, users, paths, entrypoints and volumes are those of the makers; tests/it/stand_ins.rs pins them.
 
-system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-
-system_into() { # ROOT USER ID HOME
-    busybox_into "$1/bin"
-    mkdir -p "$1"/{etc,proc,dev,sys,var}
-    mkdir -m 1777 "$1/tmp"
-    printf 'root:x:0:0:root:/root:/bin/sh\n%s:x:%s:%s::%s:/bin/sh\n' "$2" "$3" "$3" "$4" >"$1/etc/passwd"
-    printf 'root:x:0:\n%s:x:%s:\n' "$2" "$3" >"$1/etc/group"
+# As in its maker's image, LANG names a locale that initdb would take by default.
+postgres_system_into() { # ROOT
+    local root=$1
+    debian_server_into "$root" postgres /var/lib/postgresql
+    programs_into "$root" /usr/bin/{locale,openssl,perl}
+    cp -rL --parents /usr/lib/locale/C.utf8 /usr/lib/ssl/openssl.cnf /usr/lib/*/perl-base "$root"
+    cp -rL /usr/lib/locale/C.utf8 "$root/usr/lib/locale/en_US.utf8"
+    install -d -o 999 -g 999 -m 1777 "$root/var/lib/postgresql"
+    install -d -o 999 -g 999 -m 3777 "$root/run/postgresql"
+    install "$here/entrypoints/postgres.sh" "$root/usr/local/bin/docker-entrypoint.sh"
 }
 
-# Debian's newest server. As in its maker's image, LANG names a locale that initdb would take by default.
+postgres_archive() { # OUT ROOT MAJOR PROGRAMS
+    local volume=/var/lib/postgresql/data data=/var/lib/postgresql/data
+    [ "$3" -lt 18 ] || volume=/var/lib/postgresql data=/var/lib/postgresql/$3/docker
+    install -d -o 999 -g 999 -m 1777 "$2$volume"
+    archive "$1" "$(names "library/postgres:$3")" "$2" "{
+        \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"postgres\"], \"StopSignal\":\"SIGINT\",
+        \"Volumes\":{\"$volume\":{}}, \"Env\":[\"PATH=$system_path:$4\", \"LANG=en_US.utf8\", \"PGDATA=$data\"]}"
+}
+
+# Debian's newest server. Its clients are started by pg_wrapper, a Perl script that comes first on the PATH.
 postgres_image() {
     local root=$1 programs shared file extensions=(plpgsql amcheck citext hstore pgcrypto pg_stat_statements pg_trgm uuid-ossp)
     programs=$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
     shared=/usr/share/postgresql/$(basename "${programs%/bin}")
-    system_into "$root" postgres 999 /var/lib/postgresql
-    mkdir -p "$root"/{run/postgresql,var/lib/postgresql} "$root$shared/extension"
-    ln -s /run "$root/var/run"
+    postgres_system_into "$root"
+    mkdir -p "$root$shared/extension"
     local files=("$programs"/{postgres,initdb,pg_ctl,pg_isready,pg_controldata,psql,pg_dump,pg_restore,createdb,dropdb})
     files+=("$programs"/{pg_amcheck,pg_basebackup,pg_receivewal,pg_verifybackup,pg_waldump,pgbench})
-    files+=("${programs%/bin}/lib/dict_snowball.so" /usr/bin/{openssl,locale,perl})
+    files+=("${programs%/bin}/lib/dict_snowball.so")
     for file in "${extensions[@]}"; do
         files+=("${programs%/bin}/lib/$file.so")
         cp "$shared/extension/$file"[.-]* "$root$shared/extension/"
@@ -31,60 +41,63 @@ postgres_image() {
     for file in "${files[@]}"; do install -D "$file" "$root$file"; done
     libraries_into "$root" "${files[@]}"
     cp -rL "$shared"/{*.*,timezonesets,tsearch_data} "$root$shared/"
-    cp -rL --parents /usr/lib/locale/C.utf8 /usr/lib/ssl/openssl.cnf /usr/share/zoneinfo/{UTC,Etc/UTC} "$root"
-    cp -rL /usr/lib/locale/C.utf8 "$root/usr/lib/locale/en_US.utf8"
-    cp -rL --parents /usr/lib/*/perl-base "$root"
-    archive "$bin/postgres.tar" "$(names library/postgres:17)" "$root" "{
-        \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"postgres\"], \"StopSignal\":\"SIGINT\",
-        \"Env\":[\"PATH=$system_path:$programs\", \"LANG=en_US.utf8\", \"PGDATA=/var/lib/postgresql/data\"]}"
-}
-
-# conda-forge's build with pgvector. It looks for its files where it was installed.
-postgres18_image() {
-    local root=$1 folder=${bin%/bin}/postgres18 library
-    system_into "$root" postgres 999 /var/lib/postgresql
-    mkdir -p "$root"/{run/postgresql,var/lib/postgresql}
-    ln -s /run "$root/var/run"
-    install -D -t "$root$folder/bin" "$folder"/bin/{postgres,initdb,psql,createdb,dropdb,pgbench,pg_*}
-    mkdir "$root$folder/lib"
-    cp -a "$folder"/lib/*.so* "$root$folder/lib/"
-    cp -a "$folder/share" "$root$folder/"
-    for library in $(ldd "$root$folder"/bin/* "$root$folder"/lib/*.so 2>/dev/null | grep -o '[[:space:]]/lib[^ ]*' | sort -u); do
-        install -D "$(realpath "$library")" "$root$library"
+    cp -rL --parents /usr/share/{zoneinfo/{UTC,Etc/UTC},postgresql-common/pg_wrapper,perl5/PgCommon.pm} "$root"
+    for file in "$root$programs"/*; do
+        file=/usr/bin/${file##*/}
+        [[ $(readlink "$file") != */pg_wrapper ]] || cp --no-dereference "$file" "$root$file"
     done
-    install -D -t "$root/usr/bin" /usr/bin/{locale,perl}
-    libraries_into "$root" /usr/bin/{locale,perl}
-    cp -rL --parents /usr/lib/locale/C.utf8 /usr/lib/*/perl-base "$root"
-    cp -rL /usr/lib/locale/C.utf8 "$root/usr/lib/locale/en_US.utf8"
-    archive "$bin/postgres18.tar" "$(names library/postgres:18)" "$root" "{
-        \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"postgres\"], \"StopSignal\":\"SIGINT\",
-        \"Env\":[\"PATH=$system_path:$folder/bin\", \"LANG=en_US.utf8\", \"PGDATA=/var/lib/postgresql/18/docker\"]}"
+    postgres_archive "$bin/postgres.tar" "$root" 17 "$programs"
 }
 
-# Their makers' images are Alpine with one program. These builds need no library, but a loader.
-program_image() { # ROOT PROGRAM FOLDER
-    local loader
-    system_into "$1" "$2" 1009 /
-    install -D "$bin/$2" "$1$3/$2"
-    install -D -m 644 {,"$1"}/etc/ssl/certs/ca-certificates.crt
-    loader=$(readelf --program-headers "$bin/$2" 2>/dev/null | sed -n 's/.*interpreter: \(.*\)]$/\1/p')
-    [ -z "$loader" ] || install -D "$(realpath "$loader")" "$1$loader"
-    archive "$bin/$2.tar" "$(names "$2/$2:")" "$1" "{\"Entrypoint\":[\"$3/$2\"], \"Env\":[\"PATH=$system_path\"]}"
+conda_postgres_archive() { # OUT ROOT MAJOR PREFIX
+    local root=$2 prefix=$4
+    postgres_system_into "$root"
+    conda_into "$root" "$prefix" "$prefix"/bin/{postgres,initdb,psql,createdb,dropdb,pgbench,pg_*}
+    cp -a "$prefix/share" "$root$prefix/"
+    postgres_archive "$1" "$root" "$3" "$prefix/bin"
 }
-restic_image() { program_image "$1" restic /usr/bin; }
-rclone_image() { program_image "$1" rclone /usr/local/bin; }
+
+# conda-forge's build with pgvector.
+postgres18_image() { conda_postgres_archive "$bin/postgres18.tar" "$1" 18 "${bin%/bin}/postgres18"; }
+
+restic_image() {
+    alpine_into "$1"
+    install "$bin/restic" "$1/usr/bin/"
+    loader_into "$1" "$bin/restic"
+    archive "$bin/restic.tar" "$(names restic/restic:)" "$1" "{\"Entrypoint\":[\"/usr/bin/restic\"], \"Env\":[\"PATH=$system_path\"]}"
+}
+
+rclone_image() {
+    alpine_into "$1"
+    user_into "$1" rclone 1009 /home/rclone
+    mkdir "$1/data"
+    install "$bin/rclone" "$1/usr/local/bin/"
+    loader_into "$1" "$bin/rclone"
+    archive "$bin/rclone.tar" "$(names rclone/rclone:)" "$1" "{
+        \"Entrypoint\":[\"rclone\"], \"WorkingDir\":\"/data\", \"Env\":[\"PATH=$system_path\", \"XDG_CONFIG_HOME=/config\"]}"
+}
+
+store_system_into() { # ROOT ENGINE
+    debian_server_into "$1" "$2" "/home/$2"
+    install -d -o 999 -g 999 "$1/data"
+    sed "s/ENGINE/$2/g" "$here/entrypoints/store.sh" | install /dev/stdin "$1/usr/local/bin/docker-entrypoint.sh"
+}
+
+store_archive() { # OUT ROOT ENGINE IMAGE
+    archive "$1" "$(names "$4")" "$2" "{
+        \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"$3-server\"], \"WorkingDir\":\"/data\",
+        \"Volumes\":{\"/data\":{}}, \"Env\":[\"PATH=$system_path\"]}"
+}
 
 valkey_image() {
     local root=$1 program
-    system_into "$root" valkey 999 /home/valkey
-    install -d -o 999 -g 999 "$root/data"
+    store_system_into "$root" valkey
     for program in server cli; do
         install -D --strip "$bin/valkey-$program" "$root/usr/local/bin/valkey-$program"
         ln -s "valkey-$program" "$root/usr/local/bin/redis-$program"
     done
     libraries_into "$root" "$bin"/valkey-{server,cli}
-    archive "$bin/valkey.tar" "$(names valkey/valkey:9)" "$root" "{
-        \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"valkey-server\"], \"WorkingDir\":\"/data\", \"Env\":[\"PATH=$system_path\"]}"
+    store_archive "$bin/valkey.tar" "$root" valkey valkey/valkey:9
 }
 
 # Its maker's image holds nothing but a static program. This one is not static, and without the threshold glibc would

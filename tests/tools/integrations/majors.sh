@@ -44,48 +44,19 @@ fetch() {
     valkey8
 }
 
-# conda-forge's builds look for their libraries and files where they were installed.
-conda_into() { # ROOT PREFIX PROGRAM...
-    local root=$1 prefix=$2 library
-    shift 2
-    install -D -t "$root$prefix/bin" "$@"
-    mkdir "$root$prefix/lib"
-    cp -a "$prefix"/lib/*.so* "$root$prefix/lib/"
-    for library in $(ldd "$@" "$prefix"/lib/*.so 2>/dev/null | grep -o '[[:space:]]/lib[^ ]*' | sort -u); do
-        install -D "$(realpath "$library")" "$root$library"
-    done
-}
-
-postgres17_image() {
-    local root=$1 prefix=$folder/postgres17
-    system_into "$root" postgres 999 /var/lib/postgresql
-    mkdir -p "$root"/{run/postgresql,var/lib/postgresql}
-    ln -s /run "$root/var/run"
-    conda_into "$root" "$prefix" "$prefix"/bin/{postgres,initdb,psql,createdb,dropdb,pgbench,pg_*}
-    cp -a "$prefix/share" "$root$prefix/"
-    install -D -t "$root/usr/bin" /usr/bin/{locale,perl,openssl}
-    libraries_into "$root" /usr/bin/{locale,perl,openssl}
-    cp -rL --parents /usr/lib/locale/C.utf8 /usr/lib/ssl/openssl.cnf /usr/lib/*/perl-base "$root"
-    cp -rL /usr/lib/locale/C.utf8 "$root/usr/lib/locale/en_US.utf8"
-    archive "$bin/majors/postgres17.tar" "$(names library/postgres:17)" "$root" "{
-        \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"postgres\"], \"StopSignal\":\"SIGINT\",
-        \"Env\":[\"PATH=$system_path:$prefix/bin\", \"LANG=en_US.utf8\", \"PGDATA=/var/lib/postgresql/data\"]}"
-}
+postgres17_image() { conda_postgres_archive "$bin/majors/postgres17.tar" "$1" 17 "$folder/postgres17"; }
 
 # One program is the server and the checks of its files, by the name that it is called with.
 store_image() { # ROOT ENGINE MAJOR REPOSITORY SERVER CLIENT
     local root=$1 engine=$2 name
-    system_into "$root" "$engine" 999 "/home/$engine"
-    install -d -o 999 -g 999 "$root/data"
-    mkdir -p "$root/usr/local/bin"
     for name in server check-rdb check-aof; do ln -s "$5" "$root/usr/local/bin/$engine-$name"; done
     ln -s "$6" "$root/usr/local/bin/$engine-cli"
-    archive "$bin/majors/$engine$3.tar" "$(names "$4:$3")" "$root" "{
-        \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"$engine-server\"], \"WorkingDir\":\"/data\", \"Env\":[\"PATH=$system_path\"]}"
+    store_archive "$bin/majors/$engine$3.tar" "$root" "$engine" "$4:$3"
 }
 
 debian_store_image() { # ROOT ENGINE MAJOR REPOSITORY FOLDER
     local programs=("$5/$2"-{check-rdb,cli})
+    store_system_into "$1" "$2"
     install -D -t "$1/usr/bin" "${programs[@]}"
     libraries_into "$1" "${programs[@]}"
     store_image "${@:1:4}" "/usr/bin/$2"-{check-rdb,cli}
@@ -95,6 +66,7 @@ valkey8_image() { debian_store_image "$1" valkey 8 valkey/valkey "$folder/valkey
 redis7_image() { debian_store_image "$1" redis 7 library/redis /usr/bin; }
 
 redis8_image() {
+    store_system_into "$1" redis
     conda_into "$1" "$folder/redis8" "$folder"/redis8/bin/redis-{server,cli}
     store_image "$1" redis 8 library/redis "$folder"/redis8/bin/redis-{server,cli}
 }

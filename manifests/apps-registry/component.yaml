@@ -39,6 +39,15 @@ values:
     optional: true
     default: ""
     description: Secret of bko-apps whose key ".dockerconfigjson" opens that registry to every project; yours to make
+  apps.privateImages.detect:
+    type: bool
+    default: true
+    description: Whether, with imagePullSecrets, the platform's images in the registry of our own image and in images.registry are added to apps.privateImages.list
+  apps.privateImages.list:
+    type: list
+    items: image
+    default: []
+    description: Images of the platform that need a login, exactly as other values name them; the bundled registry relays them to the pods of projects
   apps.registry.resources.requests.cpu:
     type: quantity
     default: 50m

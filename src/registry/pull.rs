@@ -7,16 +7,19 @@ use std::path::Path;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream, StreamExt as _};
 use reqwest::{Method, StatusCode};
 use ring::digest::{Context, SHA256};
 use serde::Deserialize;
 
 use crate::error::optional;
-use crate::transport::{Request, header};
+use crate::transport::{Open, Request, header};
 use crate::{Client, Descriptor, Digest, Error, Fetched, Reference, Repository};
 
 /// Takes the next bytes of a blob, and how many there are with them.
 type Sink<'a> = &'a mut (dyn FnMut(&[u8], u64) -> io::Result<()> + Send);
+
+type BlobStream = BoxStream<'static, Result<Bytes, Error>>;
 
 /// A blob on its way.
 struct Download<'a> {
@@ -109,6 +112,24 @@ impl Client {
         let sink = &mut |chunk: &[u8], _| bytes.write_all(chunk);
         self.download(repository, Download { blob, hash: Context::new(&SHA256), have: 0, sink }).await?;
         Ok(bytes.into())
+    }
+
+    /// A blob's length, if the registry reports it, and its bytes as they arrive. No mirror is asked, nothing is
+    /// retried, and the receiver must verify the digest.
+    pub async fn stream_blob(
+        &self,
+        repository: &Repository,
+        digest: &Digest,
+    ) -> Result<(Option<u64>, BlobStream), Error> {
+        let request = Request::new(Method::GET, repository, format!("blobs/{digest}"));
+        // The download gives its slot back here, so that a slow receiver holds up nobody else.
+        let response = self.open(&request).await?.response;
+        let length = response.content_length();
+        let chunks = stream::try_unfold(Open::new(response, None), |mut open| async move {
+            let chunk = open.chunk().await?;
+            Ok::<_, Error>(chunk.map(|chunk| (chunk, open)))
+        });
+        Ok((length, chunks.boxed()))
     }
 
     /// Writes a blob to a file. After an error the file's content is not to be used.

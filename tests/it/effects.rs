@@ -76,6 +76,7 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
             let on = ["monitors.prometheusOperator", "delivery.enabled", "console.enabled"].map(|it| (it, json!(true)));
             [context("backup.url"), on.into()].concat()
         }
+        "apps.privateImages.detect" => [apps(name), vec![("imagePullSecrets", json!(["login"]))]].concat(),
         "drill" => apps(name),
         "console.enabled" => Vec::new(),
         "console.database.enabled" => vec![("console.enabled", json!(true))],
@@ -137,6 +138,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("registries.mirrors", ..) => json!({"docker.io": ["mirror.example.com"]}),
         ("registries.ownAuthority", ..) => json!(["registry.example.com:5000"]),
         ("oidc.repoAllowlist", ..) => json!(["github.com/acme/*"]),
+        ("apps.privateImages.list", ..) => json!(["registry.example.com/other:9"]),
         ("cloud", ..) => json!("gke"),
         ("autoGrow.factor", ..) => json!("2"),
         ("proxy.noProxy", ..) => json!(["intern.example.com"]),

@@ -10,6 +10,7 @@ mod derived;
 mod edge;
 mod farm;
 pub mod host_ports;
+mod private_images;
 mod probe;
 pub mod pull;
 mod wildcard;
@@ -53,7 +54,14 @@ static FOLDERS: [Folder; 12] = [
 pub const FAMILY: Family = Family {
     needs: &["farm"],
     brings: |values| {
-        [farm::brings(values), host_ports::brings(values), wildcard::brings(values), builds::brings(values)].concat()
+        [
+            farm::brings(values),
+            host_ports::brings(values),
+            wildcard::brings(values),
+            builds::brings(values),
+            private_images::brings(values),
+        ]
+        .concat()
     },
     derivations: derived::DERIVATIONS,
     formats: &[
@@ -108,6 +116,7 @@ pub fn configuration(rendered: &Rendered) -> Result<Config, Faults> {
 /// When the API server cannot be asked.
 pub async fn health(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, RequestError> {
     let mut findings = probe::health(cluster, rendered).await?;
+    findings.extend(private_images::health(cluster, &configuration(rendered).unwrap_or_default()).await);
     findings.extend(certificates::health(cluster, rendered).await?);
     findings.extend(addons::health(cluster).await?);
     Ok(findings)

@@ -5,7 +5,7 @@
 //!
 //! | | |
 //! |---|---|
-//! | [`RegistryArgs`] | `app-agent registry`: supervises Distribution, issues its tokens, stores sources, hands out orders, copies images, passes them to and from backups, collects |
+//! | [`RegistryArgs`] | `app-agent registry`: supervises Distribution, issues its tokens, stores sources, hands out orders, copies images, relays the platform's private ones, passes them to and from backups, collects |
 //! | [`NodeArgs`] | `app-agent node`: tells containerd and CRI-O where the registry is |
 //! | [`streamed`] | an archive as the body of an upload |
 //! | [`install`] | the family's manifests and checks |
@@ -18,6 +18,7 @@ pub mod install;
 mod metrics;
 mod node;
 mod orders;
+mod relay;
 mod server;
 mod sources;
 mod token;

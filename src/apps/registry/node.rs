@@ -26,12 +26,13 @@ use bko_runtime::shutdown::{self, Shutdown};
 use clap::Args;
 
 use crate::error::Error;
+use crate::relay;
 use files::Owned;
 
 /// How often the files are looked at.
 const EVERY: Duration = Duration::from_secs(2);
-/// The port of the registry's Service.
-const PORT: u16 = 5000;
+/// The registry and its relay as images name them, each with its port of the Service.
+const HOSTS: [(&str, u16); 2] = [(REGISTRY, 5000), (relay::HOST, 5001)];
 /// The authority's file beside `hosts.toml`, and in CRI-O's `certs.d`.
 const AUTHORITY: &str = "ca.crt";
 
@@ -53,6 +54,9 @@ pub struct NodeArgs {
     /// The node's /etc/hosts, for CRI-O
     #[arg(long, value_name = "FILE")]
     hosts_file: Option<PathBuf>,
+    /// Also configure the relay of the platform's private images
+    #[arg(long)]
+    relay: bool,
     /// Address of /metrics, /healthz and /readyz
     #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(8081))]
     metrics_addr: ListenAddress,
@@ -113,7 +117,8 @@ impl NodeArgs {
         if !authority.contains("-----BEGIN CERTIFICATE-----") {
             return Err(Error::ReadAuthority(self.ca_file.clone()));
         }
-        let runtimes = self.desired(&authority);
+        let wanted = HOSTS.into_iter().filter(|(name, _)| self.relay || *name == REGISTRY);
+        let runtimes: Vec<_> = wanted.flat_map(|host| self.desired(host, &authority)).collect();
         // Trouble with one runtime's files does not hold up the other's.
         let written: Vec<_> = runtimes.iter().map(|files| owned.write(files)).collect();
         let paths: Vec<_> = runtimes.into_iter().flatten().map(|(path, _)| path).collect();
@@ -121,23 +126,23 @@ impl NodeArgs {
     }
 
     /// The files of each runtime. The authority comes before the file that sends the runtime to the registry.
-    fn desired(&self, authority: &str) -> Vec<Vec<(PathBuf, String)>> {
-        let host = SocketAddr::new(self.address, PORT).to_string();
+    fn desired(&self, (name, port): (&str, u16), authority: &str) -> Vec<Vec<(PathBuf, String)>> {
+        let host = SocketAddr::new(self.address, port).to_string();
         // containerd takes the path as relative to this file, and asks for tokens with the same trust.
         // Before version 2 it needs the table `host`, and cannot read an address of IPv6 in the name of a table.
         let hosts = format!("server = \"https://{host}\"\nca = \"{AUTHORITY}\"\n\n[host]\n");
-        let containerd = self.containerd_dir.as_ref().map(|root| root.join(REGISTRY));
+        let containerd = self.containerd_dir.as_ref().map(|root| root.join(name));
         let containerd =
             containerd.map(|own| vec![(own.join(AUTHORITY), authority.into()), (own.join("hosts.toml"), hosts)]);
         let crio = self
             .crio_dir
             .as_ref()
-            .map(|root| vec![(root.join("certs.d").join(REGISTRY).join(AUTHORITY), authority.into())]);
+            .map(|root| vec![(root.join("certs.d").join(name).join(AUTHORITY), authority.into())]);
         containerd.into_iter().chain(crio).collect()
     }
 
     /// Where a predecessor may have written.
     fn places(&self) -> Vec<PathBuf> {
-        self.desired("").into_iter().flatten().map(|(path, _)| path).collect()
+        HOSTS.into_iter().flat_map(|host| self.desired(host, "")).flatten().map(|(path, _)| path).collect()
     }
 }

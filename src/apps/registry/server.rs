@@ -27,7 +27,7 @@ use tokio::sync::Mutex;
 use crate::collect::{self, Collector};
 use crate::distribution::{Distribution, Settings};
 use crate::token::Issuer;
-use crate::{copies, metrics, orders, sources, transfer};
+use crate::{copies, metrics, orders, relay, sources, transfer};
 
 /// Serves the images and sources of apps
 #[derive(Debug, Args)]
@@ -50,6 +50,9 @@ pub struct RegistryArgs {
     /// URL at which clients reach /token of this server
     #[arg(long, value_name = "URL", requires = "distribution")]
     realm: Option<url::Url>,
+    /// File in JSON with the images of other registries to relay, and their logins
+    #[arg(long, value_name = "FILE")]
+    relay: Option<PathBuf>,
     /// Time between collections; 0s for none
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = humantime::parse_duration)]
     collect_every: Duration,
@@ -108,6 +111,9 @@ impl RegistryArgs {
         let (collections, requests) = collect::routes(key.clone());
         let mut routes = sources::routes(&self.data, key.clone())?.merge(collections);
         routes = routes.merge(orders::routes(key.clone(), global.clone(), shutdown.closing.clone()));
+        if let Some(file) = &self.relay {
+            routes = routes.merge(relay::routes(file).with_context(|| format!("--relay {}", file.display()))?);
+        }
         let (mut distribution, sweeping) = (None, Arc::new(Mutex::new(())));
         if let Some(settings) = self.settings(&key, tls)? {
             routes = routes.merge(copies::routes(&self.data, key.clone()));

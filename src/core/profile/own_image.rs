@@ -17,10 +17,16 @@ impl Values {
         (!repository.is_empty() && self.image_source() == Some(&Source::Executable)).then_some(repository)
     }
 
-    /// Gives the executable's image its name in [`repository`](Self::repository).
+    /// Gives the executable's image its name in [`repository`](Self::repository), also in the lists to which a family
+    /// has added it.
     pub fn pin_image(&mut self, reference: &str) {
-        if let Some(entry) = self.entries.get_mut(IMAGE) {
-            entry.value = reference.into();
+        let Some(entry) = self.entries.get_mut(IMAGE) else { return };
+        let unpinned = std::mem::replace(&mut entry.value, reference.into());
+        let brought = self.entries.values_mut().filter(|entry| matches!(entry.source, Source::Brought { .. }));
+        for item in brought.filter_map(|entry| entry.value.as_array_mut()).flatten() {
+            if *item == unpinned {
+                *item = reference.into();
+            }
         }
     }
 

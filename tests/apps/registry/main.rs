@@ -9,6 +9,7 @@ mod collection;
 mod copies;
 mod node;
 mod orders;
+mod relay;
 mod released;
 mod sources;
 mod supervision;

@@ -103,13 +103,17 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) async fn start(distribution: Option<&str>) -> Self {
+        Self::start_with(distribution, &[]).await
+    }
+
+    pub(crate) async fn start_with(distribution: Option<&str>, flags: &[String]) -> Self {
         let [service, store, registry] = [(); 3].map(|()| Service::reserve(Ipv4Addr::LOCALHOST).unwrap());
         let (cluster, kubeconfig) = cluster::start().await;
         let mut server = Self { http: certify(service.folder()), service, ports: [store, registry], cluster };
         let mut command = Command::new(bko_testkit::executable::executable().unwrap());
         command.env("KUBECONFIG", server.service.write("kubeconfig", &kubeconfig).unwrap());
         // Distribution would take this as a setting.
-        command.env("REGISTRY_HTTP_ADDR", "nowhere").args(["app-agent", "registry"]);
+        command.env("REGISTRY_HTTP_ADDR", "nowhere").args(["app-agent", "registry"]).args(flags);
         std::fs::write(server.path("key"), KEY).unwrap();
         for (flag, name) in
             [("--data", "data"), ("--scratch", "scratch"), ("--key-file", "key"), ("--certificates", "tls")]

@@ -25,7 +25,7 @@ const SECTIONS: [(&str, &[&str]); 16] = [
     ("Farm: gateway", &["gateway"]),
     ("Farm: build history", &["insight"]),
     ("Apps", &["apps"]),
-    ("Apps: registry and nodes", &["apps.registry", "apps.nodes"]),
+    ("Apps: registry and nodes", &["apps.registry", "apps.privateImages", "apps.nodes"]),
     ("Apps: routing and edge", &["apps.routing", "edge"]),
     ("Console", &["console"]),
     ("Delivery", &["delivery"]),

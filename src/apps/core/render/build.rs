@@ -16,7 +16,7 @@ use crate::api::{Build, Git, Resources, annotation, label};
 use crate::config::{AUDIENCE, Config, STORE};
 use crate::job::{self, FileUse, Order};
 use crate::quantity::{Amounts, seconds};
-use crate::{credentials, project, stores};
+use crate::{credentials, private_images, project, stores};
 
 const USER: i64 = 1000;
 
@@ -148,6 +148,7 @@ pub(crate) fn build_job(build: &Build, id: &str, config: &Config) -> Job {
     let pod = PodSpec {
         init_containers: Some(vec![install]),
         containers: vec![main],
+        image_pull_secrets: private_images::pull_secrets(&[config.image.as_str(), &config.buildctl_image], config),
         node_selector: config.addons.own_nodes(),
         service_account_name: Some(project::build_account(id)),
         automount_service_account_token: Some(false),

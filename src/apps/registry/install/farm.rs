@@ -4,6 +4,9 @@ use bko_apps_core::config::{AUDIENCE, REGISTRY};
 use bko_core::profile::{Source, Values};
 use serde_json::{Value, json};
 
+use super::private_images;
+use crate::relay;
+
 /// The repositories that the farm knows apps as.
 const REPOSITORIES: &str = "apps/*";
 const DATA_PATH: &str = "identity.dataPath";
@@ -21,8 +24,13 @@ pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
         brought.push(with("oidc.repoAllowlist", json!(REPOSITORIES)));
     }
     let is_bundled = values.get("apps.registry.external").is_some_and(|external| external == "");
-    if is_bundled && !list("registries.ownAuthority").contains(&json!(REGISTRY)) {
-        brought.push(with("registries.ownAuthority", json!(REGISTRY)));
+    let trusted = list("registries.ownAuthority");
+    let mut needed = vec![json!(REGISTRY)];
+    // The default builder may come through the relay.
+    needed.extend((!private_images::images(values).is_empty()).then(|| json!(relay::HOST)));
+    needed.retain(|host| !trusted.contains(host));
+    if is_bundled && !needed.is_empty() {
+        brought.push(("registries.ownAuthority", Value::from([trusted, needed].concat())));
     }
     let of_apps = json!({"repo": REPOSITORIES});
     let has_rule = list("projects.defaults").iter().any(|rule| rule["match"] == of_apps);

@@ -21,6 +21,9 @@ use crate::install::InstallError;
 
 const KEY: &str = ".dockerconfigjson";
 
+/// An annotation on any object of a namespace in which a controller makes our pods. No tenant may have access there.
+const NEEDS_PULL_SECRET: &str = "bko-install/needs-pull-secret";
+
 /// The users under which the clouds' helpers give out tokens that last for hours.
 const SHORT_LIVED: [&str; 4] = ["AWS", "oauth2accesstoken", "_dcgcloud_token", "00000000-0000-0000-0000-000000000000"];
 
@@ -33,7 +36,8 @@ pub(super) async fn add(
 ) -> Result<(), Failure> {
     let image = wanted.settings.image.parse::<Reference>().map_err(|error| Failure::new(Code::Usage, error))?;
     let rendered = &mut wanted.rendered;
-    let namespaces = pod_namespaces(rendered, &family::requirements(cluster.families(), rendered));
+    let mut namespaces = pod_namespaces(rendered, &family::requirements(cluster.families(), rendered));
+    namespaces.extend(rendered.objects.iter().filter_map(namespace_of_later_pods));
     let mut stored = Vec::new();
     for namespace in &namespaces {
         stored.push(live(cluster, namespace).await?);
@@ -55,6 +59,12 @@ pub(super) async fn add(
         rendered.objects.extend(secret(rendered, namespace, stored.as_ref().filter(covers).unwrap_or(&any)));
     }
     Ok(())
+}
+
+/// The object's namespace, if a schedule or a controller will make our pods there.
+fn namespace_of_later_pods(object: &Object) -> Option<String> {
+    let is_marked = object.body["metadata"]["annotations"][NEEDS_PULL_SECRET] == "true";
+    object.id.namespace.clone().filter(|_| is_marked || object.id.kind == "CronJob")
 }
 
 /// The encoded data of a live Secret.

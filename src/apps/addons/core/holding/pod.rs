@@ -1,6 +1,7 @@
 //! The Jobs that work with restic, and what belongs to them. Only those in the namespace of backups reach the location.
 
 use bko_apps_core::api::{API_VERSION, label};
+use bko_apps_core::private_images::add_pull_secrets;
 use bko_apps_core::render::as_volume_owner;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::PodSpec;
@@ -114,6 +115,7 @@ pub(super) fn client(
         mounts.push(json!({"name": "data", "mountPath": DATA, "readOnly": !fills}));
     }
     let mut pod = pod(pass, name, &[install(pass, &resources)], &last);
+    add_pull_secrets(&mut pod, pass.config);
     if let Some(claim) = claim {
         let claimed = claim.metadata.name.as_deref().unwrap_or_default();
         let release = site.release(pass.observed.app.as_ref()).filter(|_| holding.kind == Kind::Volume);

@@ -8,6 +8,7 @@ use bko_apps_core::api::{
 };
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
+use bko_apps_core::private_images::add_pull_secrets;
 use bko_apps_core::project::keyed;
 use bko_apps_core::quantity::seconds;
 use bko_base::printable;
@@ -234,6 +235,7 @@ impl<'a> Stage<'a> {
         if self.job(part).is_some() {
             return;
         }
+        add_pull_secrets(&mut pod, self.config);
         // The verdict waits for these pods to go, and only a sidecar has a last word to say.
         let has_sidecar =
             pod["initContainers"].as_array().into_iter().flatten().any(|one| one["restartPolicy"] == "Always");

@@ -1,0 +1,120 @@
+//! Which of the platform's images need a login, and whether the registry of apps can relay them to projects.
+//!
+//! In: values, and a rendered installation. Out: images, and findings. IO: only in [`health`].
+
+use bko_apps_core::config::{Config, STORE_PROXY};
+use bko_core::preflight::{Check, Finding};
+use bko_core::profile::{IMAGE, PULL_SECRET, Values};
+use bko_engine::cluster::Cluster;
+use bko_engine::image::DEFAULT_REPOSITORY;
+use serde_json::Value;
+
+use crate::relay::RelayedImage;
+
+const RELAY: Check = Check::new(401, "private-images");
+const LIST: &str = "apps.privateImages.list";
+
+/// The values with the images that the pods and builds of projects use. Each is an image, or a map of images.
+const IMAGE_VALUES: [&str; 10] = [
+    IMAGE,
+    "daemon.image",
+    "apps.builder",
+    "backup.resticImage",
+    "backup.rcloneImage",
+    "apps.addons.images.postgres",
+    "apps.addons.images.cnpg",
+    "apps.addons.images.valkey",
+    "apps.addons.images.redis",
+    "apps.addons.images.scratch",
+];
+
+/// Registries on which a private image says nothing about the images of other owners.
+const SHARED_HOSTS: [&str; 4] = ["docker.io", "ghcr.io", "quay.io", "gcr.io"];
+
+/// Adds the detected images to those that the user has listed.
+pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
+    let all = images(values);
+    Vec::from_iter((all != texts(values, LIST)).then(|| (LIST, Value::from(all))))
+}
+
+/// The listed images, followed by the detected ones.
+pub(super) fn images(values: &Values) -> Vec<&str> {
+    let prefixes = private_prefixes(values);
+    let mut all = texts(values, LIST);
+    for image in IMAGE_VALUES.into_iter().flat_map(|name| texts(values, name)) {
+        if prefixes.iter().any(|prefix| image.starts_with(prefix.as_str())) && !all.contains(&image) {
+            all.push(image);
+        }
+    }
+    all
+}
+
+/// Where the pull Secrets are taken to be needed: at the registry of our own image, and at the mirror.
+fn private_prefixes(values: &Values) -> Vec<String> {
+    let secrets = texts(values, "imagePullSecrets");
+    if secrets.is_empty() || values.get("apps.privateImages.detect") != Some(&Value::Bool(true)) {
+        return Vec::new();
+    }
+    let own = texts(values, IMAGE).into_iter();
+    let mut prefixes: Vec<String> = match values.repository() {
+        // Our image gets its name in that repository later, by `Values::pin_image`.
+        Some(repository) => own.map(str::to_owned).chain(owner(repository)).collect(),
+        None => own.filter(|image| !image.starts_with(DEFAULT_REPOSITORY)).filter_map(owner).collect(),
+    };
+    // The installer's own Secret has no login for a mirror on another host.
+    if secrets.iter().any(|name| *name != PULL_SECRET) {
+        let mirror = texts(values, "images.registry");
+        prefixes.extend(mirror.iter().map(|mirror| format!("{}/", mirror.trim_end_matches('/'))));
+    }
+    prefixes
+}
+
+/// `HOST/`, or `HOST/OWNER/` on a shared registry.
+fn owner(image: &str) -> Option<String> {
+    let (host, path) = image.split_once('/')?;
+    if SHARED_HOSTS.contains(&host) {
+        return path.split_once('/').map(|(owner, _)| format!("{host}/{owner}/"));
+    }
+    Some(format!("{host}/"))
+}
+
+/// The texts of a scalar, a list or a map, without the empty ones.
+fn texts<'a>(values: &'a Values, name: &str) -> Vec<&'a str> {
+    let all: Vec<&Value> = match values.get(name) {
+        Some(Value::Array(items)) => items.iter().collect(),
+        Some(Value::Object(entries)) => entries.values().collect(),
+        other => other.into_iter().collect(),
+    };
+    all.into_iter().filter_map(Value::as_str).filter(|text| !text.is_empty()).collect()
+}
+
+/// Asks the relay for the manifest of each image.
+pub(super) async fn health(cluster: &Cluster, config: &Config) -> Vec<Finding> {
+    if config.private_images.is_empty() || !config.external_registry.is_empty() {
+        return Vec::new();
+    }
+    let mut missing = Vec::new();
+    for image in &config.private_images {
+        let Ok(relayed) = RelayedImage::parse(image) else { continue };
+        match cluster.ask_through(&format!("{STORE_PROXY}{}", relayed.manifest_path())).await {
+            Ok(_) => {}
+            Err(why) if why.starts_with("403") => {
+                let fix = "check again with the right to get services/proxy in the namespace bko-apps";
+                return vec![RELAY.warn("not checked: you may not ask the registry of apps", fix)];
+            }
+            // A mirror need not have the images of features that nobody uses.
+            Err(why) if why.starts_with("404") => missing.push(image.clone()),
+            Err(why) => {
+                let fix = "the registry of apps needs a login in imagePullSecrets, and registries.caBundle or \
+                           registries.http for a registry without a public certificate; if the nodes pull this image \
+                           without a pull Secret, use --set apps.privateImages.detect=false";
+                return vec![RELAY.fail(format!("the pods of projects cannot pull {image}: {why}"), fix)];
+            }
+        }
+    }
+    if missing.is_empty() {
+        return vec![RELAY.ok("the registry of apps relays the private images to projects")];
+    }
+    let message = format!("not found in the registry: {}", super::excerpt(&missing));
+    vec![RELAY.warn(message, "copy the images that your apps use to that registry")]
+}

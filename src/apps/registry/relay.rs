@@ -1,0 +1,163 @@
+//! Serves the platform's private images to the pods of projects, which must not hold the login of their registry.
+//!
+//! In: anonymous pulls. Out: manifests and blobs of the listed images. IO: their registries, and the files of pull
+//! Secrets. Nothing is stored, and nothing can be pushed or listed.
+#![expect(clippy::disallowed_methods, reason = "shell: mounted Secrets change while the server runs")]
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use axum::body::Body;
+use axum::extract::{self, State};
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use bko_registry::{Client, Credentials, Digest, Error, Reference, Repository, Settings};
+use serde::Deserialize;
+use serde_json::json;
+
+/// The address of the relay, as images name it.
+pub(crate) const HOST: &str = "registry.bko-apps.svc:5001";
+const DEFAULT_TAG: &str = "latest";
+
+/// The file that the installer renders.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Config {
+    images: Vec<String>,
+    /// Docker configurations, in the order in which they are tried.
+    logins: Vec<PathBuf>,
+    ca_bundle: String,
+    http_registries: Vec<String>,
+}
+
+/// An image of another registry, and its repository on the relay.
+pub(crate) struct RelayedImage {
+    path: String,
+    source: Reference,
+}
+
+impl RelayedImage {
+    /// `FOLDER/NAME:TAG` becomes `HASH/NAME:TAG`. `manifests/apps/controller.yaml.j2` names images in the same way.
+    pub(crate) fn parse(image: &str) -> anyhow::Result<Self> {
+        let (folder, last) = image.rsplit_once('/').unwrap_or(("", image));
+        let name = last.split([':', '@']).next().unwrap_or_default();
+        let hash = Digest::of(folder.as_bytes());
+        Ok(Self { path: format!("{}/{name}", &hash.hex()[..8]), source: image.parse()? })
+    }
+
+    /// The path of the URL at which the relay serves its manifest.
+    pub(crate) fn manifest_path(&self) -> String {
+        let version = self.source.digest.as_ref().map_or(self.tag(), Digest::as_str);
+        format!("/v2/{}/manifests/{version}", self.path)
+    }
+
+    fn tag(&self) -> &str {
+        self.source.tag.as_deref().unwrap_or(DEFAULT_TAG)
+    }
+
+    /// Other tags are refused, since the repository may hold unrelated images. A digest cannot be guessed.
+    fn content(&self, kind: &str, version: &str) -> Option<Content> {
+        match (kind, version.parse::<Digest>()) {
+            ("blobs", Ok(digest)) => Some(Content::Blob(digest)),
+            ("manifests", Ok(digest)) => Some(Content::Manifest(self.source.repository.at(&digest))),
+            ("manifests", Err(_)) if version == self.tag() => Some(Content::Manifest(self.source.clone())),
+            _ => None,
+        }
+    }
+}
+
+enum Content {
+    Manifest(Reference),
+    Blob(Digest),
+}
+
+struct Relay {
+    images: Vec<RelayedImage>,
+    logins: Vec<PathBuf>,
+    client: Client,
+}
+
+impl Relay {
+    /// Tries each login for the repository, as the kubelet does. The files are read each time, so a new one counts.
+    async fn fetch(&self, repository: &Repository, content: &Content) -> Result<Response, Error> {
+        let mut failure = None;
+        for path in &self.logins {
+            let login = bko_runtime::file::read(path).ok().and_then(|json| Credentials::from_pull_secret(&json));
+            let Some(login) = login.filter(|login| login.covers(repository)) else { continue };
+            match download(&self.client.with_credentials(login), repository, content).await {
+                Ok(response) => return Ok(response),
+                Err(error) => failure = Some(error),
+            }
+        }
+        match failure {
+            Some(error) => Err(error),
+            None => download(&self.client, repository, content).await,
+        }
+    }
+}
+
+/// The read-only part of the registry API, for the images that the file lists.
+pub(crate) fn routes(file: &Path) -> anyhow::Result<Router> {
+    let config: Config = serde_json::from_slice(&bko_runtime::file::read(file)?)?;
+    let images: anyhow::Result<Vec<_>> = config.images.iter().map(|image| RelayedImage::parse(image)).collect();
+    let authorities = config.ca_bundle.into_bytes();
+    // The kubelet repeats a failed pull, so the client need not insist.
+    let settings = Settings { authorities, plain_http: config.http_registries, attempts: 2, ..Settings::default() };
+    let client = Client::new(settings, Credentials::default()).context("caBundle")?;
+    let relay = Relay { images: images.context("images")?, logins: config.logins, client };
+    Ok(Router::new()
+        .route("/v2/", get(|| async { Json(json!({})) }))
+        .route("/v2/{hash}/{name}/{kind}/{version}", get(pull))
+        .with_state(Arc::new(relay)))
+}
+
+async fn pull(
+    State(relay): State<Arc<Relay>>,
+    extract::Path((hash, name, kind, version)): extract::Path<(String, String, String, String)>,
+) -> Response {
+    let Some((repository, content)) = find(&relay.images, &format!("{hash}/{name}"), &kind, &version) else {
+        return refuse(StatusCode::NOT_FOUND, "NAME_UNKNOWN", "this image is not in the value apps.privateImages.list");
+    };
+    match relay.fetch(&repository, &content).await {
+        Ok(response) => response,
+        Err(error) if error.is_not_found() => refuse(StatusCode::NOT_FOUND, "MANIFEST_UNKNOWN", &error.to_string()),
+        Err(error) => {
+            tracing::error!(%error, "cannot relay an image; check imagePullSecrets and registries.caBundle");
+            refuse(StatusCode::BAD_GATEWAY, "UNAVAILABLE", &error.to_string())
+        }
+    }
+}
+
+fn find(images: &[RelayedImage], path: &str, kind: &str, version: &str) -> Option<(Repository, Content)> {
+    let mut candidates = images.iter().filter(|image| image.path == path);
+    candidates.find_map(|image| Some((image.source.repository.clone(), image.content(kind, version)?)))
+}
+
+async fn download(client: &Client, repository: &Repository, content: &Content) -> Result<Response, Error> {
+    let (media_type, digest, length, body) = match content {
+        Content::Manifest(reference) => {
+            let fetched = client.manifest(reference).await?;
+            let about = fetched.descriptor;
+            (about.media_type, about.digest, Some(about.size), Body::from(fetched.bytes))
+        }
+        Content::Blob(digest) => {
+            let (length, chunks) = client.stream_blob(repository, digest).await?;
+            ("application/octet-stream".to_owned(), digest.clone(), length, Body::from_stream(chunks))
+        }
+    };
+    let headers = [("content-type", media_type), ("docker-content-digest", digest.to_string())];
+    let mut response = (headers, body).into_response();
+    if let Some(length) = length {
+        response.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(length));
+    }
+    Ok(response)
+}
+
+/// `cluster check` reads the outer `message`, through the API server's proxy.
+fn refuse(status: StatusCode, code: &str, message: &str) -> Response {
+    let body = json!({"errors": [{"code": code, "message": message}], "code": status.as_u16(), "message": message});
+    (status, Json(body)).into_response()
+}

@@ -1,0 +1,51 @@
+//! Which images of the platform the pods of projects pull through the registry of apps.
+
+use bko_apps_registry::install::configuration;
+use bko_core::manifest;
+use bko_core::profile::{self, Request};
+use bko_install::PLATFORM;
+use serde_json::{Value, json};
+
+use crate::apps::{apps, body, find, list, pod};
+
+/// The relay's name for `r.example/team`.
+const RELAYED: &str = "registry.bko-apps.svc:5001/14d162a9";
+const RELAY_CONFIG: &str = "ConfigMap bko-apps/registry-relay";
+
+#[test]
+fn a_pushed_image_with_a_login_is_relayed_and_the_wait_stays_on() {
+    let set = vec!["images.repository=r.example/team/bko".to_owned(), "images.makePullSecret=true".to_owned()];
+    let request = Request { set, ..Request::named("apps", "docker.io/library/bko-install:1") };
+    let bundle = PLATFORM.bundle().unwrap();
+    let (profile, mut values) = profile::resolve(bundle, &request).unwrap();
+    values.pin_image("r.example/team/bko:2");
+    let rendered = manifest::render(bundle, &profile, &values).unwrap();
+
+    let config = configuration(&rendered).unwrap();
+    assert_eq!(config.image, format!("{RELAYED}/bko:2"));
+    assert_eq!(config.addons.wait_seconds, 20);
+    assert!(config.addons.postgres["17"].starts_with("docker.io/"), "a public image keeps its name");
+    let relay = body(&rendered, RELAY_CONFIG)["data"]["relay.json"].as_str().unwrap();
+    let relay: Value = serde_json::from_str(relay).unwrap();
+    assert_eq!(relay["images"], json!(["r.example/team/bko:2"]));
+    assert_eq!(relay["logins"], json!(["/etc/bko-apps/relay/logins/bko-install-pull"]));
+    let agent = &pod(&rendered, "DaemonSet bko-apps-nodes/bko-apps-nodes")["containers"][0];
+    assert!(list(&agent["args"]).any(|argument| argument == "--relay"));
+}
+
+#[test]
+fn a_mirror_with_a_login_is_relayed_unless_the_registry_is_external() {
+    let mirror =
+        ["images.registry=r.example", "imagePullSecrets=login", "apps.addons.images.redis.8=r.example/team/kv:8"];
+    let config = configuration(&apps(&mirror)).unwrap();
+    assert_eq!(config.addons.redis["8"], format!("{RELAYED}/kv:8"));
+    for image in [&config.buildctl_image, &config.builder] {
+        assert!(image.starts_with("registry.bko-apps.svc:5001/"), "{image}");
+    }
+
+    let external = apps(&[&mirror[..], &["apps.registry.external=r.example/apps"]].concat());
+    let config = configuration(&external).unwrap();
+    assert_eq!(config.addons.redis["8"], "r.example/team/kv:8");
+    assert!(config.private_images.contains(&config.buildctl_image));
+    assert!(find(&external, RELAY_CONFIG).is_none());
+}

@@ -4,6 +4,7 @@
 //! and one pod.
 
 pub mod check;
+mod lacking;
 mod local;
 pub(super) mod trial;
 

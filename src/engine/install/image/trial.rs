@@ -10,7 +10,7 @@ use bko_core::manifest::Rendered;
 use bko_core::profile::PULL_SECRET;
 use serde_json::{Value, json};
 
-use super::{ImageOrigin, nodes, tell, text};
+use super::{ImageOrigin, lacking, nodes, tell, text};
 use crate::cluster::{ApiAnswer, Cluster, Event, RequestError};
 use crate::install::clock::clock;
 use crate::install::{InstallError, Installation};
@@ -30,7 +30,7 @@ enum Verdict {
     Unknown(String),
 }
 
-/// Lets one node pull the image.
+/// Lets one node pull the image. One that is in no registry is tried on the nodes that may lack it.
 pub(in crate::install) async fn run(cluster: &Cluster, wanted: &Installation) -> Result<(), InstallError> {
     let image = &wanted.settings.image;
     let Some(mut trial) = Trial::of(&wanted.rendered, image) else { return Ok(()) };
@@ -43,15 +43,30 @@ pub(in crate::install) async fn run(cluster: &Cluster, wanted: &Installation) ->
     if is_in_registry {
         trial.pod["spec"]["containers"][0]["imagePullPolicy"] = "Always".into();
     }
-    if nodes(cluster).await?.is_empty() {
+    let nodes = nodes(cluster).await?;
+    if nodes.is_empty() {
         return Ok(());
     }
     tell(cluster, image, "letting a node pull it");
+    let is_imported = matches!(wanted.options.image, ImageOrigin::Executable) && nodes.len() > 1;
+    // The scheduler prefers a node that has the image, which would hide those that lack it.
+    let suspects = if is_imported { lacking::suspects(&nodes, &trial.pod["spec"], image) } else { Vec::new() };
+    if suspects.is_empty() {
+        return attempt(cluster, &trial, image).await;
+    }
+    for node in suspects {
+        trial.pod["spec"]["nodeName"] = node.into();
+        attempt(cluster, &trial, image).await?;
+    }
+    Ok(())
+}
+
+async fn attempt(cluster: &Cluster, trial: &Trial, image: &str) -> Result<(), InstallError> {
     let verdict = trial.verdict(cluster).await;
     let removed = trial.remove(&cluster.for_cleanup()).await;
     match removed.and(verdict).map_err(InstallError::Apply)? {
         Verdict::Pulled => {}
-        Verdict::Failed { node, why } => return Err(InstallError::Pull { node, image: image.clone(), why }),
+        Verdict::Failed { node, why } => return Err(InstallError::Pull { node, image: image.to_owned(), why }),
         Verdict::Unknown(why) => {
             cluster.report(Event::Warning { message: format!("image: not known whether nodes can pull it: {why}") });
         }

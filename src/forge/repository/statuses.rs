@@ -111,10 +111,10 @@ impl Repository {
     /// Sets a status that must not decide whether a pull request can be merged.
     ///
     /// GitLab has no such status: each becomes a required job of the commit's newest pipeline. A pipeline of our own,
-    /// under another `ref`, would be the newest and attract the statuses of other tools. So GitLab gets no new status,
-    /// and one that exists is updated only until it has passed, so that it does not block a merge for ever.
+    /// under another `ref`, would be the newest and attract the statuses of other tools. So GitLab gets a new status
+    /// only for a success, and one that exists is updated only until it has passed.
     pub async fn set_advisory_status(&self, commit: &str, status: &Status) -> Result<(), Trouble> {
-        if self.kind == Kind::GitLab {
+        if self.kind == Kind::GitLab && status.state != State::Success {
             let shown = self.statuses(&hash(commit)?).await?;
             if shown.get(&status.name).is_none_or(|shown| word(self.kind, shown) == "success") {
                 return Ok(());

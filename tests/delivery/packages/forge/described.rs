@@ -158,16 +158,17 @@ async fn answers_and_rate_limits_are_shared_only_by_one_token() {
 }
 
 #[tokio::test]
-async fn an_advisory_status_adds_no_job_to_a_pipeline_of_gitlab() {
+async fn an_advisory_status_joins_a_pipeline_of_gitlab_only_as_a_success() {
     let (server, commit) = (StandIn::start(), "b".repeat(40));
     let gitlab = open(Kind::GitLab, &server.url("team/shop"), TOKEN).await;
-    for state in [State::Pending, State::Failure, State::Success] {
+    for state in [State::Pending, State::Failure] {
         gitlab.set_advisory_status(&commit, &status(state, "")).await.unwrap();
     }
     assert!(checks(&gitlab, &commit).await.is_empty());
 
-    gitlab.set_status(&commit, &status(State::Pending, "")).await.unwrap();
-    gitlab.set_advisory_status(&commit, &status(State::Success, "")).await.unwrap();
+    for state in [State::Success, State::Failure] {
+        gitlab.set_advisory_status(&commit, &status(state, "")).await.unwrap();
+    }
     assert_eq!(checks(&gitlab, &commit).await, ["bko/shop Success"]);
 
     let (github, commit) = (open(Kind::GitHub, &server.url("team/shop"), TOKEN).await, "a".repeat(40));

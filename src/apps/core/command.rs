@@ -7,7 +7,10 @@ use crate::api::ImageConfig;
 pub(crate) const SHELL: &str = "/bin/sh";
 /// Gives a command the environment that buildpacks have prepared.
 pub(crate) const LAUNCHER: &str = "/cnb/lifecycle/launcher";
+/// The folder with a link to the launcher for each process type. It comes first in the image's `PATH`.
+pub(crate) const PROCESS_FOLDER: &str = "/cnb/process/";
 
+const SHELLS: [&str; 4] = ["sh", "ash", "bash", "dash"];
 /// They start a script in a shell that may hand no signal on, and then end without waiting for the script's program.
 const SCRIPT_RUNNERS: [&str; 4] = ["npm", "npx", "pnpm", "yarn"];
 /// Waits until the container has no other process.
@@ -51,9 +54,7 @@ pub(crate) fn own_list(config: &ImageConfig) -> Option<Vec<String>> {
         if config.cmd.is_empty() { (&[][..], &config.entrypoint) } else { (&config.entrypoint[..], &config.cmd) };
     let started = match own.as_slice() {
         _ if !is_stock(before) => return None,
-        [shell, flag, line] if ["sh", "ash", "bash", "dash"].contains(&name(shell)) && flag == "-c" => {
-            in_own_shell(shell, &escaped(line))
-        }
+        [shell, flag, line] if is_shell(shell) && flag == "-c" => in_own_shell(shell, &escaped(line)),
         [program, ..] if SCRIPT_RUNNERS.contains(&program.as_str()) => {
             let line = escaped(&bko_base::shell::command_line(&[before, own].concat()));
             return Some(in_shell(&line));
@@ -82,11 +83,7 @@ fn in_own_shell(shell: &str, line: &str) -> Vec<String> {
         (false, true) => {
             (supervisor(&format!("kill -TERM 0; wait $!; code=$?; {AFTER_ALL}; exit $code"), several), line)
         }
-        // Where the signal of the runner does arrive, a second one would cut the program's drain short.
-        (true, true) => {
-            let stop = format!("kill -TERM $!; wait $!; code=$?; kill -TERM 0; {AFTER_ALL}; exit $code");
-            (supervisor(&stop, "eval \"set --; exec $1\""), rest)
-        }
+        (true, true) => (supervisor(&stop_child_first(), "eval \"set --; exec $1\""), rest),
     };
     [shell(script), vec!["sh".into(), line.into()]].concat()
 }
@@ -95,6 +92,50 @@ fn in_own_shell(shell: &str, line: &str) -> Vec<String> {
 /// `STOPSIGNAL` may be another than SIGTERM.
 fn supervisor(stop: &str, start: &str) -> String {
     format!("trap 'trap \"\" TERM; {stop}' TERM INT QUIT; ({start}) & wait $!")
+}
+
+/// Signals the child, and the other processes only once it has ended. If the child handles the signal or passes it on,
+/// a second one would cut the program's drain short.
+fn stop_child_first() -> String {
+    format!("kill -TERM $!; wait $!; code=$?; kill -TERM 0; {AFTER_ALL}; exit $code")
+}
+
+fn list_supervisor() -> String {
+    supervisor(&stop_child_first(), "exec \"$@\"")
+}
+
+/// Supervises `command` if `program`, which it starts, is a shell or a script runner. Any other program gets SIGTERM
+/// itself, and its image may have no shell.
+pub(crate) fn supervised(program: &str, command: Vec<String>) -> Vec<String> {
+    let shell = match name(program) {
+        // Unlike dash, bash passes on variables with a dot in their name.
+        "bash" if program.starts_with('/') => program,
+        "bash" => "/bin/bash",
+        _ if is_shell(program) || is_script_runner(program) => SHELL,
+        _ => return command,
+    };
+    [vec![shell.into(), "-c".into(), list_supervisor(), "sh".into()], command].concat()
+}
+
+/// The words of a command without the shell that only supervises them, for showing it to people.
+pub fn without_supervisor(command: &[String]) -> &[String] {
+    match command {
+        [_, _, script, _, words @ ..] if *script == list_supervisor() => words,
+        _ => command,
+    }
+}
+
+pub(crate) fn is_shell(program: &str) -> bool {
+    SHELLS.contains(&name(program))
+}
+
+pub(crate) fn is_script_runner(program: &str) -> bool {
+    SCRIPT_RUNNERS.contains(&name(program))
+}
+
+/// The launcher cannot run twice, because it removes its own settings from the environment.
+pub(crate) fn names_launcher(command: &[String]) -> bool {
+    command.iter().any(|word| word.contains(LAUNCHER) || word.contains(PROCESS_FOLDER))
 }
 
 /// Whether a line is better under [`in_shell`], even if it needs no shell.
@@ -192,7 +233,7 @@ pub(crate) fn entered(config: &ImageConfig, command: Vec<String>) -> Vec<String>
     let repeated =
         line(&command).or(supervised).map(|line| without_exec(line).split(' ').map(str::to_owned).collect::<Vec<_>>());
     let words = repeated.as_ref().unwrap_or(&command);
-    if is_shell_form || words.starts_with(&entrypoint) {
+    if is_shell_form || words.starts_with(&entrypoint) || (config.buildpacks && names_launcher(&command)) {
         return command;
     }
     // `ENTRYPOINT ["python", "main.py"]` without a `CMD` is the program, and would take `python worker.py` as arguments.

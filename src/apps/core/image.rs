@@ -37,7 +37,7 @@ pub fn describe(reference: String, config: &Value, architectures: Vec<String>) -
                 read.default_process = Some(own.to_owned());
             }
         }
-        processes.insert(name, command);
+        processes.insert(name, crate::launcher::declared(own, process));
     }
     read.buildpacks = !processes.is_empty() || (packs.is_some() && read.entrypoint == [command::LAUNCHER]);
     if processes.is_empty() {

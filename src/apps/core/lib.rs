@@ -24,6 +24,7 @@
 //! | [`stores`] | what buildpacks keep from build to build |
 //! | [`image`], [`validate`] | an image's process types; what is wrong with a spec |
 //! | `command`, [`root`] | how a line is started; as whom an image runs |
+//! | [`launcher`] | how commands start in an image that buildpacks have made |
 //! | [`mounts`] | volumes that lie where the program does not write |
 //! | [`procfile`] | a Procfile's bytes → process types |
 //! | [`settings_file`] | `shpyrd.yaml` → the settings of an App |
@@ -52,6 +53,7 @@ pub mod fork;
 pub mod image;
 pub mod job;
 pub mod kinds;
+pub mod launcher;
 pub mod mounts;
 pub mod ports;
 pub mod preview;

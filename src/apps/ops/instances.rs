@@ -1,6 +1,7 @@
 //! The pods of an app's process types, by the names that people know them by. Shell.
 
 use bko_apps_core::api::{App, AppPhase, label};
+use bko_apps_core::launcher;
 use bko_apps_core::validate::WEB;
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -89,6 +90,15 @@ pub async fn running(ctx: &Context, wanted: Option<&str>) -> Outcome<(String, Po
     choose(&list(ctx, None).await?, wanted).cloned().map_err(|failure| match asleep {
         Some(why) => failure.hint(format!("{why}; `bko-install app run -- sh` starts an instance of your own")),
         None => failure,
+    })
+}
+
+/// A command for this pod that finds what buildpacks have installed in its image.
+pub(crate) async fn launched(ctx: &Context, pod: &Pod, command: Vec<String>) -> Outcome<Vec<String>> {
+    let number = pod.labels().get(label::RELEASE).and_then(|number| number.parse().ok());
+    Ok(match ctx.release(number).await? {
+        Some(release) => launcher::launched(&release.spec.image, command),
+        None => command,
     })
 }
 

@@ -93,8 +93,8 @@ async fn shell(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<C
     let command = match start.command.as_slice() {
         [] if start.input == Input::Terminal => exec::sized(script(BEST_SHELL), start.size),
         [] => script(BEST_SHELL),
-        [line] if line.contains(char::is_whitespace) => script(line),
-        _ => start.command,
+        [line] if line.contains(char::is_whitespace) => instances::launched(ctx, &pod, script(line)).await?,
+        _ => instances::launched(ctx, &pod, start.command).await?,
     };
     let (container, pod) = (instances::container(&pod), pod.name_any());
     ctx.emit(Event::Notice(format!("Entering {instance}, pod {pod}")));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bko_apps_core::api::{Process, Reason, Release, ReleasePhase, RestorePoint};
+use bko_apps_core::command::without_supervisor;
 use bko_apps_core::validate::RELEASE;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -162,7 +163,7 @@ fn settings(from: Option<&Release>, to: &Release) -> Vec<Setting> {
 
 /// What a process type runs.
 pub(super) fn command(process: &Process) -> String {
-    let words = [&process.command[..], &process.args[..]].concat();
+    let words = [without_supervisor(&process.command), &process.args[..]].concat();
     if words.is_empty() { "the image's command".into() } else { words.join(" ") }
 }
 

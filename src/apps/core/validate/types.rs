@@ -6,8 +6,8 @@ use bko_base::value::did_you_mean;
 
 use super::{Problem, RELEASE, WEB, defaults, sized};
 use crate::api::{Image, Process};
-use crate::command;
 use crate::config::Config;
+use crate::{command, launcher};
 
 const WEB_PORT: i32 = 8080;
 
@@ -48,7 +48,9 @@ impl Past {
     pub(crate) fn implied_web(self, image: &Image) -> Option<Vec<String>> {
         let config = image.config.as_ref().filter(|_| !image.processes.contains_key(WEB))?;
         match &config.default_process {
-            Some(name) if self.image_defaults => Some(vec![format!("/cnb/process/{name}")]),
+            Some(name) if self.image_defaults => {
+                launcher::process_type(image, name).cloned().or_else(|| Some(vec![format!("/cnb/process/{name}")]))
+            }
             _ => (self.has_own_web && defaults::service(config).is_some()).then(Vec::new),
         }
     }
@@ -127,7 +129,8 @@ impl Past {
     fn completed(self, name: &str, mut process: Process, image: &Image) -> Process {
         let Some(config) = &image.config else { return process };
         let has_port = process.port.is_some();
-        let started = defaults::started(config, &process.command, has_port, self.image_defaults);
+        let started = launcher::of_procfile_line(&process.command)
+            .or_else(|| defaults::started(config, &process.command, has_port, self.image_defaults));
         match started.filter(|_| process.args.is_empty()) {
             Some(command) => process.command = command,
             None if has_port => {
@@ -139,10 +142,31 @@ impl Past {
         if let Some(check) = process.health_check.as_mut().filter(|_| has_port) {
             check.command = command::with_port(&check.command);
         }
+        if self.image_defaults {
+            wrap_lists(&mut process, image);
+        }
         if name == WEB && self.image_defaults {
             process.health_check = defaults::health_check(config, process.health_check);
         }
         process
+    }
+}
+
+/// Adds the launcher and the supervisor to the commands that still lack them.
+fn wrap_lists(process: &mut Process, image: &Image) {
+    if let Some(check) = &mut process.health_check {
+        check.command = launcher::launched(image, std::mem::take(&mut check.command));
+    }
+    let Some(program) = process.command.first() else { return };
+    let words = [&process.command[..], &process.args[..]].concat();
+    let wrapped = if image.config.as_ref().is_some_and(|config| config.buildpacks) {
+        launcher::of_list(image, &words)
+    } else {
+        command::is_script_runner(program).then(|| command::supervised(program, words))
+    };
+    if let Some(mut wrapped) = wrapped {
+        wrapped.truncate(wrapped.len() - process.args.len());
+        process.command = wrapped;
     }
 }
 

@@ -39,6 +39,11 @@ pub(super) fn fail<T>(pass: &mut Pass<'_>, release: &Release, Finding { problem,
     let log = log.and_then(|log| clean(pass, release, log)).unwrap_or_default();
     let tail = &log[log.ceil_char_boundary(log.len().saturating_sub(TAIL_BYTES))..];
     let ended = pod.filter(|pod| container::last_exit(pod).is_some());
+    // A server whose workers cannot switch users may keep running, and only fail its health check.
+    let hint = hint.map(|hint| match pod.and_then(|pod| hints::of_missing_capability(pod, &log)) {
+        Some(consent) => format!("{consent}; otherwise, {hint}"),
+        None => hint,
+    });
     let mut hint = hint.or_else(|| ended.map(|pod| hints::of_exit(pod, &log)));
     let has_command_ended = pass.status.target_release == Some(release.spec.number);
     let is_cut_short = problem.reason == "ReleaseCommandFailed" || (problem.reason == CANCELLED && !has_command_ended);

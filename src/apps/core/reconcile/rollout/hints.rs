@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use super::container;
 use crate::api::label;
 use crate::reconcile::context::label;
+use crate::root;
 
 const EXECUTABLE: &str = "make the file executable with `chmod +x`, commit that, and deploy again";
 /// What programs say when their user has too few rights. s6-overlay has words of its own.
@@ -19,6 +20,8 @@ const NEEDS_ROOT: [&str; 7] = [
 ];
 /// A database or an SSH server that says no. Root would not help.
 const DENIED_ELSEWHERE: [&str; 3] = ["permission denied for ", "permission denied to ", "permission denied ("];
+/// What the launcher of buildpacks says before the error of a program that it cannot start.
+pub(super) const LAUNCH_FAILED: &str = "failed to launch: path lookup: ";
 
 /// For a failure of which no more is known than its reason.
 pub(super) fn of_reason(reason: &str) -> Option<String> {
@@ -83,21 +86,47 @@ pub(in crate::reconcile) fn of_start_error(said: &str, name: &str) -> Option<(St
     is_missing.then(|| (format!("the image has no \"{program}\""), hint))
 }
 
+/// `line` is in lower case.
+fn is_denied(line: &str) -> bool {
+    NEEDS_ROOT.iter().any(|words| line.contains(words)) && !DENIED_ELSEWHERE.iter().any(|words| line.contains(words))
+}
+
+/// For root in a user namespace whose log shows a denied operation. Without consent, that root has no capabilities.
+pub(super) fn of_missing_capability(pod: &Pod, tail: &str) -> Option<String> {
+    let spec = pod.spec.as_ref()?;
+    let is_root = spec.security_context.as_ref()?.run_as_user == Some(0);
+    let context = spec.containers.first()?.security_context.as_ref();
+    let has_capabilities = context.and_then(|context| context.capabilities.as_ref()?.add.as_ref()).is_some();
+    let tail = tail.to_lowercase();
+    // No capability lets root start a file that is not executable.
+    let is_not_executable =
+        container::last_exit(pod).is_some_and(|exit| exit.exit_code == 126) && tail.contains("permission denied");
+    if !is_root || has_capabilities || is_not_executable || !tail.lines().any(is_denied) {
+        return None;
+    }
+    Some(format!(
+        "it runs as root without capabilities, so it cannot switch users or change other users' files: have an \
+         administrator run `{}`, and then run `bko-install app redeploy`",
+        root::consent(label(&pod.metadata, label::APP)?)
+    ))
+}
+
 /// For a program that has ended by itself, from its exit code and its last lines.
 pub(super) fn of_exit(pod: &Pod, tail: &str) -> String {
     let name = label(&pod.metadata, label::PROCESS).unwrap_or_default();
     let (code, tail) = (container::last_exit(pod).map(|exit| exit.exit_code), tail.to_lowercase());
     let context = pod.spec.as_ref().and_then(|spec| spec.security_context.as_ref());
     let is_unprivileged = context.is_some_and(|context| context.run_as_non_root == Some(true));
-    let is_denied = |line: &str| {
-        NEEDS_ROOT.iter().any(|words| line.contains(words))
-            && !DENIED_ELSEWHERE.iter().any(|words| line.contains(words))
-    };
+    let not_launched = tail.lines().find_map(|line| of_start_error(line.split_once(LAUNCH_FAILED)?.1, name));
     let lacks_interpreter = |line: &str| line.starts_with("exec ") && line.ends_with("no such file or directory");
     if tail.contains("exec format error") {
         "the program is for another architecture, or is a script without a `#!` line: mend that in the image".into()
     } else if tail.lines().any(lacks_interpreter) {
         "the image lacks the program's interpreter or C library, or the script has Windows line ends".into()
+    } else if let Some((_, hint)) = not_launched {
+        hint
+    } else if let Some(hint) = of_missing_capability(pod, &tail) {
+        hint
     } else if code == Some(127) {
         not_found(name)
     } else if code == Some(126) {

@@ -47,9 +47,12 @@ pub(super) fn explain(
             let why = hints::of_start_error(&why, name).map_or(why, |(why, _)| why);
             return (format!("its health check cannot run: {why}"), install);
         }
-        // As dash and bash say it.
-        let is_missing =
-            seen.is_some_and(|seen| seen.ends_with(": not found") || seen.ends_with(": command not found"));
+        // As dash, bash and the launcher of buildpacks say it.
+        let is_missing = seen.is_some_and(|seen| {
+            seen.ends_with(": not found")
+                || seen.ends_with(": command not found")
+                || seen.contains(hints::LAUNCH_FAILED)
+        });
         let seen = match seen.map(quoted).filter(|output| !output.is_empty()) {
             Some(output) => format!("its health check's command fails: {output}"),
             None if seen.is_none() => "its health check's command has not passed".into(),

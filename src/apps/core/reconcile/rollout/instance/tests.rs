@@ -280,12 +280,36 @@ fn the_hint_for_a_crash_follows_from_its_code_and_its_last_lines() {
         (1, "ERROR: permission denied for table users", "the last lines"),
         (126, "sh: 1: ./run: Permission denied", "chmod"),
         (127, "sh: 1: gunicorn: not found", "install the program"),
+        (82, "ERROR: failed to launch: path lookup: exec: \"rake\": executable file not found in $PATH", "install the"),
+        (82, "ERROR: failed to launch: path lookup: exec: \"./run\": permission denied", "chmod"),
         (255, "exec /run.sh: no such file or directory", "interpreter"),
         (134, "FATAL ERROR: JavaScript heap out of memory", "app resize web="),
         (1, "", "printed nothing"),
     ] {
         let pod = serde_json::from_value(pod(tcp(), &ended(code, 4, 2), &json!({}), 1)).unwrap();
         let hint = hints::of_exit(&pod, tail);
+        assert!(hint.contains(part), "{tail}: {hint}");
+    }
+}
+
+#[test]
+fn root_without_capabilities_is_told_to_ask_for_consent() {
+    let consent = "`bko-install app allow-root --app shop`";
+    let nginx = "chown(\"/var/cache/nginx/client_temp\", 101) failed (1: Operation not permitted)";
+    for (code, tail, added, part) in [
+        (1, nginx, None, consent),
+        (127, "setpriv: setresuid failed: Operation not permitted", None, consent),
+        (255, "exec /usr/bin/caddy: operation not permitted", None, consent),
+        (1, "mkdir: cannot create directory '/var/www/html/cache': Permission denied", None, consent),
+        (126, "sh: 1: ./run: Permission denied", None, "chmod"),
+        (1, "ERROR: permission denied for table users", None, "the last lines"),
+        (1, nginx, Some(["CHOWN"]), "the last lines"),
+    ] {
+        let mut pod = pod(tcp(), &ended(code, 4, 2), &json!({}), 1);
+        pod["metadata"]["labels"][label::APP] = json!("shop");
+        pod["spec"]["securityContext"] = json!({"runAsNonRoot": false, "runAsUser": 0});
+        pod["spec"]["containers"][0]["securityContext"] = json!({"capabilities": {"drop": ["ALL"], "add": added}});
+        let hint = hints::of_exit(&serde_json::from_value(pod).unwrap(), tail);
         assert!(hint.contains(part), "{tail}: {hint}");
     }
 }

@@ -166,6 +166,8 @@ fn identity_headers_are_removed_in_every_spelling() {
         assert_eq!(Vec::from_iter(spellings.map(|(_, value)| value)), [""; 9], "{name}");
     }
     assert!(headers.contains_key("X.forwarded.for") && !headers.contains_key("X-Forwarded-For"));
+    // gunicorn would take the request's path from them.
+    assert_eq!([&headers["Script_name"], &headers["Path_info"]], [""; 2]);
     // Traefik would copy any other name for each request, to give it this form.
     for word in headers.keys().flat_map(|name| name.split('-')) {
         assert_eq!(word, word[..1].to_uppercase() + &word[1..].to_lowercase());

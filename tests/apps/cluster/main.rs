@@ -21,6 +21,7 @@ mod drains;
 mod dumps;
 mod edge;
 mod export;
+mod fastapi;
 mod files;
 mod fixture;
 mod forge_quota;
@@ -83,6 +84,7 @@ fn main() -> ExitCode {
         calm::tests(),
         imports::tests(),
         config_vars::tests(),
+        fastapi::tests(),
         processes::tests(),
         images::tests(),
         kinds::tests(),

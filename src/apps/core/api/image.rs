@@ -21,6 +21,9 @@ pub struct ImageConfig {
     /// Its `ENV PORT`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<i32>,
+    /// Whether its `ENV` sets `FORWARDED_ALLOW_IPS`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub sets_forwarded_allow_ips: bool,
     /// The TCP ports of `EXPOSE`, the lowest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposed: Vec<i32>,

@@ -44,7 +44,7 @@ pub struct DefaultEnv {
     /// Each `from` of the App's `config`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub from: BTreeMap<String, String>,
-    /// What every process gets of those two. Kubernetes replaces `$(NAME)`, so nothing secret is here.
+    /// What every process gets. Kubernetes replaces `$(NAME)`, so nothing secret is here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shared: BTreeMap<String, String>,
     /// What differs by process type. `run` stands for one-off commands.

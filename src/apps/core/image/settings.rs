@@ -21,6 +21,7 @@ pub(super) fn read(config: &Value) -> ImageConfig {
     exposed.truncate(MOST_PORTS);
     ImageConfig {
         port: variable(config, "PORT").and_then(port),
+        sets_forwarded_allow_ips: variable(config, "FORWARDED_ALLOW_IPS").is_some(),
         exposed,
         volumes: volumes(config),
         // `ENTRYPOINT [""]` clears that of the base image.

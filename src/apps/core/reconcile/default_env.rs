@@ -1,4 +1,5 @@
-//! The variables of `compatibility` and of `from`. A release holds them resolved, so its pods never change.
+//! The default variables of every app, and those of `compatibility` and of `from`. A release holds them resolved, so
+//! its pods never change.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +16,9 @@ use crate::validate::config_vars::{Part, parts};
 /// What one worker of a server is taken to need, in MiB, as by Heroku's buildpack for Node.js. That for Python takes
 /// half as much, but here an instance that outgrows its memory is killed, and does not swap.
 const WEB_MEMORY: i128 = 512;
+/// Without it, gunicorn and uvicorn ignore `X-Forwarded-Proto`, so an app writes `http://` links or redirects for ever.
+/// Its value is `*` and not the pods' network, because only their recent versions accept a network.
+const FORWARDED_ALLOW_IPS: &str = "FORWARDED_ALLOW_IPS";
 
 type Values = BTreeMap<String, String>;
 
@@ -39,9 +43,6 @@ pub(super) fn basis(pass: &Pass<'_>) -> String {
 /// What a new release asks for, with the values. A container's own variables win over those of a Secret, so the names
 /// that the release's environment has are left out.
 pub(super) fn resolve(pass: &Pass<'_>, spec: &ReleaseSpec) -> DefaultEnv {
-    if spec.default_env.compatibility.is_none() && spec.default_env.from.is_empty() {
-        return DefaultEnv::default();
-    }
     let own = Environment::find_bound(pass, &spec.env_hash, &spec.bindings);
     resolve_in(pass, spec, &own.unwrap_or_else(|| Environment::wanted(pass, &environment::config_vars(pass))))
 }
@@ -58,8 +59,16 @@ pub(super) fn resolve_in(pass: &Pass<'_>, spec: &ReleaseSpec, own: &Environment)
         processes.extend(all.map(|(name, process)| (name.to_owned(), of_dyno(name, process, web_memory))));
         shared = of_app(pass, spec);
     }
+    if !spec.image.config.as_ref().is_some_and(|config| config.sets_forwarded_allow_ips) {
+        shared.insert(FORWARDED_ALLOW_IPS.into(), "*".into());
+    }
+    let is_unset = |name: &str| own.get(name).is_none() && !from.contains_key(name);
     for values in processes.values_mut() {
-        values.retain(|name, _| own.get(name).is_none() && !from.contains_key(name));
+        if is_unset("WEB_CONCURRENCY") {
+            // This marks the number as a default, so Heroku's start scripts for PHP calculate their own.
+            values.insert("WEB_CONCURRENCY_SET_BY".into(), "bko-install".into());
+        }
+        values.retain(|name, _| is_unset(name));
     }
     shared.extend(from.iter().map(|(name, text)| (name.clone(), for_kubernetes(text))));
     shared.retain(|name, _| own.get(name).is_none());
@@ -78,8 +87,7 @@ fn of_app(pass: &Pass<'_>, spec: &ReleaseSpec) -> Values {
         ("HEROKU_BUILD_COMMIT", spec.revision.clone()),
         ("HEROKU_SLUG_COMMIT", spec.revision.clone()),
         ("WEB_MEMORY", Some(WEB_MEMORY.to_string())),
-        // Without it, gunicorn and uvicorn ignore `X-Forwarded-Proto`, and an app that forces HTTPS redirects for ever.
-        ("FORWARDED_ALLOW_IPS", Some("*".to_owned())),
+        (FORWARDED_ALLOW_IPS, Some("*".to_owned())),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }

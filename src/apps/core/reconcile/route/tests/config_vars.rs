@@ -237,13 +237,42 @@ fn compatibility_gives_variables_by_size_and_the_apps_own_win() {
     assert_eq!(world.given("web", metadata), ["v2", "shop.apps.example"]);
     world.configure("WEB_MEMORY", Some("256"));
     assert_eq!(world.given("web", ["WEB_MEMORY", "WEB_CONCURRENCY"]), ["", "2"]);
+    assert_eq!(world.given("web", ["WEB_CONCURRENCY_SET_BY"]), ["bko-install"]);
     world.configure("WEB_CONCURRENCY", Some("7"));
+    assert_eq!(world.given("web", ["WEB_CONCURRENCY_SET_BY"]), [""]);
     assert_eq!(world.given("web", sized), ["web.1", "512", ""]);
 
     world.request_at(annotation::ROLLBACK_TO, "2");
     assert_eq!(world.given("web", ["HEROKU_RELEASE_VERSION", "WEB_CONCURRENCY"]), ["v5", "1"]);
     world.change(1, json!({"compatibility": null}));
     assert_eq!((world.outcome(), world.given("web", ["DYNO"])), (("Running", 6), [String::new()]));
+}
+
+#[test]
+fn an_app_trusts_forwarded_headers_unless_it_or_its_image_names_the_proxies() {
+    const NAME: &str = "FORWARDED_ALLOW_IPS";
+    let mut world = World::running(json!({}));
+    assert_eq!(world.given("web", [NAME]), ["*"]);
+    world.configure(NAME, Some("10.0.0.1"));
+    assert_eq!(world.given("web", [NAME]), [""]);
+    world.configure(NAME, None);
+    assert_eq!(world.given("web", [NAME]), ["*"]);
+
+    let config = json!({"config": {"User": "1000", "Cmd": ["serve"], "Env": ["FORWARDED_ALLOW_IPS=10.0.0.1"]}});
+    let described = crate::image::describe(image("2"), &config, vec!["amd64".into()]);
+    world.observed.answers.images.insert(image("2"), Ok(described));
+    world.change(1, json!({"image": image("2")}));
+    assert_eq!((world.outcome(), world.given("web", [NAME])), (("Running", 4), [String::new()]));
+}
+
+#[test]
+fn a_release_that_was_stored_without_default_variables_is_not_replaced() {
+    let mut world = World::running(json!({}));
+    let mut stored = json!(world.observed.releases[0]);
+    stored["spec"].as_object_mut().unwrap().remove("defaultEnv").unwrap();
+    world.put(stored);
+    world.run();
+    assert_eq!((world.outcome(), world.given("web", ["FORWARDED_ALLOW_IPS"])), (("Running", 1), [String::new()]));
 }
 
 #[test]

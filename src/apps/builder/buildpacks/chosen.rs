@@ -62,8 +62,8 @@ pub(super) async fn follow(
         }
     };
     let place = if is_set { SETTING } else { project::NAME };
-    if let [only] = &order.order[..] {
-        let named = only.group.iter().filter(|one| !one.optional).map(Buildpack::pinned);
+    if let Some(first) = order.order.first().filter(|_| !project.group.is_empty() || order.order.len() == 1) {
+        let named = first.group.iter().filter(|one| !one.optional).map(Buildpack::pinned);
         farm.log.say(&format!("{place} chooses {}", Vec::from_iter(named).join(", ")));
     }
     let text =

@@ -21,10 +21,33 @@ pub(super) fn of(project: &Project, catalog: &Catalog) -> Result<Order, String> 
         // Without it, a process type that a language's buildpack guesses would win over the Procfile.
         let procfile = catalog.find("procfile").ok().filter(|found| group.iter().all(|one| one.id != found.id));
         group.extend(procfile.map(|found| Buildpack { optional: true, ..found }));
-        vec![Group { group }]
+        // The detector tries the second group only if the first fails, so a list that works stays as it is.
+        let completed = with_prerequisites(&group, &catalog.order);
+        let differs = completed.iter().map(|one| &one.id).ne(group.iter().map(|one| &one.id));
+        [group].into_iter().chain(differs.then_some(completed)).map(|group| Group { group }).collect()
     };
     let widened = |Group { group }| Group { group: [pre.clone(), group, post.clone()].concat() };
     Ok(Order { order: groups.into_iter().map(widened).collect() })
+}
+
+/// The chosen buildpacks, each after the optional ones that precede it in the builder's own group. Heroku's for Ruby
+/// requires that for Node.js if there is a `package.json`, whereas the classic one installs Node.js itself.
+fn with_prerequisites(chosen: &[Buildpack], own: &Order) -> Vec<Buildpack> {
+    let mut completed: Vec<Buildpack> = Vec::new();
+    for buildpack in chosen {
+        let preceding = own.order.iter().find_map(|Group { group }| {
+            let position = group.iter().position(|one| one.id == buildpack.id && !one.optional)?;
+            Some(&group[..position])
+        });
+        let prerequisites = preceding.into_iter().flatten().filter(|one| one.optional && !buildpack.optional);
+        for next in prerequisites.chain([buildpack]) {
+            if completed.iter().all(|one| one.id != next.id) {
+                // One that is also chosen keeps its version, and stays required.
+                completed.push(chosen.iter().find(|one| one.id == next.id).unwrap_or(next).clone());
+            }
+        }
+    }
+    completed
 }
 
 /// Whether only the buildpacks of one maker read this variable.
@@ -65,6 +88,23 @@ mod tests {
         assert_eq!(groups(&["node", "go"], &[]), ["a/node a/go a/procfile?"]);
         assert_eq!(groups(&["procfile", "go"], &["node"]), ["a/node a/procfile a/go"]);
         assert_eq!(groups(&[], &["node"]), ["a/node a/go"; 2]);
+    }
+
+    #[test]
+    fn a_second_group_adds_what_the_builder_runs_before_a_chosen_buildpack() {
+        let mut catalog = catalog(&["node@1", "jvm@1", "ruby@1", "node@2"]);
+        let member = |index: usize, optional| Buildpack { optional, ..catalog.buildpacks[index].clone() };
+        let own = [vec![member(0, true), member(1, true), member(2, false)], vec![member(0, false)]];
+        catalog.order.order = own.map(|group| Group { group }).into();
+        let groups = |names: &str| {
+            let project = Project { group: names.split(' ').map(str::to_owned).collect(), ..Project::default() };
+            let order = of(&project, &catalog).unwrap().order;
+            let name = |one: &Buildpack| format!("{}{}", one.pinned(), if one.optional { "?" } else { "" });
+            Vec::from_iter(order.iter().map(|one| Vec::from_iter(one.group.iter().map(name)).join(" ")))
+        };
+        assert_eq!(groups("ruby"), ["ruby@1", "node@1? jvm@1? ruby@1"]);
+        assert_eq!(groups("ruby node"), ["ruby@1 node@2", "node@2 jvm@1? ruby@1"]);
+        assert_eq!(groups("jvm"), ["jvm@1"]);
     }
 
     #[test]

@@ -6,6 +6,7 @@
 
 mod amounts;
 pub(crate) mod choice;
+pub(crate) mod classic;
 mod compose;
 mod emit;
 mod fly;
@@ -102,7 +103,11 @@ fn translate(sources: &[Source], request: &Request<'_>, load: Load<'_>) -> Resul
     let mut plan = Plan::new(&read);
     plan_by(sources, request.service, load, &mut plan).map_err(|why| format!("{}: {why}", read.join(" and ")))?;
     let unread = unread(&read, load);
-    Ok(Imported { read, unread, ..plan.finish(request, sources.iter().flat_map(Source::notes).collect()) })
+    let mut imported = plan.finish(request, sources.iter().flat_map(Source::notes).collect());
+    if imported.image.is_none() {
+        imported.notes.extend(classic::notes(&imported.text, load));
+    }
+    Ok(Imported { read, unread, ..imported })
 }
 
 fn plan_by(sources: &[Source], service: Option<&str>, load: Load<'_>, plan: &mut Plan) -> Result<(), String> {

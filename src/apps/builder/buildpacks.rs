@@ -16,6 +16,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use bko_apps_core::api::BuildFailure;
+use bko_apps_core::buildpacks::classic;
 use bko_apps_core::job::Report;
 use bko_apps_core::{procfile, validate};
 use sha2::{Digest as _, Sha256};
@@ -50,6 +51,9 @@ pub(crate) async fn prepare(
     let chooser = chosen::follow(farm, builder, tree, report).await?;
     // Buildpacks look for it at the top.
     tree.lift("Procfile")?;
+    if builder.contains("heroku/builder") {
+        warn_of_classic_files(farm, tree);
+    }
     // BuildKit applies the app's ignore file to generated Dockerfiles too, and would take the process types with it.
     if let Some(rules) = tree.bytes(".dockerignore")? {
         let rules = format!("{}\n!Procfile\n", String::from_utf8_lossy(&rules));
@@ -99,6 +103,17 @@ pub(crate) async fn prepare(
     }
     let file = farm.write("second/Dockerfile", &(stage + &image_stages(builder, &facts)))?;
     Ok(words(farm, &file, labels, &["platform", "plan"]))
+}
+
+fn warn_of_classic_files(farm: &Farm<'_>, tree: &Tree) {
+    let load = |name: &str| {
+        // This fails for a link that leaves the source, so none is followed below.
+        let text = tree.bytes(name).ok()?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        text.or_else(|| tree.context().join(name).is_dir().then(String::new))
+    };
+    for (file, advice) in classic::differences(load) {
+        farm.log.say(&format!("warning: {file}: {advice}"));
+    }
 }
 
 /// Writes what the build sees in `/platform`.

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use bko_apps_core::{root, validate};
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::file;
 use super::session::Cli;
@@ -56,8 +56,14 @@ pub(super) fn run(cli: &Cli, args: InitArgs) -> Outcome {
             write(&name, &file::template(&name))?;
             let next = format!("run `bko-install app create {name}` and `bko-install app deploy`");
             let unread = if args.blank { Vec::new() } else { import::unread(&[], &load) };
-            let text = format!("{}Wrote {PATH}. Commit it, and {next}.", choice::of_files(&unread));
+            let mut text = format!("{}Wrote {PATH}. Commit it, and {next}.", choice::of_files(&unread));
             let mut json = json!({"app": name, "file": PATH});
+            // Most apps of Heroku have no app.json.
+            let notes = if args.blank { Vec::new() } else { import::classic::notes(&file::template(&name), &load) };
+            if !notes.is_empty() {
+                text = format!("{}\n{text}", import::report(&notes).trim_start());
+                json["notes"] = notes.iter().map(note_as_json).collect();
+            }
             if !unread.is_empty() {
                 json["unread"] = json!(unread);
             }
@@ -89,10 +95,13 @@ fn show(cli: &Cli, Imported { name, read, unread, notes, required, image, needs_
     }
     text += "  bko-install app deploy";
     text.extend(image.iter().map(|image| format!(" --image {image}")));
-    let note = |note: &Note| json!({"file": note.file(), "key": note.key(), "kind": note.kind, "advice": note.advice});
     let json = json!({
         "app": name, "file": PATH, "read": read, "unread": unread, "required": required, "image": image,
-        "notes": Vec::from_iter(notes.iter().map(note)),
+        "notes": Vec::from_iter(notes.iter().map(note_as_json)),
     });
     cli.show(&json, &text)
+}
+
+fn note_as_json(note: &Note) -> Value {
+    json!({"file": note.file(), "key": note.key(), "kind": note.kind, "advice": note.advice})
 }

@@ -1,5 +1,7 @@
 //! The names by which buildpacks are chosen. Only a build can tell whether its builder has them. Pure.
 
+pub mod classic;
+
 /// What the default builder has.
 pub const OF_HEROKU: [&str; 11] = [
     "heroku/deb-packages",

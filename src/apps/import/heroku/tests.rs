@@ -49,3 +49,13 @@ fn a_web_that_the_procfile_lacks_gets_no_settings() {
     has(&notes, &["formation.web: no Procfile gives"]);
     assert_eq!(import(&[("app.json", app)]).0["processes"], json!({"web": {"replicas": 0}}));
 }
+
+#[test]
+fn files_of_classic_buildpacks_are_named_unless_a_dockerfile_is_built() {
+    let (runtime, hook, dockerfile) = (("runtime.txt", "python-3.12.1"), ("bin/post_compile", ""), ("Dockerfile", ""));
+    let plain = ("app.json", r#"{"name": "shop"}"#);
+    has(&import(&[plain, runtime, hook]).1, &["runtime.txt: ", ".python-version", "bin/post_compile: "]);
+    assert!(!import(&[plain, runtime, dockerfile]).1.contains("runtime.txt"));
+    let python = ("app.json", r#"{"buildpacks": [{"url": "heroku/python"}]}"#);
+    has(&import(&[python, runtime, dockerfile]).1, &["runtime.txt: "]);
+}

@@ -19,6 +19,9 @@ pub const DEFAULT_STORAGE: &str = "1Gi";
 const PORT: u16 = 6379;
 /// The configuration comes through a pipe, so the password is in no command line and in no file.
 const START: &str = "exec \"$ENGINE-server\" - <<END\nrequirepass $REDISCLI_AUTH\n$SETTINGS\nEND\n";
+/// Appends the image's modules to a shell's arguments, as its entrypoint would if we ran it.
+pub(crate) const ADD_MODULES: &str =
+    r#"for file in /usr/local/lib/redis/modules/*.so; do [ ! -f "$file" ] || set -- "$@" --loadmodule "$file"; done"#;
 
 /// `valkey` or `redis`, with which the names of its programs begin.
 pub fn engine(spec: &RedisSpec) -> &str {
@@ -28,6 +31,11 @@ pub fn engine(spec: &RedisSpec) -> &str {
 /// The major version that it runs.
 pub fn version(spec: &RedisSpec) -> &str {
     spec.version.as_deref().unwrap_or(if engine(spec) == "redis" { "7" } else { "8" })
+}
+
+/// From version 8, Redis includes JSON, search, time series and Bloom filters as modules.
+pub(crate) fn has_modules(spec: &RedisSpec) -> bool {
+    engine(spec) == "redis" && version(spec).parse::<u32>().is_ok_and(|major| major >= 8)
 }
 
 /// What is wrong with a spec.
@@ -110,11 +118,12 @@ fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Res
         "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": BACKUP_NAMESPACE}},
         "podSelector": {"matchLabels": {DUMP_OF: pass.namespace}},
     });
+    let script = script(spec, live, &wanted.image, &settings);
     let server = Server {
         wanted: &wanted,
         service,
         port: PORT,
-        script: START,
+        script: &script,
         first: None,
         env: vec![
             variable("ENGINE", engine),
@@ -146,6 +155,16 @@ fn small_disk(pass: &Pass<'_>, wanted: &Wanted) -> String {
     }
     let (name, enough) = (pass.name, show("storage", enough_disk(wanted)));
     format!("; its disk may fill before its memory: run `bko-install app redis update {name} --storage {enough}`")
+}
+
+/// The script that starts the server. One that runs without its modules gets them when it has to restart anyway.
+fn script(spec: &RedisSpec, live: Option<&Value>, image: &str, settings: &str) -> String {
+    let running = &live.unwrap_or(&Value::Null)["spec"]["template"]["spec"]["containers"][0];
+    let stays = running["command"][2] == START && running["image"] == image && running["env"][1]["value"] == settings;
+    if stays || !has_modules(spec) {
+        return START.into();
+    }
+    format!("{ADD_MODULES}\n{}", START.replace("<<END", "\"$@\" <<END"))
 }
 
 /// A server that cannot write to its disk answers `MISCONF`, and can still be read.

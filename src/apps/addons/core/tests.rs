@@ -243,6 +243,31 @@ fn a_disk_that_is_small_for_its_store_is_named() {
 }
 
 #[test]
+fn redis_8_loads_the_modules_of_its_image_and_no_server_is_restarted_for_that() {
+    const SCRIPT: &str = "/spec/template/spec/containers/0/command/2";
+    let script = |world: &mut World| {
+        world.settle();
+        world.object("StatefulSet").pointer(SCRIPT).unwrap().as_str().unwrap().to_owned()
+    };
+    let plain = script(&mut World::new("Redis", json!({"engine": "redis", "version": "7"})));
+    let mut world = World::new("Redis", json!({"engine": "redis", "version": "8"}));
+    let loading = script(&mut world);
+    for (files, want) in [("a.so b.so", "- --loadmodule ./a.so --loadmodule ./b.so\n"), ("README", "-\n")] {
+        let run = format!(
+            r#"folder=$(mktemp -d) && cd "$folder" || exit; touch {files}; printf '#!/bin/sh\necho "$@"' >redis-server
+            chmod +x redis-server; ENGINE=./redis sh -c "$0"; rm -r "$folder""#
+        );
+        let moved = loading.replace("/usr/local/lib/redis/modules", ".");
+        let output = std::process::Command::new("sh").args(["-c", &run, &moved]).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), want);
+    }
+    *world.object("StatefulSet").pointer_mut(SCRIPT).unwrap() = json!(plain);
+    assert_eq!(script(&mut world), plain);
+    world.config.addons.redis.insert("8".into(), "redis:next".into());
+    assert_eq!(script(&mut world), loading);
+}
+
+#[test]
 fn a_store_with_a_full_disk_stays_ready_and_none_is_restarted_for_that() {
     const PROBE: &str = "/spec/template/spec/containers/0/readinessProbe/exec/command/2";
     let (mut world, strict) = (World::new("Redis", json!({"persistent": true})), "[ \"$(valkey-cli ping)\" = PONG ]");

@@ -196,7 +196,10 @@ fn store(stage: &Stage<'_>, name: &str) -> Step<Value> {
     let spec = &found.ok_or_else(|| refuse("it does not exist"))?.spec;
     let image = redis::image(spec, stage.config).map_err(|state| refuse(&state.message))?;
     let (mut server, program) = (container("server", &image, 256), format!("{}-server", redis::engine(spec)));
-    server["command"] = json!([program, "--requirepass", "$(PASSWORD)", "--save", "", "--dir", scratch::FOLDER]);
+    let script = format!("{}; exec \"$@\"", redis::ADD_MODULES);
+    let mut command = if redis::has_modules(spec) { vec!["sh", "-c", script.as_str(), "sh"] } else { Vec::new() };
+    command.extend([program.as_str(), "--requirepass", "$(PASSWORD)", "--save", "", "--dir", scratch::FOLDER]);
+    server["command"] = json!(command);
     server["volumeMounts"] = json!([{"name": "scratch", "mountPath": scratch::FOLDER}]);
     Ok(server)
 }

@@ -8,13 +8,17 @@ use crate::world::{Built, World};
 
 const NODE: (&str, &str) = ("package.json", "{}");
 const PYTHON: (&str, &str) = ("requirements.txt", "");
+const RUBY: (&str, &str) = ("Gemfile", "");
+const RUBY_GROUP: &str = "[[order]]\n[[order.group]]\nid = 'heroku/nodejs'\nversion = '1.10.0'\noptional = true\n\
+                          [[order.group]]\nid = 'heroku/ruby'\nversion = '4.0.0'\n";
 
-/// A builder whose own order has only the toy.
+/// A builder whose own order has the toy, and then Ruby after an optional Node.js.
 async fn builder(world: &World) -> String {
     for (name, version, file) in [
         ("nodejs", "1.9.0", NODE.0),
         ("nodejs", "1.10.0", NODE.0),
         ("python", "2.0.0", PYTHON.0),
+        ("ruby", "4.0.0", RUBY.0),
         ("procfile", "3.0.0", "Procfile"),
     ] {
         let folder = format!("own/cnb/buildpacks/heroku_{name}/{version}");
@@ -24,13 +28,20 @@ async fn builder(world: &World) -> String {
             "cd \"$CNB_PLATFORM_DIR/env\"; echo \"{name} has\" $(cat FIRST SECOND NPM_TOKEN 2>/dev/null)\n\
              printf '[[processes]]\\ntype = \"web\"\\ncommand = [\"echo\", \"{name}\"]\\n' >\"$CNB_LAYERS_DIR/launch.toml\""
         );
-        for (program, script) in [("detect", format!("[ -f {file} ] || exit 100")), ("build", build)] {
+        let plan = match name {
+            "nodejs" => "provides = [{name = 'heroku/nodejs'}]\nrequires = [{name = 'heroku/nodejs'}]",
+            "ruby" => "requires = [{name = 'heroku/nodejs'}]",
+            _ => "",
+        };
+        let detect =
+            format!("[ -f {file} ] || exit 100\n[ ! -f package.json ] || echo \"{plan}\" >\"$CNB_BUILD_PLAN_PATH\"");
+        for (program, script) in [("detect", detect), ("build", build)] {
             let path = format!("{folder}/bin/{program}");
             world.write(&path, &format!("#!/bin/sh\n{script}\n"));
             std::fs::set_permissions(world.path(&path), std::fs::Permissions::from_mode(0o755)).unwrap();
         }
     }
-    crate::buildpacks::builder(world).await
+    crate::buildpacks::builder_with(world, "heroku", RUBY_GROUP).await
 }
 
 /// What the image says has made it.
@@ -65,7 +76,8 @@ async fn the_buildpacks_of_the_settings_run_in_their_order_or_are_refused() {
     mentions(&built.log, &["warning: settings for the buildpacks of another builder: BP_GO_TARGETS", "replaces the"]);
 
     let unknown = world.build(world.archive(&[NODE]), naming(&["heroku/nodejs", "heroku-community/apt"])).await;
-    let has = "no \"heroku-community/apt\"; it has test/toy, heroku/nodejs, heroku/procfile, heroku/python\n";
+    let has =
+        "no \"heroku-community/apt\"; it has heroku/nodejs, heroku/ruby, test/toy, heroku/procfile, heroku/python\n";
     mentions(&unknown.failed("InvalidSpec").cause, &["build.buildpacks: ", has]);
 
     let of_shpyrd = world.build(world.archive(&[NODE]), naming(&["nginx"])).await;
@@ -106,5 +118,20 @@ async fn a_project_toml_of_either_schema_chooses_buildpacks() {
     let foreign = ("project.toml", "[[io.buildpacks.group]]\nid = 'paketo-buildpacks/nodejs'");
     let built = world.build(world.archive(&[NODE, foreign]), settings).await;
     mentions(&built.failed("NothingToBuild").cause, &["none of the buildpacks detects"]);
-    mentions(&built.log, &["warning: project.toml: its buildpacks are passed over", "it has test/toy, heroku/nodejs"]);
+    mentions(
+        &built.log,
+        &["warning: project.toml: its buildpacks are passed over", "it has heroku/nodejs, heroku/ruby"],
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make test-full PART=soak-apps"]
+async fn a_chosen_buildpack_runs_after_those_that_it_requires() {
+    let world = World::start().await;
+    let builder = builder(&world).await;
+    for chosen in [json!(["heroku/ruby"]), json!(["heroku/ruby", "heroku/nodejs"])] {
+        let settings = json!({"builder": builder, "buildpacks": chosen});
+        let built = world.build(world.archive(&[RUBY, NODE]), settings).await.succeeded();
+        assert_eq!(ran(&world, &built), ["heroku/nodejs@1.10.0", "heroku/ruby@4.0.0"], "{chosen}");
+    }
 }

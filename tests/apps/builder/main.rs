@@ -9,6 +9,7 @@ mod chosen;
 #[expect(dead_code, reason = "one daemon is enough here")]
 #[path = "../../it/build/daemon.rs"]
 mod daemon;
+mod launcher;
 mod servers;
 mod stores;
 mod user;

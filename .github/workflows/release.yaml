@@ -42,7 +42,7 @@ jobs:
           if-no-files-found: error
 
   # The steps of docs/apps/server.md, without a domain: sslip.io resolves the names to the runner's own address, and
-  # the platform's own authority signs the certificates.
+  # the platform's own authority signs the certificates. A test compares the commands with the guide's.
   k3s:
     needs: archive
     strategy:
@@ -63,15 +63,14 @@ jobs:
           tar --extract --file ./*.tar.gz
           sudo install bko-install-*/bko-install /usr/local/bin/
           bko-install --version
-      - name: Prepare the host
+      - name: Free disk space
         run: |
           # Builds are stopped when less than 18% of the disk is free, and a runner's is nearly full of other tools.
           sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/share/swift /usr/local/.ghcup /opt/hostedtoolcache
           df -h /
-          # Ubuntu forbids the user namespaces of rootless builds.
-          sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: sudo bko-install cluster prepare
       - name: Install k3s
-        run: curl -sfL https://get.k3s.io | sh -s - --disable=traefik
+        run: curl -sfL https://get.k3s.io | INSTALL_K3S_CHANNEL=v1.36 sh -
       - run: sudo bko-install cluster init --profile server --timeout 20m
       - run: sudo bko-install cluster verify --builder --verbose
       - name: Describe the cluster

@@ -158,6 +158,13 @@ mod seconds {
     }
 }
 
+/// When the first certificate of a PEM file expires, or `None` if the file does not begin with one.
+pub fn expiry(pem: &[u8]) -> Option<jiff::Timestamp> {
+    let (_, block) = x509_parser::pem::parse_x509_pem(pem).ok()?;
+    let second = block.parse_x509().ok()?.validity().not_after.timestamp();
+    jiff::Timestamp::from_second(second).ok()
+}
+
 /// The command that hands the key of an adopted authority to the installer,
 /// after which it issues and renews by itself.
 pub fn hand_over_command(authority: &CertificateSpec) -> String {

@@ -5,6 +5,7 @@
 
 pub(crate) mod host;
 mod installed;
+mod k3s;
 mod permissions;
 mod trial;
 
@@ -45,7 +46,7 @@ struct Asker<'a> {
 /// When the API server does not answer. What it refuses is a finding.
 pub async fn before(cluster: &Cluster, rendered: &Rendered, extra: &ExtraOperations) -> Result<Report, RequestError> {
     let asker = Asker::new(cluster, rendered).await?;
-    let (version, permissions, families, facilities, rooms, pods, secrets) = tokio::try_join!(
+    let (version, permissions, families, facilities, rooms, pods, secrets, server) = tokio::try_join!(
         asker.version(),
         asker.permissions(extra),
         asker.families(),
@@ -53,9 +54,10 @@ pub async fn before(cluster: &Cluster, rendered: &Rendered, extra: &ExtraOperati
         asker.rooms(),
         asker.pods(),
         installed::provided(cluster, rendered),
+        asker.server(),
     )?;
     let mut findings = vec![version];
-    for more in [permissions, families, facilities, rooms, pods, secrets, schema::custom_resources(rendered)] {
+    for more in [permissions, families, facilities, rooms, pods, secrets, server, schema::custom_resources(rendered)] {
         findings.extend(more);
     }
     findings.extend(asker.live.iter().filter_map(|(name, live)| namespaces::terminating(name, live)));
@@ -186,6 +188,20 @@ impl<'a> Asker<'a> {
             Kubelet { node, config }
         });
         Ok(futures::future::join_all(asked).await)
+    }
+
+    /// The settings of `cluster prepare`, for an installation that takes the ports of a k3s node.
+    async fn server(&self) -> Result<Vec<Finding>, RequestError> {
+        if !ports::has_host_ports(self.rendered) {
+            return Ok(Vec::new());
+        }
+        let Listed::Items(mut nodes) = self.list(NODES).await? else { return Ok(Vec::new()) };
+        nodes.retain(k3s::can_be_prepared);
+        if nodes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let kubelets = self.kubelets().await?;
+        Ok(k3s::findings(&nodes, &kubelets).await)
     }
 
     async fn facilities(&self) -> Result<Vec<Finding>, RequestError> {

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`image`] | the running executable as an OCI image |
 //! | [`cluster`] | observe, apply, wait, record |
+//! | `k3s` | the settings of k3s and its host |
 //! | [`collect`] | reads what the preflight checks judge |
 //! | [`install`] | observe → plan → record → (apply → wait)* → record |
 //! | [`cli`] | the kit for verbs: flags, output, failures, the contract |
@@ -20,6 +21,7 @@ pub mod commands;
 pub mod image;
 pub mod inspect;
 pub mod install;
+mod k3s;
 
 pub use bko_runtime as runtime;
 pub use bko_runtime::{http_client as http, os, telemetry};

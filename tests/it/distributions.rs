@@ -147,7 +147,7 @@ fn the_traefik_of_k3s_is_refused_with_the_remedy_for_a_new_and_an_installed_k3s(
     for rendered in [apps(&[DOMAIN]), apps(HOST_PORTS)] {
         assert!(ports::lists(&rendered, running.items(NODES)).contains(&CHARTS));
         for observed in [&running, &coming] {
-            for says in ["k3s's own Traefik has ports 80 and 443", "--disable=traefik", "'disable+: [traefik]'"] {
+            for says in ["k3s's own Traefik has ports 80 and 443", "--disable=traefik", "cluster prepare"] {
                 assert_only(&ports::judge(&rendered, observed), Fail, says);
             }
         }

@@ -58,6 +58,7 @@ mod pages;
 mod plans;
 mod policy_directions;
 mod preflight;
+mod prepare;
 mod private_images;
 mod profiles;
 mod public_functions;

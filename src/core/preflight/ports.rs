@@ -17,10 +17,9 @@ pub const PODS: &str = "/api/v1/pods";
 /// The charts that k3s installs by itself.
 pub const CHARTS: &str = "/apis/helm.cattle.io/v1/namespaces/kube-system/helmcharts";
 
-/// `disable+` adds to what k3s's other files disable. At its start, k3s removes what is disabled.
-const WITHOUT_TRAEFIK: &str = "install k3s with `--disable=traefik`. For a k3s that is installed, run this as root on \
-    each server, and try again when that Traefik has gone: `mkdir -p /etc/rancher/k3s/config.yaml.d && echo \
-    'disable+: [traefik]' >/etc/rancher/k3s/config.yaml.d/no-traefik.yaml && systemctl restart k3s`";
+/// At its start, k3s removes what is disabled.
+const WITHOUT_TRAEFIK: &str = "run `bko-install cluster prepare` as root on each server, and try again when that \
+    Traefik has gone. Unlike `--disable=traefik`, its setting survives an upgrade of k3s";
 const WITHOUT_RKE2_INGRESS: &str = "run this as root on each server, and try again when that pod has gone: `mkdir -p \
     /etc/rancher/rke2/config.yaml.d && echo 'ingress-controller: none' \
     >/etc/rancher/rke2/config.yaml.d/no-ingress.yaml && systemctl restart rke2-server`";

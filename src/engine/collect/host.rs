@@ -8,7 +8,7 @@ use bko_core::preflight::requirements::Host;
 use serde_json::Value;
 
 /// Sysctls that can keep an ordinary user from making user namespaces: the value that does, and one that does not.
-const USER_NAMESPACES: [(&str, &str, &str); 3] = [
+pub(crate) const USER_NAMESPACES: [(&str, &str, &str); 3] = [
     ("user.max_user_namespaces", "0", "28633"),
     ("kernel.unprivileged_userns_clone", "0", "1"),
     ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),

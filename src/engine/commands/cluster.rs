@@ -13,6 +13,7 @@ mod image;
 mod init;
 mod options;
 mod plan;
+mod prepare;
 mod pull_secret;
 mod rollback;
 mod status;
@@ -48,6 +49,8 @@ pub enum ClusterCommand {
     Plan(plan::PlanArgs),
     /// Check whether the cluster is fit for the platform, and what is installed; exit code 1 when something fails
     Check(Box<check::CheckArgs>),
+    /// Give k3s and this machine the settings that a server needs; safe to run again
+    Prepare(prepare::PrepareArgs),
     /// Print components, levels, readiness and drift; exit code 4 when not ready
     #[command(examples = [
         "cluster status --context prod  # Ask another cluster of the kubeconfig",
@@ -169,6 +172,7 @@ pub fn run(command: ClusterCommand, global: &Global) -> Result<(), Failure> {
         ClusterCommand::Init(args) => block_on(init::run(*args, global)),
         ClusterCommand::Plan(args) => block_on(plan::run(args, global)),
         ClusterCommand::Check(args) => block_on(check::run(*args, global)),
+        ClusterCommand::Prepare(args) => block_on(prepare::run(args, global)),
         ClusterCommand::Status(args) => block_on(status::run(args, global)),
         ClusterCommand::History(args) => block_on(history::run(args, global)),
         ClusterCommand::Rollback(args) => block_on(rollback::run(args, global)),

@@ -39,7 +39,7 @@ async fn run(world: &World, script: &str) -> Result<String> {
 
 async fn install(world: &World) -> Result<()> {
     tokio::try_join!(world.import("restic.tar"), world.import("rclone.tar"))?;
-    let make = format!("install -d -g 65532 -m 2770 {FOLDER}; touch {FOLDER}/BKO-BACKUP");
+    let make = format!("mkdir -p {FOLDER}; chgrp 65532 {FOLDER}; chmod 2770 {FOLDER}; touch {FOLDER}/BKO-BACKUP");
     let recipient = world.sh("", &format!("{make}; age-keygen -o key.txt 2>/dev/null; age-keygen -y key.txt")).await?;
     write("backup.yaml", format!("backup: {{url: {FOLDER}, recipients: [{}]}}", recipient.trim()))?;
     // The log is replayed by the version that has written it, and the tools' image of 17 really has 15.

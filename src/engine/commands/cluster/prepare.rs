@@ -1,0 +1,115 @@
+//! `bko-install cluster prepare`.
+
+use std::path::PathBuf;
+
+use bko_base::error::usage;
+use clap::Args;
+
+use crate::cli::exit::{Code, Failure};
+use crate::cli::{Global, Output, OutputArgs, linux, report};
+use crate::k3s::config::Config;
+use crate::k3s::files::Files;
+use crate::k3s::plan::{Action, Plan};
+use crate::k3s::{programs, sysctls};
+
+/// Prepare this machine for k3s.
+#[derive(Debug, Args)]
+#[command(after_long_help = "Run it as root, before or after you install k3s. It disables k3s's Traefik, reserves \
+    memory for k3s, lets the kubelet remove unused images earlier and kill single processes that run out of memory, \
+    lifts the kernel's restrictions on rootless containers, and adds a timer that restarts k3s once a month to renew \
+    its certificates. Your own settings are kept. If the settings of a running k3s change, it is restarted, and its \
+    pods keep running.")]
+pub struct PrepareArgs {
+    /// Print the changes, and make none
+    #[arg(long)]
+    dry_run: bool,
+    /// Leave it to you to restart k3s with the new settings
+    #[arg(long)]
+    no_restart: bool,
+    /// This machine will join a cluster as an agent; needed only before k3s is installed
+    #[arg(long)]
+    agent: bool,
+    /// For tests: read and write all files below this folder. Programs still come from the search path
+    #[arg(long, hide = true, value_name = "DIR", default_value = "/")]
+    root: PathBuf,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub(super) async fn run(args: PrepareArgs, global: &Global) -> Result<(), Failure> {
+    let result = prepare(&args, global).await;
+    report::failed(args.output.output, &result);
+    result
+}
+
+async fn prepare(args: &PrepareArgs, global: &Global) -> Result<(), Failure> {
+    linux::require("`cluster prepare`", "run it as root on the server")?;
+    if global.kubeconfig.is_some() || global.context.is_some() {
+        return Err(usage("`cluster prepare` changes the machine that it runs on, not the cluster of a kubeconfig")
+            .hint("run it as root on the server, without --kubeconfig and --context"));
+    }
+    let files = Files::new(&args.root);
+    let config = Config::read(&files, args.agent)?;
+    let plan = Plan::new(&files, &config, !args.no_restart).await?;
+    let prints_text = args.output.output == Output::Text && (args.dry_run || !global.quiet);
+    if prints_text {
+        report::print(&describe(&plan))?;
+    }
+    if !args.dry_run {
+        apply(&plan, &files, &config).await?;
+    }
+    match args.output.output {
+        Output::Json => report::print_json(&plan),
+        Output::Text if prints_text => report::print(&summary(&plan, args.dry_run)),
+        Output::Text => Ok(()),
+    }
+}
+
+async fn apply(plan: &Plan, files: &Files, config: &Config) -> Result<(), Failure> {
+    // k3s keeps credentials in this folder, and makes it private only if it creates it.
+    files.create_private_folder(&format!("{}/agent", config.data_folder))?;
+    for file in &plan.files {
+        match file.action {
+            Action::Write => files.replace(&file.path, &file.content)?,
+            Action::Remove => files.remove(&file.path)?,
+            Action::Unchanged | Action::Keep => {}
+        }
+    }
+    for line in &plan.systemctl {
+        let arguments: Vec<&str> = line.split(' ').collect();
+        let unit = arguments.last().copied().unwrap_or_default();
+        let hint = format!("`journalctl --unit {unit}` shows why; fix that, and run this command again");
+        programs::run("systemctl", &arguments).await.map_err(|error| Failure::new(Code::Failed, error).hint(hint))?;
+    }
+    plan.sysctls.iter().try_for_each(|(name, value)| files.overwrite(&sysctls::kernel_path(name), value))
+}
+
+fn describe(plan: &Plan) -> String {
+    let mut lines = Vec::new();
+    for file in &plan.files {
+        let path = &file.path;
+        lines.push(match file.action {
+            Action::Write => format!("write      {path}"),
+            Action::Remove => format!("remove     {path}"),
+            Action::Unchanged => format!("unchanged  {path}"),
+            Action::Keep => format!("keep       {path}, which is your own"),
+        });
+        let settings = file.content.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+        lines.extend(settings.map(|line| format!("             {line}")));
+    }
+    lines.extend(plan.systemctl.iter().map(|arguments| format!("run        systemctl {arguments}")));
+    lines.extend(plan.sysctls.iter().map(|(name, value)| format!("set        {name}={value}")));
+    lines.extend(plan.notes.iter().map(|note| format!("note       {note}")));
+    lines.join("\n")
+}
+
+fn summary(plan: &Plan, is_dry_run: bool) -> String {
+    let outcome = match (plan.has_changes(), is_dry_run) {
+        (false, _) => "there is nothing to change",
+        (true, true) => "this was a dry run, so nothing was changed",
+        (true, false) => "these changes were made",
+    };
+    let mut lines = vec![String::new(), outcome.to_owned()];
+    lines.extend(plan.next.iter().map(|step| format!("next: {step}")));
+    lines.join("\n")
+}

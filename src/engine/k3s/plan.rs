@@ -1,0 +1,208 @@
+//! What `cluster prepare` changes on this host. IO: reads files and asks programs; nothing is written.
+
+use std::collections::BTreeMap;
+
+use bko_base::error::{Failure, failed};
+use serde::Serialize;
+
+use super::config::{Config, KUBELET_DEFAULTS};
+use super::files::{Files, HEADER};
+use super::{programs, sysctls};
+
+/// The name must not begin with `k3s`: k3s's uninstaller takes such a service for a second k3s, and stops.
+pub(crate) const TIMER: &str = "bko-restart-k3s.timer";
+const RESTART_SERVICE: &str = "bko-restart-k3s.service";
+
+/// The channel is the newest version of Kubernetes that the tests run.
+const INSTALL_K3S: &str = "curl -sfL https://get.k3s.io | INSTALL_K3S_CHANNEL=v1.36 sh -";
+
+/// Kubernetes holds about 600 MiB that the kernel cannot reclaim, and the rest is for the operating system.
+const RESERVED_MIB: u128 = 768;
+
+/// Unused images must go before caches are pruned, which begins when 75% of the disk is used.
+const IMAGE_THRESHOLDS: &str = "imageGCHighThresholdPercent: 65\nimageGCLowThresholdPercent: 55\n";
+
+/// k3s renews a certificate when it starts within 90 days of its end, so each gets at least two attempts.
+const TIMER_UNIT: &str = "[Unit]\nDescription=Monthly restart of k3s, which renews its certificates\n\n\
+    [Timer]\nOnCalendar=*-*-01 04:00\nRandomizedDelaySec=1h\n\n[Install]\nWantedBy=timers.target\n";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Action {
+    Write,
+    Remove,
+    Unchanged,
+    /// The file is the user's.
+    Keep,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct FileChange {
+    pub(crate) path: String,
+    pub(crate) action: Action,
+    /// Empty unless the file is written.
+    pub(crate) content: String,
+}
+
+/// The changes, in the order in which they are made.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Plan {
+    pub(crate) files: Vec<FileChange>,
+    /// The arguments of each call of `systemctl`.
+    pub(crate) systemctl: Vec<String>,
+    /// Values for the running kernel.
+    pub(crate) sysctls: BTreeMap<&'static str, &'static str>,
+    /// Which settings are left out, and why.
+    pub(crate) notes: Vec<String>,
+    /// What remains for the user to do.
+    pub(crate) next: Vec<String>,
+}
+
+impl Plan {
+    pub(crate) async fn new(files: &Files, config: &Config, may_restart: bool) -> Result<Self, Failure> {
+        let mut plan = Self::default();
+        plan.disable_traefik(files, config)?;
+        plan.configure_kubelet(files, config).await?;
+        // Comparing times also finds the files of an earlier run that ended before its restart.
+        let started = files.modified(&format!("{}/{KUBELET_DEFAULTS}", config.kubelet_folder()));
+        let is_unread = |file: &FileChange| started.is_some() && files.modified(&file.path) > started;
+        let needs_restart = plan.has_changes() || plan.files.iter().any(is_unread);
+        plan.set_sysctls(files)?;
+        plan.schedule_restarts(files, config).await?;
+
+        let version = programs::minor_version().await;
+        if let Some(minor) = version.filter(|minor| *minor < 32) {
+            plan.next.push(format!("upgrade k3s to 1.32 or later, since 1.{minor} ignores the kubelet's drop-ins"));
+        }
+        if !config.is_installed && version.is_none() {
+            let role = if config.is_agent { " as an agent, with K3S_URL and K3S_TOKEN set" } else { "" };
+            plan.next.push(format!("install k3s{role}: {INSTALL_K3S}"));
+        } else if needs_restart && may_restart && config.is_installed && files.has_systemd() {
+            plan.systemctl.push(format!("try-restart {}.service", config.service));
+        } else if needs_restart {
+            plan.next.push(format!("restart {}, which reads these settings only when it starts", config.service));
+        }
+        Ok(plan)
+    }
+
+    pub(crate) fn has_changes(&self) -> bool {
+        let changes_file = self.files.iter().any(|file| matches!(file.action, Action::Write | Action::Remove));
+        changes_file || !self.systemctl.is_empty() || !self.sysctls.is_empty()
+    }
+
+    /// Plans one file. With an empty body, it should not exist.
+    fn file(&mut self, files: &Files, path: String, body: &str) -> Result<Action, Failure> {
+        let wanted = format!("{HEADER}{body}");
+        let action = match files.read(&path)? {
+            None if body.is_empty() => return Ok(Action::Unchanged),
+            Some(text) if !text.starts_with(HEADER) => Action::Keep,
+            Some(_) if body.is_empty() => Action::Remove,
+            Some(text) if text == wanted => Action::Unchanged,
+            _ => Action::Write,
+        };
+        let content = if action == Action::Write { wanted } else { String::new() };
+        self.files.push(FileChange { path, action, content });
+        Ok(action)
+    }
+
+    fn disable_traefik(&mut self, files: &Files, config: &Config) -> Result<(), Failure> {
+        // It is read last, so that it adds to the user's list instead of being replaced by it.
+        let path = format!("{}/zz-bko-install.yaml", config.drop_in_folder);
+        if let Some(later) = config.enables_traefik.as_ref().filter(|file| **file > path && !config.disables_traefik) {
+            self.next.push(format!("add traefik to `disable` in {later}, which replaces the list of earlier files"));
+        }
+        // An agent does not know this key, and would refuse to start.
+        let body = if config.is_agent { "" } else { "disable+:\n  - traefik\n" };
+        self.file(files, path, body).map(drop)
+    }
+
+    async fn configure_kubelet(&mut self, files: &Files, config: &Config) -> Result<(), Failure> {
+        // It is read right after k3s's defaults, so that drop-ins which the user adds later win.
+        let path = format!("{}/05-bko-install.conf", config.kubelet_folder());
+        let user = config.user_settings(files)?;
+        let reservation =
+            if user.reserved_memory.is_none() { self.reservation(files, config, &path).await? } else { String::new() };
+        let mut body = "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\n".to_owned();
+        for (name, source, lines) in [
+            ("reserved memory", user.reserved_memory, reservation.as_str()),
+            // Both or neither: the kubelet refuses to start if the user's low threshold is above our high one.
+            ("image thresholds", user.image_thresholds, IMAGE_THRESHOLDS),
+            ("singleProcessOOMKill", user.oom_kill, "singleProcessOOMKill: true\n"),
+        ] {
+            match source {
+                Some(source) => self.notes.push(format!("{name}: your setting in {source} is kept")),
+                None => body.push_str(lines),
+            }
+        }
+        self.file(files, path, &body).map(drop)
+    }
+
+    /// The lines that reserve memory. There are none if the restarted kubelet would then reject running pods.
+    async fn reservation(&mut self, files: &Files, config: &Config, path: &str) -> Result<String, Failure> {
+        let total = total_mib(files)?;
+        // Rounded, because the total differs a little from boot to boot.
+        let reserved = RESERVED_MIB.min(total / 4 / 64 * 64);
+        let lines = format!("systemReserved:\n  memory: {reserved}Mi\n");
+        if !config.is_installed || files.read(path)?.is_some_and(|text| text.contains(&lines)) {
+            return Ok(lines);
+        }
+        let available = total - reserved;
+        match programs::requested_memory().await.map(|bytes| bytes.div_ceil(1 << 20)) {
+            Some(requested) if requested > available => {
+                self.notes.push(format!("no memory is reserved, since pods request {requested} of {total} MiB"));
+                self.next.push(format!("add memory or reduce the requests to {available} MiB, and run this again"));
+                return Ok(String::new());
+            }
+            Some(_) => {}
+            None => self.notes.push(format!("cannot list this node's pods; their requests must fit {available} MiB")),
+        }
+        Ok(lines)
+    }
+
+    fn set_sysctls(&mut self, files: &Files) -> Result<(), Failure> {
+        let mut lines = Vec::new();
+        for sysctl in sysctls::read(files)? {
+            let (name, wanted) = (sysctl.name, sysctl.wanted);
+            match &sysctl.user_file {
+                Some((path, true)) => self.next.push(format!("set {name}={wanted} in {path}, or {}", sysctl.effect())),
+                Some((path, false)) if sysctl.is_restricted => self.next.push(format!("run `sysctl -p {path}`")),
+                Some(_) => {}
+                None => {
+                    lines.push(format!("{name} = {wanted}\n"));
+                    self.sysctls.extend(sysctl.is_restricted.then_some((name, wanted)));
+                }
+            }
+        }
+        if self.file(files, sysctls::FILE.to_owned(), &lines.concat())? == Action::Keep {
+            self.sysctls.clear();
+        }
+        Ok(())
+    }
+
+    async fn schedule_restarts(&mut self, files: &Files, config: &Config) -> Result<(), Failure> {
+        // `try-restart` leaves a stopped k3s alone. Pods keep running, since k3s's unit has `KillMode=process`.
+        let unit = format!(
+            "[Unit]\nDescription=Restart k3s, which renews its certificates\n\n\
+             [Service]\nType=oneshot\nExecStart=systemctl try-restart {}.service\n",
+            config.service
+        );
+        let service = self.file(files, format!("/etc/systemd/system/{RESTART_SERVICE}"), &unit)?;
+        let timer = self.file(files, format!("/etc/systemd/system/{TIMER}"), TIMER_UNIT)?;
+        let is_written = service == Action::Write || timer == Action::Write;
+        if !files.has_systemd() {
+            let step = "let cron restart k3s once a month to renew its certificates, since systemd does not run here";
+            self.next.push(step.to_owned());
+        } else if timer != Action::Keep && (is_written || !programs::is_enabled_and_active(TIMER).await) {
+            // `enable` also makes systemd read its units again.
+            self.systemctl.push(format!("enable --now {TIMER}"));
+        }
+        Ok(())
+    }
+}
+
+fn total_mib(files: &Files) -> Result<u128, Failure> {
+    let table = files.read("/proc/meminfo")?.unwrap_or_default();
+    let total = table.lines().find_map(|line| line.strip_prefix("MemTotal:")?.split_whitespace().next());
+    let kib = total.and_then(|number| number.parse::<u128>().ok());
+    kib.map(|kib| kib / 1024).ok_or_else(|| failed("\"/proc/meminfo\" has no MemTotal").hint("mount /proc"))
+}

@@ -124,16 +124,18 @@ async fn decide(
 pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, InstallError> {
     let prepared = prepare(cluster, wanted).await.map(|prepared| (prepared.plan, prepared.installed));
     let is_new = prepared.as_ref().is_ok_and(|(_, installed)| image::is_new(&wanted.settings, installed.as_ref()));
+    let installed = prepared.as_ref().ok().and_then(|(_, installed)| installed.as_ref());
+    let needed = image::needed(&wanted.settings.image, installed);
     let plan = preflight::checked(cluster, wanted, prepared).await?;
     if plan.is_empty() {
-        image::supply(cluster, wanted, false).await?;
+        image::supply(cluster, wanted, false, &needed).await?;
         cluster.report(Event::planned(&plan));
         cluster.report(Event::UpToDate);
         run::levels(cluster, &plan, wanted, &mut run::Journal::none(&wanted.options)).await?;
         return Ok(plan);
     }
     run::check_guards(&plan, &wanted.options)?;
-    image::supply(cluster, wanted, is_new).await?;
+    image::supply(cluster, wanted, is_new, &needed).await?;
     let made = run::make_namespace(cluster, &plan, &wanted.rendered.operator_namespace).await?;
     if (is_new || image::changes_login(&plan)) && !wanted.options.skip_checks {
         image::trial::run(cluster, wanted).await?;
@@ -144,7 +146,9 @@ pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, Inst
         // Plan again under the lock, and carry out that plan.
         let mut prepared = prepare_again(cluster, wanted, &dry_runs).await?;
         prepared.plan.made = usize::from(made);
-        run::carry_out(cluster, wanted, prepared, Origin::Init).await
+        let plan = run::carry_out(cluster, wanted, prepared, Origin::Init).await?;
+        image::unpin_others(cluster, wanted, &needed).await;
+        Ok(plan)
     })
     .await
 }

@@ -6,7 +6,10 @@
 pub mod check;
 mod lacking;
 mod local;
+mod pins;
 pub(super) mod trial;
+
+use std::time::Duration;
 
 use bko_core::plan::{Plan, Progress, Record, Settings};
 use bko_core::profile::PULL_SECRET;
@@ -16,6 +19,10 @@ use serde_json::Value;
 use super::{InstallError, Installation};
 use crate::cluster::{ApiAnswer, Cluster, Event};
 use crate::image::{self, PushError};
+
+/// How often, and after which pause, pods are asked whether they have found an image that was loaded.
+const RECOVERY_ATTEMPTS: u32 = 45;
+const RECOVERY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Where the image of our own pods comes from.
 #[derive(Clone, Debug, Default)]
@@ -51,8 +58,20 @@ pub(super) fn changes_login(plan: &Plan) -> bool {
         .any(|id| id.kind == "Secret" && id.name == PULL_SECRET)
 }
 
-/// Pushes the executable's image, or loads it into a local cluster.
-pub(super) async fn supply(cluster: &Cluster, wanted: &Installation, is_new: bool) -> Result<(), InstallError> {
+/// The images that must stay on the node: this run's, and the last other one that was installed, for a rollback.
+pub(super) fn needed(current: &str, installed: Option<&Record>) -> Vec<String> {
+    let mut runs = installed.into_iter().flat_map(|record| &record.history).map(|revision| &revision.run);
+    let previous = runs.rfind(|run| run.state == Progress::Installed && run.settings.image != current);
+    std::iter::once(current.to_owned()).chain(previous.map(|run| run.settings.image.clone())).collect()
+}
+
+/// Pushes the executable's image, or loads it into a local cluster and pins the `needed` images there.
+pub(super) async fn supply(
+    cluster: &Cluster,
+    wanted: &Installation,
+    is_new: bool,
+    needed: &[String],
+) -> Result<(), InstallError> {
     let (reference, executables) = (&wanted.settings.image, &wanted.options.executables);
     match &wanted.options.image {
         ImageOrigin::Pushed { client, repository, always } if is_new || *always => {
@@ -62,22 +81,73 @@ pub(super) async fn supply(cluster: &Cluster, wanted: &Installation, is_new: boo
                 cluster.within_limits("push the image", push).await.map_err(InstallError::Apply)?;
             pushed.map(drop).map_err(InstallError::Push)
         }
-        ImageOrigin::Executable if is_new => {
+        ImageOrigin::Executable => {
             let nodes = nodes(cluster).await?;
-            let Some(tool) = local::Tool::of(&nodes).filter(|_| !nodes.iter().all(|node| holds(node, reference)))
-            else {
-                return Ok(());
-            };
-            tell(cluster, reference, &format!("loading it with {}", tool.program));
-            let loaded =
-                cluster.within_limits("load the image", tool.load(executables)).await.map_err(InstallError::Apply)?;
-            // The nodes may have it from elsewhere, which the trial will show.
-            if let Err(error) = loaded {
-                cluster.report(Event::Warning { message: format!("the image was not loaded: {error:#}") });
-            }
-            Ok(())
+            let loading = load(cluster, wanted, &nodes, needed);
+            cluster.within_limits("load the image", loading).await.map_err(InstallError::Apply)
         }
         _ => Ok(()),
+    }
+}
+
+/// Loads the image if a node lacks it. A failure is only a warning, since the nodes may have it from elsewhere.
+async fn load(cluster: &Cluster, wanted: &Installation, nodes: &[Value], needed: &[String]) {
+    let Some(tool) = local::Tool::of(nodes) else { return };
+    let (reference, store) = (&wanted.settings.image, tool.store());
+    let mut is_present = nodes.iter().all(|node| holds(node, reference));
+    // A node's status is late and incomplete, so containerd's own answer wins.
+    if let Some(store) = &store
+        && let Ok(images) = store.list().await
+    {
+        is_present = images.contains(reference);
+    }
+    if !is_present {
+        tell(cluster, reference, &format!("loading it with {}", tool.program));
+        if let Err(error) = tool.load(&wanted.options.executables).await {
+            cluster.report(Event::Warning { message: format!("the image was not loaded: {error:#}") });
+            return;
+        }
+    }
+    if let Some(store) = &store
+        && let Err(error) = store.pin(needed).await
+    {
+        let message = format!("the image was not pinned, so the kubelet may delete it from a full disk: {error:#}");
+        cluster.report(Event::Warning { message });
+    }
+    if !is_present {
+        wait_for_failed_pulls(cluster, reference).await;
+    }
+}
+
+/// Pods that lacked the image report a failed pull until their kubelet tries again, which would fail the run at once.
+async fn wait_for_failed_pulls(cluster: &Cluster, reference: &str) {
+    for _ in 0..RECOVERY_ATTEMPTS {
+        let Ok(ApiAnswer::Yes(pods)) = cluster.ask("/api/v1/pods?limit=500").await else { return };
+        if !pods["items"].as_array().into_iter().flatten().any(|pod| cannot_pull(pod, reference)) {
+            return;
+        }
+        tokio::time::sleep(RECOVERY_INTERVAL).await;
+    }
+}
+
+fn cannot_pull(pod: &Value, reference: &str) -> bool {
+    let lists = ["initContainerStatuses", "containerStatuses"].map(|list| pod["status"][list].as_array());
+    lists.into_iter().flatten().flatten().any(|status| {
+        let reason = text(status, "/state/waiting/reason");
+        status["image"] == reference && matches!(reason, "ErrImagePull" | "ImagePullBackOff")
+    })
+}
+
+/// Lets the kubelet collect our older images. The run has succeeded by now, so nothing here fails it.
+pub(super) async fn unpin_others(cluster: &Cluster, wanted: &Installation, needed: &[String]) {
+    if !matches!(wanted.options.image, ImageOrigin::Executable) {
+        return;
+    }
+    let Some(tool) = local::Tool::of(&nodes(cluster).await.unwrap_or_default()) else { return };
+    let Some(store) = tool.store() else { return };
+    let unpinned = cluster.within_limits("unpin older images", store.unpin_all_but(needed)).await;
+    if let Ok(Err(error)) = unpinned {
+        cluster.report(Event::Warning { message: format!("older images stay pinned: {error:#}") });
     }
 }
 

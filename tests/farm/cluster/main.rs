@@ -70,6 +70,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::a_recorded_value_that_is_refused_today_stops_only_a_new_run).variant(),
         test!(installer::an_archive_for_other_nodes_is_pushed_and_its_architecture_remembered).serial(),
         test!(installer::a_local_cluster_gets_the_image_from_its_own_tool).serial(),
+        test!(installer::the_current_and_the_previous_image_are_pinned_and_a_lost_one_is_loaded_again).serial(),
         test!(installer::create_installs_the_local_profile_and_ca_prints_its_authority).variant().serial(),
         test!(installer::values_are_read_from_the_cluster_once_and_yield_to_the_user).serial(),
         test!(installer::an_upgrade_writes_what_changes_and_events_are_lines_of_json),

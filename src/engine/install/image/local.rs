@@ -9,6 +9,7 @@ use bko_core::distribution::Distribution;
 use serde_json::Value;
 use tokio::process::Command;
 
+use super::pins::ImageStore;
 use super::text;
 use crate::collect::host;
 use crate::image::{self, Executables};
@@ -47,6 +48,12 @@ impl Tool {
         // It imports into the node that it runs on.
         let (program, words) = distribution.importer(node).filter(|_| nodes.len() == 1 && host::is_here(node))?;
         Some(tool(&program, &words))
+    }
+
+    /// The node's containerd, if the tool is its `ctr images import`.
+    pub(super) fn store(&self) -> Option<ImageStore<'_>> {
+        let (_, arguments) = self.arguments.split_last()?;
+        (arguments.last()? == "images").then_some(ImageStore { program: &self.program, arguments })
     }
 
     /// Loads the image of these executables.

@@ -61,6 +61,57 @@ pub(crate) async fn a_local_cluster_gets_the_image_from_its_own_tool(cluster: Ar
     Ok(())
 }
 
+/// Plays `k3s ctr --namespace=k8s.io images`. Each image is a file that has its tag as name and its label as content.
+const CTR: &str = r#"#!/bin/sh
+cd "${0%/*}/images" || exit
+case $4 in
+list) ls | sed 's|^|docker.io/library/bko-install:|' ;;
+import) : >"$(tar -xOf "$5" manifest.json | sed -n 's/.*bko-install:\([^"]*\)".*/\1/p')" ;;
+label) test -e "${5#*:}" && printf %s "$6" >"${5#*:}" ;;
+*) exit 1 ;;
+esac
+"#;
+
+pub(crate) async fn the_current_and_the_previous_image_are_pinned_and_a_lost_one_is_loaded_again(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    const PINNED: &str = "io.cri-containerd.pinned=pinned";
+    let (farm, folder) = (Farm::new(cluster, "pinned"), tempfile::tempdir()?);
+    let (tool, images) = (folder.path().join("k3s"), folder.path().join("images"));
+    std::fs::create_dir(&images)?;
+    std::fs::write(&tool, CTR)?;
+    executable::make_runnable(&tool)?;
+    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
+    let info = json!({"containerRuntimeVersion": "containerd://2.1.0", "bootID": boot.trim()});
+    let node = json!({"metadata": {"name": "box"}, "spec": {"providerID": "k3s://box"}, "status": {"nodeInfo": info}});
+    let path = format!("{}:{}", folder.path().display(), std::env::var("PATH")?);
+    let nodes = Api::<Node>::all(farm.client());
+    nodes.create(&PostParams::default(), &serde_json::from_value(node)?).await?;
+    let story = async {
+        let init = || {
+            let mut command = plain(&farm, &program(), "init");
+            command.arg("--skip-checks").env("PATH", &path);
+            command
+        };
+        std::fs::write(images.join("older"), PINNED)?;
+        std::fs::write(images.join("previous"), "")?;
+        Run::of(init().arg("--image=docker.io/library/bko-install:previous").output()).await?.expect(0);
+        Run::of(init().arg(format!("--unset={}", bko_core::profile::IMAGE)).output()).await?.expect(0);
+        let record = farm.record().await?.context("no record")?;
+        let (_, current) = record["image"].as_str().and_then(|image| image.split_once(':')).context("no tag")?;
+        let labels = ["older", "previous", current].map(|tag| std::fs::read_to_string(images.join(tag)).ok());
+        std::fs::remove_file(images.join(current))?;
+        Run::of(init().output()).await?.expect(0);
+        anyhow::Ok((labels.map(Option::unwrap_or_default), std::fs::read_to_string(images.join(current))?))
+    };
+    let outcome = story.await;
+    nodes.delete("box", &Default::default()).await?;
+    let (labels, reloaded) = outcome?;
+    assert_eq!(labels, ["io.cri-containerd.pinned=", PINNED, PINNED]);
+    assert_eq!(reloaded, PINNED);
+    Ok(())
+}
+
 /// The archive's executable is a header alone, since no pod runs here.
 pub(crate) async fn an_archive_for_other_nodes_is_pushed_and_its_architecture_remembered(
     cluster: Arc<Cluster>,

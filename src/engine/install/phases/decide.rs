@@ -11,6 +11,9 @@ use serde_json::Value;
 /// How many characters of a controller's message are shown.
 const LONGEST_MESSAGE: usize = 500;
 
+/// Part of the message for a name that has the right record and a wrong one.
+pub(super) const SURPLUS: &str = "also leads to an address that is not known to be served";
+
 /// How far a run waits for an entry point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
@@ -47,6 +50,12 @@ pub(super) fn dns(name: &str, answer: &Answer, service: &Addresses, balancer: &B
         (Some(alias), true) => Some(format!("{name} is an alias of {alias}, which has no address")),
         _ if is_alias || is_flattened || is_direct => None,
         (Some(alias), false) => Some(format!("{name} is an alias of {alias}")),
+        (None, false) if addresses.iter().any(|address| service.ips.contains(address)) => {
+            let record = |address: &IpAddr| format!("{} {address}", if address.is_ipv4() { "A" } else { "AAAA" });
+            let others: Vec<_> =
+                addresses.iter().filter(|address| !service.ips.contains(*address)).map(record).collect();
+            Some(format!("{name} {SURPLUS}: remove {}", others.join(" and ")))
+        }
         (None, false) => {
             let addresses: Vec<_> = addresses.iter().map(IpAddr::to_string).collect();
             Some(format!("{name} leads to {}", addresses.join(", ")))
@@ -116,7 +125,15 @@ mod tests {
             ("", "*.a.test has no record"),
             ("192.0.2.1", ""),
             ("own.test 192.0.2.1 2001:db8::1", ""),
-            ("192.0.2.1 2001:db8::9", "*.a.test leads to 192.0.2.1, 2001:db8::9"),
+            (
+                "192.0.2.1 2001:db8::9",
+                "*.a.test also leads to an address that is not known to be served: remove AAAA 2001:db8::9",
+            ),
+            (
+                "192.0.2.9 192.0.2.1",
+                "*.a.test also leads to an address that is not known to be served: remove A 192.0.2.9",
+            ),
+            ("192.0.2.9 2001:db8::9", "*.a.test leads to 192.0.2.9, 2001:db8::9"),
             ("cdn.test 192.0.2.7", "*.a.test is an alias of cdn.test"),
             ("cdn.test 192.0.2.8", "*.a.test is an alias of cdn.test"),
         ] {

@@ -96,6 +96,10 @@ impl<'a> Follower<'a> {
         if let Some(record) = &self.entry.certificate {
             certificate = decide::certificate(&cluster.get(record).await?.unwrap_or_default(), &self.entry.names);
             if certificate.is_none() && self.wait == Wait::AsNeeded {
+                // One right record suffices for the certificate, but clients that use another one still fail.
+                if let Some((_, why)) = self.pending.as_ref().filter(|(_, why)| why.contains(decide::SURPLUS)) {
+                    cluster.report(Event::Warning { message: why.clone() });
+                }
                 return Ok(None);
             }
         }

@@ -100,6 +100,23 @@ impl Claim<'_, '_> {
         is_decided.then_some(is_hit || (was_ok && is_unsteady && found.aliases.is_empty()))
     }
 
+    /// Advice for a host with addresses beside the edge's, such as an AAAA record for an edge that has only IPv4.
+    ///
+    /// It reads the answer as the status has it, so that the advice stays while DNS does not answer.
+    pub(super) fn surplus_advice(&self, answer: &str) -> Option<String> {
+        // A load balancer with a name has addresses that we do not know.
+        let known = self.pass.observed.edge.addresses.iter().map(|text| text.parse::<IpAddr>().ok());
+        let known = known.collect::<Option<Vec<_>>>()?;
+        let address = |record: &str| record.split_once(' ')?.1.parse::<IpAddr>().ok();
+        let records = answer.split(", ").take_while(|record| address(record).is_some());
+        let (right, surplus): (Vec<&str>, Vec<&str>) =
+            records.partition(|record| address(record).is_some_and(|found| known.contains(&found)));
+        (!right.is_empty() && !surplus.is_empty()).then(|| {
+            let (surplus, host) = (surplus.join(" and "), self.host);
+            format!("DNS also answers {surplus} for {host}: remove that, unless it leads to the edge too")
+        })
+    }
+
     fn names_another(&self, found: &HostRecords) -> bool {
         let below = format!(".{}", self.pass.config.routing.domain);
         !found.texts.is_empty() || found.aliases.iter().any(|alias| alias.ends_with(&below))

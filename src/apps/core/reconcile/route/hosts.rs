@@ -94,7 +94,7 @@ fn accepted(claim: &Claim<'_, '_>, is_routed: bool) -> DomainStatus {
     let mend = if wanted.is_empty() { "lead it to the edge".into() } else { format!("set {}", wanted.join(" and ")) };
     let answer = finding.answer.as_deref().unwrap_or("nothing");
     let (reason, message) = match finding.state {
-        DnsState::Ok => (None, None),
+        DnsState::Ok => (None, claim.surplus_advice(answer)),
         DnsState::Unknown => (None, (!served).then(|| format!("DNS has not answered for {host} yet"))),
         // Until a host is served, a missing record is only the next step.
         DnsState::Missing => (served.then_some("DnsMissing"), Some(format!("DNS lacks a record for {host}: {mend}"))),

@@ -170,6 +170,20 @@ fn an_apex_is_told_addresses_and_a_text_and_another_host_an_alias() {
 }
 
 #[test]
+fn a_record_beside_the_right_one_is_named_and_the_host_is_still_served() {
+    let mut world = World::running(json!({"domains": [HOST]}));
+    for host in [OWN, HOST] {
+        for (address, record) in [("2001:db8::1", "AAAA 2001:db8::1"), (ELSEWHERE, "A 198.51.100.9")] {
+            world.resolves(host, &[EDGE, address, "\"shop\""]);
+            let (domain, advice) = (world.domain(host), format!("DNS also answers {record} for {host}: remove"));
+            assert!(domain.served && domain.message.as_deref().unwrap().contains(&advice), "{domain:?}");
+        }
+        world.resolves(host, &[EDGE, "\"shop\""]);
+        assert!(!world.domain(host).message.as_deref().unwrap_or_default().contains("also answers"));
+    }
+}
+
+#[test]
 fn addresses_that_rotate_cause_no_write() {
     let mut world = World::running(json!({"domains": [HOST]}));
     world.resolves(HOST, &["cdn.example", ELSEWHERE]);

@@ -118,7 +118,13 @@ pub(crate) fn judge(node: &str, summary: &Value, settings: &Settings) -> Sights 
     }
     let fullest = own.into_iter().flatten().max_by_key(|disk| disk.percent());
     let what = format!("The disk of the node {node}");
-    let sight = fullest.map_or(Sight::Unsure, |disk| disk.judge(settings.disk_percent, &what, None, command));
+    let mut sight = fullest.map_or(Sight::Unsure, |disk| disk.judge(settings.disk_percent, &what, None, command));
+    if let (Sight::Failing(fault), Some(bytes)) =
+        (&mut sight, summary["node"]["runtime"]["imageFs"]["usedBytes"].as_u64())
+    {
+        let remedy = "`crictl rmi --prune` on the node (`k3s crictl` on k3s) removes the unused ones";
+        fault.detail = format!("{}. Container images take {}, and {remedy}", fault.detail, size(bytes));
+    }
     sights.insert(format!("{MEASURED}{node}"), sight);
     sights
 }
@@ -182,6 +188,16 @@ mod tests {
             "disk/one: bko-install app registry collect",
         ];
         assert_eq!(said, wanted);
+    }
+
+    #[test]
+    fn a_full_node_is_told_what_its_images_take_and_how_to_remove_them() {
+        let mut images = stats(40, 90);
+        images["usedBytes"] = (1536_u64 << 20).into();
+        let summary = json!({"node": {"fs": stats(40, 90), "runtime": {"imageFs": images}}});
+        let sights = judge("one", &summary, &Settings { disk_percent: 85, ..Settings::default() });
+        let Some(Sight::Failing(fault)) = sights.get("disk/one") else { panic!("{sights:?}") };
+        assert!(fault.detail.contains("images take 1.5 GiB, and `crictl rmi --prune`"), "{}", fault.detail);
     }
 
     #[test]

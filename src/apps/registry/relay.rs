@@ -4,6 +4,7 @@
 //! Secrets. Nothing is stored, and nothing can be pushed or listed.
 #![expect(clippy::disallowed_methods, reason = "shell: mounted Secrets change while the server runs")]
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use axum::{Json, Router};
 use bko_registry::{Client, Credentials, Digest, Error, Reference, Repository, Settings};
 use serde::Deserialize;
 use serde_json::json;
+use tokio::sync::Mutex;
 
 /// The address of the relay, as images name it.
 pub(crate) const HOST: &str = "registry.bko-apps.svc:5001";
@@ -58,7 +60,7 @@ impl RelayedImage {
         self.source.tag.as_deref().unwrap_or(DEFAULT_TAG)
     }
 
-    /// Other tags are refused, since the repository may hold unrelated images. A digest cannot be guessed.
+    /// Other tags are refused, since the repository may hold unrelated images. [`Relay::serve`] checks digests.
     fn content(&self, kind: &str, version: &str) -> Option<Content> {
         match (kind, version.parse::<Digest>()) {
             ("blobs", Ok(digest)) => Some(Content::Blob(digest)),
@@ -78,6 +80,8 @@ struct Relay {
     images: Vec<RelayedImage>,
     logins: Vec<PathBuf>,
     client: Client,
+    /// The manifests and blobs that are known to belong to a listed image.
+    parts: Mutex<BTreeSet<(Repository, Digest)>>,
 }
 
 impl Relay {
@@ -87,15 +91,51 @@ impl Relay {
         for path in &self.logins {
             let login = bko_runtime::file::read(path).ok().and_then(|json| Credentials::from_pull_secret(&json));
             let Some(login) = login.filter(|login| login.covers(repository)) else { continue };
-            match download(&self.client.with_credentials(login), repository, content).await {
+            match self.serve(&self.client.with_credentials(login), repository, content).await {
                 Ok(response) => return Ok(response),
                 Err(error) => failure = Some(error),
             }
         }
         match failure {
             Some(error) => Err(error),
-            None => download(&self.client, repository, content).await,
+            None => self.serve(&self.client, repository, content).await,
         }
+    }
+
+    /// Refuses a digest that is no part of a listed image.
+    async fn serve(&self, client: &Client, repository: &Repository, content: &Content) -> Result<Response, Error> {
+        let digest = match content {
+            Content::Manifest(reference) => reference.digest.as_ref(),
+            Content::Blob(digest) => Some(digest),
+        };
+        if let Some(digest) = digest
+            && !self.is_listed(client, repository, digest).await?
+        {
+            return Ok(not_listed());
+        }
+        download(client, repository, content).await
+    }
+
+    /// Reads the listed images again for an unknown digest, since a tag may have moved.
+    async fn is_listed(&self, client: &Client, repository: &Repository, digest: &Digest) -> Result<bool, Error> {
+        let wanted = (repository.clone(), digest.clone());
+        let mut pending = Vec::from_iter(self.images.iter().map(|image| image.source.clone()));
+        pending.retain(|source| source.repository == *repository);
+        while !self.parts.lock().await.contains(&wanted) {
+            let Some(reference) = pending.pop() else { return Ok(false) };
+            let fetched = match client.manifest(&reference).await {
+                Ok(fetched) => fetched,
+                // A mirror may lack some versions or architectures.
+                Err(error) if error.is_not_found() => continue,
+                Err(error) => return Err(error),
+            };
+            let manifest = fetched.manifest;
+            pending.extend(manifest.manifests.iter().rev().map(|entry| repository.at(&entry.digest)));
+            let found = [vec![fetched.descriptor], manifest.manifests, manifest.layers].concat();
+            let mut parts = self.parts.lock().await;
+            parts.extend(found.into_iter().chain(manifest.config).map(|part| (repository.clone(), part.digest)));
+        }
+        Ok(true)
     }
 }
 
@@ -107,7 +147,7 @@ pub(crate) fn routes(file: &Path) -> anyhow::Result<Router> {
     // The kubelet repeats a failed pull, so the client need not insist.
     let settings = Settings { authorities, plain_http: config.http_registries, attempts: 2, ..Settings::default() };
     let client = Client::new(settings, Credentials::default()).context("caBundle")?;
-    let relay = Relay { images: images.context("images")?, logins: config.logins, client };
+    let relay = Relay { images: images.context("images")?, logins: config.logins, client, parts: Mutex::default() };
     Ok(Router::new()
         .route("/v2/", get(|| async { Json(json!({})) }))
         .route("/v2/{hash}/{name}/{kind}/{version}", get(pull))
@@ -119,7 +159,7 @@ async fn pull(
     extract::Path((hash, name, kind, version)): extract::Path<(String, String, String, String)>,
 ) -> Response {
     let Some((repository, content)) = find(&relay.images, &format!("{hash}/{name}"), &kind, &version) else {
-        return refuse(StatusCode::NOT_FOUND, "NAME_UNKNOWN", "this image is not in the value apps.privateImages.list");
+        return not_listed();
     };
     match relay.fetch(&repository, &content).await {
         Ok(response) => response,
@@ -154,6 +194,10 @@ async fn download(client: &Client, repository: &Repository, content: &Content) -
         response.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(length));
     }
     Ok(response)
+}
+
+fn not_listed() -> Response {
+    refuse(StatusCode::NOT_FOUND, "NAME_UNKNOWN", "this image is not in the value apps.privateImages.list")
 }
 
 /// `cluster check` reads the outer `message`, through the API server's proxy.

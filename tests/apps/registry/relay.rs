@@ -38,6 +38,11 @@ async fn only_listed_images_are_relayed_and_a_new_login_counts_at_once() {
         assert_eq!(answer.text().await.unwrap(), *content);
     }
 
+    let unlisted = Image::of("something else");
+    private.session(&user, &["farm/team/bko"]).await.push("unlisted", &unlisted).await.unwrap();
+    for (kind, content) in [("manifests", &unlisted.manifest), ("blobs", &unlisted.layer)] {
+        assert_eq!(status(relay.http.get(url(&format!("bko/{kind}/{}", digest(content))))).await, 404, "{kind}");
+    }
     for path in ["bko/manifests/other", "other/manifests/1", "bko/tags/list"] {
         assert_eq!(status(relay.http.get(url(path))).await, 404, "{path}");
     }

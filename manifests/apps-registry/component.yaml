@@ -60,3 +60,5 @@ values:
     type: size
     default: 1Gi
     description: Memory limit of the registry
+earlierDefaults:
+  apps.privateImages.detect: false

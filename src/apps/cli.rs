@@ -66,7 +66,7 @@ pub const APPS: Extension = Extension {
             Ok([parts, data, cluster::notifications(cluster).await?].concat())
         })
     },
-    next_steps: |_, rendered, _| Box::pin(async { install::next_steps(rendered) }),
+    next_steps: |cluster, rendered, _| Box::pin(install::checked_next_steps(cluster, rendered)),
     ..Extension::new(install::FAMILY)
 };
 

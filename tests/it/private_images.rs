@@ -1,7 +1,11 @@
 //! Which images of the platform the pods of projects pull through the registry of apps.
 
-use bko_apps_registry::install::configuration;
+use std::collections::BTreeMap;
+
+use bko_apps_registry::install::{FAMILY, configuration};
+use bko_core::derive::NODES;
 use bko_core::manifest;
+use bko_core::preflight::requirements::{Listed, Observed};
 use bko_core::profile::{self, Request};
 use bko_install::PLATFORM;
 use serde_json::{Value, json};
@@ -47,5 +51,30 @@ fn a_mirror_with_a_login_is_relayed_unless_the_registry_is_external() {
     let config = configuration(&external).unwrap();
     assert_eq!(config.addons.redis["8"], "r.example/team/kv:8");
     assert!(config.private_images.contains(&config.buildctl_image));
+    assert_eq!(config.addons.wait_seconds, 0, "the shared login may not pull our image");
     assert!(find(&external, RELAY_CONFIG).is_none());
+}
+
+#[test]
+fn an_upgrade_neither_renames_images_nor_adds_ours_to_the_pods_of_apps() {
+    let bundle = PLATFORM.bundle().unwrap();
+    let server = json!({
+        "metadata": {"annotations": {"k3s.io/node-args": r#"["server"]"#}},
+        "status": {"nodeInfo": {"kubeletVersion": "v1.36.3+k3s1"}},
+    });
+    let observed = Observed { lists: [(NODES.to_owned(), Listed::Items(vec![server]))].into(), ..Observed::default() };
+    let policy_wait = FAMILY.derivations.iter().find(|it| it.value == "apps.policyWaitSeconds").unwrap();
+    for is_upgrade in [true, false] {
+        let defaults = profile::kept_defaults(bundle, &BTreeMap::new(), |_| is_upgrade);
+        let set = ["images.registry=r.example", "imagePullSecrets=login", "apps.addons.waitSeconds=20"];
+        let set = set.map(str::to_owned).to_vec();
+        let request = Request { set, defaults, ..Request::named("apps", "r.example/team/bko:2") };
+        let (profile, values) = profile::resolve(bundle, &request).unwrap();
+        let config = configuration(&manifest::render(bundle, &profile, &values).unwrap()).unwrap();
+        for image in [&config.image, &config.addons.postgres["17"]] {
+            assert_eq!(image.starts_with("r.example/"), is_upgrade, "{image}");
+        }
+        assert_eq!(config.addons.wait_seconds, if is_upgrade { 0 } else { 20 });
+        assert_eq!((policy_wait.read)(&values, &observed).is_none(), is_upgrade);
+    }
 }

@@ -116,7 +116,9 @@ pub fn configuration(rendered: &Rendered) -> Result<Config, Faults> {
 /// When the API server cannot be asked.
 pub async fn health(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, RequestError> {
     let mut findings = probe::health(cluster, rendered).await?;
-    findings.extend(private_images::health(cluster, &configuration(rendered).unwrap_or_default()).await);
+    let config = configuration(rendered).unwrap_or_default();
+    findings.extend(private_images::health(cluster, &config).await);
+    findings.extend(private_images::missing_logins(cluster, rendered, &config).await);
     findings.extend(certificates::health(cluster, rendered).await?);
     findings.extend(addons::health(cluster).await?);
     Ok(findings)
@@ -132,6 +134,16 @@ pub fn next_steps(rendered: &Rendered) -> NextSteps {
         lines: [vec![("apps", first.to_owned()), ("registry", registry.to_owned())], edge.lines].concat(),
         fields: [vec![("registry", registry.into())], edge.fields].concat(),
     }
+}
+
+/// The same as [`next_steps`], with what keeps projects from pulling the platform's images.
+pub async fn checked_next_steps(cluster: &Cluster, rendered: &Rendered) -> NextSteps {
+    let (config, mut next) = (configuration(rendered).unwrap_or_default(), next_steps(rendered));
+    for finding in private_images::missing_logins(cluster, rendered, &config).await {
+        next.lines.push(("warning", format!("{}; {}", finding.message, finding.hint.unwrap_or_default())));
+    }
+    next.lines.extend(private_images::relay_failure(cluster, &config).await.map(|why| (NextSteps::FAILED, why)));
+    next
 }
 
 fn body<'a>(rendered: &'a Rendered, namespace: &str, kind: &str, name: &str) -> Option<&'a Value> {

@@ -99,6 +99,11 @@ pub struct NextSteps {
     pub fields: Vec<(&'static str, Value)>,
 }
 
+impl NextSteps {
+    /// The label of a line that says why the installation cannot work. `cluster init` fails with its text.
+    pub const FAILED: &'static str = "failed";
+}
+
 /// Parsed arguments that can be carried out.
 pub trait Run: FromArgMatches {
     /// Runs to the exit code of the process.

@@ -39,8 +39,9 @@ pub(super) const DERIVATIONS: &[Derivation] = &[
     super::builds::MEMORY,
     super::builds::ADDRESSES,
     // An upgrade may read it, since running instances get the wait only with their next release.
-    Derivation::new("apps.policyWaitSeconds", &[NODES], |_, observed| {
-        has_kube_router(observed.items(NODES)).then_some(30.into())
+    Derivation::new("apps.policyWaitSeconds", &[NODES], |values, observed| {
+        let can_pull = super::private_images::projects_can_pull(values);
+        (can_pull && has_kube_router(observed.items(NODES))).then_some(30.into())
     })
     .late(),
 ];

@@ -1,11 +1,13 @@
 //! Which of the platform's images need a login, and whether the registry of apps can relay them to projects.
 //!
-//! In: values, and a rendered installation. Out: images, and findings. IO: only in [`health`].
+//! In: values, and a rendered installation. Out: images, and findings. IO: the checks ask the cluster.
 
-use bko_apps_core::config::{Config, STORE_PROXY};
+use bko_apps_core::config::{Config, NAMESPACE, STORE_PROXY};
+use bko_core::derive::NODES;
+use bko_core::manifest::Rendered;
 use bko_core::preflight::{Check, Finding};
 use bko_core::profile::{IMAGE, PULL_SECRET, Values};
-use bko_engine::cluster::Cluster;
+use bko_engine::cluster::{ApiAnswer, Cluster};
 use bko_engine::image::DEFAULT_REPOSITORY;
 use serde_json::Value;
 
@@ -13,6 +15,10 @@ use crate::relay::RelayedImage;
 
 const RELAY: Check = Check::new(401, "private-images");
 const LIST: &str = "apps.privateImages.list";
+const DETECT: &str = "apps.privateImages.detect";
+const RELAY_FIX: &str = "the registry of apps needs a login in imagePullSecrets, and registries.caBundle or \
+                         registries.http for a registry without a public certificate; if the nodes pull this image \
+                         without a pull Secret, use --set apps.privateImages.detect=false";
 
 /// The values with the images that the pods and builds of projects use. Each is an image, or a map of images.
 const IMAGE_VALUES: [&str; 10] = [
@@ -49,10 +55,16 @@ pub(super) fn images(values: &Values) -> Vec<&str> {
     all
 }
 
+/// Whether projects are sure to get our own image: it needs no login, or it is relayed.
+pub(super) fn projects_can_pull(values: &Values) -> bool {
+    let relays = values.get(DETECT) == Some(&Value::Bool(true)) && texts(values, "apps.registry.external").is_empty();
+    relays || texts(values, "imagePullSecrets").is_empty()
+}
+
 /// Where the pull Secrets are taken to be needed: at the registry of our own image, and at the mirror.
 fn private_prefixes(values: &Values) -> Vec<String> {
     let secrets = texts(values, "imagePullSecrets");
-    if secrets.is_empty() || values.get("apps.privateImages.detect") != Some(&Value::Bool(true)) {
+    if secrets.is_empty() || values.get(DETECT) != Some(&Value::Bool(true)) {
         return Vec::new();
     }
     let own = texts(values, IMAGE).into_iter();
@@ -105,10 +117,7 @@ pub(super) async fn health(cluster: &Cluster, config: &Config) -> Vec<Finding> {
             // A mirror need not have the images of features that nobody uses.
             Err(why) if why.starts_with("404") => missing.push(image.clone()),
             Err(why) => {
-                let fix = "the registry of apps needs a login in imagePullSecrets, and registries.caBundle or \
-                           registries.http for a registry without a public certificate; if the nodes pull this image \
-                           without a pull Secret, use --set apps.privateImages.detect=false";
-                return vec![RELAY.fail(format!("the pods of projects cannot pull {image}: {why}"), fix)];
+                return vec![RELAY.fail(format!("the pods of projects cannot pull {image}: {why}"), RELAY_FIX)];
             }
         }
     }
@@ -117,4 +126,53 @@ pub(super) async fn health(cluster: &Cluster, config: &Config) -> Vec<Finding> {
     }
     let message = format!("not found in the registry: {}", super::excerpt(&missing));
     vec![RELAY.warn(message, "copy the images that your apps use to that registry")]
+}
+
+/// Why the relay cannot get any of its images, with the remedy. A relay that cannot be asked proves nothing, and some
+/// registries refuse a single image merely because they lack it.
+pub(super) async fn relay_failure(cluster: &Cluster, config: &Config) -> Option<String> {
+    if !config.external_registry.is_empty() {
+        return None;
+    }
+    let mut failure = None;
+    for image in &config.private_images {
+        let path = RelayedImage::parse(image).ok()?.manifest_path();
+        let why = cluster.ask_through(&format!("{STORE_PROXY}{path}")).await.err()?;
+        if !why.starts_with("502") {
+            return None;
+        }
+        failure.get_or_insert_with(|| format!("the pods of projects cannot pull {image}: {why}; {RELAY_FIX}"));
+    }
+    failure
+}
+
+/// Warns of pods that may need a login and have none.
+pub(super) async fn missing_logins(cluster: &Cluster, rendered: &Rendered, config: &Config) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for name in config.backup.pull_secrets.iter().filter(|name| name.as_str() != PULL_SECRET) {
+        let answer = cluster.ask(&format!("/api/v1/namespaces/bko-backup/secrets/{name}")).await;
+        if matches!(answer, Ok(ApiAnswer::No { code: 404, .. })) {
+            let message = format!("the pods of backups lack the pull Secret {name}");
+            findings.push(RELAY.warn(message, "create it in the namespace bko-backup too"));
+        }
+    }
+    let controller = super::body(rendered, NAMESPACE, "Deployment", "bko-apps");
+    let has_login = controller.is_some_and(|it| it.pointer("/spec/template/spec/imagePullSecrets/0").is_some());
+    if has_login
+        && config.private_images.is_empty()
+        && !config.image.starts_with(DEFAULT_REPOSITORY)
+        && let Ok(ApiAnswer::Yes(nodes)) = cluster.ask(NODES).await
+        && nodes["items"].as_array().is_some_and(|nodes| nodes.iter().any(verifies_logins))
+    {
+        let message = format!("builds have no login for {}, and Kubernetes 1.35 and later verify it", config.image);
+        let fix = format!("unless the nodes pull it without a Secret: bko-install cluster init --set {DETECT}=true");
+        findings.push(RELAY.warn(message, fix));
+    }
+    findings
+}
+
+/// Whether the node's kubelet by default wants a login even for an image that it has.
+fn verifies_logins(node: &Value) -> bool {
+    let version = node["status"]["nodeInfo"]["kubeletVersion"].as_str().unwrap_or_default();
+    version.split('.').nth(1).and_then(|minor| minor.parse::<u32>().ok()).is_some_and(|minor| minor >= 35)
 }

@@ -12,7 +12,8 @@ use super::image::ImageArgs;
 use super::options::{AllowArgs, ChoiceArgs, options};
 use super::{LIVE, RunArgs, WaitArgs, bundle, told};
 use crate::cli::bundle::BundleArgs;
-use crate::cli::exit::Failure;
+use crate::cli::exit::{Code, Failure};
+use crate::cli::platform::NextSteps;
 use crate::cli::{Global, Output, report, session};
 use crate::cluster::{Event, Reporter};
 use crate::install::phases::Wait;
@@ -122,6 +123,9 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
     }
     for extension in global.platform.of(&rendered) {
         let next = (extension.next_steps)(&cluster, &rendered, &wanted.values).await;
+        if !skip_checks && let Some((_, why)) = next.lines.iter().find(|(label, _)| *label == NextSteps::FAILED) {
+            return Err(Failure::new(Code::Failed, anyhow::anyhow!("everything is installed, but {why}")));
+        }
         fields.extend(next.fields.into_iter().map(|(name, value)| (name.to_owned(), value)));
         lines.extend(next.lines);
     }

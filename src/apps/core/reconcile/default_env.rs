@@ -59,7 +59,7 @@ pub(super) fn resolve_in(pass: &Pass<'_>, spec: &ReleaseSpec, own: &Environment)
         processes.extend(all.map(|(name, process)| (name.to_owned(), of_dyno(name, process, web_memory))));
         shared = of_app(pass, spec);
     }
-    if !spec.image.config.as_ref().is_some_and(|config| config.sets_forwarded_allow_ips) {
+    if trusts_every_proxy(pass, spec) {
         shared.insert(FORWARDED_ALLOW_IPS.into(), "*".into());
     }
     let is_unset = |name: &str| own.get(name).is_none() && !from.contains_key(name);
@@ -73,6 +73,15 @@ pub(super) fn resolve_in(pass: &Pass<'_>, spec: &ReleaseSpec, own: &Environment)
     shared.extend(from.iter().map(|(name, text)| (name.clone(), for_kubernetes(text))));
     shared.retain(|name, _| own.get(name).is_none());
     DefaultEnv { compatibility, from, shared, processes }
+}
+
+/// Whether the release gets the default of `FORWARDED_ALLOW_IPS`. An image that has run only without it goes on so,
+/// because a description that an earlier version stored does not say whether the image sets the variable itself.
+fn trusts_every_proxy(pass: &Pass<'_>, spec: &ReleaseSpec) -> bool {
+    let earlier = || pass.releases.iter().filter(|release| release.spec.image.reference == spec.image.reference);
+    let has_had_it = earlier().any(|release| release.spec.default_env.shared.contains_key(FORWARDED_ALLOW_IPS));
+    let sets_its_own = spec.image.config.as_ref().is_some_and(|config| config.sets_forwarded_allow_ips);
+    !sets_its_own && (has_had_it || earlier().next().is_none())
 }
 
 /// Heroku's dyno metadata, and what its buildpacks give every process.

@@ -273,6 +273,8 @@ fn a_release_that_was_stored_without_default_variables_is_not_replaced() {
     world.put(stored);
     world.run();
     assert_eq!((world.outcome(), world.given("web", ["FORWARDED_ALLOW_IPS"])), (("Running", 1), [String::new()]));
+    world.configure("OTHER", Some("1"));
+    assert_eq!((world.outcome(), world.given("web", ["FORWARDED_ALLOW_IPS"])), (("Running", 2), [String::new()]));
 }
 
 #[test]

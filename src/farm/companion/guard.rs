@@ -85,7 +85,7 @@ pub fn run(args: &GuardArgs) {
     let (mut leftovers, mut since_sweep) = (Leftovers::of(daemon), Duration::ZERO);
     while Path::new(&process).exists() {
         let mut pause = if has_limits { TICK } else { SWEEP_INTERVAL };
-        if let Some(why) = files.with_steps().and_then(|used| out_of_memory(used, limits.memory_limit)) {
+        if let Some(why) = files.unreclaimable().and_then(|used| out_of_memory(used, limits.memory_limit)) {
             steps::of(daemon).iter().max_by_key(|step| step.pages()).into_iter().for_each(|step| step.end(&why));
             pause = SETTLE;
         }

@@ -134,8 +134,8 @@ pub(super) async fn serve(listener: UnixListener, daemon: Daemon, watch: Watch) 
 
 /// The message has one byte for each file, which says whether its descriptor is attached.
 fn send(stream: &UnixStream, files: &Files) -> io::Result<usize> {
-    let present = files.0.each_ref().map(|file| u8::from(file.is_some()));
-    let descriptors: Vec<_> = files.0.iter().flatten().map(AsFd::as_fd).collect();
+    let present = files.open.each_ref().map(|file| u8::from(file.is_some()));
+    let descriptors: Vec<_> = files.open.iter().flatten().map(AsFd::as_fd).collect();
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(FILES))];
     let mut attached = SendAncillaryBuffer::new(&mut space);
     attached.push(SendAncillaryMessage::ScmRights(&descriptors));
@@ -153,5 +153,6 @@ fn receive(stream: &UnixStream) -> io::Result<Files> {
     let Some(RecvAncillaryMessage::ScmRights(mut descriptors)) = attached.drain().next() else {
         return Ok(Files::default());
     };
-    Ok(Files(present.map(|present| if present == 0 { None } else { descriptors.next().map(File::from) })))
+    let open = present.map(|present| if present == 0 { None } else { descriptors.next().map(File::from) });
+    Ok(Files { open, cgroup: None })
 }

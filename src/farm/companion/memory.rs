@@ -4,7 +4,7 @@
 
 use std::fs::{File, read_to_string};
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bko_farm_core::names::DAEMON_CGROUP;
 
@@ -32,7 +32,11 @@ pub(super) const FILES: usize = 5;
 /// The open files: the process's status; its cgroup's peak, events and pressure; and the
 /// statistics of a cgroup that holds the daemon, its steps and nothing else.
 #[derive(Debug, Default)]
-pub struct Files(pub(super) [Option<File>; FILES]);
+pub struct Files {
+    pub(super) open: [Option<File>; FILES],
+    /// The folder of the latter cgroup, where this process can see it.
+    pub(super) cgroup: Option<PathBuf>,
+}
 
 impl Files {
     /// Opens the files of a daemon on this host.
@@ -54,18 +58,19 @@ impl Files {
 
     fn open(pid: i32, own: Option<&Path>, with_steps: Option<&Path>) -> Self {
         let file = |name: &str| File::open(own?.join(name)).ok();
-        Self([
+        let open = [
             File::open(format!("/proc/{pid}/status")).ok(),
             file("memory.peak").or_else(|| file("memory.max_usage_in_bytes")),
             file("memory.events").or_else(|| file("memory.oom_control")),
             file("memory.pressure"),
             with_steps.and_then(|folder| File::open(folder.join("memory.stat")).ok()),
-        ])
+        ];
+        Self { open, cgroup: with_steps.map(Path::to_owned) }
     }
 
     /// The daemon's memory now.
     pub fn memory(&self) -> Memory {
-        let [status, peak, events, pressure, _] = &self.0;
+        let [status, peak, events, pressure, _] = &self.open;
         let events = text(events.as_ref());
         Memory {
             resident: field(&text(status.as_ref()), "VmRSS:").map(|kibibytes| kibibytes.saturating_mul(1024)),
@@ -78,10 +83,39 @@ impl Files {
 
     /// Bytes that the daemon and its steps use now, without the page cache.
     pub fn with_steps(&self) -> Option<u64> {
-        let [.., statistics] = &self.0;
-        let statistics = text(statistics.as_ref());
-        field(&statistics, "anon").or_else(|| field(&statistics, "total_rss"))
+        match &self.open {
+            [.., None] => sum_of_processes(self.cgroup.as_deref()?),
+            [.., statistics] => anonymous(&text(statistics.as_ref())),
+        }
     }
+
+    /// Bytes that the kernel cannot free at the limit. Shared memory and the files of a tmpfs are among them,
+    /// although it accounts them as page cache.
+    pub(super) fn unreclaimable(&self) -> Option<u64> {
+        let [.., statistics] = &self.open;
+        let statistics = text(statistics.as_ref());
+        let shared = field(&statistics, "total_shmem").or_else(|| field(&statistics, "shmem"));
+        Some(anonymous(&statistics)?.saturating_add(shared.unwrap_or(0)))
+    }
+}
+
+fn anonymous(statistics: &str) -> Option<u64> {
+    field(statistics, "anon").or_else(|| field(statistics, "total_rss"))
+}
+
+/// Adds up the anonymous memory of the processes in a cgroup and below it.
+///
+/// On cgroup v2, the cgroups that `up` makes have no memory controller, because `up` itself is in their parent. If it
+/// moved aside and enabled the controller, systemd could not start it in that parent again while a daemon lives on.
+fn sum_of_processes(cgroup: &Path) -> Option<u64> {
+    let members = read_to_string(cgroup.join("cgroup.procs")).ok()?;
+    let own = members.lines().filter_map(|pid| {
+        let status = text(File::open(format!("/proc/{pid}/status")).ok().as_ref());
+        field(&status, "RssAnon:").map(|kibibytes| kibibytes.saturating_mul(1024))
+    });
+    let entries = std::fs::read_dir(cgroup).ok()?.flatten();
+    let children = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    Some(own.chain(children.filter_map(|child| sum_of_processes(&child.path()))).sum())
 }
 
 /// The kernel renders these files anew for each read at offset 0. The read fails once the process is gone.
@@ -148,6 +182,31 @@ mod tests {
         let text = "some avg10=12.50 avg60=3.00 avg300=0.00 total=99\nfull avg10=1.00 avg60=0.00 avg300=0.00 total=9\n";
         assert_eq!((waited(text), waited(""), waited("some avg10=x")), (Some(0.125), None, None));
         assert_eq!(field("low 0\nhigh 7\nmax 0\noom 0\n", "high"), Some(7));
+    }
+
+    #[test]
+    fn without_a_memory_controller_the_processes_are_added_up() {
+        let folder = tempfile::tempdir().unwrap();
+        let (files, step) = (Files::open(0, None, Some(folder.path())), folder.path().join("step"));
+        assert_eq!(files.with_steps(), None);
+        std::fs::write(folder.path().join("cgroup.procs"), "").unwrap();
+        assert_eq!(files.with_steps(), Some(0));
+
+        std::fs::create_dir(&step).unwrap();
+        std::fs::write(step.join("cgroup.procs"), format!("0\n{}\n", std::process::id())).unwrap();
+        let held = std::hint::black_box(vec![1_u8; 32 << 20]);
+        assert!(files.with_steps().unwrap() > 30 << 20);
+        drop(held);
+    }
+
+    #[test]
+    fn shared_memory_counts_towards_the_limit_and_the_page_cache_does_not() {
+        let folder = tempfile::tempdir().unwrap();
+        for statistics in ["anon 5\nfile 900\nshmem 70\n", "shmem 1\ntotal_cache 900\ntotal_rss 5\ntotal_shmem 70\n"] {
+            std::fs::write(folder.path().join("memory.stat"), statistics).unwrap();
+            let files = Files::open(0, None, Some(folder.path()));
+            assert_eq!((files.with_steps(), files.unreclaimable()), (Some(5), Some(75)));
+        }
     }
 
     #[test]

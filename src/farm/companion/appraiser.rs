@@ -227,7 +227,7 @@ async fn replay(daemon: &Daemon, build: &Build) -> Option<Stream> {
     Some(stream)
 }
 
-async fn on_disk<T: Send + 'static>(
+pub(super) async fn on_disk<T: Send + 'static>(
     file: &Path,
     work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {

@@ -325,7 +325,7 @@ impl Daemon {
         self.removed(PruneRequest { filter, ..Default::default() }, within).await.map(drop)
     }
 
-    async fn removed(&self, request: PruneRequest, within: Duration) -> Result<Pruned, AskDaemon> {
+    pub(super) async fn removed(&self, request: PruneRequest, within: Duration) -> Result<Pruned, AskDaemon> {
         let mut client = self.control();
         self.call("Prune", within, async move {
             let mut removed = client.prune(request).await?.into_inner();

@@ -18,6 +18,7 @@
 //! | [`follow`] | one stream for each running build |
 //! | `appraiser` | what the cache saved each finished build |
 //! | [`harvest`] | the report and the log of each build, spooled and offered |
+//! | [`power_cut`] | flushes the cache, and removes the layers that an earlier boot did not flush |
 //! | [`watch`] | the gate, the observation and the drain that joins them |
 //! | [`upkeep`], [`memory`] | measures, and prunes |
 //! | [`http`], [`metrics`] | read only, for probes, the controller and Prometheus |
@@ -39,6 +40,7 @@ pub mod http;
 pub mod memory;
 pub mod metrics;
 pub mod observer;
+pub mod power_cut;
 pub mod progress;
 pub mod prune;
 pub mod reserve;

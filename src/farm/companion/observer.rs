@@ -11,11 +11,13 @@ use bko_farm_core::observation::{DaemonAnswer, DaemonObservation, Gate, Uptime};
 use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::appraiser::{Appraiser, Ledger};
 use super::daemon::{AskDaemon, Builds, Daemon};
 use super::follow::Followers;
 use super::metrics::Counters;
+use super::power_cut;
 
 /// Pause between two polls.
 const TICK: Duration = Duration::from_millis(400);
@@ -89,6 +91,10 @@ impl Observer {
         let mut followers = Followers::new(self.daemon.clone());
         let mut appraiser =
             self.cache_dir.as_deref().map(|folder| Appraiser::start(self.daemon.clone(), folder, ledger));
+        let _flusher = self.cache_dir.clone().map(|folder| {
+            let flusher = power_cut::keep_flushed(folder, self.clock, self.observation.subscribe());
+            AbortOnDropHandle::new(tokio::spawn(flusher))
+        });
         let mut gate = self.gate.subscribe();
         let mut history_at: Option<Uptime> = None;
         loop {
@@ -162,6 +168,10 @@ impl Observer {
         }
         let process = self.daemon.process();
         let identity = if process == before.process { None } else { Some(self.daemon.identity(POLL_TIMEOUT).await?) };
+        // A pod is not ready until this first answer of its daemon is published.
+        if let Some(folder) = self.cache_dir.as_deref().filter(|_| identity.is_some()) {
+            power_cut::recover(&self.daemon, folder).await?;
+        }
         let finished = (told == PollReply::WithHistory).then_some(builds.finished);
         Ok((DaemonAnswer { active: builds.active, finished, identity, process }, told))
     }

@@ -21,6 +21,7 @@ use crate::shared::{Announced, instant};
 use crate::writer::{Change, WriteError};
 use crate::{chain, files, log};
 use bko_farm_companion::daemon::Daemon;
+use bko_farm_companion::power_cut;
 
 /// A daemon that does not serve by then does not start.
 pub(super) const START: Duration = Duration::from_secs(60);
@@ -123,13 +124,18 @@ impl Supervisor {
             core.clear(key).await;
             return Err(error.to_string());
         }
-        let serving = async { timeout(START, serves(&client)).await };
+        let serving = async {
+            if timeout(START, serves(&client)).await.is_err() {
+                return Err(format!("buildkitd did not serve within {} s", START.as_secs()));
+            }
+            power_cut::recover(&client, &layout.cache(key)).await.map_err(|error| chain(&error))
+        };
         let why = tokio::select! {
             exit = process.ended() => said(format!("buildkitd {exit}")),
             () = core.cutting.cancelled() => "the farm is ending".to_owned(),
             serving = serving => match serving {
                 Ok(()) => return Ok(Running::new(core, record, process, client, fingerprint, cache)),
-                Err(_) => said(format!("buildkitd did not serve within {} s", START.as_secs())),
+                Err(why) => said(why),
             },
         };
         process.kill().await;

@@ -3,7 +3,8 @@
 use bko_weave::Weaver;
 
 /// Beside `queue`, the modules whose private items `reconcile` uses.
-const MODULES: [&str; 9] = ["queue", "command", "config", "image", "mounts", "render", "root", "schedule", "validate"];
+const MODULES: [&str; 10] =
+    ["queue", "command", "config", "image", "launcher", "mounts", "render", "root", "schedule", "validate"];
 /// Those of them whose types go into `plan`, and so must be the library's.
 const SHARED: [&str; 2] = ["config", "root"];
 /// The shell, without what an `Environment` stands for.

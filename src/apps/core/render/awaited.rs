@@ -23,7 +23,7 @@ pub fn await_addons(pod: &mut PodSpec, release: &Release, config: &Config) {
     add_wait(pod, release, config, config.addons.wait_seconds.max(least));
 }
 
-/// The same for an instance, on a cluster whose policies apply late.
+/// Lets an instance wait for its policies, and briefly for its add-ons, on a cluster whose policies apply late.
 pub(crate) fn await_policies(pod: &mut PodSpec, release: &Release, config: &Config) {
     if config.policy_wait_seconds > 0 {
         add_wait(pod, release, config, ADMISSION_SECONDS);

@@ -43,7 +43,7 @@ pub async fn on_nodes(cluster: &Cluster, wanted: &Installation, is_bound: bool) 
         (ImageOrigin::Executable, None) if holders < nodes.len() => {
             let lacking = nodes.len() - holders;
             let message = format!("{image} is in no registry, and {lacking} of {} nodes do not list it", nodes.len());
-            Check::IMAGE.warn(message, format!("builds, releases and backups fail on a node that lacks it: {push}"))
+            Check::IMAGE.warn(message, format!("pods that need it cannot start on such a node: {push}"))
         }
         (ImageOrigin::Executable, None) if is_cloud => {
             Check::IMAGE.warn(format!("{image} is in no registry, so a node that the cloud adds will lack it"), push)

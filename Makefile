@@ -32,7 +32,7 @@ TIMED = TIMEFORMAT='$(1): %0R s, CPU %0U + %0S s'; time
 NODE_MODULES := $(BKO_CACHE)/dashboard/node_modules
 NODE := NODE_PATH=$(NODE_MODULES) $(BKO_CACHE)/dashboard/node
 
-PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps soak-backups ordinary-apps integrations nodes fuzz flux helm3 kubernetes upgrade
+PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps soak-backups ordinary-apps integrations nodes fuzz flux helm3 kubernetes upgrade k3s kernel
 
 .PHONY: help tools build release macos check test test-changed test-full stale simulation demo demo-cluster demo-apps screenshot bench fuzz lint audit sbom format clean
 
@@ -176,6 +176,17 @@ part-kubernetes: compiled
 	@$(call TIMED,Kubernetes) tests/tools/install.sh kubernetes
 	@$(RUN_PART) --set KUBEBUILDER_ASSETS=$(BKO_CACHE)/kubernetes
 
+part-k3s: compiled
+	@$(call TIMED,k3s) tests/tools/k3s.sh
+	@$(RUN_PART)
+
+# An emulated processor is too slow for the unoptimised executable.
+part-kernel: compiled build
+	@$(RUN_PART)
+.PHONY: virtual-machine
+virtual-machine:
+	@tests/kernel/run.sh $(EXECUTABLE)
+
 # RELEASE names an earlier one.
 LAST_RELEASE = d646bee
 RELEASE = $(LAST_RELEASE)
@@ -242,9 +253,11 @@ lint:
 	cargo clippy --locked --all-targets -- -D warnings
 	cargo clippy --locked --test demo --test demo_apps -- -D warnings
 	@tests/tools/install.sh lint
-	shellcheck .ci/run tests/tools/{bases,git,notices,postgres,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data,/workflows}.sh src/testkit/{machine,k3s}.sh
+	shellcheck .ci/run tests/tools/{bases,git,notices,postgres,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data,/workflows}.sh src/testkit/machine.sh
+	shellcheck tests/{k3s,kernel,kernel/guest}/*.sh tests/tools/k3s.sh
 	shellcheck tests/released/rustdoc.sh src/farm/host/incus/*.sh src/testkit/incus.sh tests/tools/incus.sh
 	shellcheck tests/tools/{integrations,benches}/*.sh benches/run.sh
+	shellcheck tests/tools/{images,musl-busybox,systems}.sh tests/tools/entrypoints/*.sh
 	shellcheck tests/tools/{cross,emulated,glibc,macos,sbom}.sh .github/actions/build/build.sh
 	$(BKO_CACHE)/bin/actionlint .github/workflows/*.yaml examples/ci/github.yaml
 	perl -Mwarnings=FATAL,all -c src/verify/probe.pl

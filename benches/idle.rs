@@ -29,7 +29,7 @@ use report::{Table, each};
 use world::World;
 
 /// How the names of Kubernetes' programs begin.
-const KUBERNETES: [&str; 4] = ["etcd", "kube", "containerd", "k3s"];
+const KUBERNETES: [&str; 4] = ["kine", "kube", "containerd", "k3s"];
 
 /// What one side takes.
 #[derive(Clone, Copy, Debug, Default)]

@@ -56,7 +56,10 @@ impl Cluster {
             "provisioner": "kubernetes.io/host-path",
             "reclaimPolicy": "Delete",
         }))?;
-        Api::<StorageClass>::all(client.clone()).create(&PostParams::default(), &class).await?;
+        // k3s brings a class of its own.
+        if !crate::k3s::is_chosen() {
+            Api::<StorageClass>::all(client.clone()).create(&PostParams::default(), &class).await?;
+        }
         Ok(Self { client, control_plane, tools })
     }
 

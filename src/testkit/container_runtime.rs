@@ -49,6 +49,9 @@ state = "FOLDER/containerd/state"
       SystemdCgroup = false
 "#;
 
+/// The archives that every node gets beside the pause image.
+pub(crate) const IMAGES: [&str; 2] = ["busybox.tar", "buildkit-rootless.tar"];
+
 /// A running containerd.
 pub struct ContainerRuntime {
     pub(crate) machine: Arc<Machine>,
@@ -65,13 +68,15 @@ impl ContainerRuntime {
     pub async fn start(tools: &Tools, machine: Arc<Machine>) -> anyhow::Result<Self> {
         configure(&machine)?;
         let mut command = machine.command(tools, "containerd");
-        command.arg(format!("--config={}/containerd/config.toml", machine.folder()));
+        if !k3s::is_chosen() {
+            command.arg(format!("--config={}/containerd/config.toml", machine.folder()));
+        }
         let listens = async || UnixStream::connect(socket(&machine)).await.is_ok();
         machine.spawn("containerd", command)?.wait_until(START, listens).await?;
-        let control = PathBuf::from(tools.command("ctr").get_program());
+        let control = k3s::pick(tools.command("ctr").get_program().into(), tools.file("../k3s/ctr"));
         let runtime = Self { machine, control, importing: Mutex::default() };
         runtime.import(&tools.file("pause.tar")).await?;
-        let rest = ["busybox.tar", "buildkit-rootless.tar"].map(|name| runtime.import_command(&tools.file(name)));
+        let rest = IMAGES.map(|name| runtime.import_command(&tools.file(name)));
         let importing = tokio::spawn(async {
             for command in rest {
                 output(command).await?;
@@ -138,7 +143,7 @@ impl ContainerRuntime {
     }
 }
 
-fn configure(machine: &Machine) -> anyhow::Result<()> {
+pub(crate) fn configure(machine: &Machine) -> anyhow::Result<()> {
     let (folder, registry) = (machine.folder(), registry::address());
     let hosts = format!("{}/{registry}", registries(machine));
     std::fs::create_dir_all(&hosts)?;

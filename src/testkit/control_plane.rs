@@ -53,10 +53,17 @@ pub struct ControlPlane {
 /// # Errors
 /// A program does not start; with the end of its log.
 pub(crate) async fn start(tools: &Tools, flags: &Flags) -> anyhow::Result<(ControlPlane, Client)> {
-    let etcd = Process::spawn("etcd", etcd(tools))?;
+    let etcd = Process::spawn(k3s::pick("etcd", "kine"), k3s::command("kine").unwrap_or_else(|| etcd(tools)))?;
     certificates()?;
     let client = client(Path::new(cluster::KUBECONFIG)).await?;
-    etcd.wait_until(START, async || super::process::answers(&format!("{ETCD}/health")).await).await?;
+    let stores = async || {
+        if k3s::is_chosen() {
+            tokio::net::TcpStream::connect(ETCD.trim_start_matches("http://")).await.is_ok()
+        } else {
+            super::process::answers(&format!("{ETCD}/health")).await
+        }
+    };
+    etcd.wait_until(START, stores).await?;
     std::fs::write(format!("{ROOT}/audit.yaml"), AUDIT_POLICY)?;
     let api_server = Process::spawn("kube-apiserver", api_server(tools, flags.api_server))?;
     api_server.wait_until(START, async || is_ready(&client).await).await?;
@@ -131,7 +138,7 @@ fn certificates() -> anyhow::Result<()> {
 fn etcd(tools: &Tools) -> Command {
     let mut command = tools.command("etcd");
     command.args([
-        &format!("--data-dir={}/etcd", k3s::pick(ROOT, k3s::DATA)),
+        &format!("--data-dir={ROOT}/etcd"),
         &format!("--listen-client-urls={ETCD}"),
         &format!("--advertise-client-urls={ETCD}"),
         &format!("--listen-peer-urls={ETCD_PEER}"),
@@ -153,9 +160,6 @@ fn api_server(tools: &Tools, flags: &[&str]) -> Command {
         &format!("--service-cluster-ip-range={}", family.services()),
         "--authorization-mode=Node,RBAC",
         "--enable-admission-plugins=NodeRestriction",
-        // Before Kubernetes 1.36, MutatingAdmissionPolicies are a beta that is switched off.
-        "--feature-gates=MutatingAdmissionPolicy=true",
-        "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
         "--allow-privileged=true",
         "--kubelet-preferred-address-types=InternalIP",
         &format!("--client-ca-file={pki}/ca.crt"),
@@ -178,6 +182,11 @@ fn api_server(tools: &Tools, flags: &[&str]) -> Command {
         // In megabytes. Tests count requests in this file, so it must not rotate.
         "--audit-log-maxsize=2000",
     ]);
+    if !k3s::is_chosen() {
+        // Before Kubernetes 1.36, MutatingAdmissionPolicies are a beta that is switched off.
+        command.arg("--feature-gates=MutatingAdmissionPolicy=true");
+        command.arg("--runtime-config=admissionregistration.k8s.io/v1beta1=true");
+    }
     command
 }
 
@@ -197,10 +206,10 @@ fn controller_manager(tools: &Tools, flags: &[&str]) -> Command {
         &format!("--cluster-signing-key-file={pki}/ca.key"),
         "--use-service-account-credentials=true",
         "--allocate-node-cidrs=false",
-        // Tests wait for controllers: let those not wait for their own rate limit.
-        "--kube-api-qps=500",
-        "--kube-api-burst=1000",
-        "--enable-hostpath-provisioner=true",
     ]);
+    if !k3s::is_chosen() {
+        // Tests wait for controllers: let those not wait for their own rate limit.
+        command.args(["--kube-api-qps=500", "--kube-api-burst=1000", "--enable-hostpath-provisioner=true"]);
+    }
     command
 }

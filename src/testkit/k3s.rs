@@ -1,28 +1,27 @@
-//! A [`Node`] with the traits of k3s, on a small server. The programs are those of upstream Kubernetes.
+//! A [`Node`] made of the parts of k3s, on a small server. `tests/k3s` has their settings, and lists the differences.
 //!
 //! One cgroup holds Kubernetes and its pods, and one disk all that they store. Tests, their servers and the local
 //! registry are outside of both.
 
+mod settings;
 mod traefik;
 
-use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::api::core::v1;
-use k8s_openapi::api::storage::v1::StorageClass;
 use kube::Api;
-use kube::api::{DeleteParams, Patch, PatchParams};
+use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::net::UnixStream;
 
-pub use self::traefik::{add_traefik, disable_traefik};
-use crate::host::printed;
+use self::settings::Settings;
+pub use self::traefik::add_traefik;
 use crate::machine::Machine;
 use crate::node::NAME;
-use crate::process::{Process, START, output};
-use crate::{ADDRESS, Family, Node, ROOT, container_runtime, control_plane, registry, sandbox};
+use crate::process::{Process, START, answers, output};
+use crate::{ADDRESS, Family, Node, ROOT, container_runtime, control_plane, eventually, registry, repository, sandbox};
 
 /// The server's memory, in bytes.
 pub const MEMORY: u64 = 4 << 30;
@@ -37,22 +36,26 @@ pub const STORAGE: &str = "/var/lib/rancher/k3s/storage";
 pub const KUBECONFIG: &str = "/etc/rancher/k3s/k3s.yaml";
 /// For a user's search path: `k3s`, and a `kubectl` that finds the kubeconfig.
 pub const BIN: &str = "/run/bko/k3s/bin";
+/// An address of the sandbox that policies take for one of the internet. The node's own is closed to users' code.
+pub const OUTSIDE: &str = "198.51.100.1";
 
 /// What k3s has in one process or starts itself, in the order of a start.
 const PROGRAMS: [&str; 8] = [
-    "etcd",
+    "kine",
     "kube-apiserver",
     "containerd",
     "kube-controller-manager",
     "kube-scheduler",
     "kubelet",
     "kube-proxy",
-    "coredns",
+    "kube-router",
 ];
+/// Where the programs of the node begin in [`PROGRAMS`].
+const AGENT: usize = 5;
 
 static IS_CHOSEN: AtomicBool = AtomicBool::new(false);
 
-/// The node of this program gets the traits. Call it before [`enter`](crate::enter); a test says
+/// Makes the node of this program the k3s node. Call it before [`enter`](crate::enter); a test says
 /// [`on_k3s`](crate::Test::on_k3s) instead.
 pub fn choose() {
     IS_CHOSEN.store(true, Ordering::Relaxed);
@@ -67,17 +70,22 @@ pub(crate) fn pick<T>(plain: T, k3s: T) -> T {
     if is_chosen() { k3s } else { plain }
 }
 
-async fn script(verb: &str) -> Result<()> {
-    let mut command = Command::new("sh");
-    command.args(["-c", include_str!("k3s.sh"), "k3s.sh", verb, &sandbox::cgroup(), DATA]);
-    command.args([MEMORY, DISK].map(|bytes| bytes.to_string()));
-    output(command).await.map(drop)
+fn script(arguments: &[&str]) -> Command {
+    let mut command = Command::new(repository().join("tests/k3s/server.sh"));
+    command.args(arguments);
+    command
 }
 
 /// Prepares the sandbox, before any program starts.
 pub(crate) async fn furnish() -> Result<()> {
-    ensure!(Family::chosen() == Family::V4, "the node with the traits of k3s has only IPv4");
-    script("furnish").await?;
+    ensure!(Family::chosen() == Family::V4, "the k3s node has only IPv4");
+    output(script(&["furnish", &MEMORY.to_string(), &DISK.to_string()])).await?;
+    configure()
+}
+
+/// Writes what the server's owner would have set before k3s first starts.
+fn configure() -> Result<()> {
+    std::fs::write(settings::FILE, "disable: [traefik]\n")?;
     // An image that the kubelet has collected comes back, if a test has pushed it to the local registry.
     std::fs::create_dir_all(format!("{REGISTRIES}/docker.io"))?;
     let mirror = format!("[host.\"http://{}\"]\ncapabilities = [\"pull\", \"resolve\"]\n", registry::address());
@@ -85,46 +93,62 @@ pub(crate) async fn furnish() -> Result<()> {
 }
 
 /// The command for a program that belongs to the server, if this is one.
-pub(crate) fn command(name: &str, program: &Path) -> Option<Command> {
-    if !is_chosen() || !PROGRAMS.contains(&name) {
-        return None;
-    }
-    let mut command = Command::new(format!("{BIN}/serve"));
-    command.arg(program);
-    if matches!(name, "kubelet" | "kube-apiserver") {
-        // They take another version only if its numbers are their own.
-        let own = printed(Command::new(program).arg("--version").output().unwrap()).unwrap();
-        command.arg(format!("--version={}+k3s1", own.trim().trim_start_matches("Kubernetes ")));
-    }
-    Some(command)
+pub(crate) fn command(name: &str) -> Option<Command> {
+    (is_chosen() && PROGRAMS.contains(&name)).then(|| script(&["run", name]))
 }
 
-/// Where the kubelet's configuration differs. k3s evicts no pod for lack of memory.
-pub(crate) fn kubelet() -> [(&'static str, Value); 5] {
-    let of_disks = |share: &str| json!({"imagefs.available": share, "nodefs.available": share});
-    [
-        ("providerID", json!(format!("k3s://{NAME}"))),
-        ("evictionHard", of_disks("5%")),
-        ("evictionMinimumReclaim", of_disks("10%")),
-        ("imageGCHighThresholdPercent", json!(85)),
-        ("imageGCLowThresholdPercent", json!(80)),
-    ]
+/// Starts some of the [`PROGRAMS`] in turn, each with the flags that it had before.
+async fn start(node: &Node, programs: &[&str]) -> Result<()> {
+    let (client, socket) = (node.client(), container_runtime::socket(&Machine::sandbox()));
+    for &name in programs {
+        let mut command = script(&["run", name]);
+        if name == "kubelet" {
+            let settings = Settings::read()?;
+            command.args(settings.values("kubelet-arg").map(|flag| format!("--{}", flag.trim_start_matches("--"))));
+        } else {
+            command.args(std::fs::read_to_string(format!("{ROOT}/k3s/{name}.flags")).unwrap_or_default().lines());
+        }
+        // The later programs would end without these.
+        let serves = async || match name {
+            "kube-apiserver" => control_plane::is_ready(&client).await,
+            "containerd" => UnixStream::connect(&socket).await.is_ok(),
+            "kubelet" => answers("http://127.0.0.1:10248/healthz").await && nodes(node).get(NAME).await.is_ok(),
+            _ => true,
+        };
+        Process::spawn(name, command)?.wait_until(START, serves).await?;
+    }
+    Ok(())
 }
 
-/// Gives a node that runs the marks of `k3s server --disable=traefik`.
-pub(crate) async fn mark(node: &Node) -> Result<()> {
+/// Starts the node and the pods of k3s, once the control plane runs and containerd has its images.
+pub(crate) async fn start_agent(node: &Node) -> Result<()> {
     std::fs::copy(node.kubeconfig(), KUBECONFIG)?;
-    Api::<StorageClass>::all(node.client()).delete("standard", &DeleteParams::default()).await?;
+    start(node, &PROGRAMS[AGENT..]).await?;
     let metadata = json!({
         "labels": {"node.kubernetes.io/instance-type": "k3s", "node-role.kubernetes.io/control-plane": "true"},
         "annotations": {"k3s.io/hostname": NAME, "k3s.io/internal-ip": ADDRESS},
     });
     patch(node, json!({"metadata": metadata, "spec": {"podCIDR": Machine::sandbox().pods()}})).await?;
-    disable_traefik(node).await
+    follow_settings(node).await?;
+    output(script(&["deploy"])).await.map(drop)
+}
+
+/// Does what k3s itself does with its configuration at a start.
+async fn follow_settings(node: &Node) -> Result<()> {
+    let settings = Settings::read()?;
+    if settings.values("disable").any(|addon| addon == "traefik") {
+        traefik::remove(node).await?;
+    }
+    let arguments = json!(settings.arguments()).to_string();
+    patch(node, json!({"metadata": {"annotations": {"k3s.io/node-args": arguments}}})).await
+}
+
+fn nodes(node: &Node) -> Api<v1::Node> {
+    Api::all(node.client())
 }
 
 async fn patch(node: &Node, change: Value) -> Result<()> {
-    Api::<v1::Node>::all(node.client()).patch(NAME, &PatchParams::default(), &Patch::Merge(change)).await?;
+    nodes(node).patch(NAME, &PatchParams::default(), &Patch::Merge(change)).await?;
     Ok(())
 }
 
@@ -134,22 +158,46 @@ async fn patch(node: &Node, change: Value) -> Result<()> {
 /// # Errors
 /// A program does not start.
 pub async fn restart(node: &Node) -> Result<()> {
-    ensure!(is_chosen(), "only the node with the traits of k3s can be restarted");
-    script("halt").await?;
-    let (client, socket) = (node.client(), container_runtime::socket(&Machine::sandbox()));
-    for name in PROGRAMS {
-        let mut command = Command::new(format!("{BIN}/serve"));
-        command.args(std::fs::read_to_string(format!("{ROOT}/k3s/{name}.command"))?.lines());
-        let process = Process::spawn(name, command)?;
-        // Those that follow would end without these two.
-        let serves = async || match name {
-            "kube-apiserver" => control_plane::is_ready(&client).await,
-            "containerd" => UnixStream::connect(&socket).await.is_ok(),
-            _ => true,
-        };
-        process.wait_until(START, serves).await?;
-    }
-    Ok(())
+    ensure!(is_chosen(), "only the k3s node can be restarted");
+    output(script(&["halt"])).await?;
+    start(node, &PROGRAMS).await?;
+    follow_settings(node).await
+}
+
+/// Lets changed settings take effect, as `systemctl restart k3s` does. The pods keep running.
+///
+/// # Errors
+/// The kubelet refuses its settings.
+pub async fn reload(node: &Node) -> Result<()> {
+    let heartbeat = async || {
+        let conditions = nodes(node).get(NAME).await?.status.and_then(|status| status.conditions).unwrap_or_default();
+        let ready = conditions.into_iter().find(|it| it.type_ == "Ready" && it.status == "True");
+        ready.and_then(|it| it.last_heartbeat_time).context("the node is not ready")
+    };
+    output(script(&["stop", "kubelet"])).await?;
+    let before = heartbeat().await?;
+    start(node, &["kubelet"]).await?;
+    follow_settings(node).await?;
+    eventually("the new kubelet has reported its capacity", async || {
+        ensure!(heartbeat().await? != before, "the report is the old one");
+        Ok(())
+    })
+    .await
+}
+
+/// Replaces the server by an empty one with the same address and kubeconfig. It gets the images that tests imported.
+///
+/// # Errors
+/// A program does not start.
+pub async fn reinstall(node: &Node) -> Result<()> {
+    ensure!(is_chosen(), "only the k3s node can be reinstalled");
+    output(script(&["halt"])).await?;
+    output(script(&["erase"])).await?;
+    configure()?;
+    container_runtime::configure(&Machine::sandbox())?;
+    start(node, &PROGRAMS[..AGENT]).await?;
+    node.import_again().await?;
+    start_agent(node).await
 }
 
 /// In bytes.

@@ -11,7 +11,7 @@ use crate::host::printed;
 use crate::machine::Machine;
 use crate::process::START;
 use crate::tools::Tools;
-use crate::{Family, ROOT, container_runtime, k3s};
+use crate::{Family, ROOT, container_runtime};
 
 /// Starts the kubelet, and returns when the node is Ready.
 ///
@@ -19,16 +19,9 @@ use crate::{Family, ROOT, container_runtime, k3s};
 /// It is not in time; with the end of its log.
 pub(crate) async fn start(tools: &Tools, client: Client, machine: &Machine) -> anyhow::Result<()> {
     let (name, config) = (machine.name(), format!("{}/kubelet.yaml", machine.folder()));
-    let mut settings = configuration(machine);
-    if k3s::is_chosen() {
-        for (key, value) in k3s::kubelet() {
-            settings[key] = value;
-        }
-    } else {
-        // Without loop devices they stay in memory, where only a build with an optimised executable has room.
-        drop(give_pods_a_disk(machine));
-    }
-    std::fs::write(&config, settings.to_string())?;
+    // Without loop devices they stay in memory, where only a build with an optimised executable has room.
+    drop(give_pods_a_disk(machine));
+    std::fs::write(&config, configuration(machine).to_string())?;
     let mut command = machine.command(tools, "kubelet");
     command.args([
         &format!("--config={config}"),

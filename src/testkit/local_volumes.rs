@@ -1,9 +1,6 @@
 //! The storage class `local` of the node. The kubelet applies a pod's `fsGroup` to `local` volumes, as it does to a
-//! cloud's disks. Kubernetes has no provisioner for them, so this is one. With k3s it plays
-//! `local-path`, which makes such volumes too, but only for a claim whose pod has a node. Neither heeds a size.
+//! cloud's disks. Kubernetes has no provisioner for them, so this is one. It ignores sizes.
 
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 
@@ -15,7 +12,7 @@ use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
 
-use crate::{k3s, machine};
+use crate::machine;
 
 const CLASS: &str = "local";
 
@@ -24,12 +21,8 @@ const FOLDER: &str = "/tmp/hostpath_pv/local";
 
 /// Creates the class, and serves its claims for the rest of the run.
 pub(crate) async fn provision_in_background(client: Client) -> anyhow::Result<()> {
-    let local_path = json!({
-        "metadata": {"name": "local-path", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
-        "provisioner": "rancher.io/local-path", "volumeBindingMode": "WaitForFirstConsumer",
-    });
     let local = json!({"metadata": {"name": CLASS}, "provisioner": "bko.test/local"});
-    let class = serde_json::from_value(k3s::pick(local, local_path))?;
+    let class = serde_json::from_value(local)?;
     Api::<StorageClass>::all(client.clone()).create(&PostParams::default(), &class).await?;
     tokio::spawn(async move {
         let volumes = Api::<PersistentVolume>::all(client.clone());
@@ -55,7 +48,7 @@ pub(crate) async fn provision_in_background(client: Client) -> anyhow::Result<()
 }
 
 fn folder(volume: &str) -> PathBuf {
-    Path::new(k3s::pick(FOLDER, k3s::STORAGE)).join(volume)
+    Path::new(FOLDER).join(volume)
 }
 
 fn volume_name(claim: &PersistentVolumeClaim) -> String {
@@ -67,16 +60,12 @@ async fn provide(volumes: &Api<PersistentVolume>, claim: &PersistentVolumeClaim)
     // A test may make further classes, such as `local-2`.
     if !spec["storageClassName"].as_str().is_some_and(|class| class.starts_with(CLASS))
         || spec["volumeName"].is_string()
-        || k3s::is_chosen() && !claim.annotations().contains_key("volume.kubernetes.io/selected-node")
     {
         return Ok(());
     }
     let name = volume_name(claim);
     let folder = folder(&name);
     std::fs::create_dir_all(&folder)?;
-    if k3s::is_chosen() {
-        std::fs::set_permissions(&folder, Permissions::from_mode(0o777))?;
-    }
     // All nodes see the folder, so it follows its pod as a cloud's disk does.
     let names: Vec<_> = (1..=machine::MOST).map(machine::name).collect();
     let node = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": names});

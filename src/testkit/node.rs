@@ -78,19 +78,42 @@ impl Tier for Node {
     ];
 
     async fn start(tools: Arc<Tools>) -> anyhow::Result<Self> {
-        if k3s::is_chosen() {
-            k3s::furnish().await?;
-        }
         let flags = Flags { api_server: &[], controller_manager: &[CONTROLLERS] };
-        let node = Self::on(tools, vec![Machine::sandbox()], &flags).await?;
         if k3s::is_chosen() {
-            k3s::mark(&node).await?;
+            Self::of_k3s(tools, &flags).await
+        } else {
+            Self::on(tools, vec![Machine::sandbox()], &flags).await
         }
-        Ok(node)
     }
 }
 
 impl Node {
+    /// Starts the server that is made of the parts of k3s.
+    async fn of_k3s(tools: Arc<Tools>, flags: &Flags) -> anyhow::Result<Self> {
+        k3s::furnish().await?;
+        let (cluster, runtime, _) = tokio::try_join!(
+            Cluster::with(Arc::clone(&tools), flags),
+            ContainerRuntime::start(&tools, Arc::new(Machine::sandbox())),
+            registry::start(&tools)
+        )?;
+        control_plane::start_scheduler(&tools)?;
+        runtime.imported().await?;
+        let runtimes = Mutex::new(vec![Arc::new(runtime)]);
+        let node = Self { cluster, runtimes, imported: Mutex::default(), own_image: OnceCell::new() };
+        k3s::start_agent(&node).await?;
+        Ok(node)
+    }
+
+    /// Gives emptied nodes every archive that they have had.
+    pub(crate) async fn import_again(&self) -> anyhow::Result<()> {
+        let mut archives = self.imported.lock().unwrap().clone();
+        archives.extend(container_runtime::IMAGES.into_iter().chain(["pause.tar"]).map(|name| self.tools().file(name)));
+        for runtime in self.runtimes() {
+            try_join_all(archives.iter().map(|archive| runtime.import(archive))).await?;
+        }
+        Ok(())
+    }
+
     /// Starts a cluster that has a node on each machine.
     pub(crate) async fn on(tools: Arc<Tools>, machines: Vec<Machine>, flags: &Flags) -> anyhow::Result<Self> {
         volumes::loosen_in_background()?;

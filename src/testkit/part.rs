@@ -17,6 +17,8 @@ pub enum Part {
     Flux,
     /// With base images of Node, Python and nginx.
     OrdinaryApps,
+    /// On the node that is made of the parts of k3s.
+    K3s,
     /// On several nodes.
     Nodes,
     /// With the programs that we integrate with, such as cert-manager and Keycloak.
@@ -40,6 +42,7 @@ impl Part {
             "helm3" => Some(Self::Helm3),
             "flux" => Some(Self::Flux),
             "ordinary-apps" => Some(Self::OrdinaryApps),
+            "k3s" => Some(Self::K3s),
             "nodes" => Some(Self::Nodes),
             "integrations" => Some(Self::Integrations),
             other => panic!("BKO_PART is \"{other}\"; src/testkit/part.rs has the names"),

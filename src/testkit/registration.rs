@@ -72,7 +72,7 @@ impl<T: Send + Sync + 'static> Test<T> {
         Self { serial: true, ..self }
     }
 
-    /// It runs alone on a node with the traits of [`k3s`], which starts when only such tests are chosen.
+    /// It runs alone on the [`k3s`] node, which starts when only such tests are chosen.
     pub fn on_k3s(self) -> Self {
         Self { on_k3s: true, ..self.serial() }
     }

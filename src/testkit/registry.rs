@@ -27,7 +27,9 @@ pub fn address() -> &'static str {
 pub async fn start(tools: &Tools) -> anyhow::Result<Process> {
     let config = "/run/bko/registry.yaml";
     let address = SocketAddr::new(Family::chosen().sandbox(), 5000);
-    std::fs::write(config, format!("{CONFIG}http: {{addr: '{address}'}}\n"))?;
+    // Builds on the k3s node reach it at the sandbox's outside address.
+    let listen = crate::k3s::pick(address.to_string(), "0.0.0.0:5000".to_owned());
+    std::fs::write(config, format!("{CONFIG}http: {{addr: '{listen}'}}\n"))?;
     let mut command = tools.command("docker-registry");
     command.args(["serve", config]);
     let registry = Process::spawn("registry", command)?;

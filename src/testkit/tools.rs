@@ -47,7 +47,7 @@ impl Tools {
     /// A command that runs one of them.
     pub fn command(&self, name: &str) -> Command {
         let program = self.programs.get(name).map_or(Path::new(name), PathBuf::as_path);
-        crate::k3s::command(name, program).unwrap_or_else(|| Command::new(program))
+        crate::k3s::command(name).unwrap_or_else(|| Command::new(program))
     }
 
     /// A file that `make tools` made, such as an image archive.

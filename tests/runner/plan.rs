@@ -131,11 +131,10 @@ fn apps_soak() -> Vec<Stage> {
     let (first, second) = (
         ["apps_node-edge", "apps_node-calls", "apps_node-console", "apps_node-access", "apps_node-addons",
          "apps_node-drains", "apps_node-kept", "apps_node-metrics", "apps_node-doors", "apps_node-streams",
-         "apps_node-sites", "apps_node-checks", "apps_node-server", "apps_node-crowd", "apps_node-idle",
-         "apps_node-pushes", "apps_node-restore_point"],
+         "apps_node-sites", "apps_node-checks", "apps_node-pushes", "apps_node-restore_point"],
         ["apps_node-dumps", "apps_node-proofs", "apps_node-wayback", "apps_node-archives",
          "apps_node-browser", "apps_node-journey", "apps_node-django", "apps_node-schedules", "apps_node-uploads",
-         "apps_node-greed", "apps_node-room", "apps_node-verify", "apps_node-notify", "apps_node-previews",
+         "apps_node-verify", "apps_node-notify", "apps_node-previews",
          "apps_node-preview_data"],
     );
     let main = Tier { environment: vec![("BKO_HALF", "shared")], ..tier("apps_node") };
@@ -170,6 +169,19 @@ fn backups_soak() -> Vec<Vec<Tier>> {
         alone("apps_node-outages"),
     ];
     vec![first.into(), second.into()]
+}
+
+/// The stories of one server. Each gets a k3s node of its own, which fills two cores.
+fn one_server() -> Vec<Tier> {
+    let others = [
+        "apps_node-server_life",
+        "apps_node-private_images",
+        "apps_node-crowd",
+        "apps_node-greed",
+        "apps_node-room",
+        "apps_node-idle",
+    ];
+    [vec![story("apps_node-server", "server::")], others.map(alone).into()].concat()
 }
 
 /// What builds and packs the archives, and what checks that of the other architecture.
@@ -261,9 +273,10 @@ fn on_kubernetes(more: [Vec<Tier>; 2]) -> Vec<Stage> {
 
 /// The parts of `make test-full`.
 #[rustfmt::skip]
-pub(crate) const PARTS: [&str; 17] = [
+pub(crate) const PARTS: [&str; 19] = [
     "variants", "release", "simulation", "soak-node", "soak-host", "soak-cluster", "soak-delivery", "soak-apps",
     "soak-backups", "ordinary-apps", "integrations", "nodes", "fuzz", "flux", "helm3", "kubernetes", "upgrade",
+    "k3s", "kernel",
 ];
 
 /// The stages of one of the [`PARTS`].
@@ -274,7 +287,8 @@ pub(crate) fn part(name: &str) -> Result<Vec<Stage>> {
     let (environment, inputs): (&[(&str, &str)], &[&str]) = match name {
         "release" => (&[("BKO_PART", name)], &[EXECUTABLE]),
         "simulation" => (&[("BKO_REPEAT", "full")], &[]),
-        "fuzz" => (&[], &[]),
+        "fuzz" | "kernel" => (&[], &[]),
+        "k3s" => (&[("BKO_PART", name)], &["tests/k3s", "tests/tools/k3s"]),
         // `$BKO_PREVIOUS` chooses its test.
         "upgrade" => (&[], &[EXECUTABLE, "tests/released", "tests/tools/released.sh"]),
         "flux" => (&[("BKO_PART", name)], &["tests/tools/source-controller", "tests/tools/kustomize-controller"]),
@@ -324,6 +338,8 @@ fn tiers_of(part: &str) -> Vec<Stage> {
         "soak-backups" => backups_soak(),
         "ordinary-apps" => vec![lane(["apps_node"])],
         "integrations" => integrations(),
+        "k3s" => vec![one_server()],
+        "kernel" => vec![vec![make("virtual-machine", &["src/farm", "tests/kernel"])]],
         "nodes" => vec![three_nodes()],
         "fuzz" => vec![vec![make("fuzz-briefly", &["src/farm", "tests/fuzz"])]],
         "flux" => vec![lane(["delivery_node"]), lane(["cluster"])],

@@ -49,21 +49,14 @@ pub async fn add_traefik(node: &Node) -> Result<()> {
     kubectl(node, &["create", "--filename", &file]).await?;
     load_balancer::assign(node.client(), NAMESPACE, "traefik", ADDRESS).await?;
     kubectl(node, &["rollout", "status", "daemonset", "--selector", LABEL, "--timeout=150s"]).await?;
-    started_with(node, &["server"]).await
+    std::fs::remove_file(super::settings::FILE)?;
+    super::follow_settings(node).await
 }
 
 /// Does what `--disable=traefik` does, and returns when the ports are free.
-///
-/// # Errors
-/// The API server refuses.
-pub async fn disable_traefik(node: &Node) -> Result<()> {
+pub(super) async fn remove(node: &Node) -> Result<()> {
     kubectl(node, &["delete", "services,daemonsets,ingressclasses", "--selector", LABEL]).await?;
-    kubectl(node, &["delete", "pods", "--selector", LABEL, "--ignore-not-found"]).await?;
-    started_with(node, &["server", "--disable", "traefik"]).await
-}
-
-async fn started_with(node: &Node, arguments: &[&str]) -> Result<()> {
-    super::patch(node, json!({"metadata": {"annotations": {"k3s.io/node-args": json!(arguments).to_string()}}})).await
+    kubectl(node, &["delete", "pods", "--selector", LABEL, "--ignore-not-found"]).await
 }
 
 async fn kubectl(node: &Node, arguments: &[&str]) -> Result<()> {

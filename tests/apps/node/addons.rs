@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::edge::Length;
 use crate::internet::PUBLIC;
-use crate::world::{CLIENTS, World, items, mentions, name, ready, text, write};
+use crate::world::{CLIENTS, World, hub, items, mentions, name, ready, text, write};
 use crate::{load, policies};
 
 const APP: &str = "guestbook";
@@ -51,7 +51,7 @@ fn little() -> Value {
 
 /// Creates a project, and commits the example to a folder of its name.
 pub(crate) async fn check_out(world: &World, app: &str) -> Result<()> {
-    let base = format!("{}/{CLIENTS}", world.node.registry_address());
+    let base = format!("{}/{CLIENTS}", hub(&world.node));
     let build = json!({"env": [{"name": "BASE", "value": base}]});
     let copy = format!(
         "rm -rf {app}; cp -r examples/guestbook {app}; cd {app}

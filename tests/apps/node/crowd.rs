@@ -5,7 +5,6 @@ use std::sync::Arc;
 use anyhow::Result;
 use bko_testkit::Node;
 
-use crate::policies;
 use crate::server::{deploy, page, unharmed};
 use crate::world::{World, mentions};
 
@@ -17,7 +16,7 @@ pub(crate) async fn ten_apps_deploy_on_a_small_server(node: Arc<Node>) -> Result
 }
 
 async fn story(world: &World) -> Result<()> {
-    let _enforcer = policies::enforce(world).await?;
+    world.stage("prepare", world.prepare_server()).await?;
     world.stage("init", world.install_server("")).await?;
     world.stage(BUSY, deploy(world, BUSY)).await?;
     let apps: Vec<_> = (1..=10).map(|number| format!("guest{number}")).collect();

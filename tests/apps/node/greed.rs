@@ -6,7 +6,6 @@ use anyhow::Result;
 use bko_testkit::Node;
 use bko_testkit::node::BUILDKIT;
 
-use crate::policies;
 use crate::server::{build, deploy, unharmed};
 use crate::world::{World, all, mentions};
 
@@ -23,7 +22,7 @@ pub(crate) async fn a_build_that_takes_everything_ends_alone(node: Arc<Node>) ->
 }
 
 async fn story(world: &World) -> Result<()> {
-    let _enforcer = policies::enforce(world).await?;
+    world.stage("prepare", world.prepare_server()).await?;
     // On a disk that is nearly full, the kubelet removes an image that no pod uses.
     let buildkit = world.node.archive("buildkit-rootless.tar")?;
     world.node.push(&buildkit, BUILDKIT.trim_start_matches("docker.io/")).await?;

@@ -43,6 +43,7 @@ mod pitr;
 mod policies;
 mod preview_data;
 mod previews;
+mod private_images;
 mod proofs;
 mod pushes;
 mod registry;
@@ -54,6 +55,7 @@ mod room;
 mod running;
 mod schedules;
 mod server;
+mod server_life;
 mod sites;
 mod streams;
 mod takeover;
@@ -81,6 +83,7 @@ use crate::world::{World, all};
 fn main() -> ExitCode {
     let limit = Duration::from_secs(if Part::Soak.runs() { 2400 } else { 1200 });
     let integration = |test: Test<Node>| test.limit(limit).guard().serial().only_in(Part::Integrations);
+    let k3s = |test: Test<Node>| test.limit(Duration::from_secs(2400)).guard().on_k3s().only_in(Part::K3s);
     bko_testkit::run(vec![
         test!(from_source_to_a_release_and_back).limit(limit).guard().also_in(Part::Soak),
         // Each needs an empty cluster, so the runner gives each of these a node of its own.
@@ -131,15 +134,13 @@ fn main() -> ExitCode {
             .guard()
             .serial()
             .only_in(Part::Soak),
-        test!(server::one_command_serves_an_app_and_a_restart_loses_nothing)
-            .limit(limit)
-            .guard()
-            .on_k3s()
-            .only_in(Part::Soak),
-        test!(crowd::ten_apps_deploy_on_a_small_server).limit(limit).guard().on_k3s().only_in(Part::Soak),
-        test!(greed::a_build_that_takes_everything_ends_alone).limit(limit).guard().on_k3s().only_in(Part::Soak),
-        test!(room::idle_daemons_and_their_caches_give_way).limit(limit).guard().on_k3s().only_in(Part::Soak),
-        test!(idle::an_idle_platform_asks_little).limit(limit).guard().on_k3s().only_in(Part::Soak),
+        k3s(test!(server::one_command_serves_an_app_and_a_restart_loses_nothing)),
+        k3s(test!(server_life::a_server_is_used_backed_up_lost_and_restored)),
+        k3s(test!(private_images::every_pod_pulls_from_a_registry_with_a_login)),
+        k3s(test!(crowd::ten_apps_deploy_on_a_small_server)),
+        k3s(test!(greed::a_build_that_takes_everything_ends_alone)),
+        k3s(test!(room::idle_daemons_and_their_caches_give_way)),
+        k3s(test!(idle::an_idle_platform_asks_little)),
         test!(verify::it_passes_and_names_each_planted_fault).limit(limit).guard().serial().only_in(Part::Soak),
         test!(notify::a_filling_disk_is_told_once_and_so_is_its_end).limit(limit).guard().serial().only_in(Part::Soak),
         test!(pushes::every_git_deploys).limit(limit).guard().serial().only_in(Part::Soak),

@@ -1,5 +1,8 @@
 //! One rented server: from k3s to an app with HTTPS, and through a loss of power.
 
+mod first_packet;
+mod host;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,16 +10,15 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::browser::Browser;
 use bko_testkit::installation::BUILDS;
-use bko_testkit::process::Process;
 use bko_testkit::{ADDRESS, Node, eventually, k3s, sign_in};
 use reqwest::Client;
 use serde_json::json;
 
+use crate::addons;
 use crate::console::{PASSWORD, URL};
 use crate::internet::DOMAIN;
 use crate::load::Load;
 use crate::world::{World, all, items, mentions, name, ready, text, write};
-use crate::{addons, policies};
 
 const APP: &str = "hello";
 const GUESTBOOK: &str = "guestbook";
@@ -30,9 +32,8 @@ pub(crate) async fn one_command_serves_an_app_and_a_restart_loses_nothing(node: 
 }
 
 async fn story(world: &World) -> Result<()> {
-    let enforcer = policies::enforce(world).await?;
     let refused = world.stage("init beside Traefik", a_stock_k3s_is_refused(world)).await;
-    k3s::disable_traefik(&world.node).await?;
+    world.stage("prepare", host::prepare_adds_what_check_misses(world)).await?;
     let printed =
         world.stage("init", init_at_a_terminal(world, &format!("--set apps.routing.domain={DOMAIN}"))).await?;
     let (owner, hello, guestbook) = tokio::join!(
@@ -45,14 +46,21 @@ async fn story(world: &World) -> Result<()> {
     );
     all([hello, guestbook])?;
     let ports = world.stage("through the node's ports", ports_keep_the_client_and_open_inwards(world)).await;
-    let checked = world.stage("cluster check", world.sh("", "bko-install cluster check")).await.map(drop);
-    world.stage("the restart", everything_comes_back(world, &enforcer)).await?;
+    let filtered = first_packet::a_new_pod_is_filtered_and_admitted_from_its_start(world, GUESTBOOK);
+    let filtered = world.stage("a new pod's first connections", filtered).await;
+    let checked = world.stage("cluster check", host::check_misses_nothing(world)).await;
+    world.stage("the restart", everything_comes_back(world)).await?;
     let (signed_in, built) = tokio::join!(
         world.stage("the owner signs in", the_owner_signs_in(world)),
         world.stage("a build after the restart", build(world, APP, "RUN echo again >/again", 0)),
     );
+    let root =
+        world.stage("an image that needs root", host::an_image_that_needs_root_names_the_consent(world, APP)).await;
+    let pinned = host::our_image_is_pinned(world).await;
+    host::remove_our_image(world).await?;
     let again = world.stage("init again, without a domain", names_need_no_domain(world)).await;
-    all([refused, owner, ports, checked, signed_in, built.map(drop), again])
+    let reloaded = host::our_image_is_pinned(world).await;
+    all([refused, owner, ports, filtered, checked, signed_in, built.map(drop), root, pinned, again, reloaded])
 }
 
 async fn a_stock_k3s_is_refused(world: &World) -> Result<()> {
@@ -61,7 +69,7 @@ async fn a_stock_k3s_is_refused(world: &World) -> Result<()> {
         "kubectl get namespaces,crds,clusterroles,configmaps,secrets,leases -A -o name; k3s ctr -n k8s.io images ls -q";
     let before = world.sh("", look).await?;
     let line = world.server_line(&format!("--set apps.routing.domain={DOMAIN}"));
-    mentions(&world.sh("", &format!("! {line}")).await?, &["--disable=traefik"])?;
+    mentions(&world.sh("", &format!("! {line}")).await?, &["Traefik", "cluster prepare"])?;
     let after = world.sh("", look).await?;
     ensure!(after == before, "it has written before it refused:\n{after}");
     Ok(())
@@ -123,12 +131,9 @@ async fn ports_keep_the_client_and_open_inwards(world: &World) -> Result<()> {
     mentions(&world.node.exec(&format!("app-{GUESTBOOK}"), name(&pod), ["sh", "-c", &call]).await?, &[ENTRY])
 }
 
-async fn everything_comes_back(world: &World, enforcer: &Process) -> Result<()> {
+async fn everything_comes_back(world: &World) -> Result<()> {
     let before = servers(world).await?;
-    // k3s enforces policies itself.
-    enforcer.kill()?;
     k3s::restart(&world.node).await?;
-    enforcer.start_again()?;
     eventually("every server is ready in a new container", async || {
         let now = servers(world).await?;
         ensure!(now.is_disjoint(&before), "{:#?} are from before", now.intersection(&before).collect::<Vec<_>>());

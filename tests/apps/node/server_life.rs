@@ -22,6 +22,10 @@ pub(crate) async fn a_server_is_used_backed_up_lost_and_restored(node: Arc<Node>
 
 /// The stages run one after another, because the server has two CPUs and runs one build at a time.
 async fn story(world: &World, s3: &S3) -> Result<()> {
+    // `BKO_EXECUTABLE` may name a release without this verb.
+    if world.sh("", "bko-install cluster --help").await?.contains("prepare") {
+        stage(world, "prepare", world.prepare_server()).await?;
+    }
     let forge = stage(world, "init with a backup location", install(world, s3)).await?;
     stage(world, "git push of an app with a database and a volume", shop::push(world)).await?;
     stage(world, "a rehearsal", shop::rehearse(world)).await?;

@@ -77,9 +77,14 @@ pub(crate) fn write(path: &str, content: impl AsRef<[u8]>) -> Result<()> {
     Ok(std::fs::write(path, content)?)
 }
 
+/// The local registry as builds reach it. On k3s, policies close the node's own address to them.
+pub(crate) fn hub(node: &Node) -> String {
+    if k3s::is_chosen() { format!("{}:5000", k3s::OUTSIDE) } else { node.registry_address().to_owned() }
+}
+
 /// What differs from a real server: only what it would find on the internet.
 fn outside(node: &Node, internet: &Internet, registry_image: &str, valkey_image: &str) -> Value {
-    let hub = node.registry_address();
+    let hub = hub(node);
     json!({
         "registries": {"mirrors": {"docker.io": [hub]}, "http": [hub]},
         "apps": {
@@ -232,6 +237,12 @@ impl World {
     /// must be registered with `on_k3s()`.
     pub(crate) async fn install_server(&self, flags: &str) -> Result<String> {
         self.ends(0, "", &self.server_line(&format!("--set apps.routing.domain={} {flags}", internet::DOMAIN))).await
+    }
+
+    /// Runs `cluster prepare` on the k3s node, and restarts k3s as that command asks on a host without systemd.
+    pub(crate) async fn prepare_server(&self) -> Result<()> {
+        self.sh("", "bko-install cluster prepare").await?;
+        k3s::reload(&self.node).await
     }
 
     pub(crate) fn server_line(&self, flags: &str) -> String {

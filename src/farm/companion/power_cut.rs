@@ -123,10 +123,15 @@ fn next_checkpoint(before: &DaemonObservation, next: &DaemonObservation, asked: 
     }
 }
 
+/// One blocking task does both steps, because it outlives the observer. Otherwise a stop right after a build would
+/// leave the old checkpoint, and the next node would remove that build's layers.
 async fn flush(cache_dir: &Path, until: Timestamp) -> io::Result<()> {
     let folder = cache_dir.to_owned();
-    spawn_blocking(move || sync_file_system(&File::open(folder)?)).await??;
-    on_disk(&cache_dir.join(FILE), move |file| save(file, until)).await
+    spawn_blocking(move || {
+        sync_file_system(&File::open(&folder)?)?;
+        save(&folder.join(FILE), until)
+    })
+    .await?
 }
 
 fn sync_file_system(folder: &File) -> io::Result<()> {
@@ -208,6 +213,25 @@ mod tests {
         ] {
             assert_eq!(next_checkpoint(&before, &next, at(9)), wanted.map(at), "{before:?} {next:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_flush_that_has_begun_is_recorded_although_its_caller_stops() {
+        // Flushing a tmpfs does not wait for the files of other tests.
+        let cache = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        let file = cache.path().join(FILE);
+        tokio::select! {
+            biased;
+            flushed = flush(cache.path(), at(7)) => flushed.unwrap(),
+            () = std::future::ready(()) => {}
+        }
+        let recorded = async {
+            while !file.exists() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::time::timeout(DEADLINE, recorded).await.unwrap();
+        assert_eq!(load(&file).unwrap().until, at(7));
     }
 
     #[tokio::test]

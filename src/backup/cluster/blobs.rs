@@ -112,7 +112,7 @@ impl<'a> Store<'a> {
         Ok(Self::Beside(Beside { files: files(&place).await?, place, recipients, now, verifies: true }))
     }
 
-    /// The same for a save, which leaves the verification of stored blobs to the archives.
+    /// The blob store of a save, which leaves the verification of stored blobs to the archives.
     pub(crate) async fn of_save(
         (saves, save): (&Place, &str),
         recipients: &'a [Recipient],

@@ -105,7 +105,7 @@ impl Installation {
         self.bucket(&secret).map(Some)
     }
 
-    /// The same place, for a caller that will write to it.
+    /// The backup location, for a caller that will write to it.
     ///
     /// # Errors
     /// Also when the installation is a restore drill, or a restore has replaced it.

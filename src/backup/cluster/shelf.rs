@@ -50,7 +50,7 @@ pub(crate) async fn list(place: &Place) -> Result<Vec<Shelved>> {
     list_kind(place, false).await
 }
 
-/// The same with their saves of changes.
+/// The archives and the saves of changes of all installations, newest first.
 pub(crate) async fn list_all(place: &Place) -> Result<Vec<Shelved>> {
     let mut all = list(place).await?;
     all.extend(list_kind(place, true).await?);

@@ -160,7 +160,7 @@ pub async fn printed(command: &Command, surroundings: &Surroundings) -> Result<V
     printed_within(SHORT, command, surroundings).await
 }
 
-/// The same, with another time limit.
+/// Runs a command within a time limit, and returns its standard output.
 pub(crate) async fn printed_within(
     limit: Duration,
     command: &Command,

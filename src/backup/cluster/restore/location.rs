@@ -55,7 +55,7 @@ impl Access {
 /// What was found out about the location, by reading only.
 #[derive(Default)]
 pub(super) struct Location {
-    /// Those that can list it, the preferred one first.
+    /// The accesses that can list the location, the preferred one first.
     accesses: Vec<Access>,
     /// Why none can, although the installation has a location.
     pub(super) problem: Option<String>,

@@ -61,7 +61,7 @@ impl Bake {
         self.run([program, &words(&["bake"])].concat(), &[])
     }
 
-    /// The same, with the platforms that a build on these daemons would have.
+    /// The command without a builder, but with the platforms that a build on these daemons would have.
     pub fn as_on_daemons(&self, program: &[OsString], nodes: &[Node]) -> Command {
         let list = self.common_platforms(nodes).unwrap_or_default();
         // One override for each, since buildx would print a list with commas as a single platform.

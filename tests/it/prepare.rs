@@ -19,6 +19,8 @@ const SERVICE: &str = "etc/systemd/system/bko-restart-k3s.service";
 const TIMER: &str = "etc/systemd/system/bko-restart-k3s.timer";
 const USERNS: &str = "proc/sys/kernel/apparmor_restrict_unprivileged_userns";
 const UNCONFINED: &str = "proc/sys/kernel/apparmor_restrict_unprivileged_unconfined";
+const OWN: &str = "var/lib/rancher/k3s/agent/etc/kubelet.conf.d/50-own.conf";
+const KIND: &str = "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\n";
 const ENABLE: &str = "enable --now bko-restart-k3s.timer\n";
 
 struct Host(tempfile::TempDir);
@@ -178,10 +180,12 @@ fn the_data_folder_is_found_wherever_k3s_would_find_it() {
 #[test]
 fn the_settings_and_files_of_the_user_are_kept() {
     let host = Host::with_k3s("k3s", &["server", "--kubelet-arg", "image-gc-low-threshold=70"]);
+    let reserved = format!("{KIND}kubeReserved:\n  memory: 1Gi\n");
+    let oom_kill = format!("{KIND}singleProcessOOMKill: false\n");
     let own = [
         (CONFIG, "token: canary\nkubelet-arg: [config=/etc/kubelet.yaml]\n"),
-        ("etc/kubelet.yaml", "kubeReserved: {memory: 1Gi}\n"),
-        ("var/lib/rancher/k3s/agent/etc/kubelet.conf.d/01-own/oom.conf", "singleProcessOOMKill: false\n"),
+        ("etc/kubelet.yaml", reserved.as_str()),
+        ("var/lib/rancher/k3s/agent/etc/kubelet.conf.d/01-own/oom.conf", oom_kill.as_str()),
         ("etc/rancher/k3s/config.yaml.d/zzz.yaml", "disable: servicelb\n"),
         ("etc/sysctl.d/10-hardening.conf", "kernel/apparmor_restrict_unprivileged_userns = 1\n"),
         (TIMER, "[Timer]\nOnCalendar=weekly\n"),
@@ -222,6 +226,38 @@ fn the_reservation_leaves_room_for_running_pods_and_shrinks_on_a_small_server() 
 }
 
 #[test]
+fn a_high_image_threshold_of_the_user_stays_above_the_low_one() {
+    for (config, high, low) in [
+        ("", 80, json!(70)),
+        ("", 81, Value::Null),
+        ("kubelet-arg: image-gc-high-threshold=50", 90, json!(40)),
+        ("kubelet-arg: image-gc-low-threshold=30", 70, Value::Null),
+    ] {
+        let host = Host::new();
+        host.write(CONFIG, config);
+        host.write(OWN, &format!("{KIND}imageGCHighThresholdPercent: {high}\n"));
+        host.prepare(&[], 0, "image thresholds: your setting");
+        assert_eq!(host.yaml(KUBELET)["imageGCLowThresholdPercent"], low, "{config} {high}");
+    }
+}
+
+#[test]
+fn a_flag_that_reserves_no_memory_is_named_as_a_remaining_step() {
+    let host = Host::with_k3s("k3s", &["server", "--kubelet-arg=system-reserved=cpu=1"]);
+    host.prepare(&[], 0, "next: add memory=768Mi to the kubelet-arg system-reserved");
+}
+
+#[test]
+fn k3s_is_not_restarted_with_a_drop_in_that_the_kubelet_refuses() {
+    let host = Host::with_k3s("k3s", &["server"]);
+    for text in ["maxPods: 200\n", ""] {
+        host.write(OWN, text);
+        host.prepare(&[], 1, "50-own.conf: this is no KubeletConfiguration");
+    }
+    assert!(!host.path("calls").exists() && !host.path(TRAEFIK).exists());
+}
+
+#[test]
 fn bad_input_is_refused_before_any_write() {
     let host = Host::new();
     host.prepare(&["--context", "prod"], 2, "the machine that it runs on");
@@ -229,5 +265,7 @@ fn bad_input_is_refused_before_any_write() {
         host.write(CONFIG, text);
         host.prepare(&[], 1, "/etc/rancher/k3s/config.yaml:");
     }
+    host.write(CONFIG, "token: canary\ndisable: a\ndisable: b\n");
+    host.prepare(&[], 1, "config.yaml:3:");
     assert!(!host.path("var").exists() && !host.path(TRAEFIK).exists());
 }

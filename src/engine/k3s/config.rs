@@ -3,7 +3,7 @@
 //! k3s reads `config.yaml`, then `config.yaml.d` in the order of names, then its command line. A key replaces the
 //! earlier value unless it ends with `+`. The kubelet merges its drop-ins in the order of names, and its flags win.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bko_base::error::{Failure, failed, usage};
 use bko_base::yaml;
@@ -37,6 +37,11 @@ pub(crate) struct UserSettings {
     pub(crate) reserved_memory: Option<String>,
     pub(crate) image_thresholds: Option<String>,
     pub(crate) oom_kill: Option<String>,
+    /// The values of the user's image thresholds, in percent.
+    pub(crate) high_threshold: Option<u64>,
+    pub(crate) low_threshold: Option<u64>,
+    /// Whether the flag `system-reserved` names no memory. It replaces the whole map of a file.
+    pub(crate) flag_omits_memory: bool,
 }
 
 impl Config {
@@ -74,16 +79,25 @@ impl Config {
     pub(crate) fn user_settings(&self, files: &Files) -> Result<UserSettings, Failure> {
         let mut settings = UserSettings::default();
         settings.read_folder(files, &self.kubelet_folder())?;
-        for argument in &self.kubelet_arguments {
-            let (name, value) = argument.trim_start_matches('-').split_once('=').unwrap_or_default();
+        let arguments = self.kubelet_arguments.iter().map(|argument| argument.trim_start_matches('-'));
+        let mut flags: Vec<(&str, &str)> = arguments.filter_map(|argument| argument.split_once('=')).collect();
+        // Files come first, because flags win over them.
+        flags.sort_by_key(|flag| (flag.0 != "config", flag.0 != "config-dir"));
+        for (name, value) in flags {
             let source = Some(format!("the kubelet-arg {name}"));
             match name {
                 "config" => settings.read_file(files, value)?,
                 "config-dir" => settings.read_folder(files, value)?,
-                "image-gc-high-threshold" | "image-gc-low-threshold" => settings.image_thresholds = source,
-                // This flag replaces the whole map of a file, even if it names no memory.
-                "system-reserved" => settings.reserved_memory = source,
-                "kube-reserved" if value.contains("memory=") => settings.reserved_memory = source,
+                "image-gc-high-threshold" => {
+                    settings.image_thresholds = source;
+                    settings.high_threshold = value.parse().ok();
+                }
+                "image-gc-low-threshold" => {
+                    settings.image_thresholds = source;
+                    settings.low_threshold = value.parse().ok();
+                }
+                "system-reserved" | "kube-reserved" if value.contains("memory=") => settings.reserved_memory = source,
+                "system-reserved" => settings.flag_omits_memory = true,
                 _ => {}
             }
         }
@@ -104,11 +118,17 @@ impl UserSettings {
     }
 
     fn read_file(&mut self, files: &Files, path: &str) -> Result<(), Failure> {
-        let text = files.read(path)?.unwrap_or_default();
+        let Some(text) = files.read(path)? else { return Ok(()) };
         if path.ends_with("-bko-install.conf") && text.starts_with(HEADER) {
             return Ok(());
         }
         let config = Value::Object(mapping(path, &text)?);
+        if !config["apiVersion"].is_string() || config["kind"] != "KubeletConfiguration" {
+            let hint = "add the lines `apiVersion: kubelet.config.k8s.io/v1beta1` and `kind: KubeletConfiguration`";
+            return Err(failed(format!("{path}: this is no KubeletConfiguration, so k3s would not start")).hint(hint));
+        }
+        self.high_threshold = config["imageGCHighThresholdPercent"].as_u64().or(self.high_threshold);
+        self.low_threshold = config["imageGCLowThresholdPercent"].as_u64().or(self.low_threshold);
         let sets = |fields: &[&str]| fields.iter().any(|field| config.pointer(field).is_some());
         if sets(&["/systemReserved/memory", "/kubeReserved/memory"]) {
             self.reserved_memory = Some(path.to_owned());
@@ -162,13 +182,23 @@ fn names_traefik(lists: &[String]) -> bool {
     lists.iter().flat_map(|list| list.split(',')).any(|name| name.trim() == "traefik")
 }
 
+/// The first line that repeats a top-level key. The parser names only the start of the mapping.
+fn repeated_key_line(text: &str) -> Option<usize> {
+    let mut seen = BTreeSet::new();
+    let index = text.lines().position(|line| {
+        line.starts_with(char::is_alphabetic) && line.split_once(':').is_some_and(|(key, _)| !seen.insert(key))
+    })?;
+    Some(index + 1)
+}
+
 /// The parser's message is left out, since it may quote the cluster's token.
 fn mapping(path: &str, text: &str) -> Result<Map<String, Value>, Failure> {
     let invalid = |line: usize| {
         failed(format!("{path}:{line}: this is not one YAML mapping with distinct keys"))
             .hint("correct the file, and run this command again")
     };
-    let parsed: yaml::Value = yaml::from_str(text).map_err(|error| invalid(error.line().unwrap_or(1)))?;
+    let parsed: yaml::Value = yaml::from_str(text)
+        .map_err(|error| invalid(repeated_key_line(text).unwrap_or_else(|| error.line().unwrap_or(1))))?;
     match serde_json::to_value(parsed) {
         Ok(Value::Object(map)) => Ok(map),
         Ok(Value::Null) => Ok(Map::new()),

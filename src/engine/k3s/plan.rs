@@ -22,6 +22,9 @@ const RESERVED_MIB: u128 = 768;
 /// Unused images must go before caches are pruned, which begins when 75% of the disk is used.
 const IMAGE_THRESHOLDS: &str = "imageGCHighThresholdPercent: 65\nimageGCLowThresholdPercent: 55\n";
 
+/// The kubelet's own low threshold. It refuses to start unless the high one is above the low one.
+const DEFAULT_LOW_THRESHOLD: u64 = 80;
+
 /// k3s renews a certificate when it starts within 90 days of its end, so each gets at least two attempts.
 const TIMER_UNIT: &str = "[Unit]\nDescription=Monthly restart of k3s, which renews its certificates\n\n\
     [Timer]\nOnCalendar=*-*-01 04:00\nRandomizedDelaySec=1h\n\n[Install]\nWantedBy=timers.target\n";
@@ -120,12 +123,18 @@ impl Plan {
         // It is read right after k3s's defaults, so that drop-ins which the user adds later win.
         let path = format!("{}/05-bko-install.conf", config.kubelet_folder());
         let user = config.user_settings(files)?;
-        let reservation =
-            if user.reserved_memory.is_none() { self.reservation(files, config, &path).await? } else { String::new() };
+        let reservation = if user.reserved_memory.is_some() {
+            String::new()
+        } else if user.flag_omits_memory {
+            self.next.push(format!("add memory={RESERVED_MIB}Mi to the kubelet-arg system-reserved, and restart k3s"));
+            String::new()
+        } else {
+            self.reservation(files, config, &path).await?
+        };
         let mut body = "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\n".to_owned();
         for (name, source, lines) in [
             ("reserved memory", user.reserved_memory, reservation.as_str()),
-            // Both or neither: the kubelet refuses to start if the user's low threshold is above our high one.
+            // The kubelet refuses to start if the user's low threshold is above our high one.
             ("image thresholds", user.image_thresholds, IMAGE_THRESHOLDS),
             ("singleProcessOOMKill", user.oom_kill, "singleProcessOOMKill: true\n"),
         ] {
@@ -133,6 +142,11 @@ impl Plan {
                 Some(source) => self.notes.push(format!("{name}: your setting in {source} is kept")),
                 None => body.push_str(lines),
             }
+        }
+        let lone_high = user.high_threshold.filter(|_| user.low_threshold.is_none());
+        if let Some(high) = lone_high.filter(|high| *high <= DEFAULT_LOW_THRESHOLD) {
+            let line = format!("imageGCLowThresholdPercent: {}\n", high.saturating_sub(10));
+            body.push_str(&line);
         }
         self.file(files, path, &body).map(drop)
     }

@@ -17,6 +17,9 @@ apps:
   addons: {storageClass: local, images: {valkey: {"8": "$5"}, postgres: {"15": "$6", "17": "$6"}}}
 edge: {replicas: 1, resources: {requests: {cpu: 20m}}}
 console: {replicas: 1, database: {storageClass: local}}
+# These leave room for the console, whose CPU request grows with the upgrade.
+server: {resources: {requests: {cpu: 40m}}}
+gateway: {resources: {requests: {cpu: 20m}}}
 insight: {storageClass: local}
 backup: {url: "s3://$1/one", endpoint: "$2", secret: s3, recipients: ["$(age-keygen -y key.txt)"]}
 END

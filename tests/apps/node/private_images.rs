@@ -36,7 +36,8 @@ async fn story(world: &World, registry: &Registry) -> Result<()> {
     write("shop/Procfile", "release: printenv DATABASE_URL >/dev/null && echo migrated\nweb: httpd -f -p $PORT\n")?;
     write("shop/shpyrd.yaml", "name: shop\n")?;
     world.sh("", "bko-install app create shop").await?;
-    let deploy = "bko-install app pg create db; bko-install app attach db; bko-install app deploy --working-tree";
+    let deploy =
+        "bko-install app pg create db --size small; bko-install app attach db; bko-install app deploy --working-tree";
     mentions(&world.stage("a deploy with a database", world.ends(0, "shop", deploy)).await?, &["migrated"])?;
     let backup = "bko-install app pg backup db; bko-install app pg backups db";
     mentions(&world.stage("a backup", world.ends(0, "shop", backup)).await?, &["Proved"])?;

@@ -136,7 +136,7 @@ pub fn next_steps(rendered: &Rendered) -> NextSteps {
     }
 }
 
-/// The same as [`next_steps`], with what keeps projects from pulling the platform's images.
+/// The [`next_steps`] of an installation, and what keeps projects from pulling the platform's images.
 pub async fn checked_next_steps(cluster: &Cluster, rendered: &Rendered) -> NextSteps {
     let (config, mut next) = (configuration(rendered).unwrap_or_default(), next_steps(rendered));
     for finding in private_images::missing_logins(cluster, rendered, &config).await {

@@ -12,6 +12,7 @@ use super::{hints, probe, room};
 use crate::api::label;
 use crate::reconcile::context::{OBSTACLE_TIMEOUT, Pass, Step, label};
 use crate::reconcile::masking;
+use crate::render::WAIT_CONTAINER;
 use crate::validate::Problem;
 
 /// Seconds for which a pull may fail. A registry restarts, and a busy kubelet first pulls without the Secret. It tries
@@ -102,6 +103,13 @@ impl<'a> Instance<'a, '_> {
         let (name, trouble) = (self.name, pod::trouble([self.pod]));
         if let Some(Trouble { why: Why::Failed, detail, .. }) = &trouble {
             return Health::Waiting(self.obstacle(LATE, format!("{name}: its node has ended an instance: {detail}")));
+        }
+        if let Some(Trouble { why: Why::Crash(_), container: Some(container), detail }) = &trouble
+            && container == WAIT_CONTAINER
+        {
+            let message = format!("{name} has not started, since the platform's container {container} fails: {detail}");
+            let hint = Some("try a larger size; an administrator can read that container's log".to_owned());
+            return Health::Failing(Finding { problem: Problem::new("CrashLoop", message), hint, pod: None });
         }
         let state = status(self.pod).and_then(|status| status.state.as_ref());
         let has_ended = state.is_some_and(|state| state.terminated.is_some());
@@ -204,7 +212,8 @@ impl<'a> Instance<'a, '_> {
         let is_failure =
             |event: &&&Event| event.message.as_ref().is_some_and(|said| said.starts_with("Failed to pull"));
         let failures: i32 = self.events.iter().filter(is_failure).map(|event| event.count.unwrap_or(1)).sum();
-        self.said("Pulled").next().is_some() || (self.said("Pulling").next().is_some() && failures < 2)
+        let has_begun = self.events.iter().any(|event| event.reason.as_deref() == Some("Pulling"));
+        self.said("Pulled").next().is_some() || (has_begun && failures < 2)
     }
 
     /// A pod whose container does not run yet.

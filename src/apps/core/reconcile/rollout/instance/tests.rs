@@ -259,6 +259,15 @@ fn the_pulled_image_of_an_init_container_hides_no_failed_pull() {
 }
 
 #[test]
+fn a_crash_of_the_waiting_container_is_not_blamed_on_the_app() {
+    let mut pod = pod(tcp(), &waiting("PodInitializing"), &json!({}), 0);
+    let wait = json!({"name": WAIT_CONTAINER, "state": waiting("CrashLoopBackOff"), "lastState": ended(137, 4, 2)});
+    pod["status"]["initContainerStatuses"] = json!([wait]);
+    let (message, _) = told(&pod, &[], false);
+    assert!(message.contains("the platform's container 0-addons fails: CrashLoopBackOff, exit code 137"), "{message}");
+}
+
+#[test]
 fn a_full_cluster_is_told_without_the_noise_of_the_scheduler() {
     let unplaced = |fault: &str| {
         let message = format!("0/1 nodes are available: 1 {fault}. no new claims to deallocate, preemption: 0/1 nodes");

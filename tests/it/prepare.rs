@@ -69,7 +69,7 @@ impl Host {
     fn program(&self, name: &str, script: &str) {
         let path = format!("bin/{name}");
         self.write(&path, &format!("#!/bin/sh\n{script}\n"));
-        bko_testkit::executable::make_runnable(&self.path(&path)).unwrap();
+        bko_testkit::executable::make_runnable(self.path(&path)).unwrap();
     }
 
     /// Empty for a missing file.

@@ -66,7 +66,8 @@ fn an_upgrade_neither_renames_images_nor_adds_ours_to_the_pods_of_apps() {
     let policy_wait = FAMILY.derivations.iter().find(|it| it.value == "apps.policyWaitSeconds").unwrap();
     for is_upgrade in [true, false] {
         let defaults = profile::kept_defaults(bundle, &BTreeMap::new(), |_| is_upgrade);
-        let set = ["images.registry=r.example", "imagePullSecrets=login", "apps.addons.waitSeconds=20"];
+        let postgres = "apps.addons.images.postgres.17=r.example/team/postgres:17";
+        let set = ["images.registry=r.example", "imagePullSecrets=login", "apps.addons.waitSeconds=20", postgres];
         let set = set.map(str::to_owned).to_vec();
         let request = Request { set, defaults, ..Request::named("apps", "r.example/team/bko:2") };
         let (profile, values) = profile::resolve(bundle, &request).unwrap();

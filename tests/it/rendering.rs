@@ -648,8 +648,8 @@ fn every_declared_value_is_used() {
     let bundle = PLATFORM.bundle().unwrap();
     // Where images come from is settled before anything is rendered.
     let mut read: String = "images.registry images.repository images.makePullSecret ".to_owned();
-    // One is read by the family of apps before that too, and one by `init` at its end.
-    read.push_str("apps.builds.daemonRule console.ownerLink ");
+    // Two are read by the family of apps before that too, and one by `init` at its end.
+    read.push_str("apps.builds.daemonRule apps.privateImages.detect console.ownerLink ");
     read.extend(bundle.certificates.iter().map(|(_, text)| text.as_str()));
     for component in bundle.components.values() {
         read.extend(component.files.iter().map(|(_, text)| text.as_str()));

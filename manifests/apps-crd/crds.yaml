@@ -919,6 +919,9 @@ spec:
                               description: "Its `ENV PORT`."
                               format: "int32"
                               type: "integer"
+                            setsForwardedAllowIps:
+                              description: "Whether its `ENV` sets `FORWARDED_ALLOW_IPS`."
+                              type: "boolean"
                             uid:
                               description: "The number of its `USER`, if it has one that is known."
                               format: "int64"
@@ -1839,6 +1842,9 @@ spec:
                           description: "Its `ENV PORT`."
                           format: "int32"
                           type: "integer"
+                        setsForwardedAllowIps:
+                          description: "Whether its `ENV` sets `FORWARDED_ALLOW_IPS`."
+                          type: "boolean"
                         uid:
                           description: "The number of its `USER`, if it has one that is known."
                           format: "int64"
@@ -2089,7 +2095,7 @@ spec:
                     shared:
                       additionalProperties:
                         type: "string"
-                      description: "What every process gets of those two. Kubernetes replaces `$(NAME)`, so nothing secret is here."
+                      description: "What every process gets. Kubernetes replaces `$(NAME)`, so nothing secret is here."
                       type: "object"
                   type: "object"
                 envHash:
@@ -2185,6 +2191,9 @@ spec:
                           description: "Its `ENV PORT`."
                           format: "int32"
                           type: "integer"
+                        setsForwardedAllowIps:
+                          description: "Whether its `ENV` sets `FORWARDED_ALLOW_IPS`."
+                          type: "boolean"
                         uid:
                           description: "The number of its `USER`, if it has one that is known."
                           format: "int64"
@@ -2698,7 +2707,7 @@ spec:
                         shared:
                           additionalProperties:
                             type: "string"
-                          description: "What every process gets of those two. Kubernetes replaces `$(NAME)`, so nothing secret is here."
+                          description: "What every process gets. Kubernetes replaces `$(NAME)`, so nothing secret is here."
                           type: "object"
                       type: "object"
                     envHash:
@@ -2794,6 +2803,9 @@ spec:
                               description: "Its `ENV PORT`."
                               format: "int32"
                               type: "integer"
+                            setsForwardedAllowIps:
+                              description: "Whether its `ENV` sets `FORWARDED_ALLOW_IPS`."
+                              type: "boolean"
                             uid:
                               description: "The number of its `USER`, if it has one that is known."
                               format: "int64"

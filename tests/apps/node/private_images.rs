@@ -33,7 +33,7 @@ async fn story(world: &World, registry: &Registry) -> Result<()> {
     world.stage("init", install(world, registry)).await?;
 
     write("shop/Dockerfile", "FROM busybox:1.37\nUSER 1000\n")?;
-    write("shop/Procfile", "release: printenv DATABASE_URL >/dev/null && echo migrated\nweb: httpd -f -p $PORT\n")?;
+    write("shop/Procfile", "release: test ${#DATABASE_URL} -gt 0 && echo migrated\nweb: httpd -f -p $PORT\n")?;
     write("shop/shpyrd.yaml", "name: shop\n")?;
     world.sh("", "bko-install app create shop").await?;
     let deploy =

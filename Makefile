@@ -180,12 +180,11 @@ part-k3s: compiled
 	@$(call TIMED,k3s) tests/tools/k3s.sh
 	@$(RUN_PART)
 
-# An emulated processor is too slow for the unoptimised executable.
-part-kernel: compiled build
+part-kernel: compiled
 	@$(RUN_PART)
 .PHONY: virtual-machine
 virtual-machine:
-	@tests/kernel/run.sh $(EXECUTABLE)
+	@tests/kernel/run.sh $(or $(BKO_EXECUTABLE),$(TARGET_DIR)/debug/bko-install)
 
 # RELEASE names an earlier one.
 LAST_RELEASE = d646bee

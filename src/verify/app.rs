@@ -58,12 +58,11 @@ pub(super) async fn verify(trial: &Trial<'_>, scratch: &Scratch) {
         tokio::join!(policies::verify(app), database::back_up(app));
     };
     tokio::join!(Box::pin(web::app(app)), Box::pin(data));
-    // Mounting the volume stops the instance that the steps above use. A project runs two backup Jobs at a time.
-    let storage = async {
-        database::restore(app).await;
-        volume::verify(app).await;
-    };
-    tokio::join!(Box::pin(rehearsal::verify(app)), Box::pin(storage));
+    // A small server has room for one copy of the database at a time, and only the rehearsal removes its own.
+    Box::pin(rehearsal::verify(app)).await;
+    // Mounting the volume stops the instance that the steps above use.
+    Box::pin(database::restore(app)).await;
+    Box::pin(volume::verify(app)).await;
     if trial.args.builder {
         languages(app).await;
     }

@@ -27,13 +27,17 @@ fn server(app: &App<'_>, name: &str) -> Watched {
     Watched::Labelled(app.scratch.project(), format!("{}%3D{name}", label::POSTGRES))
 }
 
-/// The smallest size that a database can have, where the default one is too small.
+/// A size of 256 MiB, if there is one, so that the run fits beside the apps of a small server. Where the default size
+/// is too small for a database, it is the smallest that a database can have.
 fn size(config: &Config, version: &str) -> Option<String> {
     let suits = |size: Option<&String>| {
         let spec = PostgresSpec { size: size.cloned(), version: Some(version.into()), ..PostgresSpec::default() };
         postgres::check(&spec, config).is_ok()
     };
-    let suiting = config.sizes.iter().filter(|(name, _)| !suits(None) && suits(Some(name)));
+    let suiting = config
+        .sizes
+        .iter()
+        .filter(|(name, size)| suits(Some(name)) && (!suits(None) || millis(&size.memory) == millis("256Mi")));
     suiting.min_by_key(|(_, size)| millis(&size.memory)).map(|(name, _)| name.clone())
 }
 
@@ -121,8 +125,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_default_size_that_is_too_small_for_a_database_gives_way() {
+    fn the_database_is_small_unless_the_installation_has_no_such_size() {
         let of = |default: &str| size(&Config { default_size: default.into(), ..Config::default() }, "17");
-        assert_eq!([of("standard"), of("tiny")], [None, Some("shared-m".into())]);
+        assert_eq!([of("standard"), of("tiny")], [Some("shared-m".into()), Some("shared-m".into())]);
+        let mut config = Config { default_size: "standard".into(), ..Config::default() };
+        config.sizes.retain(|_, size| millis(&size.memory) != millis("256Mi"));
+        assert_eq!(size(&config, "17"), None);
     }
 }

@@ -4,6 +4,8 @@
 //! Out: archives, the hash of an upload, and refusals as plain text. IO: the volume.
 #![expect(clippy::disallowed_methods, reason = "shell: an archive's time is its age for the collection")]
 
+pub(crate) mod histories;
+
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,11 +22,12 @@ use futures::StreamExt as _;
 use sha2::{Digest as _, Sha256};
 use tempfile::TempPath;
 use tokio::fs::File;
-use tokio::io::{AsyncWriteExt as _, BufWriter};
+use tokio::io::{AsyncRead, AsyncWriteExt as _, BufWriter};
+use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::timeout;
 use tokio_util::io::ReaderStream;
 
-use crate::error::{Error, optional};
+use crate::error::Error;
 use crate::token::caller;
 
 /// The folder of archives in the volume.
@@ -89,10 +92,17 @@ impl Store {
     async fn receive(&self, body: &mut BodyDataStream, folder: &Path, sha256: Option<&str>) -> Result<String, Refusal> {
         let (temporary, found) = spool(&self.uploads, body, sha256, fits).await?;
         tokio::fs::create_dir_all(folder).await.map_err(disk)?;
+        let older = block_in_place(|| histories::list(folder)).map_err(disk)?;
         temporary.persist(folder.join(&found)).map_err(|error| disk(error.error))?;
         for folder in [folder, &self.archives] {
             File::open(folder).await.map_err(disk)?.sync_all().await.map_err(disk)?;
         }
+        let (newest, scratch) = (folder.join(&found), self.uploads.clone());
+        spawn_blocking(move || {
+            if let Err(error) = histories::share(&newest, &older, &scratch) {
+                tracing::warn!(%error, "older pushed histories keep their own copies of their packs");
+            }
+        });
         Ok(found)
     }
 }
@@ -157,17 +167,22 @@ async fn download(State(store): State<Arc<Store>>, named: Named, headers: Header
     let (id, sha256) = &*named;
     let path = store.folder(&headers, id, Some(sha256))?.join(sha256);
     let absent = || (StatusCode::NOT_FOUND, "there is no such archive; deploy again to upload it\n".to_owned());
-    let file = optional(File::open(path).await).map_err(disk)?.ok_or_else(absent)?.into_std().await;
     // Who finds an archive does not upload it, so it must outlast the next collection as a new one would.
-    let _ = file.set_modified(SystemTime::now());
-    serve(file)
+    let (bytes, length) =
+        block_in_place(|| histories::open(&path, SystemTime::now())).map_err(disk)?.ok_or_else(absent)?;
+    Ok(stream(bytes, length))
 }
 
 /// Answers with a file as it is read.
 pub(crate) fn serve(file: std::fs::File) -> Result<Response, Refusal> {
-    let length = file.metadata().map_err(disk)?.len().to_string();
+    let length = file.metadata().map_err(disk)?.len();
+    Ok(stream(Box::new(File::from_std(file)), length))
+}
+
+fn stream(bytes: Box<dyn AsyncRead + Send + Unpin>, length: u64) -> Response {
+    let length = length.to_string();
     let headers = [(header::CONTENT_LENGTH, length.as_str()), (header::CONTENT_TYPE, "application/octet-stream")];
-    Ok((headers, Body::from_stream(ReaderStream::with_capacity(File::from_std(file), CHUNK))).into_response())
+    (headers, Body::from_stream(ReaderStream::with_capacity(bytes, CHUNK))).into_response()
 }
 
 fn fits(size: u64) -> Result<(), Refusal> {

@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::keep::{Images, Repository, Sources, Stored, Unkept};
 use crate::error::{Error, optional};
-use crate::sources::{is_hash, is_id};
+use crate::sources::{histories, is_hash, is_id};
 use crate::{distribution, sources};
 
 const REVISIONS: &str = "_manifests/revisions/sha256";
@@ -67,8 +67,9 @@ pub(super) fn sources(data: &Path) -> Result<Vec<Sources>, Error> {
     let (root, mut projects) = (data.join(sources::FOLDER), Vec::new());
     for id in names(&root)?.into_iter().filter(|id| is_id(id)) {
         let (folder, mut archives) = (root.join(&id), BTreeMap::new());
-        for hash in names(&folder)?.into_iter().filter(|hash| is_hash(hash)) {
-            archives.extend(stored(&folder.join(&hash))?.map(|archive| (hash, archive)));
+        for hash in histories::list(&folder).map_err(Error::file("read", &folder))? {
+            let usage = histories::usage(&folder.join(&hash)).map_err(Error::file("read", &folder))?;
+            archives.extend(usage.map(|(size, changed)| (hash, Stored { size, changed })));
         }
         let changed = archives.values().chain(&stored(&folder)?).map(|found| found.changed).max();
         projects.extend(changed.map(|changed| Sources { id, archives, changed }));
@@ -81,8 +82,7 @@ pub(super) fn remove_sources(data: &Path, project: &Sources, unkept: &[&str]) ->
     let (folder, mut count, mut bytes) = (data.join(sources::FOLDER).join(&project.id), 0, 0);
     for (hash, listed) in project.archives.iter().filter(|(hash, _)| unkept.contains(&hash.as_str())) {
         let path = folder.join(hash);
-        if stored(&path)?.is_some_and(|archive| archive.changed == listed.changed) {
-            fs::remove_file(&path).map_err(Error::file("remove", &path))?;
+        if histories::remove(&path, listed.changed).map_err(Error::file("remove", &path))? {
             (count, bytes) = (count + 1, bytes + listed.size);
         }
     }

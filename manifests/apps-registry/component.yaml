@@ -28,6 +28,10 @@ values:
     min: 60
     default: 24h
     description: How often images and sources that nothing names any more are deleted
+  apps.registry.trimReleases:
+    type: bool
+    default: true
+    description: Whether the images and sources of old releases are deleted when the registry's disk is 68% full; the live and the previous release always stay
   apps.registry.external:
     type: string
     format: registry
@@ -62,3 +66,4 @@ values:
     description: Memory limit of the registry
 earlierDefaults:
   apps.privateImages.detect: false
+  apps.registry.trimReleases: false

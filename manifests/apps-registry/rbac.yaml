@@ -12,6 +12,8 @@ metadata:
   name: bko-apps-registry
 rules:
   - {apiGroups: [shpyrd.io], resources: [apps, builds, releases], verbs: [list]}
+  # A release is marked as trimmed before its image is deleted. Its spec cannot be changed.
+  - {apiGroups: [shpyrd.io], resources: [releases], verbs: [patch]}
   # A pod that stands by waits for the order in its Build.
   - {apiGroups: [shpyrd.io], resources: [builds], verbs: [watch]}
 ---

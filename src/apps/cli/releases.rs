@@ -14,7 +14,11 @@ use crate::ops::inspect::Types;
 use crate::ops::{Cause, Outcome};
 
 fn describe(one: &Release) -> Value {
-    flat(&one.metadata, &one.spec, &one.status, one.phase())
+    let mut json = flat(&one.metadata, &one.spec, &one.status, one.phase());
+    if one.is_trimmed() {
+        json["trimmed"] = true.into();
+    }
+    json
 }
 
 fn reason(spec: &ReleaseSpec) -> String {
@@ -57,7 +61,7 @@ pub(super) async fn run(cli: &Cli, number: Option<u32>) -> Outcome {
         let awaited = awaited.map(|one| format!(" (r{}: {:?})", one.spec.number, one.phase())).unwrap_or_default();
         [
             version(Some(spec.number)),
-            format!("{:?}{awaited}", release.phase()),
+            format!("{:?}{awaited}{}", release.phase(), if release.is_trimmed() { " (trimmed)" } else { "" }),
             reason(spec),
             cell(spec.build),
             short(spec.revision.as_deref()),
@@ -90,6 +94,7 @@ fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsa
         ("Age", Some(age(release.metadata.creation_timestamp.as_ref()))),
         ("Revision", spec.revision.clone()),
         ("Image", Some(image_name(spec))),
+        ("Trimmed", release.is_trimmed().then(|| "its image was deleted to free disk space".to_owned())),
         ("Processes", list(&Vec::from_iter(spec.processes.keys().cloned()))),
         ("Add-ons", list(&Vec::from_iter(spec.bindings.iter().map(Binding::to_string)))),
         ("Restore", list(&Vec::from_iter(release.restore_points().iter().map(ToString::to_string)))),

@@ -22,7 +22,11 @@ pub(super) enum RegistryVerb {
         name: String,
     },
     /// Delete the images and sources that nothing uses any more
-    Collect,
+    Collect {
+        /// If the disk is at least 68% full, also delete those of old releases, which ends rollbacks to them
+        #[arg(long)]
+        trim_releases: bool,
+    },
 }
 
 pub(super) async fn run(cli: &Cli, verb: RegistryVerb) -> Outcome {
@@ -34,8 +38,9 @@ pub(super) async fn run(cli: &Cli, verb: RegistryVerb) -> Outcome {
             cli.say(&format!("It opens {REGISTRY}/farm/{name} and the repositories below it."));
             cli.show(&serde_json::from_str(&config)?, &config)
         }
-        RegistryVerb::Collect => {
-            let said = store::collect(&cli.cluster("`app registry`").await?).await?;
+        RegistryVerb::Collect { trim_releases } => {
+            let client = cli.cluster("`app registry`").await?;
+            let said = if trim_releases { store::trim(&client).await? } else { store::collect(&client).await? };
             cli.show(&json!({"message": said}), &said)
         }
     }

@@ -142,6 +142,9 @@ pub mod annotation {
     /// On a Release: its pods wait until their node can read the pull secrets. As a field of its spec, it would stop
     /// each rollback of the platform.
     pub const AWAITS_PULL_SECRETS: &str = "shpyrd.io/awaits-pull-secrets";
+    /// On a Release: the registry has deleted its image to free disk space.
+    #[doc(hidden)]
+    pub const TRIMMED: &str = "shpyrd.io/trimmed";
     /// On an add-on or a Volume: each new value asks for a backup.
     pub const BACKUP_AT: &str = "shpyrd.io/backup-at";
     /// On a Volume or a bucket: `TOKEN` or `TOKEN@BACKUP`. While it is there, a pod can read that backup's files.

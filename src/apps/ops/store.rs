@@ -42,6 +42,17 @@ pub async fn collect(client: &Client) -> Outcome<String> {
     accepted("collect", send(client, Method::POST, "/collect", &token, None).await?)
 }
 
+/// Collects, and then deletes as many old releases' images and sources as the disk's use requires.
+pub(crate) async fn trim(client: &Client) -> Outcome<String> {
+    let token = User::Admin.token(&key(client).await?);
+    let answer = send(client, Method::POST, "/trim", &token, None).await?;
+    if answer.0 == StatusCode::NOT_FOUND && answer.1.is_empty() {
+        return Err(because(Reason::Unavailable, "the registry is too old to trim releases")
+            .hint("upgrade the installation with `bko-install cluster init`"));
+    }
+    accepted("trim releases", answer)
+}
+
 pub(crate) async fn key(client: &Client) -> Outcome<Vec<u8>> {
     let secrets = Api::<Secret>::namespaced(client.clone(), NAMESPACE);
     let secret = ask(format!("read Secret {NAMESPACE}/{KEY_SECRET}"), secrets.get_opt(KEY_SECRET)).await?;

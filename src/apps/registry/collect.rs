@@ -1,11 +1,12 @@
 //! The collection (AP-28): removes the images and sources that nothing in the cluster names.
 //!
-//! In: a timer, and `POST /collect`. Out: one line that says what went. IO: the API server, the volume, Distribution.
+//! In: a timer, and `POST /collect` or `/trim`. Out: one line that says what went. IO: the API server, the volume, Distribution.
 //! One task collects, so there is one collection at a time, and a caller who leaves does not cut it short.
 #![expect(clippy::disallowed_methods, reason = "shell: ages are measured by the clock")]
 
 mod keep;
 mod named;
+mod trim;
 mod volume;
 
 use std::path::Path;
@@ -13,10 +14,11 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use axum::Router;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::routing::post;
 use bko_apps_core::api::MANAGER;
 use bko_apps_core::project::User;
+use bko_base::quantity::size;
 use bko_engine::cli::Global;
 use bko_engine::cli::connect::connect_as;
 use kube::Client;
@@ -36,25 +38,31 @@ const FIRST: Duration = Duration::from_secs(3600);
 /// How long and how often the timer waits for builds, whose pushes a collection would refuse.
 const PATIENCE: (Duration, u32) = (Duration::from_secs(300), 12);
 
-/// Where the answer to a request goes.
-type Request = oneshot::Sender<Result<String, String>>;
+/// The path that collects, and then trims old releases.
+const TRIM_PATH: &str = "/trim";
 
-/// `POST /collect`, and the requests that come of it.
+/// A request for a collection.
+pub(crate) struct Request {
+    trims: bool,
+    reply: oneshot::Sender<Result<String, String>>,
+}
+
+/// `POST /collect` and `POST /trim`, and the requests that come of them.
 pub(crate) fn routes(key: Arc<[u8]>) -> (Router, mpsc::Receiver<Request>) {
     let (sender, requests) = mpsc::channel(1);
-    let ask = move |headers: HeaderMap| async move {
+    let ask = move |uri: Uri, headers: HeaderMap| async move {
         if caller(&key, &headers) != Some(User::Admin) {
             return (StatusCode::UNAUTHORIZED, "want the header X-Shpyrd-Token of the user admin\n".to_owned());
         }
-        let (request, answer) = oneshot::channel();
-        let _ = sender.send(request).await;
+        let (reply, answer) = oneshot::channel();
+        let _ = sender.send(Request { trims: uri.path() == TRIM_PATH, reply }).await;
         match answer.await {
             Ok(Ok(line)) => (StatusCode::OK, line + "\n"),
             Ok(Err(line)) => (StatusCode::INTERNAL_SERVER_ERROR, line + "\n"),
             Err(_) => (StatusCode::SERVICE_UNAVAILABLE, "the server is ending; try again\n".to_owned()),
         }
     };
-    (Router::new().route("/collect", post(ask)), requests)
+    (Router::new().route("/collect", post(ask.clone())).route(TRIM_PATH, post(ask)), requests)
 }
 
 /// What a collection works on.
@@ -96,21 +104,28 @@ impl Collector<'_> {
                 Err(error) => tracing::error!(error, "the collection failed"),
             }
             (pause, postponed) = (if outcome.is_ok() { every } else { every.min(FIRST) }, 0);
-            if let Some(request) = request {
-                let _ = request.send(outcome);
+            if let Some(Request { trims, reply }) = request {
+                let _ = reply.send(match outcome {
+                    Ok(line) if trims => self.trim().await.map(|more| format!("{line}; {more}")).map_err(Error::line),
+                    outcome => outcome,
+                });
             }
         }
     }
 
+    /// Connects only when needed, so that images are served while the API server is away.
+    async fn connect(&self) -> Result<Client, Error> {
+        connect_as(MANAGER, self.global).await.map_err(|failure| Error::Connect(failure.into_problem().line()))
+    }
+
     /// Says what went. If it is `polite` and builds are under way, it leaves the images for later and says nothing.
     async fn collect(&self, polite: bool) -> Result<Option<String>, Error> {
-        // Connected only now, so that images are served while the API server is away.
-        let client =
-            connect_as(MANAGER, self.global).await.map_err(|failure| Error::Connect(failure.into_problem().line()))?;
+        let client = self.connect().await?;
         let (named, now) = (Named::list(&client).await?, SystemTime::now());
-        let mut removed = Removed::default();
+        let (mut removed, mut farm_bytes) = (Removed::default(), 0);
         block_in_place(|| {
             volume::mark_alive(self.data, &named.projects, now)?;
+            trim::files::remember_previews(self.data, &named.previews)?;
             for project in volume::sources(self.data)? {
                 let unkept = keep::unkept_sources(&named, &project, now);
                 let (count, bytes) = volume::remove_sources(self.data, &project, &unkept)?;
@@ -120,6 +135,7 @@ impl Collector<'_> {
         })?;
         if let Some(distribution) = self.distribution {
             let images = block_in_place(|| volume::images(self.data))?;
+            farm_bytes = keep::farm_bytes(&images);
             if !keep::unkept_images(&named, &images, now).is_empty() || keep::has_loose_blobs(&images, now) {
                 if polite && !named.building.is_empty() {
                     return Ok(None);
@@ -130,7 +146,11 @@ impl Collector<'_> {
         }
         let Removed { manifests, sources, bytes } = removed;
         let mebibytes = bytes as f64 / f64::from(1 << 20);
-        Ok(Some(format!("removed {manifests} manifests and {sources} sources, freed {mebibytes:.1} MiB")))
+        let mut line = format!("removed {manifests} manifests and {sources} sources, freed {mebibytes:.1} MiB");
+        if farm_bytes >= 1 << 20 {
+            line += &format!("; the images under farm/ take {} and are never collected", size(farm_bytes));
+        }
+        Ok(Some(line))
     }
 
     /// Leaves Distribution read-only.
@@ -145,6 +165,9 @@ impl Collector<'_> {
             removed.manifests += unkept.revisions.len();
         }
         distribution.sweep().await?;
+        for repository in &images.repositories {
+            block_in_place(|| trim::files::remove_dangling_links(self.data, &repository.path))?;
+        }
         let left = block_in_place(|| volume::blobs(self.data))?;
         let gone = images.blobs.iter().filter(|(hash, _)| !left.contains_key(*hash));
         removed.bytes += gone.map(|(_, blob)| blob.size).sum::<u64>();

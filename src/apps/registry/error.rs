@@ -16,6 +16,8 @@ pub(crate) enum Error {
     SweepBlobs(String),
     #[error("connect to the API server: {0}")]
     Connect(String),
+    #[error("mark the Release {0} as trimmed")]
+    MarkRelease(String, #[source] Box<dyn std::error::Error + Send + Sync>),
     #[error("list {0}")]
     List(String, #[source] Box<dyn std::error::Error + Send + Sync>),
     #[error("\"{}\" has no certificate in PEM", .0.display())]

@@ -56,6 +56,9 @@ pub struct RegistryArgs {
     /// Time between collections; 0s for none
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = humantime::parse_duration)]
     collect_every: Duration,
+    /// Delete the images and sources of old releases when the disk fills
+    #[arg(long)]
+    trim_releases: bool,
     /// Address of /token, /sources and /collect
     #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(5001))]
     listen: ListenAddress,
@@ -132,7 +135,11 @@ impl RegistryArgs {
         let collector = Collector { data: &self.data, distribution, sweeping: &sweeping, global };
         let work = async {
             let supervisor = OptionFuture::from(distribution.map(Distribution::supervise));
-            tokio::join!(supervisor, collector.run(self.collect_every, requests))
+            tokio::join!(
+                supervisor,
+                collector.run(self.collect_every, requests),
+                collector.watch_disk(self.trim_releases)
+            )
         };
         let ended = tokio::select! {
             biased;

@@ -234,4 +234,10 @@ impl Release {
     pub fn await_pull_secrets(&mut self) {
         self.metadata.annotations.get_or_insert_default().insert(annotation::AWAITS_PULL_SECRETS.into(), "true".into());
     }
+
+    /// Whether the registry has deleted its image to free disk space.
+    #[doc(hidden)]
+    pub fn is_trimmed(&self) -> bool {
+        self.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(annotation::TRIMMED))
+    }
 }

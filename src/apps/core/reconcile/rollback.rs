@@ -86,6 +86,12 @@ fn choose<'a>(pass: &Pass<'a>, to: &str) -> Result<(&'a Release, Environment), S
         }
     };
     let (number, spec) = (old.spec.number, &old.spec);
+    if old.is_trimmed() {
+        return Err(format!(
+            "the image of v{number} was deleted to free disk space; deploy its source again, or choose a release that \
+             `app releases` does not list as trimmed"
+        ));
+    }
     let fits = volumes::check(pass, &spec.processes).and_then(|()| quota::check_release(pass, &spec.processes));
     fits.map_err(|problem| format!("v{number} cannot run: {problem}"))?;
     openness::check_rollback(pass, number, spec.app_image())?;

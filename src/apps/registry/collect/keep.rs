@@ -9,11 +9,11 @@ use bko_apps_core::project::repository_path;
 
 use super::named::Named;
 
-const HOUR: Duration = Duration::from_secs(3600);
+pub(super) const HOUR: Duration = Duration::from_secs(3600);
 /// An archive is uploaded before an App names it.
-const NEW_SOURCE: Duration = HOUR.saturating_mul(24);
+pub(super) const NEW_SOURCE: Duration = HOUR.saturating_mul(24);
 /// A destroyed project keeps its data so long.
-const GRACE: Duration = HOUR.saturating_mul(7 * 24);
+pub(super) const GRACE: Duration = HOUR.saturating_mul(7 * 24);
 
 /// Distribution's storage. Digests are in hex.
 #[derive(Debug, Default)]
@@ -61,7 +61,7 @@ pub(super) struct Unkept<'a> {
 }
 
 /// A time in the future is young.
-fn is_older(changed: SystemTime, age: Duration, now: SystemTime) -> bool {
+pub(super) fn is_older(changed: SystemTime, age: Duration, now: SystemTime) -> bool {
     now.duration_since(changed).is_ok_and(|passed| passed > age)
 }
 
@@ -99,6 +99,14 @@ pub(super) fn unkept_images<'a>(named: &Named, images: &'a Images, now: SystemTi
 pub(super) fn has_loose_blobs(images: &Images, now: SystemTime) -> bool {
     let held: BTreeSet<_> = images.references.keys().chain(images.references.values().flatten()).collect();
     images.blobs.iter().any(|(digest, blob)| !held.contains(digest) && is_older(blob.changed, HOUR, now))
+}
+
+/// The bytes of the images under `farm/`, which no collection deletes.
+pub(super) fn farm_bytes(images: &Images) -> u64 {
+    let repositories = images.repositories.iter().filter(|repository| repository.path.starts_with("farm/"));
+    let manifests = repositories.flat_map(|repository| &repository.revisions);
+    let parts: BTreeSet<_> = manifests.filter_map(|digest| images.references.get(digest)).flatten().collect();
+    parts.into_iter().filter_map(|digest| images.blobs.get(digest)).map(|blob| blob.size).sum()
 }
 
 /// The archives of a project that may go.
@@ -168,6 +176,16 @@ mod tests {
         assert_eq!(gone(&[], 167), None);
         assert_eq!(gone(&[], 169), Some(("a b".into(), true)));
         assert_eq!(gone(&["a"], 169), Some(("b".into(), false)));
+    }
+
+    #[test]
+    fn the_size_of_the_farm_counts_each_of_its_layers_once() {
+        for (path, bytes) in [("farm/team".to_owned(), 7), (repository_path("p"), 0)] {
+            let mut images = holding(path, &["a", "b"], 0);
+            images.references.extend(["a", "b"].map(|digest| (digest.to_owned(), vec!["layer".to_owned()])));
+            images.blobs.insert("layer".into(), Stored { size: 7, changed: ago(0) });
+            assert_eq!(farm_bytes(&images), bytes);
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use bko_apps_core::api::{App, Build, Release, Source};
-use bko_apps_core::project;
+use bko_apps_core::{preview, project};
 use kube::api::ListParams;
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
@@ -26,6 +26,8 @@ pub(super) struct Named {
     pub(super) sources: BTreeSet<String>,
     /// The ids of projects that have an App.
     pub(super) projects: BTreeSet<String>,
+    /// Those that are previews.
+    pub(super) previews: BTreeSet<String>,
     /// Those with a Build that has not ended.
     pub(super) building: BTreeSet<String>,
     by_namespace: BTreeMap<Option<String>, Vec<String>>,
@@ -41,9 +43,10 @@ impl Named {
         Ok(named)
     }
 
-    fn app(&mut self, app: &App) {
+    pub(super) fn app(&mut self, app: &App) {
         let status = app.status.as_ref();
         let ids = [Some(project::id(app)), status.and_then(|status| status.project_id.clone())];
+        self.previews.extend(preview::parent(&app.metadata).map(|_| project::id(app)));
         self.projects.extend(ids.iter().flatten().cloned());
         self.by_namespace.entry(app.metadata.namespace.clone()).or_default().extend(ids.into_iter().flatten());
         let pinned = status.and_then(|status| status.image.as_ref()).map(|pinned| &pinned.image.reference);
@@ -51,7 +54,7 @@ impl Named {
         app.spec.source.iter().for_each(|source| self.source(source));
     }
 
-    fn build(&mut self, build: &Build) {
+    pub(super) fn build(&mut self, build: &Build) {
         self.source(&build.spec.source);
         if let Some(status) = &build.status {
             let image = status.image.as_ref().map(|image| &image.reference);
@@ -62,7 +65,7 @@ impl Named {
         }
     }
 
-    fn release(&mut self, release: &Release) {
+    pub(super) fn release(&mut self, release: &Release) {
         release.spec.images().iter().for_each(|image| self.image(&image.reference));
     }
 
@@ -81,7 +84,7 @@ impl Named {
     }
 }
 
-async fn each<K>(client: &Client, mut take: impl FnMut(&K)) -> Result<(), Error>
+pub(super) async fn each<K>(client: &Client, mut take: impl FnMut(&K)) -> Result<(), Error>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {

@@ -19,11 +19,11 @@ use crate::error::{Error, optional};
 use crate::sources::{histories, is_hash, is_id};
 use crate::{distribution, sources};
 
-const REVISIONS: &str = "_manifests/revisions/sha256";
+pub(super) const REVISIONS: &str = "_manifests/revisions/sha256";
 const TAGS: &str = "_manifests/tags";
-const LAYERS: &str = "_layers/sha256";
+pub(super) const LAYERS: &str = "_layers/sha256";
 
-fn repositories(data: &Path) -> PathBuf {
+pub(super) fn repositories(data: &Path) -> PathBuf {
     data.join(distribution::FOLDER).join("docker/registry/v2/repositories")
 }
 
@@ -36,7 +36,7 @@ pub(crate) fn blob(data: &Path, digest: &str) -> PathBuf {
     blob_store(data).join(&digest[..2]).join(digest).join("data")
 }
 
-fn names(folder: &Path) -> Result<Vec<String>, Error> {
+pub(super) fn names(folder: &Path) -> Result<Vec<String>, Error> {
     let entries = optional(fs::read_dir(folder)).map_err(Error::file("read", folder))?.into_iter().flatten();
     let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     names.collect::<Result<_, _>>().map_err(Error::file("read", folder))
@@ -46,7 +46,7 @@ fn read(path: &Path) -> Result<Option<Vec<u8>>, Error> {
     optional(fs::read(path)).map_err(Error::file("read", path))
 }
 
-fn stored(path: &Path) -> Result<Option<Stored>, Error> {
+pub(super) fn stored(path: &Path) -> Result<Option<Stored>, Error> {
     let stored = fs::metadata(path).and_then(|found| Ok(Stored { size: found.len(), changed: found.modified()? }));
     optional(stored).map_err(Error::file("look at", path))
 }

@@ -97,6 +97,19 @@ fn a_rollback_keeps_a_secret_that_its_release_lacks() {
 }
 
 #[test]
+fn a_rollback_to_a_trimmed_release_is_refused_and_keeps_the_config_vars() {
+    let mut world = World::running(json!({}));
+    world.change(1, json!({"image": image("2"), "config": {"KEY": {"generate": true}}}));
+    let before = world.config_vars();
+    let first = world.observed.releases.iter_mut().find(|release| release.spec.number == 1).unwrap();
+    first.metadata.annotations.get_or_insert_default().insert(annotation::TRIMMED.into(), "true".into());
+    world.request_at(annotation::ROLLBACK_TO, "1");
+    let refusal = world.status().rollback.as_ref().and_then(|answer| answer.refusal.clone()).unwrap();
+    assert!(refusal.starts_with("the image of v1 was deleted to free disk space"), "{refusal}");
+    assert_eq!((world.outcome(), world.config_vars()), (("Running", 2), before));
+}
+
+#[test]
 fn a_rollback_keeps_a_secret_that_was_empty_in_its_release() {
     let mut world = World::running(json!({}));
     world.configure("KEY", Some(""));

@@ -294,10 +294,21 @@ impl Daemon {
     /// # Errors
     /// When the daemon does not finish in time, or refuses.
     pub async fn prune(&self, min_free: Option<u64>, within: Duration) -> Result<Pruned, AskDaemon> {
-        let min_free_space = signed(min_free.unwrap_or(0));
+        self.prune_keeping(min_free, 0, within).await
+    }
+
+    /// Prunes like [`Self::prune`], but stops once the cache is smaller than `keep` bytes.
+    pub(super) async fn prune_keeping(
+        &self,
+        min_free: Option<u64>,
+        keep: u64,
+        within: Duration,
+    ) -> Result<Pruned, AskDaemon> {
+        let (min_free_space, reserved_space) = (signed(min_free.unwrap_or(0)), signed(keep));
         // Older daemons prune everything if enough space is already free, unless they are allowed to keep it all.
         let max_used_space = if min_free.is_some() { i64::MAX } else { 0 };
-        self.removed(PruneRequest { all: true, min_free_space, max_used_space, ..Default::default() }, within).await
+        let request = PruneRequest { all: true, min_free_space, max_used_space, reserved_space, ..Default::default() };
+        self.removed(request, within).await
     }
 
     /// Removes what is not in use, the least recently used first, until the

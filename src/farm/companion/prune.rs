@@ -69,6 +69,19 @@ pub const FULL: f64 = 0.99;
 /// due at once.
 const MARGIN: f64 = 0.08;
 
+/// The share of a shared disk that a prune leaves to the most recently used records.
+const WORKING_SET: f64 = 0.05;
+
+/// How far above the threshold those records go too. This is half of the way to where steps are ended.
+const WORKING_SET_MARGIN: f64 = 0.04;
+
+/// The bytes of cache that a prune on a shared disk keeps. Others may have filled that disk, and a small cache would
+/// otherwise be emptied after each build.
+pub(crate) fn working_set(volume: &Volume, thresholds: Thresholds) -> u64 {
+    let is_urgent = volume.byte_ratio() > thresholds.bytes + WORKING_SET_MARGIN;
+    if is_urgent { 0 } else { share(volume.bytes_total, WORKING_SET) }
+}
+
 /// Why the cache is pruned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
@@ -230,6 +243,12 @@ mod tests {
         assert_eq!(decide(&Volume { inodes_used: 5, ..volume(0, 0) }, THRESHOLDS, Some(0)), Decision::Enough);
         let none = Volume { inodes_total: 0, inodes_used: 0, ..volume(10, 0) };
         assert_eq!(decide(&none, THRESHOLDS, Some(0)), Decision::Enough);
+    }
+
+    #[test]
+    fn recently_used_records_stay_on_a_shared_disk_until_steps_are_in_danger() {
+        let kept = |bytes| working_set(&volume(bytes, 0), THRESHOLDS.on_shared_disk(18));
+        assert_eq!([751, 789, 791, 830].map(kept), [50, 50, 0, 0]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bko_farm_core::observation::Uptime;
 use jiff::Timestamp;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::daemon::Daemon;
 use super::memory::Memory;
@@ -118,9 +118,12 @@ impl Pruner {
     /// Decides on every sample, for ever.
     pub async fn run(mut self) {
         let (mut held, mut reserved, mut pace) = (None, true, Pace::new(self.pause));
+        // A daemon that was woken only to prune keeps no working set.
+        let mut has_built = false;
         while self.samples.changed().await.is_ok() {
             let Some(sample) = *self.samples.borrow_and_update() else { continue };
             let running = self.watch.observation().running();
+            has_built |= running.is_some_and(|builds| builds > 0);
             let awaited = running.map(|builds| if self.shares_disk { 0 } else { builds });
             let (reason, min_free) = match prune::decide(&sample.volume, self.thresholds, awaited) {
                 Decision::Enough => {
@@ -142,25 +145,32 @@ impl Pruner {
                 Decision::UntilFree(bytes) => (Reason::Bytes, Some(bytes)),
             };
             held = None;
-            self.prune(&sample.volume, reason, min_free, pace.persists()).await;
-            sleep(pace.pause()).await;
+            let keeps = self.shares_disk && has_built && min_free.is_some();
+            let keep = if keeps { prune::working_set(&sample.volume, self.thresholds) } else { 0 };
+            self.prune(&sample.volume, reason, min_free, keep, pace.persists()).await;
+            // A step can use up a shared disk within one long pause, so the pause ends when another 1% is gone.
+            let limit = sample.volume.bytes_available.saturating_sub(sample.volume.bytes_total / 100);
+            let shares_disk = self.shares_disk;
+            let has_filled =
+                |new: &Option<Sample>| shares_disk && new.is_some_and(|new| new.volume.bytes_available < limit);
+            drop(timeout(pace.pause(), self.samples.wait_for(has_filled)).await);
             // A sample from before the prune's effect would ask for another.
             self.samples.mark_unchanged();
         }
     }
 
-    async fn prune(&self, volume: &Volume, reason: Reason, min_free: Option<u64>, persists: bool) {
+    async fn prune(&self, volume: &Volume, reason: Reason, min_free: Option<u64>, keep: u64, persists: bool) {
         let (bytes_ratio, inode_ratio) = (volume.byte_ratio(), volume.inode_ratio());
         tracing::info!(prune.reason = reason.as_str(), bytes_ratio, inode_ratio, "little room is left: pruning");
         if volume.byte_ratio() >= FULL {
             self.give_reserve().await;
         }
-        let mut pruned = self.daemon.prune(min_free, PRUNE_LIMIT).await;
+        let mut pruned = self.daemon.prune_keeping(min_free, keep, PRUNE_LIMIT).await;
         if matches!(&pruned, Err(error) if error.lacks_room()) && self.give_reserve().await {
             pruned = self.daemon.prune(min_free, PRUNE_LIMIT).await;
         }
         match pruned {
-            Ok(pruned) if pruned.records == 0 && persists => {
+            Ok(pruned) if pruned.records == 0 && persists && keep == 0 => {
                 tracing::error!(bytes_ratio, inode_ratio, "the volume is nearly full, and nothing can be pruned");
             }
             Ok(pruned) if pruned.records == 0 => tracing::info!("nothing can be pruned yet: trying again"),

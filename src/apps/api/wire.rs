@@ -4,6 +4,7 @@ mod addons;
 mod changes;
 mod connection;
 mod credentials;
+pub(super) mod no_cache;
 mod sockets;
 mod streams;
 

@@ -133,6 +133,10 @@ fn platform(farm: &Farm<'_>) -> Result<(), BuildFailure> {
     farm.write("platform/target.sh", include_str!("buildpacks/target.sh"))?;
     // Buildpacks look for newer runtimes, so every Build runs them. Its tag is its own.
     farm.write("platform/nonce", &farm.order.image)?;
+    if farm.no_cache {
+        // BuildKit's own flag would empty the cache mounts, which can hold the only copy of a buildpack's store.
+        farm.write("platform/no-cache", "")?;
+    }
     farm.write("platform/build.sh", include_str!("buildpacks/build.sh")).map(drop)
 }
 

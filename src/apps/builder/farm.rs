@@ -92,6 +92,8 @@ pub(crate) struct Farm<'a> {
     folder: PathBuf,
     /// Whether the steps are the platform's own, and not shown.
     pub(crate) quiet: bool,
+    /// Whether the app is built without its cache, on freshly pulled base images.
+    pub(crate) no_cache: bool,
     /// What was said while waiting for a daemon.
     notices: BTreeSet<String>,
     stops: Stops,
@@ -104,7 +106,8 @@ impl<'a> Farm<'a> {
         log.hide_secrets_of(order);
         let arch = order.settings.arch.first().map(String::as_str);
         let (image, folder) = (order.image.clone(), args.work_dir.clone());
-        let farm = Self { args, order, log, arch, image, folder, quiet: false, notices: BTreeSet::new(), stops };
+        let notices = BTreeSet::new();
+        let farm = Self { args, order, log, arch, image, folder, quiet: false, no_cache: false, notices, stops };
         farm.furnish().map(|()| farm)
     }
 
@@ -235,6 +238,7 @@ impl<'a> Farm<'a> {
             option("--ca", self.path("trust/ca.pem")),
             option("--id-token-file", &self.args.token_file),
         ]);
+        command.args(self.no_cache.then_some("--pull"));
         // With `--platform`, BuildKit would write that into the image, whatever its base is for.
         command.args(self.arch.map(|arch| option("--arch", arch)));
         command.env("HOME", self.path("tmp")).env("TMPDIR", self.path("tmp")).env("DOCKER_CONFIG", self.path("docker"));

@@ -8,6 +8,9 @@ use bko_apps_core::job::Report;
 use crate::farm::{Farm, Outage, option, read};
 use crate::verdict::PushFault;
 
+/// The flag that runs every step again.
+pub(crate) const NO_CACHE: &str = "--no-cache";
+
 /// Builds and pushes, and returns the digest. The steps of a repeated push come from the cache and are not counted.
 pub(crate) async fn push(
     farm: &mut Farm<'_>,
@@ -17,7 +20,7 @@ pub(crate) async fn push(
 ) -> Result<String, BuildFailure> {
     let digest = farm.path("digest");
     let own = ["--push".into(), option("--tag", name), option("--digest-file", &digest)];
-    let words = [&own, words].concat();
+    let mut words = [&own, words].concat();
     let (mut outage, mut reasons) = (Outage::default(), Vec::new());
     loop {
         let ended = farm.build(&words).await?;
@@ -32,6 +35,7 @@ pub(crate) async fn push(
         if !PushFault::of(&ended.progress).is_some_and(|fault| fault.should_retry(reasons.len())) {
             return Err(failure);
         }
+        words.retain(|word| word != NO_CACHE);
         farm.wait_out(&mut outage, failure).await?;
     }
 }

@@ -11,7 +11,7 @@ use bko_apps_core::{image, procfile};
 
 use crate::choose::Choice;
 use crate::farm::{Farm, option};
-use crate::push::push;
+use crate::push::{NO_CACHE, push};
 use crate::report::{self, broken};
 use crate::tree::Tree;
 use crate::{buildpacks, user};
@@ -30,11 +30,14 @@ impl Recipe {
     /// Builds and pushes, and returns the digest.
     pub(crate) async fn build(&mut self, farm: &mut Farm<'_>, report: &mut Report) -> Result<String, BuildFailure> {
         let (order, name, tree, secrets) = (farm.order, farm.image.clone(), &self.tree, &self.secrets);
+        let no_cache = farm.no_cache.then_some(NO_CACHE);
         let own = |file: &Path| {
             let variables = order.variables().map(|(name, value)| option("--build-arg", format!("{name}={value}")));
             let stage = order.settings.target.iter().map(|target| option("--stage", target));
             let last = [option("--file", file), tree.context().into()];
-            Vec::from_iter(secrets.iter().cloned().chain(variables).chain(stage).chain(last))
+            Vec::from_iter(
+                secrets.iter().cloned().chain(variables).chain(stage).chain(no_cache.map(OsString::from)).chain(last),
+            )
         };
         let words = match &self.choice {
             Choice::Dockerfile(file) => {

@@ -9,6 +9,7 @@ use anyhow::Context as _;
 use bko_apps_core::api::{Blob, BuildFailure, BuildPhase};
 use bko_apps_core::job::{FileUse, Order, Report};
 use bko_apps_core::marker::IMAGE_PUSHED;
+use bko_apps_core::no_cache::JobOrder;
 use bko_apps_core::validate;
 use bko_engine::cli::exit::{Code, Failure};
 
@@ -44,7 +45,7 @@ pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
 }
 
 async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(), BuildFailure> {
-    let order: Order = serde_json::from_str(&args.order)
+    let JobOrder { order, no_cache } = serde_json::from_str(&args.order)
         .map_err(|error| failure("JobFailed", format!("cannot read what to build: {error}")))?;
     let mut farm = Farm::open(args, &order, log)?;
     let whole = fetch(&mut farm).await?;
@@ -66,6 +67,10 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
         farm.log.say(&format!("warning: build.buildpacks has no effect on a Dockerfile or a frontend; {cure}"));
     }
     farm.log.phase = BuildPhase::Building;
+    if no_cache {
+        farm.no_cache = true;
+        farm.log.say("building without the cache, on freshly pulled base images");
+    }
     let mut recipe = Recipe { choice, tree, secrets, stores: None };
     report.digest = Some(match order.settings.arch.len() {
         0 | 1 => recipe.build(&mut farm, report).await?,

@@ -30,6 +30,9 @@ pub(super) struct DeployArgs {
     /// rehearsal.enabled says]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     rehearse: Option<bool>,
+    /// Build without the cache this once, on freshly pulled base images
+    #[arg(long, conflicts_with = "image")]
+    no_cache: bool,
     #[command(flatten)]
     change: ChangeArgs,
 }
@@ -71,7 +74,17 @@ pub(super) struct SourceArgs {
 pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
     let start = instant();
     let (app, deploy) = prepare(cli, &args.source, args.rehearse, false).await?;
+    if args.no_cache {
+        let request = Box::pin(app.build_without_cache(Some(&deploy), args.change.note()));
+        return args.change.carry_out(cli, &app, request, start, None).await;
+    }
     args.change.submit(cli, &app, Order::Deploy(Box::new(deploy)), start, None).await
+}
+
+/// `app redeploy --no-cache`.
+pub(super) async fn rebuild_without_cache(cli: &Cli, change: &ChangeArgs) -> Outcome {
+    let app = cli.open().await?;
+    change.carry_out(cli, &app, Box::pin(app.build_without_cache(None, change.note())), instant(), None).await
 }
 
 /// The app and the deploy, whose archive is uploaded. With `is_dry` it will not be released, so nothing is made or

@@ -133,6 +133,9 @@ pub(super) enum Verb {
         /// Build the source again, or resolve the image again
         #[arg(long)]
         rebuild: bool,
+        /// Build the source again without the cache, on freshly pulled base images
+        #[arg(long)]
+        no_cache: bool,
         #[command(flatten)]
         change: ChangeArgs,
     },
@@ -287,7 +290,8 @@ impl Verb {
             Self::Rollback { data_before: Some(number), change, .. } => restore_point::run(cli, number, &change).await,
             Self::Rollback { number, change, .. } => change.run(cli, Order::Rollback(number)).await,
             Self::Promote(args) => promote::run(cli, args).await,
-            Self::Redeploy { rebuild, change } => change.run(cli, Order::Redeploy { rebuild }).await,
+            Self::Redeploy { no_cache: true, change, .. } => deploy::rebuild_without_cache(cli, &change).await,
+            Self::Redeploy { rebuild, change, .. } => change.run(cli, Order::Redeploy { rebuild }).await,
             Self::Restart(change) => change.run(cli, Order::Restart).await,
             Self::Scale { counts, change } => change.run(cli, Order::Scale(counts)).await,
             Self::Resize { sizes, change } => change.run(cli, Order::Resize(sizes)).await,

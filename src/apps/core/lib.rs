@@ -19,6 +19,7 @@
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
 //! | [`affinity`] | the Service of each instance, for sticky sessions |
 //! | [`job`] | what the controller and a build's Job tell each other |
+//! | `no_cache` | a request to build once without the cache |
 //! | [`buildpacks`] | the names by which buildpacks are chosen |
 //! | [`foreign_files`] | the names of other platforms' files |
 //! | [`schedule`] | when a process type runs, and the requests to start and to stop a run |
@@ -63,6 +64,8 @@ pub mod launcher;
 #[doc(hidden)]
 pub mod marker;
 pub mod mounts;
+#[doc(hidden)]
+pub mod no_cache;
 pub mod ports;
 pub mod preview;
 pub mod private_images;

@@ -47,6 +47,20 @@ impl Change {
         })
     }
 
+    /// Makes the build of this deploy or rebuild run without the cache.
+    pub(super) fn without_cache(self) -> Self {
+        let Self { goal, edit } = self;
+        Self::new(goal, move |app| {
+            edit(app)?;
+            if app.spec.source.is_none() {
+                let hint = "`bko-install app redeploy --rebuild` looks up the image's tag again";
+                return Err(refused("an app that runs a ready-made image has no build cache to skip").hint(hint));
+            }
+            bko_apps_core::no_cache::request(app);
+            Ok(())
+        })
+    }
+
     /// A redeploy of what runs. It is refused if the latest release has failed, since a new one would have its content.
     pub async fn restart(ctx: &Context) -> Outcome<Self> {
         let status = ctx.app().await?.status.unwrap_or_default();

@@ -70,6 +70,11 @@ pub struct Submitted {
 impl Order {
     /// Writes it, with a note for its release.
     pub async fn submit(self, ctx: &Context, note: Option<String>) -> Outcome<Submitted> {
+        self.submit_with(ctx, note, false).await
+    }
+
+    /// Writes it. With `no_cache`, the build of a deploy or a rebuild does not use the cache.
+    pub(crate) async fn submit_with(self, ctx: &Context, note: Option<String>, no_cache: bool) -> Outcome<Submitted> {
         let (ctx, mut version) = (&ctx.acting_as_caller().await, None);
         let change = match self {
             Self::Deploy(deploy) => {
@@ -95,6 +100,7 @@ impl Order {
                 change
             }
         };
+        let change = if no_cache { change.without_cache() } else { change };
         let request = change.submit(ctx, note).await?;
         Ok(Submitted { handle: request.handle(), request: request.token, version })
     }

@@ -8,9 +8,10 @@ use bko_apps_core::settings_file;
 
 use super::{Events, change, read, waits};
 use crate::api::console::open;
+use crate::api::wire::no_cache::{DeployOptions, RedeployOptions};
 use crate::api::wire::{
-    Cancelled, ConfigChange, DeployQuery, Deployment, Redeploy, Reported, Resize, Restart, Rollback, Scale,
-    StoredSource, Wait, check_sha256, check_text,
+    Cancelled, ConfigChange, DeployQuery, Deployment, Reported, Resize, Restart, Rollback, Scale, StoredSource, Wait,
+    check_sha256, check_text,
 };
 use crate::ops::hidden::{self, Listing};
 use crate::ops::rehearse::RehearsalRequest;
@@ -40,7 +41,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
             .with_query::<DeployQuery>()
             .takes(answers!(check, body)),
         post("/api/projects/{project}/deploy", "deploy", "Deploy", deploys)
-            .with_query::<DeployQuery>()
+            .with_query::<DeployOptions>()
             .takes(answers!(deploy, body)),
         post("/api/projects/{project}/rehearse", "rehearse", "Rehearse", rehearses)
             .with_query::<DeployQuery>()
@@ -64,6 +65,10 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 }
 
 pub(super) async fn submit(call: &Call, order: Order, note: Option<String>) -> Answer {
+    submit_with(call, order, note, false).await
+}
+
+async fn submit_with(call: &Call, order: Order, note: Option<String>, no_cache: bool) -> Answer {
     check_text("note", note.as_ref())?;
     let events = Events::default();
     let mut ctx = open(call, events.sink()).await?;
@@ -73,7 +78,7 @@ pub(super) async fn submit(call: &Call, order: Order, note: Option<String>) -> A
         Order::Deploy(deploy) => require_archive(&ctx, deploy).await?,
         _ => {}
     }
-    Ok(events.with(order.submit(&ctx, note).await?))
+    Ok(events.with(order.submit_with(&ctx, note, no_cache).await?))
 }
 
 async fn require_archive(ctx: &Context, deploy: &Deploy) -> Outcome {
@@ -84,16 +89,17 @@ async fn require_archive(ctx: &Context, deploy: &Deploy) -> Outcome {
 }
 
 async fn check(call: Call, body: Deployment) -> Outcome<Checked> {
-    permitted(&call, body).await?.check(&open(&call, drop).await?).await
+    permitted(&call, call.query()?, body).await?.check(&open(&call, drop).await?).await
 }
 
 async fn deploy(call: Call, body: Deployment) -> Answer {
-    let (deploy, note) = whole(&call, body).await?;
-    submit(&call, Order::Deploy(Box::new(deploy)), note).await
+    let DeployOptions { settings_from_source, no_cache } = call.query()?;
+    let (deploy, note) = whole(&call, DeployQuery { settings_from_source }, body).await?;
+    submit_with(&call, Order::Deploy(Box::new(deploy)), note, no_cache == Some(true)).await
 }
 
 async fn rehearse(call: Call, body: Deployment) -> Outcome<RehearsalRequest> {
-    let (deploy, note) = whole(&call, body).await?;
+    let (deploy, note) = whole(&call, call.query()?, body).await?;
     check_text("note", note.as_ref())?;
     let ctx = open(&call, drop).await?;
     require_archive(&ctx, &deploy).await?;
@@ -101,17 +107,17 @@ async fn rehearse(call: Call, body: Deployment) -> Outcome<RehearsalRequest> {
 }
 
 /// A deploy that names what it is of, and its note.
-async fn whole(call: &Call, mut body: Deployment) -> Outcome<(Deploy, Option<String>)> {
+async fn whole(call: &Call, query: DeployQuery, mut body: Deployment) -> Outcome<(Deploy, Option<String>)> {
     if body.image.as_ref().is_none_or(String::is_empty) && body.git.is_none() && body.blob.is_none() {
         return Err(usage("want one of image, git and blob"));
     }
     let note = body.note.take();
-    Ok((permitted(call, body).await?, note))
+    Ok((permitted(call, query, body).await?, note))
 }
 
 /// Who may not set the access cannot do so by a deploy. A file that only repeats it is taken, and sets nothing.
-async fn permitted(call: &Call, body: Deployment) -> Outcome<Deploy> {
-    let DeployQuery { settings_from_source } = call.query()?;
+async fn permitted(call: &Call, query: DeployQuery, body: Deployment) -> Outcome<Deploy> {
+    let DeployQuery { settings_from_source } = query;
     let may_not_set_access = !call.caller.may(Right::Manage, Some(call.parameter("project")));
     let mut deploy = Deploy { settings_from_source, may_not_set_access, ..body.read()? };
     if may_not_set_access
@@ -123,8 +129,8 @@ async fn permitted(call: &Call, body: Deployment) -> Outcome<Deploy> {
     Ok(deploy)
 }
 
-async fn redeploy(call: Call, body: Redeploy) -> Answer {
-    submit(&call, Order::Redeploy { rebuild: body.rebuild }, body.note).await
+async fn redeploy(call: Call, body: RedeployOptions) -> Answer {
+    submit_with(&call, Order::Redeploy { rebuild: body.rebuild || body.no_cache }, body.note, body.no_cache).await
 }
 
 async fn restart(call: Call, body: Restart) -> Answer {

@@ -1,6 +1,6 @@
 # Runs the buildpacks that were detected, and collects in /tmp/facts what says how to assemble the image.
 set -eu
-[ ! -d /cache/layers ] || cp -a /cache/layers/. /layers/
+[ -f /platform/no-cache ] || [ ! -d /cache/layers ] || cp -a /cache/layers/. /layers/
 
 # restore BUILDPACK FILE gives a buildpack its store. An empty file stands for none.
 restore() {

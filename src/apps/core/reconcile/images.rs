@@ -11,7 +11,7 @@ use crate::credentials::{self, CredentialKind, Login};
 use crate::marker::{BUILD_STATE, BUILD_WAITS, Subject};
 use crate::project::{self, User};
 use crate::validate::{ARCHITECTURES, Problem};
-use crate::{image, promotion, render};
+use crate::{image, no_cache, promotion, render};
 
 /// Before an image that is missing or unusable is looked at again, in seconds.
 const RECHECK: u64 = 300;
@@ -312,7 +312,8 @@ pub(super) fn create(pass: &mut Pass<'_>, mut spec: BuildSpec) -> u32 {
         metadata.annotations.get_or_insert_default().insert(annotation::SETTINGS_FROM_SOURCE.into(), folder);
     }
     let spec = BuildSpec { app: pass.name.into(), number, settings, pull_secret: pull_secret(pass, None), ..spec };
-    pass.write(Write::create(&Build { metadata, spec, status: None }));
+    let build = no_cache::mark(pass.app, &pass.builds, Build { metadata, spec, status: None });
+    pass.write(Write::create(&build));
     number
 }
 

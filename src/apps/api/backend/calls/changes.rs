@@ -10,6 +10,7 @@ use futures::StreamExt as _;
 use tokio_util::io::ReaderStream;
 
 use crate::api::Backend;
+use crate::api::wire::no_cache::{DeployOptions, RedeployOptions};
 use crate::api::wire::{
     Cancelled, ConfigChange, DeployQuery, Deployment, Detachment, LONGEST_TEXT, NewBinding, Promote, Redeploy, Resize,
     Restart, Rollback, Scale, StoredSource,
@@ -65,6 +66,23 @@ impl Backend {
         self.reported(call).await.map_err(advise_upgrade)
     }
 
+    /// Asks for a build without the cache: of this deploy, or else of the source that the app has.
+    pub(crate) async fn build_without_cache(
+        &self,
+        deploy: Option<&Deploy>,
+        note: Option<String>,
+    ) -> Outcome<Submitted> {
+        let note = note.map(|note| printable::clip(&note, LONGEST_TEXT));
+        let call = match deploy {
+            Some(deploy) => {
+                let query = DeployOptions { settings_from_source: deploy.settings_from_source, no_cache: Some(true) };
+                self.call("deploy", &[])?.query(&query).json(&Deployment::new(deploy, note))
+            }
+            None => self.call("redeploy", &[])?.json(&RedeployOptions { rebuild: true, no_cache: true, note }),
+        };
+        self.reported(call).await.map_err(advise_upgrade)
+    }
+
     /// Asks for code and data as they were before the command of this release.
     pub(crate) async fn roll_back_data(&self, release: u32, note: Option<String>) -> Outcome<Submitted> {
         let call = self.call("rollBackData", &[&release.to_string()])?.json(&Restart { note });
@@ -95,7 +113,12 @@ impl Backend {
 
 /// The words are those with which the console of an earlier release refuses what it does not know.
 fn advise_upgrade(failure: Failure) -> Failure {
-    let words = ["unknown field `rehearse`", "a deploy does not set \"rehearsal\"", "there is no such path"];
+    let words = [
+        "unknown field `rehearse`",
+        "unknown field `noCache`",
+        "a deploy does not set \"rehearsal\"",
+        "there is no such path",
+    ];
     if failure.cause().is_some_and(|problem| words.iter().any(|words| problem.error.contains(words))) {
         return failure
             .hint("the console is older than this command: upgrade the cluster with `bko-install cluster init`");

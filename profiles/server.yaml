@@ -30,6 +30,7 @@ values:
   adaptiveIdle:
     maxSeconds: 0
   apps:
+    dedicatedCluster: true
     # Few apps use all that they may, and there is no other node for the next one.
     defaultMemoryPercent: 25
     builds: {max: 1, standbySeconds: 120}

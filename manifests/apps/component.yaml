@@ -8,6 +8,10 @@ values:
     type: bool
     default: false
     description: Whether apps are installed; they bring what they need of the farm's values
+  apps.dedicatedCluster:
+    type: bool
+    default: false
+    description: Whether the cluster runs only this platform, so that its own pods are never evicted, they and production's data preempt any other pod, and evicted pods are deleted
   apps.builds.max:
     type: int
     min: 1
@@ -27,7 +31,7 @@ values:
   apps.builds.giveWay:
     type: bool
     default: true
-    description: Whether daemons and standby pods have a lower priority than apps, and the cache of a new app begins with 10 GiB at most
+    description: Whether backups, builds and previews have a lower priority than apps, and the cache of a new app begins with 10 GiB at most
   apps.builds.gitPollSeconds:
     type: int
     min: 10

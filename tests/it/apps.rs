@@ -230,6 +230,7 @@ fn the_controller_reads_the_defaults_and_the_documented_values() {
         buildctl_image: config.buildctl_image.clone(),
         farm_url: "https://buildkit-operator-buildd.buildkit-operator.svc:8443".into(),
         standby_class: "bko-standby".into(),
+        priority_classes: true,
         all_architectures: true,
         farm_daemons: "buildkit-builds.svc:1234".into(),
         farm_namespaces: vec!["buildkit-operator".into(), "buildkit-builds".into()],

@@ -327,8 +327,10 @@ fn what_holds_data_is_marked_against_a_prune_in_every_form_and_family() {
             assert!(names.contains(&name.into()), "{name}: {names:?}");
         }
         for object in &levels {
+            let is_class_of_data = object["kind"] == "PriorityClass" && object["metadata"]["name"] == "bko-previews";
+            let is_kept = holds_data(&object) || is_class_of_data;
             for (mark, value) in MARKS {
-                assert_eq!(object["metadata"]["annotations"][mark] == value, holds_data(&object), "{object}");
+                assert_eq!(object["metadata"]["annotations"][mark] == value, is_kept, "{object}");
             }
         }
         if form.contains(&"flux") {

@@ -1,6 +1,7 @@
 //! What keeps builds from harming apps, from the values to the objects.
 
 use bko_apps_core::config::Config;
+use bko_apps_core::priority::Rank;
 use bko_core::manifest::Rendered;
 use bko_farm_core::install::daemon;
 use serde_json::{Value, json};
@@ -24,18 +25,35 @@ fn config(rendered: &Rendered) -> Config {
 }
 
 #[test]
-fn standby_pods_rank_below_daemons_and_those_below_apps() {
-    let rendered = embedded("apps", &["warmPool.replicas=1"]).unwrap();
-    let rank = |class: &str| object(&rendered, "PriorityClass", class).unwrap()["value"].as_i64().unwrap();
-    let daemons = rank(daemon_pod(&rendered)["priorityClassName"].as_str().unwrap());
+fn the_classes_that_pods_name_exist_in_the_documented_order() {
+    let rendered = embedded("apps", &["warmPool.replicas=1", "apps.dedicatedCluster=true"]).unwrap();
+    let value = |class: &str| object(&rendered, "PriorityClass", class).unwrap()["value"].as_i64().unwrap();
+    let of = |rank: Rank| rank.class(&config(&rendered)).as_deref().map_or(0, value);
     let ranks = [
-        rank("buildkit-operator-warm-pool"),
-        rank(&config(&rendered).standby_class),
-        daemons,
-        rank("bko-rehearsal"),
-        0,
+        value("buildkit-operator-warm-pool"),
+        value(&config(&rendered).standby_class),
+        of(Rank::Preview),
+        of(Rank::Rehearsal),
+        value(daemon_pod(&rendered)["priorityClassName"].as_str().unwrap()),
+        of(Rank::Build),
+        of(Rank::Backup),
+        of(Rank::Process),
+        of(Rank::Data),
     ];
-    assert!(ranks.is_sorted_by(|lower, higher| lower < higher), "{ranks:?}");
+    assert_eq!(ranks, [-10, -8, -7, -6, -5, -4, -2, 0, 1000]);
+}
+
+#[test]
+fn only_a_dedicated_cluster_has_pods_that_preempt_those_of_others() {
+    for (profile, is_dedicated) in [("apps", false), ("server", true)] {
+        let rendered = embedded(profile, &["apps.routing.domain=apps.example.org"]).unwrap();
+        assert_eq!(object(&rendered, "PriorityClass", "bko-data").is_some(), is_dedicated);
+        for workload in rendered.objects.iter().filter(|object| object.id.kind != "Job") {
+            let Some(pod) = workload.body.pointer("/spec/template/spec") else { continue };
+            let is_critical = pod["priorityClassName"].as_str().is_some_and(|class| class.starts_with("system-"));
+            assert_eq!(is_critical, is_dedicated, "{profile}: {}", workload.id);
+        }
+    }
 }
 
 #[test]

@@ -66,6 +66,10 @@ pub struct Config {
     pub standby_seconds: u32,
     /// The PriorityClass of such a pod; empty for none.
     pub standby_class: String,
+    /// Whether the PriorityClasses below 0 are installed. The API server refuses a pod that names a missing one.
+    pub priority_classes: bool,
+    /// Whether the cluster has no other tenants, so that production's data may have a priority above 0.
+    pub dedicated_cluster: bool,
     /// Between two looks at the Git repository of an app.
     pub git_poll_seconds: u64,
     /// Releases and builds that an app keeps, beside the live one.
@@ -242,6 +246,8 @@ impl Default for Config {
             all_architectures: false,
             standby_seconds: 900,
             standby_class: String::new(),
+            priority_classes: false,
+            dedicated_cluster: false,
             git_poll_seconds: 300,
             keep: 50,
             sizes: sizes.into_iter().chain(reference_sizes()).collect(),

@@ -15,6 +15,7 @@
 //! | [`restore_point`] | the state of a database before a release command, and the rollback to it |
 //! | [`bindings`] | the kinds of add-ons, and the variables that they give |
 //! | `data_kind` | the table of the kinds of data: volumes and add-ons |
+//! | `priority` | the PriorityClass of each pod |
 //! | [`kinds`] | the kinds that the controllers write |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
 //! | [`affinity`] | the Service of each instance, for sticky sessions |
@@ -68,6 +69,8 @@ pub mod mounts;
 pub mod no_cache;
 pub mod ports;
 pub mod preview;
+#[doc(hidden)]
+pub mod priority;
 pub mod private_images;
 pub mod procfile;
 pub mod project;

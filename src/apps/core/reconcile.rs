@@ -24,6 +24,7 @@ mod notices;
 mod openness;
 mod pass;
 mod policy_wait;
+mod priorities;
 mod quota;
 mod rehearsal_request;
 mod rehearsals;

@@ -3,6 +3,7 @@
 pub(crate) mod attend;
 
 use bko_apps_core::api::Release;
+use bko_apps_core::priority::Rank;
 use bko_apps_core::render;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kube::ResourceExt as _;
@@ -55,6 +56,8 @@ pub async fn create(
     let config = ctx.config().await.ok();
     if let (Some(spec), Some(config)) = (&mut pod.spec, &config) {
         render::await_addons(spec, release, config);
+        let is_preview = bko_apps_core::preview::parent(&ctx.app().await?.metadata).is_some();
+        spec.priority_class_name = Rank::Process.or_preview(is_preview).class(config);
     }
     let words = container(&mut pod).map(|container| prepare(container, input)).unwrap_or_default();
     Ok((ask("create the pod", ctx.api().create(&PostParams::default(), &pod)).await?.name_any(), words))

@@ -15,6 +15,8 @@ use crate::object::{BOOTSTRAP, Live, ObjectId};
 
 /// The annotation that keeps an object.
 pub const KEEP: &str = "bko-install/keep";
+/// With the value `uninstall`, this annotation limits [`KEEP`] to upgrades and rollbacks.
+const KEEP_UNTIL: &str = "bko-install/keep-until";
 
 /// How many foreign objects a message names.
 const SHOWN: usize = 5;
@@ -51,6 +53,7 @@ pub fn decide<'a>(observed: &Observed<'a>) -> Step<'a> {
     match custody(observed.entry, live) {
         Custody::Foreign(why) => return Step::Done(Orphan::Foreign(why.into())),
         Custody::Kept => return Step::Done(Orphan::Kept),
+        _ if Live(live).annotation(KEEP) == Some("true") => return Step::Done(Orphan::Kept),
         Custody::Tracked(owner) => return Step::Tracked(owner),
         Custody::Ours => {}
     }
@@ -83,7 +86,7 @@ pub(super) fn custody(entry: &InventoryEntry, live: &Value) -> Custody {
         Custody::Foreign("it is another object of that name by now")
     } else if !is_ours(live) {
         Custody::Foreign("it is no longer labelled as ours")
-    } else if Live(live).annotation(KEEP) == Some("true") {
+    } else if Live(live).annotation(KEEP) == Some("true") && Live(live).annotation(KEEP_UNTIL) != Some("uninstall") {
         Custody::Kept
     } else {
         tracker(&entry.id, live).map_or(Custody::Ours, Custody::Tracked)

@@ -47,6 +47,8 @@ pub struct ClusterSpec {
     pub storage: Storage,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image_pull_secrets: Option<Vec<LocalObjectReference>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub priority_class_name: Option<String>,
 }
 
 /// How a new Cluster gets its first data.

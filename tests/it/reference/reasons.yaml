@@ -97,8 +97,9 @@ sections:
       NewReleaseFails: The new release fails on the migrated copy.
       ReleaseCommandFailed: The release command has failed on the copy.
       ReleaseCommandHangs: The release command ran longer than `rehearsal.timeout`.
-      GaveWay: An app needed the capacity or the quota. The pods of a rehearsal have a lower priority than any app's.
-      NoRoom: A pod found no node for a minute, or no quota for 30 seconds.
+      GaveWay: An app needed the quota, or a pod of the rehearsal was evicted or deleted.
+      Preempted: More important pods needed the node. The rehearsal starts again, for up to an hour.
+      NoRoom: A pod found no node for 20 minutes (one without `apps.builds.giveWay`), or no quota for 30 seconds.
       DeadlineExceeded: The backup or the restore took more than two hours.
       NoDatabase, NoPlace: No database is attached to the app, or the installation has no backup location.
       NoCopy, ServerFailed: The database has no verified dump, the dump did not load, or a scratch server exited.
@@ -431,6 +432,7 @@ others: >-
   NoSchedule NoSuch NodeResizeError NotTriggerScaleUp ObjectBucket OnBuild OnRootMismatch
   OutputStatisticsOutputDatasetFacet PackageDeployment PartialEq PersistentVolumeClaim PodDisruptionBudget
   PodReadyToStartContainers PodScheduled PostStartHookError PreferDualStack PreferNoSchedule PriorityClass ProbeWarning
+  FailJob PodFailurePolicy PreemptionByScheduler
   ProvisioningFailed PutBucketCors PutBucketLifecycle ReadWriteOnce RefusedKind ReplicaFailure ReplicatedMergeTree
   ResourceQuota RoleBinding RollingUpdate RunContainerError RuntimeClass RuntimeDefault ScalingActive SchemaDatasetFacet
   ServiceAccount StartError StartPeriod StatefulSet StorageClass StoreSecret SuccessfulAttachVolume TriggeredScaleUp

@@ -8,6 +8,7 @@
 //! | | |
 //! |---|---|
 //! | `pod` | builds a Job, its containers and its Secret |
+//! | `preemption` | gives a Job its priority, and recognises one that was preempted |
 //! | `slots` | limits how many Jobs run at once |
 //! | `state` | decides whether a Job is starting, running, finished, or has failed |
 //! | `schedule`, `history`, `health` | when a backup is due; its entry in a status; failed and overdue backups |
@@ -16,6 +17,7 @@
 pub(crate) mod health;
 pub(crate) mod history;
 pub(crate) mod pod;
+pub(crate) mod preemption;
 pub(crate) mod schedule;
 pub(crate) mod seed;
 pub(crate) mod slots;
@@ -55,6 +57,8 @@ pub(crate) enum Progress {
     Starting,
     /// A container is running.
     Step(RunningStep),
+    /// A backup's pod was preempted, so the backup starts again under a new name.
+    Preempted,
 }
 
 /// The container of a Job that is running.
@@ -73,6 +77,7 @@ impl fmt::Display for Progress {
         match self {
             Self::Waiting(message) => f.write_str(message),
             Self::Starting => f.write_str("its pod is starting"),
+            Self::Preempted => f.write_str("more important pods needed its node, so the backup starts again"),
             Self::Step(step) => write!(f, "it is at the step {}", step.name),
         }
     }

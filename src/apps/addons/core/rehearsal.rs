@@ -9,6 +9,7 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `queue` | which rehearsal gets the next slot |
+//! | `restart` | a new attempt after a preemption |
 //! | `planner`, `steps` | the state of one pass, and the order of the steps |
 //! | `copies`, `migration`, `checks` | the steps: restore the backups, run the release command, start both releases |
 //! | `rollback` | the last check: whether the live release's command still works |
@@ -28,6 +29,7 @@ mod migration;
 mod objects;
 mod planner;
 mod queue;
+mod restart;
 mod rollback;
 mod server_pods;
 mod servers;

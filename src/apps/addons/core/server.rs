@@ -5,6 +5,8 @@
 //! The stock image supplies only the programs. We set the command, the user and the data folder, so the image's
 //! entrypoint never runs. Any change to the pod that is built here restarts every server at the next upgrade.
 
+mod priority;
+
 use bko_apps_core::private_images::add_pull_secrets;
 use bko_base::json;
 use bko_workload::{parts, single_server};
@@ -89,6 +91,7 @@ impl Server<'_> {
             // An update keeps the fields that it omits, and removes those that are null.
             set["spec"]["template"]["spec"]["initContainers"] = serde_json::Value::Null;
         }
+        priority::assign(pass, &mut set, live.set.as_ref());
         let is_current = pass.keep(set)?;
 
         let state = match live.set.as_ref().filter(|_| is_current) {

@@ -141,7 +141,7 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
         if let Some(obstacle) = restore_points::awaited(pass, release) {
             return hold_back(pass, release, obstacle);
         }
-        pass.write(Write::create(&render::release_job(release, pass.config)));
+        pass.write(Write::create(&super::priorities::job(pass, render::release_job(release, pass.config))));
         return Ok(Some(COMMAND_RUNS.write([&number])));
     };
     if !is_started {

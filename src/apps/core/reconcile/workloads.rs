@@ -58,7 +58,7 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
         let fenced = fenced(pass, &metadata, dormancy);
         if process.schedule.is_some() {
             let cron_job = render::cron_job(fenced, release, name, schedules::is_held(pass, name), pass.config);
-            objects.push(json::to_value(&cron_job));
+            objects.push(json::to_value(&super::priorities::cron_job(pass, cron_job)));
             continue;
         }
         let present = pass.deployment(name).and_then(|live| live.spec.as_ref()?.replicas);
@@ -78,6 +78,7 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
         };
         let mut deployment = render::deployment(fenced, release, name, count, pace);
         policy_wait::add(pass, &mut deployment, release, name)?;
+        super::priorities::deployment(pass, &mut deployment, name);
         objects.push(json::to_value(&deployment));
         objects.extend((count >= 2).then(|| json::to_value(&render::budget(metadata.clone(), pass.name, name))));
         objects.extend(scale.map(|scale| json::to_value(&render::autoscaler(metadata, scale))));

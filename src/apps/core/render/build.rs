@@ -126,6 +126,7 @@ pub(crate) fn build_job(build: &Build, id: &str, config: &Config) -> Job {
         init_containers: Some(vec![install]),
         image_pull_secrets: private_images::pull_secrets(&[config.image.as_str(), &config.buildctl_image], config),
         node_selector: config.addons.own_nodes(),
+        priority_class_name: crate::priority::Rank::Build.class(config),
         service_account_name: Some(project::build_account(id)),
         volumes: Some(volumes.into_iter().map(|(_, volume)| volume).collect()),
         ..parts::restricted_pod(USER, Some(USER), vec![main])

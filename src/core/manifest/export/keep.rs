@@ -25,7 +25,9 @@ pub(super) fn holds_data(object: &Object) -> bool {
 /// The object, with the marks if it needs them.
 pub(super) fn marked(object: &Object) -> Object {
     let mut object = object.clone();
-    if holds_data(&object) {
+    // Databases name such a class, and could not restart without it.
+    let is_needed = object.id.kind == "PriorityClass" && Live(&object.body).annotation("bko-install/keep").is_some();
+    if holds_data(&object) || is_needed {
         let options = sync_options(&object.body);
         let annotations = &mut Arc::make_mut(&mut object.body)["metadata"]["annotations"];
         annotations[FLUX] = "disabled".into();

@@ -259,22 +259,30 @@ fn millis(cores: &str) -> Result<u64> {
     })
 }
 
-/// Another project's app asks for a little more than the node has left.
+/// Another project's app asks for a little more than the node has left. The rehearsal passes once that app is gone.
 async fn gives_way(shop: Shop<'_>) -> Result<()> {
     let (world, needy) = (shop.world, Shop { name: "needy", ..shop });
     world.sh("", "bko-install app create needy").await?;
-    let deploy = async |_: &str| {
+    let remove = "kubectl -n app-needy delete apps.shpyrd.io,pods --all --grace-period=1";
+    let deploy = async |first: &str| {
         let node = world.get(&format!("/api/v1/nodes/{NAME}")).await?;
         let taken = format!("kubectl describe node {NAME} | awk '$1 == \"cpu\" {{print $2}}'");
         let left = millis(text(&node["status"]["allocatable"]["cpu"]))? - millis(&world.sh("", &taken).await?)?;
         let amounts = json!({"cpu": format!("{}m", left + 1), "memory": "32Mi"});
         let web = json!({"command": "exec httpd -f -p $PORT", "resources": {"requests": amounts, "limits": amounts}});
         write("needy/shpyrd.yaml", json!({"name": "needy", "processes": {"web": web}}).to_string())?;
-        needy.run(&format!("deploy {}", needy.image())).await.map(drop)
+        needy.run(&format!("deploy {}", needy.image())).await?;
+        world.sh("", remove).await?;
+        eventually("the release command runs again", async || {
+            let pods = own(shop, "/api/v1", "pods").await?;
+            let second = pods.iter().map(name).find(|pod| pod.contains("-command-") && *pod != first);
+            let_go(shop, second.context("it has no new pod")?).await
+        })
+        .await
     };
-    let told = meanwhile(shop, tries(shop, WAIT, "Failed"), deploy).await;
-    shop.world.sh("", "kubectl -n app-needy delete apps.shpyrd.io,pods --all --grace-period=1").await?;
-    mentions(&told?.0, &["gave way"])
+    let told = meanwhile(shop, tries(shop, WAIT, "Passed"), deploy).await;
+    world.sh("", remove).await?;
+    told.map(drop)
 }
 
 async fn is_cancelled(shop: Shop<'_>) -> Result<()> {

@@ -10,7 +10,7 @@ use bko_base::printable;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::Outcome;
+use super::{Outcome, Progress};
 use crate::dump::job::LISTED;
 use crate::dump::{self, PROVED, UNPROVED};
 use crate::job_failure::Failure;
@@ -130,6 +130,11 @@ impl<'a> History<'a> {
     /// Records the outcome of the running backup. If it has finished, returns an Event to write after the status.
     pub(crate) fn record(self, outcome: Result<Outcome<StoredBackup>, Failure>, now: Timestamp) -> Option<Write> {
         let backup = self.backups.first_mut()?;
+        if matches!(outcome, Ok(Outcome::Running(Progress::Preempted))) {
+            // The backup location may have a file of the old name already. The new name also leads to new Jobs.
+            backup.name = dump::name(now);
+            backup.started_at = dump::begun(&backup.name).map(Time);
+        }
         let (phase, message) = match &outcome {
             Ok(Outcome::Running(progress)) => (BackupPhase::Running, progress.to_string()),
             Ok(Outcome::Succeeded(StoredBackup { is_verified: true, summary, warning, .. })) => {

@@ -10,6 +10,7 @@ mod state;
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::{annotation, label};
+use bko_apps_core::priority::Rank;
 use bko_apps_core::private_images::pull_secrets;
 use bko_apps_core::project::{CONSOLE_ROLE, FORWARDER, ROLE};
 use bko_base::json;
@@ -75,6 +76,11 @@ pub(super) fn keep(
         smart_shutdown_timeout: Some(chosen_timeout.unwrap_or(5)),
         storage: disks.storage,
         image_pull_secrets: pull_secrets(&[wanted.image.as_str()], pass.config),
+        // The operator would restart the servers for another class.
+        priority_class_name: match live_spec {
+            Some(live) => live.priority_class_name.clone(),
+            None => Rank::Data.or_preview(pass.project.is_preview).class(pass.config),
+        },
     };
     let mut metadata = pass.kept(pass.name.into());
     metadata.annotations = Some(string_map(&[(VERSION, version), (HIBERNATION, "off")]));

@@ -1,5 +1,6 @@
 //! The log and the extensions of a database, planned in memory. The test plays the pods.
 
+mod classes;
 mod cnpg;
 mod copies;
 mod world;

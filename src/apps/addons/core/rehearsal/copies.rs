@@ -126,7 +126,7 @@ fn restore_dump<'a>(planner: &mut Planner<'a>, server: &Server<'a>) -> StepResul
     }
     match outcome {
         Load::Running(Progress::Waiting(why)) => Ok(Some(format!("the backup of {name} is restored: {why}"))),
-        Load::Running(Progress::Starting | Progress::Step(_)) => Ok(Some(format!("the backup of {name} is restored"))),
+        Load::Running(_) => Ok(Some(format!("the backup of {name} is restored"))),
         Load::Done(backup) => {
             let taken_at = dump::begun(&backup).map(Time);
             let copy = DatabaseReport { name: name.into(), taken_at, backup: Some(backup), findings: None };

@@ -18,6 +18,8 @@ use crate::jobs::state::{ObservedJob, State, Timeouts, disruption_message};
 
 /// How long a pod may lack a node or a usable image. A deploy is waiting, so this is short.
 const OBSTACLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+/// How long a pod may lack a node where builds have priority. A preempted daemon first finishes its builds.
+const BELOW_BUILDS_TIMEOUT: SignedDuration = SignedDuration::from_mins(20);
 /// How long the API server may refuse to create a Job's pod.
 const REFUSAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 /// The timeouts of a rehearsal's Jobs. A pod that is stuck for any other reason gets as long as a backup's.
@@ -41,7 +43,8 @@ pub(super) fn read<'a>(planner: &Planner<'a>, part: &str, what: &str) -> StepRes
     let observed = ObservedJob::new(job, &planner.observed.pods, planner.now);
     let refusal = refusals(planner).find(|(event, _)| event.involved_object.uid == job.metadata.uid);
     let refusal = refusal.filter(|_| observed.age() > REFUSAL_TIMEOUT);
-    match (observed.state(TIMEOUTS), observed.pod, refusal) {
+    let unschedulable = if planner.config.priority_classes { BELOW_BUILDS_TIMEOUT } else { OBSTACLE_TIMEOUT };
+    match (observed.state(Timeouts { unschedulable, ..TIMEOUTS }), observed.pod, refusal) {
         (State::Starting(_) | State::Failed(Failure { reason: Reason::NoPod, .. }), None, Some((_, why))) => {
             let hint = why.contains("quota").then_some(CAPACITY_HINT);
             let reason = if hint.is_some() { "NoRoom" } else { "CannotStart" };

@@ -14,12 +14,11 @@ use k8s_openapi::api::core::v1::{PodDNSConfig, PodSpec, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::planner::Planner;
+use super::restart;
 use crate::jobs;
 use crate::names::MANAGED_BY;
 use crate::pass::Write;
 
-/// The PriorityClass that lets any app's pods preempt those of a rehearsal.
-const PRIORITY_CLASS: &str = "bko-rehearsal";
 /// How long Kubernetes keeps a finished Job, in case no controller deletes it.
 const TTL_SECONDS: i32 = 1800;
 
@@ -60,7 +59,7 @@ impl<'a> Planner<'a> {
         let spec = job.spec.get_or_insert_default();
         spec.active_deadline_seconds = Some(deadline);
         spec.ttl_seconds_after_finished = Some(TTL_SECONDS);
-        spec.template.spec.get_or_insert_default().priority_class_name = Some(PRIORITY_CLASS.into());
+        let job = jobs::preemption::ranked(job, restart::rank(self), self.config);
         self.plan.writes.push(Write::create(&job));
     }
 

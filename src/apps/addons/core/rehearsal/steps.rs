@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 
 use super::planner::{Log, Observed, Plan, Planner, StepResult, StepState, Stop, fail};
-use super::{checks, copies, isolation, job_state, migration, server_pods};
+use super::{checks, copies, isolation, job_state, migration, restart, server_pods};
 use crate::jobs;
 use crate::pass::Write;
 
@@ -67,6 +67,7 @@ fn advance(planner: &mut Planner<'_>) -> StepResult<Option<String>> {
         }
     };
     isolation::check(planner)?;
+    restart::check(planner)?;
     job_state::check_quota(planner)?;
     if planner.age(planner.status.step_since.as_ref()) > planner.step_timeout(step) {
         let limit = elapsed::two_units(Duration::from_secs(planner.step_timeout(step).unsigned_abs()));
@@ -122,6 +123,7 @@ fn clear(planner: &mut Planner<'_>) {
     let is_late = planner.age(planner.status.step_since.as_ref()) > planner.step_timeout(RehearsalStep::Clear);
     if is_late || (planner.plan.writes.is_empty() && observed.pods.is_empty()) {
         (planner.status.step, planner.status.step_since, planner.status.ended_at) = (None, None, planner.status_time());
+        restart::requeue(planner);
     }
 }
 

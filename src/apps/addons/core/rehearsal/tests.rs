@@ -273,6 +273,44 @@ fn a_pod_that_never_starts_frees_the_slot_after_ten_minutes_and_does_not_blame_t
 }
 
 #[test]
+fn a_preempted_rehearsal_starts_again_on_fresh_copies() {
+    let mut world = World::new();
+    world.config.priority_classes = true;
+    world.restore();
+    let preempted = json!({"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"});
+    world.get("Pod", "r3-postgres-db")["status"]["conditions"] = json!([preempted]);
+    world.end("r3-command", 1);
+    let report = world.status().report;
+    assert_eq!((world.rehearsal.phase(), report.objections.len(), report.databases.len()), (Running, 0, 0));
+    world.restore();
+    let command = world.get("Pod", "r3-command");
+    assert!(command["status"]["containerStatuses"].is_null(), "{command}");
+    assert_eq!(command["spec"]["priorityClassName"], "bko-rehearsal-jobs");
+}
+
+#[test]
+fn a_rehearsal_without_a_node_takes_the_rank_of_builds_and_is_not_repeated_for_ever() {
+    const SERVER: &str = "r3-postgres-db";
+    let mut world = World::new();
+    world.config.priority_classes = true;
+    world.rehearsal.metadata.creation_timestamp = Some(read(&json!(world.now)));
+    world.settle();
+    let waiting = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable"});
+    world.get("Pod", SERVER)["status"] = json!({"phase": "Pending", "conditions": [waiting]});
+    for (seconds, class) in [(180, "bko-rehearsal-jobs"), (1, "bko-build-jobs")] {
+        world.wait(seconds);
+        assert_eq!(world.get("Pod", SERVER)["spec"]["priorityClassName"], class);
+    }
+    let preempted = json!({"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"});
+    for (seconds, phase) in [(3600, Running), (1, Failed)] {
+        world.get("Pod", SERVER)["status"]["conditions"] = json!([preempted]);
+        world.wait(seconds);
+        assert_eq!(world.rehearsal.phase(), phase);
+    }
+    has_failed(&world, "Preempted", "more important pods");
+}
+
+#[test]
 fn it_gives_way_and_does_not_blame_the_app() {
     let mut world = World::checking();
     let preempted = json!({"type": "DisruptionTarget", "status": "True", "message": "preempting"});

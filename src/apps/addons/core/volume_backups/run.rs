@@ -9,6 +9,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use bko_apps_core::priority::Rank;
 use bko_apps_core::project::keyed;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::job;
@@ -24,7 +25,7 @@ use crate::bucket::Key;
 use crate::job_failure::Failure;
 use crate::jobs::pod::{owned_by, secret};
 use crate::jobs::state::{ObservedJob, POD_START_TIMEOUT, Timeouts, decode_report};
-use crate::jobs::{Outcome, Progress, RunningStep, seed, slots};
+use crate::jobs::{Outcome, Progress, RunningStep, preemption, seed, slots};
 use crate::names::BACKUP_NAMESPACE;
 use crate::pass::hash;
 use crate::project::text;
@@ -52,6 +53,12 @@ pub(super) fn advance<'a>(pass: &mut BackupPass<'a>, task: Task<'a>) -> Result<O
     let Some(trusted) = observed.trusted.find(&run.name, pass.now) else {
         return run.start_trusted(pass).map(Outcome::Running);
     };
+    let was_preempted = run.find_client(pass).into_iter().chain([trusted]).any(preemption::was_preempted);
+    if was_preempted && run.purpose == Purpose::Backup {
+        // Neither Job is marked as in use, so this pass deletes both.
+        pass.again(slots::POLL_INTERVAL);
+        return Ok(Outcome::Running(Progress::Preempted));
+    }
     let mut progress = match trusted.outcome(Timeouts::DEFAULT)? {
         Outcome::Succeeded(report) => return decode_report(report).map(Outcome::Succeeded),
         Outcome::Running(progress) => progress,
@@ -112,8 +119,13 @@ impl<'a> Run<'a> {
         if !slots::is_free(pass.source.namespace(), &pass.observed.turns, &pass.observed.trusted.pods, pass.now) {
             return Ok(Progress::Waiting(slots::WAITING.into()));
         }
-        pass.create(&pod::trusted_job(pass, self.purpose, &self.name, &self.order)?);
+        pass.create(&self.ranked(pass, pod::trusted_job(pass, self.purpose, &self.name, &self.order)?));
         Ok(Progress::Starting)
+    }
+
+    fn ranked(&self, pass: &BackupPass<'_>, job: Job) -> Job {
+        let rank = if self.purpose == Purpose::Restore { Rank::Data } else { Rank::Backup };
+        preemption::ranked(job, rank.or_preview(pass.observed.is_preview), pass.config)
     }
 
     /// Whether a pod of an earlier attempt may still write to the repository or to the disk.
@@ -176,7 +188,7 @@ impl<'a> Run<'a> {
             let Order { kind, keeps_data, restore, empties, .. } = self.order.clone();
             let address = SocketAddr::new(ip, PORT).to_string();
             let order = Order { kind, keeps_data, restore, empties, address, ..Order::default() };
-            pass.create(&pod::client_job(pass, site, self.purpose, (&name, from_snapshot), &order)?);
+            pass.create(&self.ranked(pass, pod::client_job(pass, site, self.purpose, (&name, from_snapshot), &order)?));
         }
         Ok(Progress::Starting)
     }

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use bko_apps_core::priority::Rank;
 use bko_base::json;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::parts::{metadata, string_map};
@@ -21,7 +22,7 @@ use crate::dump;
 use crate::dump::job::{KEY, ORDER, Order, Report, URL};
 use crate::job_failure::{Failure, Reason};
 use crate::jobs::state::{ObservedJob, Timeouts, decode_report};
-use crate::jobs::{Outcome, Progress, pod, seed, slots};
+use crate::jobs::{Outcome, Progress, pod, preemption, seed, slots};
 use crate::names::{self, BACKUP_NAMESPACE, DUMP_OF};
 use crate::pass::{Pass, Write, hash};
 use crate::project::text;
@@ -80,6 +81,11 @@ impl Jobs {
         mut task: Task<'_>,
         is_up: bool,
     ) -> Result<Outcome<Report>, Failure> {
+        let current = self.find(pass, &self.current_name(pass, &task.name));
+        if current.is_some_and(preemption::was_preempted) {
+            pass.again(JOB_POLL_INTERVAL);
+            return Ok(Outcome::Running(Progress::Preempted));
+        }
         let second = unverified_name(&task.name);
         if self.find(pass, &second).is_some() {
             return self.run(pass, &Task { name: second, ..task }, is_up);
@@ -158,7 +164,10 @@ fn create_job(pass: &mut Pass<'_>, task: &Task<'_>) -> Outcome<Report> {
     let labels = [(DUMP_OF, pass.namespace), (DATABASE, pass.metadata.uid.as_deref().unwrap_or_default())];
     let metadata = metadata(BACKUP_NAMESPACE, &task.name, &labels);
     let spec = super::pod::spec(task, pass.config, &pod::default_resources());
-    pass.write(Write::create(&pod::job(metadata, spec, pod::DEADLINE_SECONDS, Some(pod::TTL_SECONDS))));
+    let job = pod::job(metadata, spec, pod::DEADLINE_SECONDS, Some(pod::TTL_SECONDS));
+    let is_backup = [task::DUMP, task::UNVERIFIED_DUMP, task::BASE, task::UNVERIFIED_BASE].contains(&task.steps);
+    let rank = if is_backup { Rank::Backup } else { Rank::Data };
+    pass.write(Write::create(&preemption::ranked(job, rank.or_preview(pass.project.is_preview), pass.config)));
     pass.again(slots::POLL_INTERVAL);
     Outcome::Running(Progress::Starting)
 }

@@ -5,6 +5,7 @@
 //! The Deployment's name has a hash of its pod and its credentials, so it is replaced and never updated.
 
 use bko_apps_core::api::{Postgres, PostgresStatus};
+use bko_apps_core::priority::Rank;
 use bko_base::json;
 use bko_workload::{job, owner, parts};
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy};
@@ -131,6 +132,7 @@ fn pod_spec(pass: &Pass<'_>, task: &Task<'_>) -> PodSpec {
     // The step `ship` closes this port for 30 seconds or more at each gap in the log.
     let probe = Probe { timeout_seconds: Some(5), failure_threshold: Some(2), ..pod::tcp_probe(READY_PORT, 5) };
     spec.containers[1].readiness_probe = Some(probe);
+    spec.priority_class_name = Rank::Data.class(pass.config);
     spec
 }
 

@@ -31,6 +31,20 @@ fn the_file_of_a_pull_request_gets_no_host_and_opens_nothing() {
 }
 
 #[test]
+fn a_running_preview_takes_its_priority_when_it_sleeps() {
+    let mut world = World::running(json!({}));
+    make_preview(&mut world);
+    world.settings.config.priority_classes = true;
+    let mut classes = Vec::new();
+    for traffic in [Traffic::Busy, Traffic::Idle, Traffic::Checked, Traffic::Busy] {
+        world.traffic = traffic;
+        world.run();
+        classes.push(world.object("Deployment", "shop-web")["spec"]["template"]["spec"]["priorityClassName"].clone());
+    }
+    assert_eq!([&classes[0], &classes[3]], [&Value::Null, &json!("bko-previews")]);
+}
+
+#[test]
 fn the_preview_of_an_internal_app_has_no_route_whatever_its_spec_says() {
     let mut world = World::running(json!({}));
     Terms { is_internal: true, ..Terms::default() }.write(&mut world.observed.app);

@@ -1,0 +1,62 @@
+//! Starts a rehearsal again after one of its pods was preempted. Its copies are lost, so it returns to the queue.
+//!
+//! In: the rehearsal's Jobs and pods. Out: a stop, and later a fresh status. IO: none.
+//!
+//! A build daemon may idle for hours, and builds may follow each other without end. So an attempt that gets no node
+//! starts again too, and a late attempt has the rank of a build.
+//!
+//! The attempt is cleared up with a fatal objection, so a controller of an earlier release would never let it pass.
+
+use bko_apps_core::api::RehearsalStatus;
+use bko_apps_core::priority::Rank;
+use bko_workload::fields::pod_condition;
+
+use super::planner::{Planner, StepResult, fail};
+use crate::jobs::preemption::was_preempted;
+use crate::jobs::state::ObservedJob;
+
+const PREEMPTED: &str = "Preempted";
+/// How long a rehearsal ranks below builds.
+const LOW_RANK_SECONDS: i64 = 180;
+/// An attempt that begins this long after the rehearsal's creation is the last one.
+const LAST_ATTEMPT_SECONDS: i64 = 3600;
+
+/// The seconds from the rehearsal's creation to the start of its present attempt.
+fn delay(planner: &Planner<'_>) -> i64 {
+    let created = planner.rehearsal.metadata.creation_timestamp.as_ref();
+    planner.age(created) - planner.age(planner.status.started_at.as_ref())
+}
+
+/// The rank of the present attempt. All its pods have the same, so that none preempts another.
+pub(super) fn rank(planner: &Planner<'_>) -> Rank {
+    if planner.config.priority_classes && delay(planner) > LOW_RANK_SECONDS { Rank::Build } else { Rank::Rehearsal }
+}
+
+fn has_waited_for_node(observed: ObservedJob<'_>) -> bool {
+    let scheduled = observed.pod.and_then(|pod| pod_condition(pod, "PodScheduled"));
+    scheduled.is_some_and(|condition| condition.status == "False") && observed.age().as_secs() > LOW_RANK_SECONDS
+}
+
+/// Stops the present attempt if any of its pods was preempted, or may need a higher rank to get a node.
+pub(super) fn check(planner: &Planner<'_>) -> StepResult {
+    let (observed, now) = (planner.observed, planner.now);
+    let in_project = observed.jobs.iter().filter(|job| planner.owns(&job.metadata));
+    let in_project = in_project.map(|job| ObservedJob::new(job, &observed.pods, now));
+    let loads = observed.loads.of(&planner.rehearsal.metadata);
+    let loads = loads.map(|job| ObservedJob::new(job, &observed.loads.pods, now));
+    let is_below_builds = planner.config.priority_classes && rank(planner) == Rank::Rehearsal;
+    if in_project.chain(loads).any(|job| was_preempted(job) || (is_below_builds && has_waited_for_node(job))) {
+        return Err(fail(PREEMPTED, "more important pods needed the rehearsal's node", Some("deploy again")));
+    }
+    Ok(())
+}
+
+/// Queues a rehearsal whose attempt was preempted, once all Jobs of that attempt are deleted.
+pub(super) fn requeue(planner: &mut Planner<'_>) {
+    let is_preempted = planner.status.report.objections.iter().any(|objection| objection.reason == PREEMPTED);
+    let may_repeat = is_preempted && delay(planner) < LAST_ATTEMPT_SECONDS;
+    if may_repeat && planner.plan.writes.is_empty() && planner.observed.refusal.is_none() {
+        let conditions = std::mem::take(&mut planner.status.conditions);
+        planner.status = RehearsalStatus { conditions, ..RehearsalStatus::default() };
+    }
+}

@@ -91,7 +91,8 @@ impl From<Build> for Ticket {
     fn from(mut build: Build) -> Self {
         (build.spec.source, build.spec.settings) = Default::default();
         if let Some(status) = &mut build.status {
-            (status.steps, status.image, status.failure, status.conditions) = Default::default();
+            (status.steps, status.image, status.failure) = Default::default();
+            status.conditions.retain(|condition| condition.type_ == bko_apps_core::queue::STALLED);
         }
         Self(build)
     }

@@ -7,7 +7,9 @@ use std::sync::{Arc, Mutex};
 
 use bko_apps_core::api::{BuildPhase, MANAGER};
 use bko_apps_core::config::RoutingMode;
-use bko_apps_core::queue;
+use bko_apps_core::failures::Failures;
+use bko_apps_core::preview;
+use bko_apps_core::queue::{self, BuildQueue, Entry};
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Queue};
 use bko_runtime::requests::Requests;
@@ -37,6 +39,7 @@ pub(crate) struct Context {
     pub(crate) edge: Edge,
     pub(crate) hosts: Hosts,
     pub(crate) projects: Projects,
+    pub(crate) failures: Mutex<Failures>,
     pub(crate) readings: Readings,
     pub(crate) reports: Reports,
     pub(crate) queue: Queue,
@@ -64,6 +67,7 @@ impl Context {
             edge: Edge::new(),
             hosts: Hosts::default(),
             projects: Projects::default(),
+            failures: Mutex::default(),
             readings: Readings::default(),
             reports: Reports::default(),
             queue: Queue::default(),
@@ -191,17 +195,32 @@ impl Context {
         let waits = |namespace: &String| {
             self.caches.builds.list(namespace).iter().any(|ticket| ticket.0.phase() == BuildPhase::Queued)
         };
-        self.admitted().into_iter().filter(waits).filter_map(|name| app_of(&name)).for_each(|key| self.queue.add(key));
+        let admitted = self.admitted(None);
+        admitted.into_iter().filter(waits).filter_map(|name| app_of(&name)).for_each(|key| self.queue.add(key));
     }
 
-    /// The namespaces whose waiting build may start. A Build that no pass can end holds no place.
-    pub(crate) fn admitted(&self) -> BTreeSet<String> {
-        let mut tickets = self.caches.builds.all();
-        tickets.retain(|ticket| {
-            let key = ticket.0.metadata.namespace.as_deref().and_then(|namespace| self.project(namespace));
-            key.is_some_and(|key| !self.projects.is_denied(&key))
-        });
+    /// The namespaces whose waiting build may start, as the project `asker` sees the queue.
+    pub(crate) fn admitted(&self, asker: Option<&Key>) -> BTreeSet<String> {
         let cap = self.environment.settings().config.max_builds;
-        queue::admitted(tickets.iter().map(|ticket| &ticket.0), cap)
+        self.read_build_queue(asker, |queue| queue.admitted(cap))
+    }
+
+    /// Describes the builds ahead of a project's waiting one.
+    pub(crate) fn builds_ahead(&self, key: &Key) -> Option<String> {
+        self.read_build_queue(Some(key), |queue| queue.ahead_of(&key.namespace))
+    }
+
+    /// A Build that no pass can end holds no slot. But a failing project sees its own build, which may be the fix.
+    fn read_build_queue<T>(&self, asker: Option<&Key>, read: impl FnOnce(&BuildQueue<'_>) -> T) -> T {
+        let unfinished = self.caches.builds.all().into_iter().filter(|ticket| !ticket.0.phase().has_ended());
+        let counted = Vec::from_iter(unfinished.filter_map(|ticket| {
+            let key = app_of(ticket.0.metadata.namespace.as_deref()?)?;
+            let app = self.caches.apps.get(&key.namespace, &key.name)?;
+            let is_failing = self.projects.is_denied(&key) || lock(&self.failures).is_failing(&key.to_string());
+            (!is_failing || asker == Some(&key)).then_some((ticket, app))
+        }));
+        let entries =
+            counted.iter().map(|(ticket, app)| Entry { build: &ticket.0, parent: preview::parent(&app.metadata) });
+        read(&BuildQueue::new(entries, self.server.clock.now()))
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bko_apps_core::api::App;
 use bko_apps_core::reconcile::{self, Observed, Plan, Question, Settings};
+use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next};
 use bko_runtime::requests::Error;
 use jiff::Timestamp;
@@ -25,7 +26,8 @@ const QUESTIONS: usize = 256;
 /// Plans of one pass. After them other projects have their turn.
 const PLANS: usize = 16;
 
-type Planner = fn(&Observed, &Settings, Timestamp) -> Result<Plan, Box<Question>>;
+/// The last argument describes the builds ahead of the project's waiting one.
+type Planner = fn(&Observed, &Settings, Timestamp, Option<&str>) -> Result<Plan, Box<Question>>;
 
 /// Why a pass ended early.
 enum Stop {
@@ -77,6 +79,7 @@ pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
 async fn gone(context: &Context, key: &Key) -> Next {
     context.projects.forget(key);
     context.reports.forget(key);
+    lock(&context.failures).record_success(&key.to_string());
     context.notices.want(key, None);
     if !context.has_edge() || !is_project(key) {
         return Next::Done;
@@ -107,7 +110,13 @@ impl Pass<'_> {
         if let Some(left) = context.projects.resting(key, &self.app) {
             return Next::After(left);
         }
-        match self.reconcile().await {
+        let outcome = self.reconcile().await;
+        match &outcome {
+            Ok(_) => lock(&context.failures).record_success(&key.to_string()),
+            Err(Stop::Refused { .. }) => lock(&context.failures).record_refusal(&key.to_string()),
+            Err(_) => lock(&context.failures).record_error(&key.to_string()),
+        }
+        match outcome {
             Ok(next) => next,
             Err(Stop::Failed(error)) => failed(context, key, &error),
             Err(Stop::Conflict) => {
@@ -155,7 +164,7 @@ impl Pass<'_> {
         let begun = self.context.server.clock.now();
         for _ in 0..PLANS {
             let Some(mut reading) = self.reading.take() else { break };
-            let plan = self.plan(&mut reading.observed, reconcile::plan).await?;
+            let plan = self.plan(&mut reading.observed, reconcile::plan_in_queue).await?;
             self.drop_unasked(&reading.observed.answers, &plan);
             if plan.writes.is_empty() {
                 let Context { projects, reports, server, queue, .. } = self.context;
@@ -193,7 +202,9 @@ impl Pass<'_> {
             if kept_since.take_if(|since| now.duration_since(*since) >= observe::FRESH).is_some() {
                 observed.answers.pods = None;
             }
-            match planner(observed, &self.settings, now) {
+            let is_queued = observed.answers.turn == Some(false);
+            let builds_ahead = if is_queued { self.context.builds_ahead(self.key) } else { None };
+            match planner(observed, &self.settings, now, builds_ahead.as_deref()) {
                 Ok(plan) => return Ok(plan),
                 Err(question) => self.answer(*question, observed).await?,
             }

@@ -56,6 +56,8 @@ pub mod disk;
 pub mod edge;
 #[doc(hidden)]
 pub mod facts;
+#[doc(hidden)]
+pub mod failures;
 pub mod foreign_files;
 pub mod fork;
 pub mod image;

@@ -2,27 +2,119 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
+use bko_base::condition;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::api::{Build, BuildPhase};
+
+/// The condition of a started Build whose pod does not start.
+#[doc(hidden)]
+pub const STALLED: &str = "Stalled";
+/// The reason of that condition when no node takes the pod.
+pub(crate) const UNSCHEDULABLE: &str = "Unschedulable";
+/// How long the running build of a preview may delay production. It may hang, or its daemon may get no memory.
+const LONGEST_PREVIEW_DELAY: SignedDuration = SignedDuration::from_mins(5);
+/// How many apps a waiting build names.
+const MAX_NAMES: usize = 3;
+
+/// A build in the queue.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct Entry<'a> {
+    /// The build.
+    pub build: &'a Build,
+    /// The parent of its app, if that is a preview.
+    pub parent: Option<&'a str>,
+}
+
+impl<'a> Entry<'a> {
+    fn namespace(&self) -> &'a str {
+        self.build.metadata.namespace.as_deref().unwrap_or_default()
+    }
+
+    /// The app whose roles apply to this build.
+    fn family(&self) -> &'a str {
+        self.parent.unwrap_or(&self.build.spec.app)
+    }
+
+    /// Whether this started build holds a slot that `waiting` could have.
+    fn blocks(&self, waiting: &Self, now: Timestamp) -> bool {
+        let Some(status) = &self.build.status else { return true };
+        if let Some(stalled) = condition::find_true(&status.conditions, STALLED) {
+            // On full nodes, all previews would pile up as pending pods, and later build at once.
+            return stalled.reason == UNSCHEDULABLE && waiting.parent.is_some();
+        }
+        let is_slow = status.started_at.as_ref().is_some_and(|at| now.duration_since(at.0) > LONGEST_PREVIEW_DELAY);
+        !(is_slow && self.parent.is_some() && waiting.parent.is_none())
+    }
+}
+
+/// The unfinished builds at one moment, one for each project.
+#[doc(hidden)]
+pub struct BuildQueue<'a> {
+    started: Vec<Entry<'a>>,
+    /// People's deploys, then new commits, then previews. Within each group, the oldest comes first.
+    waiting: Vec<Entry<'a>>,
+    now: Timestamp,
+}
+
+impl<'a> BuildQueue<'a> {
+    /// Orders the builds of all projects.
+    pub fn new(entries: impl IntoIterator<Item = Entry<'a>>, now: Timestamp) -> Self {
+        let (mut started, mut newest) = (BTreeMap::new(), BTreeMap::<&str, Entry<'a>>::new());
+        for entry in entries.into_iter().filter(|entry| !entry.build.phase().has_ended()) {
+            if entry.build.phase() != BuildPhase::Queued {
+                started.insert(entry.namespace(), entry);
+            } else if newest.get(entry.namespace()).is_none_or(|old| old.build.spec.number < entry.build.spec.number) {
+                newest.insert(entry.namespace(), entry);
+            }
+        }
+        let mut waiting = Vec::from_iter(newest.into_values().filter(|entry| !started.contains_key(entry.namespace())));
+        waiting.sort_by_key(|Entry { build, parent }| {
+            (parent.is_some(), build.spec.automatic, build.metadata.creation_timestamp.clone())
+        });
+        Self { started: started.into_values().collect(), waiting, now }
+    }
+
+    fn blocking(&self, waiting: &Entry<'a>) -> Vec<Entry<'a>> {
+        self.started.iter().copied().filter(|started| started.blocks(waiting, self.now)).collect()
+    }
+
+    /// The namespaces whose waiting build gets one of `cap` slots now.
+    pub fn admitted(&self, cap: usize) -> BTreeSet<String> {
+        let first = self.waiting.iter().enumerate().take_while(|(position, entry)| {
+            let running = self.blocking(entry);
+            let free = cap.saturating_sub(running.len());
+            *position < free
+        });
+        first.map(|(_, entry)| entry.namespace().to_owned()).collect()
+    }
+
+    /// Describes the builds ahead of a project's waiting one. Only an app and its previews learn each other's names.
+    pub fn ahead_of(&self, namespace: &str) -> Option<String> {
+        let position = self.waiting.iter().position(|entry| entry.namespace() == namespace)?;
+        let own = &self.waiting[position];
+        let mut ahead = self.blocking(own);
+        ahead.extend(&self.waiting[..position]);
+        let related = ahead.iter().filter(|entry| entry.family() == own.family());
+        let names = Vec::from_iter(related.take(MAX_NAMES).map(|entry| entry.build.spec.app.as_str()));
+        Some(match (ahead.len(), names.len()) {
+            (0, _) => return None,
+            (1, 0) => "1 build of another app".into(),
+            (all, 0) => format!("{all} builds of other apps"),
+            (all, named) if all == named => names.join(", "),
+            (all, named) => format!("{} and {} more", names.join(", "), all - named),
+        })
+    }
+}
 
 /// The namespaces whose waiting build may start now, so that at most `cap` run.
 ///
 /// A project runs one build at a time and has one place in the queue, however often it deploys. People come before
 /// automatic builds, and otherwise the oldest first.
 pub fn admitted<'a>(builds: impl IntoIterator<Item = &'a Build>, cap: usize) -> BTreeSet<String> {
-    let (mut running, mut waiting) = (BTreeSet::new(), BTreeMap::<&str, &Build>::new());
-    for build in builds.into_iter().filter(|build| !build.phase().has_ended()) {
-        let namespace = build.metadata.namespace.as_deref().unwrap_or_default();
-        if build.phase() != BuildPhase::Queued {
-            running.insert(namespace);
-        } else if waiting.get(namespace).is_none_or(|other| other.spec.number < build.spec.number) {
-            waiting.insert(namespace, build);
-        }
-    }
-    let mut line: Vec<_> = waiting.into_iter().filter(|(namespace, _)| !running.contains(namespace)).collect();
-    line.sort_by_key(|(_, build)| (build.spec.automatic, build.metadata.creation_timestamp.clone()));
-    line.into_iter().take(cap.saturating_sub(running.len())).map(|(namespace, _)| namespace.to_owned()).collect()
+    // The time matters only to previews.
+    BuildQueue::new(builds.into_iter().map(|build| Entry { build, parent: None }), Timestamp::UNIX_EPOCH).admitted(cap)
 }
 
 /// Whether a project whose standby is due until then may have it, so that only the `cap` latest do.
@@ -59,7 +151,7 @@ mod tests {
     fn build(namespace: &str, second: u32, phase: &str, automatic: bool) -> Build {
         bko_base::json::from_value(&json!({
             "metadata": {"namespace": namespace, "creationTimestamp": format!("2026-01-01T00:00:{second:02}Z")},
-            "spec": {"app": "a", "number": second, "basis": "", "source": {}, "automatic": automatic},
+            "spec": {"app": namespace, "number": second, "basis": "", "source": {}, "automatic": automatic},
             "status": {"phase": phase},
         }))
         .unwrap()
@@ -77,6 +169,54 @@ mod tests {
         ];
         let first = |cap| admitted(&builds, cap).into_iter().collect::<Vec<_>>().join(" ");
         assert_eq!([first(1), first(2), first(3), first(9)], ["", "next", "late next", "late next polled"]);
+    }
+
+    fn queue(builds: &[Build], second: i64) -> BuildQueue<'_> {
+        let entries =
+            builds.iter().map(|build| Entry { build, parent: build.spec.app.split_once("-pr-").map(|parts| parts.0) });
+        BuildQueue::new(entries, Timestamp::from_second(second).unwrap())
+    }
+
+    fn next(builds: &[Build], second: i64) -> String {
+        Vec::from_iter(queue(builds, second).admitted(1)).join(" ")
+    }
+
+    #[test]
+    fn a_push_comes_before_older_previews_and_only_related_apps_are_named() {
+        let builds = [
+            build("shop-pr-1", 1, "Building", false),
+            build("shop-pr-2", 2, "Queued", false),
+            build("wiki-pr-1", 3, "Queued", false),
+            build("shop", 4, "Queued", true),
+            build("blog", 5, "Queued", false),
+        ];
+        assert_eq!([next(&builds, 0), next(&builds[1..], 0), next(&builds[1..4], 0)], ["", "blog", "shop"]);
+        for (namespace, want) in [
+            ("blog", "1 build of another app"),
+            ("shop", "shop-pr-1 and 1 more"),
+            ("shop-pr-2", "shop-pr-1, shop and 1 more"),
+            ("wiki-pr-1", "4 builds of other apps"),
+        ] {
+            assert_eq!(queue(&builds, 0).ahead_of(namespace).unwrap(), want);
+        }
+    }
+
+    #[test]
+    fn production_passes_a_stalled_build_and_a_slow_preview() {
+        for (namespace, stall, second, want) in [
+            ("shop", None, 9999, ["", ""]),
+            ("shop-pr-1", None, 300, ["", ""]),
+            ("shop-pr-1", None, 301, ["blog", ""]),
+            ("shop", Some(UNSCHEDULABLE), 0, ["blog", ""]),
+            ("shop", Some(STALLED), 0, ["blog", "blog-pr-1"]),
+        ] {
+            let (mut started, epoch) = (build(namespace, 1, "Fetching", false), Timestamp::UNIX_EPOCH);
+            let status = started.status.get_or_insert_default();
+            status.started_at = Some(Time(epoch));
+            status.conditions.extend(stall.map(|reason| condition::new(STALLED, true, reason, "", None, epoch)));
+            let beside = |waiting| next(&[started.clone(), build(waiting, 2, "Queued", false)], second);
+            assert_eq!(["blog", "blog-pr-1"].map(beside), want, "{namespace} {stall:?} {second}");
+        }
     }
 
     #[test]

@@ -39,6 +39,7 @@ mod scaling;
 mod schedules;
 mod sizes;
 mod source_file;
+mod stalled_build;
 mod standby;
 mod status;
 mod stores;
@@ -57,7 +58,7 @@ use k8s_openapi::api::core::v1::{Event, LimitRange, PersistentVolumeClaim, Pod, 
 use serde_json::Value;
 
 pub use self::masking::clean_log;
-pub use self::pass::{gone, notices, plan, refused, refused_kind, wake};
+pub use self::pass::{gone, notices, plan, plan_in_queue, refused, refused_kind, wake};
 pub use self::route::{follow_instances, guard, has_access};
 pub use self::volumes::claim_refused;
 use crate::api::{App, Build, Git, Image, Rehearsal, Release, Volume};

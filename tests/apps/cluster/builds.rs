@@ -24,6 +24,7 @@ pub(crate) static TURN: Mutex<()> = Mutex::const_new(());
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
+        test!(a_project_whose_write_is_refused_holds_no_slot),
         test!(the_newest_build_waits_for_its_turn).variant(),
         test!(a_failed_build_and_a_root_image_release_nothing).variant(),
         test!(a_git_source_is_built_at_its_head_and_followed_until_a_rollback).guard(),
@@ -78,6 +79,21 @@ async fn the_newest_build_waits_for_its_turn(cluster: Arc<Cluster>) -> Result<()
     ensure!(one.get("Job", "one-b1").await?["status"]["conditions"].is_null(), "the Job has ended");
     succeed(&other, 2, "1000").await?;
     ensure!(other.live(1).await?["spec"]["build"] == 2);
+    Ok(())
+}
+
+async fn a_project_whose_write_is_refused_holds_no_slot(cluster: Arc<Cluster>) -> Result<()> {
+    let (full, next) = (Project::create(&cluster, "slot-full").await?, Project::create(&cluster, "slot-next").await?);
+    full.put("ResourceQuota", "none", json!({"spec": {"hard": {"count/jobs.batch": "0"}}})).await?;
+    full.until("ResourceQuota", "none", "/status/used/count~1jobs.batch", json!("0")).await?;
+    let _turn = TURN.lock().await;
+    full.deploy(archive("a")).await?;
+    full.fails("WriteRefused", &["Job", "exceeded quota"]).await?;
+    next.deploy(archive("b")).await?;
+    succeed(&next, 1, "1000").await?;
+    build_is(&next, 1, "Succeeded").await?;
+    build_is(&full, 1, "Fetching").await?;
+    full.delete("App", &full.name).await?;
     Ok(())
 }
 

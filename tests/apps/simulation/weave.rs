@@ -45,6 +45,7 @@ const UNREACHED: &str = "impl pass::Addon for bko_apps_core::api::ObjectBucket {
     }";
 /// The copy takes and returns the library's types.
 const RECONCILE: &str = "pub use bko_apps_core::reconcile::*;
+    pub use self::pass::plan_in_queue;
     pub fn plan(observed: &Observed, settings: &Settings, now: jiff::Timestamp) -> Result<Plan, Box<Question>> {
         pass::plan(observed, settings, now)
     }";

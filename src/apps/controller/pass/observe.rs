@@ -169,7 +169,7 @@ impl Pass<'_> {
                 // Without an answer the pass fails, and is tried again.
                 answers.random = getrandom::fill(&mut bytes).ok().map(|()| bytes);
             }
-            Question::Turn => answers.turn = Some(context.admitted().contains(&self.key.namespace)),
+            Question::Turn => answers.turn = Some(context.admitted(Some(self.key)).contains(&self.key.namespace)),
             Question::Standby(until) => {
                 let (tickets, cap) = (context.caches.builds.all(), self.settings.config.max_builds);
                 let builds = tickets.iter().map(|ticket| &ticket.0);

@@ -11,7 +11,8 @@ use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, Stop, ask};
 use super::releases::JOBS;
 use super::{
-    Question, Unavailable, Write, environment, images, quota, rollout, source_file, standby, status, stores, support,
+    Question, Unavailable, Write, environment, images, quota, rollout, source_file, stalled_build, standby, status,
+    stores, support,
 };
 use crate::api::{Build, BuildFailure, BuildPhase, BuildStatus, Image, Strategy};
 use crate::job::{CONTAINER, REPORT_PIECES, Report};
@@ -70,6 +71,11 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
             },
             _ => running(pass, build, &mut status)?,
         };
+        let stalled = if phase.has_ended() { None } else { stalled_build::find(pass, build)? };
+        let message = match &stalled {
+            Some(stalled) if message.is_empty() => stalled.message.clone(),
+            _ => message,
+        };
         let has_started = !matches!(phase, BuildPhase::Queued | BuildPhase::Superseded);
         status.started_at = status.started_at.or(has_started.then_some(Time(pass.now)));
         status.ended_at = phase.has_ended().then_some(Time(pass.now));
@@ -79,6 +85,7 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
         let reason = status.failure.as_ref().map_or(word, |failure| failure.reason.clone());
         status.conditions =
             status::ready(&status.conditions, phase == BuildPhase::Succeeded, &reason, &message, pass.now);
+        status.conditions.extend(stalled);
         (status.phase, status.observed_generation) = (Some(phase), build.metadata.generation);
         if build.status.as_ref() != Some(&status) {
             pass.write(Write::status(&Build { status: Some(status), ..build.clone() }));
@@ -115,7 +122,11 @@ fn in_its_way(pass: &Pass<'_>, build: &Build, busy: Option<u32>) -> String {
     match busy {
         Some(number) => format!("it waits for build {number} to end"),
         None if pass.age(build.metadata.creation_timestamp.as_ref()) < UNSEEN => String::new(),
-        None => format!("it waits for builds of other apps, of which {} may run at once", pass.config.max_builds),
+        None => {
+            let ahead = pass.builds_ahead.unwrap_or("builds of other apps");
+            let order = if pass.preview.is_some() { ", and previews build last" } else { "" };
+            format!("it waits behind {ahead}; {} may run at once{order}", pass.config.max_builds)
+        }
     }
 }
 

@@ -85,6 +85,8 @@ pub(super) struct Pass<'a> {
     pub(super) is_waking: bool,
     /// What the App is held to, if it is a preview.
     pub(super) preview: Option<Terms>,
+    /// A description of the builds ahead of its waiting one, if they are known.
+    pub(super) builds_ahead: Option<&'a str>,
     /// The live Deployments by name, decoded when the first is needed.
     pub(super) deployments: OnceCell<BTreeMap<String, Rc<Deployment>>>,
 }
@@ -135,6 +137,7 @@ impl<'a> Pass<'a> {
             is_asleep: false,
             is_waking: false,
             preview: Terms::of(app),
+            builds_ahead: None,
             deployments: OnceCell::new(),
         }
     }

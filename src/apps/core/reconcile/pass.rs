@@ -24,6 +24,20 @@ use crate::{edge, project, validate};
 /// # Errors
 /// A question that must be answered first. No question is asked twice.
 pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<Plan, Box<Question>> {
+    plan_in_queue(observed, settings, now, None)
+}
+
+/// [`plan`], with a description of the builds ahead of the project's waiting one.
+///
+/// # Errors
+/// As [`plan`].
+#[doc(hidden)]
+pub fn plan_in_queue(
+    observed: &Observed,
+    settings: &Settings,
+    now: Timestamp,
+    builds_ahead: Option<&str>,
+) -> Result<Plan, Box<Question>> {
     let app = &observed.app;
     let name = app.metadata.name.as_deref().unwrap_or_default();
     if let Err(fault) = validate::name(name) {
@@ -37,6 +51,7 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<
         return Ok(plan);
     }
     let mut pass = Pass::new(observed, settings, now);
+    pass.builds_ahead = builds_ahead;
     match run(&mut pass) {
         Ok(()) => Ok(pass.plan),
         Err(Stop::Ask(question)) => Err(question),

@@ -50,6 +50,9 @@ pub struct ServerArgs {
     /// Tell the receivers of `cluster notify` of faults
     #[arg(long)]
     notify: bool,
+    /// Delete the evicted pods of apps every five minutes
+    #[arg(long)]
+    delete_evicted_pods: bool,
     #[command(flatten)]
     controller: ControllerArgs,
     #[command(flatten)]
@@ -67,8 +70,12 @@ impl Run for ServerArgs {
             descriptors::raise();
             let metrics = Metrics::register(&mut registry);
             let has_edge = files.settings().config.routing.mode == RoutingMode::Edge;
+            let has_backups = !files.settings().config.backup.url.is_empty();
             let work = async {
-                run(&server, Arc::new(files), metrics).await;
+                tokio::select! {
+                    () = run(&server, Arc::new(files), metrics) => {}
+                    () = crate::evicted_pods::run(&server, has_backups), if self.delete_evicted_pods => {}
+                }
                 if has_edge {
                     parting::run(&server).await;
                 }

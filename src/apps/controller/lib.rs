@@ -16,6 +16,7 @@
 //! | `previews`, `pull_requests` | the loop that keeps a project for each pull request; what it asks of a forge |
 //! | `disks` | the loop that reports the nodes' disks, and stops an app that fills one |
 //! | `layers`, `root` | files in an image; whether a project may have root |
+//! | `evicted_pods` | deletes the pods that Deployments leave behind |
 //! | `metrics` | counters |
 
 mod args;
@@ -24,6 +25,7 @@ mod context;
 mod disks;
 mod edge;
 mod environment;
+mod evicted_pods;
 mod files;
 mod forge;
 mod git;

@@ -4,25 +4,28 @@
 //! result. Out: requests for backups, Jobs, Secrets and the Rehearsal's status. IO: the API server.
 
 mod observe;
+mod slots;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bko_apps_addons_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_apps_addons_core::pass::State;
 use bko_apps_addons_core::rehearsal::{self, Observed, Plan};
 use bko_apps_core::api::{Postgres, Rehearsal, annotation, label};
 use bko_base::write::Write as Request;
+use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next, Queue};
-use bko_runtime::watches::{Cache, Source};
+use bko_runtime::watches::{Cache, Metadata, Source};
 use futures::{FutureExt as _, StreamExt as _};
 use k8s_openapi::api::batch::v1::Job;
 use serde_json::json;
 
+use self::slots::Slots;
 use crate::context::{Context, Stop};
 use crate::write::Writer;
 
 /// Watches and reconciles all Rehearsals. Never returns.
-pub(crate) async fn keep(context: &Arc<Context>) {
+pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
     let (cache, queue) = (Cache::<Rehearsal>::new(Source::of::<Rehearsal>()), Queue::default());
     let changes = queue.clone();
     cache.on_change(move |old, new| {
@@ -30,14 +33,20 @@ pub(crate) async fn keep(context: &Arc<Context>) {
             changes.add(Key::of(&open.metadata));
         }
     });
-    let work = |key| pass(context.clone(), cache.clone(), key).boxed();
+    let slots = Arc::new(Slots { rehearsals: cache.clone(), apps: apps.clone(), failures: Mutex::default() });
+    let work = |key| pass(context.clone(), slots.clone(), key).boxed();
     // One pass at a time, so that no two take the same slot.
     futures::join!(cache.watch(&context.server.client, None).for_each(async |_| ()), queue.run(1, &work));
 }
 
 /// Reconciles one Rehearsal, and logs and retries a failure.
-async fn pass(context: Arc<Context>, cache: Cache<Rehearsal>, key: Key) -> Next {
-    reconcile(&context, &cache, &key).await.unwrap_or_else(|stop| {
+async fn pass(context: Arc<Context>, slots: Arc<Slots>, key: Key) -> Next {
+    let outcome = reconcile(&context, &slots, &key).await;
+    match &outcome {
+        Ok(_) => lock(&slots.failures).record_success(&key.to_string()),
+        Err(_) => lock(&slots.failures).record_error(&key.to_string()),
+    }
+    outcome.unwrap_or_else(|stop| {
         if let Stop::Failed(error) | Stop::Refused(State { message: error, .. }) = stop {
             tracing::warn!(object.kind = "Rehearsal", object.name = %key, error, "pass failed, trying again");
         }
@@ -46,7 +55,7 @@ async fn pass(context: Arc<Context>, cache: Cache<Rehearsal>, key: Key) -> Next 
 }
 
 /// Advances one Rehearsal. A request that the API server refuses goes into the plan, which then fails the rehearsal.
-async fn reconcile(context: &Context, cache: &Cache<Rehearsal>, key: &Key) -> Result<Next, Stop> {
+async fn reconcile(context: &Context, slots: &Slots, key: &Key) -> Result<Next, Stop> {
     let Some(rehearsal) = context.requests.of::<Rehearsal>(Some(&key.namespace)).get::<Rehearsal>(&key.name).await?
     else {
         return delete_orphaned_restores(context, key).await;
@@ -54,7 +63,7 @@ async fn reconcile(context: &Context, cache: &Cache<Rehearsal>, key: &Key) -> Re
     if rehearsal.phase().has_ended() {
         return Ok(Next::Done);
     }
-    let mut observed = match observe::observe(context, cache, &rehearsal).await {
+    let mut observed = match observe::observe(context, slots, &rehearsal).await {
         Err(error) if error.code() == Some(403) => Observed { refusal: Some(error.to_string()), ..Observed::default() },
         other => other?,
     };

@@ -45,7 +45,7 @@ pub async fn run(server: &Server, settings: Arc<Settings>, metrics: Metrics) {
         bucket_route::keep(&context, &buckets),
         listing::keep(&context, &around.apps),
         volume_backups::keep(&context, &around.apps, data),
-        rehearsals::keep(&context),
+        rehearsals::keep(&context, &around.apps),
         follow(server, &shared),
         follow_secrets(server, &around.secrets, &servers),
         metrics.follow(server),

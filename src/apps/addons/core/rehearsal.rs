@@ -38,5 +38,5 @@ mod steps;
 mod tests;
 
 pub use self::planner::{Log, Observed, Plan};
-pub use self::queue::{has_slot, has_slot as has_turn};
+pub use self::queue::{has_slot, has_slot as has_turn, has_slot_among};
 pub use self::steps::plan;

@@ -2,15 +2,15 @@
 //!
 //! In: a Rehearsal. Out: an [`Observed`] with only what the current step needs. IO: reads from the API server.
 
-use bko_apps_addons_core::rehearsal::{Log, Observed, has_slot};
+use bko_apps_addons_core::rehearsal::{Log, Observed};
 use bko_apps_core::api::{App, Postgres, Redis, Rehearsal, RehearsalStep, Release, label};
 use bko_apps_core::config::NAMESPACE;
 use bko_runtime::requests::{Error, path};
-use bko_runtime::watches::Cache;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Pod, Secret, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 
+use super::slots::Slots;
 use crate::context::Context;
 use crate::{backups, copies};
 
@@ -20,13 +20,11 @@ const LOG_LINES: u32 = 100;
 const LOG_BYTES: u32 = 2 << 20;
 
 /// Reads what a rehearsal's current step needs. For a queued rehearsal without a slot, nothing more is read.
-pub(super) async fn observe(context: &Context, all: &Cache<Rehearsal>, own: &Rehearsal) -> Result<Observed, Error> {
+pub(super) async fn observe(context: &Context, slots: &Slots, own: &Rehearsal) -> Result<Observed, Error> {
     let (requests, namespace) = (&context.requests, own.metadata.namespace.as_deref());
     let (mut observed, step) = (Observed::default(), own.status.as_ref().and_then(|status| status.step));
     if step.is_none() {
-        // The cache may not know of the rehearsal that started last, so the API server must confirm a free slot.
-        let is_likely = has_slot(own, all.all().iter().map(AsRef::as_ref));
-        observed.has_turn = is_likely && has_slot(own, &requests.of::<Rehearsal>(None).list::<Rehearsal>("").await?);
+        observed.has_turn = slots.admit(context, own).await?;
         if !observed.has_turn {
             return Ok(observed);
         }

@@ -11,9 +11,21 @@ const MAX_CONCURRENT_REHEARSALS: usize = 2;
 
 /// Whether a queued rehearsal may start, given `all` rehearsals of the cluster. Free slots go to the oldest.
 pub fn has_slot<'a>(rehearsal: &Rehearsal, all: impl IntoIterator<Item = &'a Rehearsal>) -> bool {
+    has_slot_among(rehearsal, all, &|_| false)
+}
+
+/// [`has_slot`], where the rehearsals of previews come after all others.
+#[doc(hidden)]
+pub fn has_slot_among<'a>(
+    rehearsal: &Rehearsal,
+    all: impl IntoIterator<Item = &'a Rehearsal>,
+    is_preview: &dyn Fn(&Rehearsal) -> bool,
+) -> bool {
     let unfinished = all.into_iter().filter(|one| !one.phase().has_ended());
     let (running, mut waiting): (Vec<_>, Vec<_>) = unfinished.partition(|one| one.phase() == RehearsalPhase::Running);
-    waiting.sort_by_key(|one| (one.metadata.creation_timestamp.as_ref().map(|time| time.0), one.spec.number));
+    waiting.sort_by_key(|one| {
+        (is_preview(one), one.metadata.creation_timestamp.as_ref().map(|time| time.0), one.spec.number)
+    });
     let mut busy = BTreeSet::from_iter(running.iter().map(|one| &one.metadata.namespace));
     // Each admitted rehearsal takes the slot of its project.
     waiting.retain(|one| busy.len() < MAX_CONCURRENT_REHEARSALS && busy.insert(&one.metadata.namespace));
@@ -37,8 +49,10 @@ mod tests {
                 Rehearsal { metadata: metadata.unwrap(), status: status.unwrap(), ..Rehearsal::default() }
             };
             let all = Vec::from_iter(all.iter().enumerate().map(one));
-            Vec::from_iter((0..all.len()).filter(|at| has_slot(&all[*at], all.iter().rev())))
+            let is_preview = |one: &Rehearsal| one.metadata.namespace.as_deref() == Some("preview");
+            Vec::from_iter((0..all.len()).filter(|at| has_slot_among(&all[*at], all.iter().rev(), &is_preview)))
         };
+        assert_eq!(admitted(&[("a", "Running"), ("preview", "Pending"), ("b", "Pending")]), [2]);
         assert_eq!(admitted(&[("a", "Pending"), ("a", "Pending"), ("b", "Pending"), ("c", "Pending")]), [0, 2]);
         assert_eq!(admitted(&[("b", "Held"), ("a", "Pending"), ("a", "Running"), ("b", "Pending")]), [3]);
         assert!(admitted(&[("c", "Pending"), ("a", "Running"), ("b", "Running")]).is_empty());

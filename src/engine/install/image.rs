@@ -4,6 +4,7 @@
 //! and one pod.
 
 pub mod check;
+pub(super) mod earlier;
 mod lacking;
 mod local;
 mod pins;
@@ -108,14 +109,18 @@ async fn load(cluster: &Cluster, wanted: &Installation, nodes: &[Value], needed:
             return;
         }
     }
-    if let Some(store) = &store
-        && let Err(error) = store.pin(needed).await
+    pin(cluster, &tool, needed).await;
+    if !is_present {
+        wait_for_failed_pulls(cluster, reference).await;
+    }
+}
+
+async fn pin(cluster: &Cluster, tool: &local::Tool, images: &[String]) {
+    if let Some(store) = tool.store()
+        && let Err(error) = store.pin(images).await
     {
         let message = format!("the image was not pinned, so the kubelet may delete it from a full disk: {error:#}");
         cluster.report(Event::Warning { message });
-    }
-    if !is_present {
-        wait_for_failed_pulls(cluster, reference).await;
     }
 }
 

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::error::InstallError;
 use super::installation::Installation;
-use super::{PreparedRun, clock, decide, desired, locked, permissions, run, work};
+use super::{PreparedRun, clock, decide, desired, image, locked, permissions, run, work};
 use crate::cluster::observe::DryRunCache;
 use crate::cluster::{Cluster, Event, record};
 
@@ -94,6 +94,7 @@ pub async fn rollback(cluster: &Cluster, wanted: &Installation, number: Option<u
         return Ok(prepared.plan);
     }
     run::check_guards(&prepared.plan, &earlier.options)?;
+    Box::pin(image::earlier::require(cluster, &earlier, &prepared)).await?;
     locked(cluster, &wanted.rendered.operator_namespace, async {
         let goal = Goal::find(cluster, wanted, Some(revision)).await?;
         let (earlier, prepared, _) = goal.prepare(cluster, wanted).await?;

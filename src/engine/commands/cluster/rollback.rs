@@ -50,13 +50,24 @@ pub(super) async fn run(args: RollbackArgs, global: &Global) -> Result<(), Failu
     }
     let run = async |reporter| {
         let (cluster, installation) = prepared(&args, global, reporter).await?;
-        install::rollback(&cluster, &installation, args.revision).await.map_err(session::failure)
+        install::rollback(&cluster, &installation, args.revision).await.map_err(failure)
     };
     let plan = told(&args.run, global, run).await?;
     if args.run.output.output == Output::Text && !global.quiet {
         report::print(&format!("rolled back: {}", plan.counts()))?;
     }
     Ok(())
+}
+
+/// The usual hint for a missing image would supply that of this executable.
+fn failure(error: install::InstallError) -> Failure {
+    if !matches!(error, install::InstallError::Pull { .. }) {
+        return session::failure(error);
+    }
+    Failure::new(Code::NotReady, error).hint(
+        "nothing was changed; put the image back into its registry, or run `bko-install image --output FILE` with \
+         the executable of that revision and `ctr -n k8s.io images import FILE` on every node",
+    )
 }
 
 async fn dry_run(args: &RollbackArgs, global: &Global) -> Result<(), Failure> {

@@ -7,7 +7,7 @@ use bko_core::preflight::{Check, Finding};
 
 use super::local::Tool;
 use super::{ImageOrigin, holds, nodes, text};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, record};
 use crate::install::{InstallError, Installation};
 
 /// Refuses an image that was named for another executable: it need not know the arguments that this one gives it.
@@ -39,7 +39,7 @@ pub async fn on_nodes(cluster: &Cluster, wanted: &Installation, is_bound: bool) 
     let is_cloud = nodes.iter().any(|node| !["", "k3s", "rke2"].contains(&provider(text(node, "/spec/providerID"))));
     let push = "`cluster init --push-image REPOSITORY` pushes it to a registry that the nodes reach";
     let mut findings = vec![match (&wanted.options.image, Tool::of(&nodes)) {
-        (ImageOrigin::Executable, Some(tool)) => Check::IMAGE.ok(format!("`init` loads {image} with {}", tool.program)),
+        (ImageOrigin::Executable, Some(tool)) => on_local_node(cluster, wanted, &tool, holders > 0).await,
         (ImageOrigin::Executable, None) if holders < nodes.len() => {
             let lacking = nodes.len() - holders;
             let message = format!("{image} is in no registry, and {lacking} of {} nodes do not list it", nodes.len());
@@ -66,6 +66,27 @@ pub async fn on_nodes(cluster: &Cluster, wanted: &Installation, is_bound: bool) 
         ));
     }
     Ok(findings)
+}
+
+/// Asks the node's containerd, if the tool can. `is_listed` says whether a node's status has the image.
+async fn on_local_node(cluster: &Cluster, wanted: &Installation, tool: &Tool, is_listed: bool) -> Finding {
+    let (image, program) = (&wanted.settings.image, &tool.program);
+    let will_load = Check::IMAGE.ok(format!("`init` loads {image} with {program}"));
+    let Some(store) = tool.store() else { return will_load };
+    let Ok(listed) = cluster.within_limits("list the node's images", store.list()).await else { return will_load };
+    if listed.as_ref().map_or(is_listed, |images| images.contains(image)) {
+        return Check::IMAGE.ok(format!("the node has {image}"));
+    }
+    if let Err(error) = listed {
+        let message = format!("the node does not list {image}, and {program} cannot load it: {error:#}");
+        return Check::IMAGE.warn(message, "run `bko-install cluster init` as root");
+    }
+    let installed = record::load(cluster, &wanted.rendered.operator_namespace).await.ok().flatten();
+    if super::is_new(&wanted.settings, installed.as_ref()) {
+        return will_load;
+    }
+    let message = format!("the node has lost {image}, so the platform's pods cannot restart");
+    Check::IMAGE.warn(message, "`bko-install cluster init` loads it again")
 }
 
 fn provider(id: &str) -> &str {

@@ -1,5 +1,6 @@
 //! The image of our own pods, where no kubelet pulls it.
 
+use bko_base::names::IMAGE_TRIAL;
 use bko_testkit::registries::{Kind, Registry};
 use k8s_openapi::api::core::v1::Node;
 
@@ -102,6 +103,7 @@ pub(crate) async fn the_current_and_the_previous_image_are_pinned_and_a_lost_one
         let labels = ["older", "previous", current].map(|tag| std::fs::read_to_string(images.join(tag)).ok());
         std::fs::remove_file(images.join(current))?;
         Run::of(init().output()).await?.expect(0);
+        rollback_is_refused_without_its_image(&farm).await?;
         anyhow::Ok((labels.map(Option::unwrap_or_default), std::fs::read_to_string(images.join(current))?))
     };
     let outcome = story.await;
@@ -109,6 +111,22 @@ pub(crate) async fn the_current_and_the_previous_image_are_pinned_and_a_lost_one
     let (labels, reloaded) = outcome?;
     assert_eq!(labels, ["io.cri-containerd.pinned=", PINNED, PINNED]);
     assert_eq!(reloaded, PINNED);
+    Ok(())
+}
+
+/// The node cannot pull the image of the first revision.
+async fn rollback_is_refused_without_its_image(farm: &Farm) -> anyhow::Result<()> {
+    let (before, pods) = (farm.record().await?, Api::<Pod>::namespaced(farm.client(), &farm.names.operator));
+    farm.play.switch_off();
+    let kubelet = async {
+        until_object(pods.clone(), IMAGE_TRIAL, "there", |pod| pod.is_some()).await?;
+        let pod = pods.get(IMAGE_TRIAL).await?;
+        container_waits(farm, &pod, "ImagePullBackOff", "not found").await
+    };
+    let (run, ()) = tokio::try_join!(farm.found("rollback", &["1"]), kubelet)?;
+    let is_explained = ["bko-install:previous", "nothing was changed"].iter().all(|words| run.err.contains(words));
+    anyhow::ensure!(run.code == Some(4) && is_explained, "{:?}: {}", run.code, run.err);
+    anyhow::ensure!(farm.record().await? == before, "the refused rollback has changed the record");
     Ok(())
 }
 

@@ -229,7 +229,7 @@ async fn wait_for_pod(farm: &Farm, prefix: &str) -> anyhow::Result<Pod> {
     in_time("there is a pod", wait).await?
 }
 
-async fn container_waits(farm: &Farm, pod: &Pod, reason: &str, message: &str) -> anyhow::Result<()> {
+pub(super) async fn container_waits(farm: &Farm, pod: &Pod, reason: &str, message: &str) -> anyhow::Result<()> {
     let pods: Api<Pod> = Api::namespaced(farm.client(), &farm.names.operator);
     let container = pod.spec.as_ref().and_then(|spec| spec.containers.first()).context("no container")?;
     let status = json!({"status": {"phase": "Pending", "containerStatuses": [{

@@ -1,7 +1,7 @@
 //! Which previews a parent has: its forge's open requests and the namespaces that exist → the next steps.
 //!
 //! Both lists are read whole each time, so the order and the number of webhooks do not matter, and a pass can be cut
-//! anywhere. Without an answer of the forge, only what has lost its parent is removed.
+//! anywhere. Without an answer of the forge, only what has lost its parent or has long expired is removed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +30,8 @@ const LONGEST_TEXT: usize = 100;
 const FAREWELL: i64 = 3600;
 /// Between two looks at a namespace that is being deleted, while its name is needed.
 const WHILE_LEAVING: Duration = Duration::from_secs(3);
+/// The least age at which a preview expires while its forge cannot be read.
+const SHORTEST_TTL_WITHOUT_FORGE: Duration = Duration::from_secs(86_400);
 
 /// One parent.
 #[derive(Clone, Default)]
@@ -141,9 +143,10 @@ pub fn plan(observed: &Observed, config: &Config, now: Timestamp) -> Result<Plan
         Some(Ok(limits)) => match pass.open_requests()? {
             Ok(open) => (pass.follow(open, &limits)?, None),
             Err(problem) => {
+                let requests = pass.expire_without_forge(&limits);
                 let all = pass.projects.iter().map(|(number, (_, it))| pass.preview(*number, it.from_fork, &limits));
                 pass.plan.previews = all.collect();
-                (pass.as_before(), Some(problem.clone()))
+                (requests, Some(problem.clone()))
             }
         },
     };
@@ -207,6 +210,20 @@ impl<'a> Pass<'a> {
         }
         self.before.retain(|number, _| open.iter().all(|one| one.number != *number));
         Ok(self.with_closed(all))
+    }
+
+    /// Removes the previews whose last known commit is twice as old as their `ttl`. The extra time protects a preview
+    /// that has got a new commit during an outage.
+    fn expire_without_forge(&mut self, limits: &Limits) -> Vec<RequestStatus> {
+        let limits = Limits { ttl: limits.ttl.saturating_mul(2).max(SHORTEST_TTL_WITHOUT_FORGE), ..limits.clone() };
+        let mut requests = self.as_before();
+        for request in &mut requests {
+            if self.projects.contains_key(&request.number) && self.time_left(request, &limits).is_none() {
+                (request.state, request.app, request.message) = (Expired, None, None);
+                self.remove(request.number);
+            }
+        }
+        requests
     }
 
     /// While a setting is wrong, nothing is made, and a typo in a limit removes nothing.

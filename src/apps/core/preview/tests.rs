@@ -187,11 +187,26 @@ fn a_preview_appears_changes_and_goes_with_its_request() {
 }
 
 #[test]
+fn without_the_forge_a_preview_expires_after_twice_its_time_and_a_new_commit_brings_it_back() {
+    let mut world = World::new(json!({}));
+    world.push(1, 'a', false);
+    world.settle();
+    let open = std::mem::replace(&mut world.open, Err("the token is refused".into()));
+    world.second = 240 * HOUR;
+    assert_eq!(world.settle(), NONE);
+    assert_eq!(world.states(), [PreviewState::Expired]);
+    world.open = open;
+    assert_eq!(world.settle(), NONE);
+    world.push(1, 'b', false);
+    assert_eq!(world.settle(), ["shop-pr-1 b"]);
+}
+
+#[test]
 fn a_silent_forge_removes_nothing_and_a_wrong_setting_only_what_is_closed() {
     let mut world = World::new(json!({"access": "public"}));
     world.push(1, 'a', false);
     world.settle();
-    (world.open, world.second) = (Err("no answer".into()), 1000 * HOUR);
+    (world.open, world.second) = (Err("no answer".into()), 239 * HOUR);
     assert_eq!(world.settle(), ["shop-pr-1 a"]);
     assert_eq!(world.plan().status.unwrap().problem.as_deref(), Some("no answer"));
     world.parent().spec.access = Some(Access::Authenticated);

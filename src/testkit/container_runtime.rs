@@ -132,7 +132,7 @@ impl ContainerRuntime {
 
     fn import_command(&self, archive: &Path) -> Command {
         let mut command = self.control();
-        command.args(["images", "import"]).arg(archive);
+        command.args(["images", "import"]).args(k3s::import_flag(archive)).arg(archive);
         command
     }
 

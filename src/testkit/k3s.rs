@@ -92,6 +92,13 @@ fn configure() -> Result<()> {
     Ok(std::fs::write(format!("{REGISTRIES}/docker.io/hosts.toml"), mirror)?)
 }
 
+/// The flag of `ctr images import` that pins a stand-in for a stock image, which a real server would pull again.
+/// Pinning the platform's own image is left to the product.
+pub(crate) fn import_flag(archive: &std::path::Path) -> Option<&'static str> {
+    let is_ours = || crate::image::references(archive).is_ok_and(|all| all.iter().any(|it| it.contains("bko-install")));
+    (is_chosen() && !is_ours()).then_some("--label=io.cri-containerd.pinned=pinned")
+}
+
 /// The command for a program that belongs to the server, if this is one.
 pub(crate) fn command(name: &str) -> Option<Command> {
     (is_chosen() && PROGRAMS.contains(&name)).then(|| script(&["run", name]))

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bko_apps_addons_core::names::{FINALIZER, MANAGED_BY};
 use bko_apps_core::api::{App, MANAGER, ObjectBucket, Postgres, Redis, label};
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::preview;
 use bko_apps_core::reconcile::Settings;
 use bko_runtime::queue::{Key, Queue};
 use bko_runtime::requests::Requests;
@@ -137,7 +138,9 @@ async fn serve<K: Addon>(context: &Arc<Context>, addons: &Cache<Metadata>, aroun
     let (own, all) = (queue.clone(), addons.clone());
     around.apps.on_change(move |old, new| {
         let neighbours = new.or(old).map(|app| all.list(&Key::of(&app.metadata).namespace)).unwrap_or_default();
-        let held = neighbours.iter().filter(|addon| addon.metadata.deletion_timestamp.is_some());
+        // The App of a preview says whether its servers sleep.
+        let may_sleep = K::KIND.has_server() && new.or(old).is_some_and(|app| preview::parent(&app.metadata).is_some());
+        let held = neighbours.iter().filter(|addon| may_sleep || addon.metadata.deletion_timestamp.is_some());
         held.for_each(|addon| own.add(Key::of(&addon.metadata)));
     });
     let work = |key| pass::run::<K>(context.clone(), key).boxed();

@@ -6,6 +6,7 @@
 //! | `plan`, `message` | which previews there are; what each pull request is told |
 //! | `making`, `variables` | what a preview is made of; its config vars |
 //! | [`data`] | who may begin with a copy of whose database |
+//! | `sizes`, `sleep` | how large its parts are; when its add-ons sleep |
 //! | `terms` | what its App is held to, whatever the pull request's `shpyrd.yaml` says |
 
 mod approvals;
@@ -14,6 +15,10 @@ mod limits;
 mod making;
 mod message;
 mod plan;
+#[doc(hidden)]
+pub mod sizes;
+#[doc(hidden)]
+pub mod sleep;
 mod terms;
 #[cfg(test)]
 mod tests;

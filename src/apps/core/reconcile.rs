@@ -5,6 +5,7 @@
 //!
 //! `pass` has the order of the steps, and `context` what they share. Imports run one way, from the first to the second.
 
+mod addon_sleep;
 mod bindings;
 mod builds;
 mod cancel;

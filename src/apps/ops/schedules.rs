@@ -8,6 +8,7 @@ use bko_apps_core::validate;
 use bko_base::value::did_you_mean;
 use kube::ResourceExt as _;
 
+use super::addons::wake::wake;
 use super::change::write;
 use super::context::{Context, Outcome, Reason, because, until, usage, uuid};
 
@@ -22,6 +23,7 @@ pub(crate) async fn start(ctx: &Context, process: &str) -> Outcome<ScheduledRun>
         let is_busy = status(app, process)?.running.is_some() || app.annotations().contains_key(&key);
         if is_busy { Err(busy()) } else { Ok(()) }
     };
+    wake(ctx).await?;
     write(ctx, &[(&key, Some(request.clone()))], &is_free).await?;
     let is_answered = |app: &App| app.annotations().get(&key) != Some(&request);
     let answered = until(|| async { Ok(Some(ctx.app().await?).filter(is_answered)) }).await;

@@ -15,6 +15,7 @@ sections:
       Returning: A rollout has failed, and the live release is being rolled out again.
       Running: The live release runs.
       Sleeping, Waking: "`web` has no instance until its next request, or is starting for one."
+      AddonsIdle: A preview has a condition of this name while its add-ons may sleep.
       RootImage: The image needs root. Run the command that the message names.
       UnknownUser: The image's `/etc/passwd` or `/etc/group` lacks the name in its `USER`. Add it, or use a number.
       WrongArchitecture: No node can run the image. Build it for the nodes' architecture.

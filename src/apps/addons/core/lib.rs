@@ -15,6 +15,7 @@
 //! | [`rehearsal`], [`rehearsal_agent`] | the plan for a rehearsal, and the arguments of our containers in its pods |
 //! | [`rehearsal_report`] | a rehearsal's report in words, for a terminal, a forge and a page |
 //! | [`location`], [`whereabouts`] | what lets a container reach the backup location; which one has the backups of a status |
+//! | `sleep` | stopping the server of an idle preview |
 //! | `server`, `disk`, `size`, `quota`, `network`, `health` | a server's pod, its disk, its size, whether it fits, who reaches it, why it does not run |
 
 pub mod bucket;
@@ -38,6 +39,7 @@ pub mod rehearsal_report;
 pub mod restic;
 mod server;
 mod size;
+mod sleep;
 #[cfg(test)]
 mod tests;
 pub mod unfilled;

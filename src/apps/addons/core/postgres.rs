@@ -29,7 +29,7 @@ pub use self::spec::{DEFAULT_STORAGE, DEFAULT_VERSION, Provider, check, newest_v
 use crate::names;
 use crate::pass::{Pass, Plan, State};
 use crate::project::Project;
-use crate::{network, quota, server};
+use crate::{network, quota, server, sleep};
 
 /// The next writes. `new` is for a server that has no certificate yet.
 pub fn plan(
@@ -77,6 +77,11 @@ fn serve(
     status.addon.endpoint = Some(credentials.endpoint());
     status.addon.credentials_secret = Some(names::postgres_secret(pass.name));
     let Some(wanted) = wanted else { return Ok(external::state()) };
+    if !backups::need_server(pass, database, status)
+        && let Some(asleep) = sleep::keep(pass, &status.addon)
+    {
+        return Ok(asleep);
+    }
     let extensions = &database.spec.extensions;
     match provider {
         Provider::Cnpg => cnpg::keep(pass, &wanted, (&version, extensions), status.addon.servers.len()),

@@ -14,7 +14,7 @@ use crate::pass::{Pass, Plan, State};
 use crate::project::Project;
 use crate::server::{self, DISK, LiveServer, Server};
 use crate::size::{self, MI, Wanted, invalid};
-use crate::{names, network, quota, unfilled};
+use crate::{names, network, quota, sleep, unfilled};
 
 /// The default size of a persistent store's disk.
 pub const DEFAULT_STORAGE: &str = "1Gi";
@@ -122,6 +122,13 @@ fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Res
     let live = LiveServer::read(pass, &wanted)?;
     let remark = small_disk_remark(pass.name, &wanted, &live);
     let restore = unfilled::state(spec.recovery.as_ref(), &status.conditions);
+    // A cache would lose its keys in a sleep.
+    if spec.persistent
+        && restore.is_none()
+        && let Some(asleep) = sleep::keep(pass, status)
+    {
+        return Ok(asleep);
+    }
     // A server keeps the scripts of an earlier release until a new image or new settings restart it anyway.
     let same_image = live.container().filter(|container| container.image.as_ref() == Some(&wanted.image));
     let unchanged =

@@ -114,6 +114,10 @@ impl Preview {
             version: major.map(|major| major.to_string()),
             ..PostgresSpec::default()
         };
+        // If the source has the default disk, the copy needs that too.
+        if let Some(fields) = spec.as_object_mut() {
+            fields.remove("storage");
+        }
         json::merge(spec, json::to_value(&changes));
     }
 }

@@ -13,9 +13,9 @@ use kube_core::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::PARENT;
 use super::limits::Limits;
 use super::terms::{Terms, confine};
+use super::{PARENT, sizes};
 use crate::api::{API_VERSION, App, AppSpec, Blob, Source, annotation, label};
 use crate::config::Config;
 use crate::settings_file::source::{Following, app_folder};
@@ -97,6 +97,9 @@ impl Preview {
                 let value = model.and_then(|one| one["status"].get(field).or(one["spec"].get(field)));
                 spec.extend(value.map(|value| (field.to_owned(), value.clone())));
             }
+            let storage = model.and_then(|one| one.pointer("/spec/storage"));
+            spec.extend(storage.map(|size| ("storage".to_owned(), size.clone())));
+            sizes::shrink_addon(kind, &mut spec, config);
             let metadata = project::metadata(&self.name, name);
             objects.push(json!({"apiVersion": API_VERSION, "kind": kind.name(), "metadata": metadata, "spec": spec}));
         }

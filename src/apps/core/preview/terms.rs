@@ -4,12 +4,11 @@ use bko_base::json;
 use kube_core::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 
+use super::sizes;
 use crate::api::{Access, App, AppSpec, EdgeSettings, Process, VolumeRequest};
 
 /// The annotation, in JSON.
 const TERMS: &str = "shpyrd.io/preview-terms";
-/// The size of a volume that the parent has made by hand.
-const VOLUME_SIZE: &str = "1Gi";
 
 /// What the App of a preview was last given.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
@@ -46,7 +45,7 @@ impl Terms {
 /// nothing in it is an error.
 pub fn confine(settings: &mut AppSpec, present: Access) {
     // These patterns have no `..`, so a new key does not compile until somebody decides whether a stranger's pull
-    // request may set it. A key with `_` is left as it is.
+    // request may set it. A key with `_` is left as it is here, and `sizes` handles those of processes.
     #[rustfmt::skip]
     let AppSpec {
         domains, tls, allow, edge, access, processes, volumes,
@@ -58,6 +57,7 @@ pub fn confine(settings: &mut AppSpec, present: Access) {
         edge;
     (*domains, *tls, *allow, *redirect, *cdn) = Default::default();
     *access = access.filter(|wanted| present.is_more_open_than(*wanted));
+    volumes.values_mut().for_each(|volume| volume.size = sizes::disk(Some(&volume.size)));
     for process in processes.values_mut() {
         #[rustfmt::skip]
         let Process {
@@ -66,7 +66,7 @@ pub fn confine(settings: &mut AppSpec, present: Access) {
         } = process;
         (*replicas, *autoscale) = (replicas.map(|count| count.min(1)), None);
         for mount in mounts.iter() {
-            let fresh = || VolumeRequest { size: VOLUME_SIZE.into(), ..VolumeRequest::default() };
+            let fresh = || VolumeRequest { size: sizes::disk(None), ..VolumeRequest::default() };
             volumes.entry(mount.name.clone()).or_insert_with(fresh);
         }
     }

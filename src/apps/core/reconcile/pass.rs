@@ -135,8 +135,10 @@ fn steps(pass: &mut Pass<'_>) -> Step {
     rehearsal_request::answer(pass)?;
     builds::follow(pass)?;
     let route = route::decide(pass)?;
+    super::addon_sleep::decide(pass)?;
     let (workloads, limit) = workloads::objects(pass, route.dormancy())?;
     let course = rollout::advance(pass, &workloads, are_releases_current)?;
+    let course = super::addon_sleep::explain(pass, course)?;
     scaling::tell(pass);
     rehearsals::follow(pass)?;
     route.keep(pass);
@@ -190,6 +192,7 @@ fn keep_web(pass: &mut Pass<'_>) -> Step {
     objects.retain(|one| Live(one).is("Deployment") && Live(one).label(label::PROCESS) == Some(validate::WEB));
     route.keep(pass);
     workloads::keep(pass, &objects);
+    super::addon_sleep::wake(pass);
     Ok(())
 }
 
@@ -217,6 +220,8 @@ pub fn refused(app: &App, reason: &str, message: &str, now: Timestamp) -> Plan {
 pub fn refused_kind(app: &App, reason: &str, kind: Option<&str>, message: &str, now: Timestamp) -> Plan {
     let mut state = State::new(AppPhase::Failed, reason, message);
     let mut status = app.status.clone().unwrap_or_default();
+    // No pass may get far enough to wake a preview's add-ons for a command.
+    status.conditions.retain(|condition| condition.type_ != crate::preview::sleep::IDLE);
     match kind {
         Some(kind) => condition::set(&mut status.conditions, condition::new(REFUSED_KIND, true, kind, "", None, now)),
         None => status.conditions.retain(|condition| condition.type_ != REFUSED_KIND),

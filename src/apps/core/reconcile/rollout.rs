@@ -24,7 +24,7 @@ use serde_json::Value;
 use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, State, Step, Stop, label};
 use super::environment::Environment;
-use super::{Write, held_release, releases, restore_points, status, volumes};
+use super::{Write, addon_sleep, held_release, releases, restore_points, status, volumes};
 use crate::api::{AppPhase, READY, Release, RolloutFailure, label};
 use crate::marker::{COMMAND_RUNS, COMMAND_WAITS, Subject};
 use crate::render;
@@ -96,6 +96,10 @@ fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
     }
     if let Some(state) = rehearsal::awaited(pass, release)? {
         return Ok(state);
+    }
+    let unstarted = Some(release).filter(|_| pass.status.started_release != Some(number));
+    if let Some(message) = addon_sleep::awaited(pass, unstarted)? {
+        return Ok(State::new(AppPhase::Pending, "WaitingForAddon", message));
     }
     // In a restore drill, the command could migrate an external database that production uses.
     if release.spec.processes.contains_key(RELEASE)

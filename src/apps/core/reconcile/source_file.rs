@@ -76,6 +76,7 @@ fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_auto
     let is_preview = pass.preview.is_some();
     if is_preview {
         preview::confine(&mut file.settings, present);
+        preview::sizes::keep_process_sizes(&mut file.settings, &app.spec);
     }
     if !following.may_open(is_automatic) {
         check_opens_nothing(&app, &file).map_err(|why| refusal("AccessForbidden", why))?;
@@ -115,7 +116,11 @@ fn missing_addons(pass: &Pass<'_>, app: &App) -> Step<Vec<Write>> {
     for (kind, name) in app.spec.bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, &binding.name))) {
         let all = pass.observed.answers.addons.as_ref().map_or_else(|| ask(Question::Addons), Ok)?;
         let exists = all.get(&kind).into_iter().flatten().any(|addon| addon.metadata.name.as_ref() == Some(name));
-        let mut addon = DynamicObject::new(name, &kind.resource()).data(json!({"spec": kind.default_spec()}));
+        let mut spec = kind.default_spec();
+        if pass.preview.is_some() {
+            preview::sizes::shrink_addon(kind, &mut spec, pass.config);
+        }
+        let mut addon = DynamicObject::new(name, &kind.resource()).data(json!({"spec": spec}));
         addon.metadata.namespace.clone_from(&app.metadata.namespace);
         addon.metadata.labels = Some([(label::APP.into(), pass.name.into())].into());
         let write = Write::create(&addon);

@@ -14,6 +14,7 @@ use crate::api::{
 };
 use crate::connection::SOURCE;
 use crate::facts::REFUSED_KIND;
+use crate::preview::sleep::IDLE;
 
 const LONGEST_MESSAGE: usize = 1000;
 
@@ -89,7 +90,7 @@ pub(super) fn domains_ready(domains: &[DomainStatus], obstacle: Option<&str>, no
 /// trouble of a host, a schedule, an autoscaler or a followed branch.
 pub(super) fn writes(app: &App, mut status: AppStatus, state: &State, now: Timestamp) -> Vec<Write> {
     let before = condition::find(&status.conditions, READY).map(|ready| ready.reason.clone());
-    let others = [DOMAINS_READY, AUTOSCALING, SOURCE, DRILL, REFUSED_KIND]
+    let others = [DOMAINS_READY, AUTOSCALING, SOURCE, DRILL, IDLE, REFUSED_KIND]
         .map(|kind| condition::find(&status.conditions, kind).cloned());
     let holds = matches!(state.phase, AppPhase::Running | AppPhase::Sleeping);
     status.conditions = ready(&status.conditions, holds, &state.reason, &state.message, now);

@@ -8,6 +8,7 @@ use bko_apps_core::data_kind::{DataKind, Endpoint};
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt as _;
 
+use super::wake::wake;
 use super::{Resource, get};
 use crate::ops::context::{Context, Failure, Outcome, Reason, because, refused};
 use crate::ops::one_off::in_shell;
@@ -64,6 +65,7 @@ pub(crate) async fn url(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<S
 impl Server {
     /// That of a database or a key-value store that is ready, if the caller may enter it.
     pub async fn of(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Self> {
+        wake(ctx).await?;
         let (addon, provider) = ready(ctx, kind, name).await?;
         ctx.may_stream("exec").await?;
         let client = match kind {

@@ -12,6 +12,7 @@ use kube::api::AttachParams;
 use serde_json::json;
 
 use super::{CONTAINER, Input, SHELL, create, delete, start_error, started};
+use crate::ops::addons::wake::wake;
 use crate::ops::context::{Context, Failure, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, failed, instant};
 use crate::ops::event::Event;
 use crate::ops::exec::{self, Channels, End};
@@ -25,6 +26,7 @@ pub(crate) async fn run(
     (input, size): (Input, Option<WindowSize>),
     socket: &mut Socket,
 ) -> Outcome<(String, End)> {
+    exec::while_open(socket.closed.clone(), wake(ctx)).await?;
     let mut input = allowed(ctx, input, &socket.output).await;
     let lacking = unsaved::lacking(&release.spec, |_| true);
     let without =

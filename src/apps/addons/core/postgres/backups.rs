@@ -134,6 +134,14 @@ pub(super) fn keep(
     (if final_request.is_some() { deleting_state(pass, status, &server) } else { server }, after)
 }
 
+/// Whether a restore or a requested dump is unfinished, so that the server of a preview must not sleep.
+pub(super) fn need_server(pass: &Pass<'_>, database: &Postgres, status: &PostgresStatus) -> bool {
+    let request = pass.annotation(annotation::BACKUP_AT);
+    restore::pending(database, status).is_some()
+        || history::running(&status.backups).is_some()
+        || (request.is_some() && request != status.observed_backup_request.as_deref())
+}
+
 /// Forgets all dumps and base backups if the backup location has changed.
 fn follow_location(pass: &Pass<'_>, status: &mut PostgresStatus) {
     let has_backups = !status.backups.is_empty() || status.log.as_ref().is_some_and(|log| !log.bases.is_empty());

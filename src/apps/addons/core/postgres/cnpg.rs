@@ -27,12 +27,11 @@ use super::extensions;
 use super::spec::{VERSION, parameters};
 use crate::pass::{Pass, Phase, State, WHILE_UNWATCHED, Write, decode, name_taken};
 use crate::size::{MI, Wanted, requirements};
+use crate::sleep::HIBERNATION;
 use crate::{health, names, network};
 
 /// The label without which the operator does not notice a new password in a Secret.
 pub(super) const RELOAD: &str = "cnpg.io/reload";
-/// The annotation that, with the value `on`, makes the operator stop a Cluster's pods and keep its disks.
-const HIBERNATION: &str = "cnpg.io/hibernation";
 /// The port on which the operator asks an instance for its state.
 const STATUS_PORT: u16 = 8000;
 /// A setting of `pg_stat_statements`. Without one, the operator does not load that extension, and drops it.

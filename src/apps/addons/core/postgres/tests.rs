@@ -3,6 +3,7 @@
 mod classes;
 mod cnpg;
 mod copies;
+mod sleep;
 mod world;
 
 use bko_apps_core::config::Place;

@@ -56,10 +56,13 @@ fn a_copy_can_hold_its_source_and_a_fork_gets_an_empty_database() {
     };
     let copy = made(false, "18");
     let recovery = json!({"from": "staging/main"});
-    let want = json!({"version": "18", "storage": "50Gi", "extensions": ["cube", "vector"], "recovery": recovery});
+    let want = json!({
+        "version": "18", "size": "shared-m", "storage": "50Gi", "extensions": ["cube", "vector"], "recovery": recovery,
+    });
     assert_eq!(json!(copy.spec), want);
     assert!(data::is_copy(&copy.metadata) && data::claimed(&copy) == Some(("staging", "main")));
     assert_eq!(made(false, "15").spec.version.as_deref(), Some("16"));
     let empty = made(true, "18");
-    assert!(json!(empty.spec) == own["spec"] && !data::is_copy(&empty.metadata));
+    let small = json!({"version": "16", "extensions": ["cube"], "size": "shared-m", "storage": "1Gi"});
+    assert!(json!(empty.spec) == small && !data::is_copy(&empty.metadata));
 }

@@ -70,7 +70,8 @@ fn its_project_has_the_quota_of_the_parent_and_empty_add_ons_and_a_fork_gets_no_
         let objects = preview(&parent, from_fork).objects(&parent, &home, &addons, &config());
         let specs = |kind: &str| Vec::from_iter(objects.iter().filter(|it| it["kind"] == kind).map(|it| &it["spec"]));
         assert_eq!(objects[0]["metadata"]["labels"][root::ENFORCE], level);
-        assert_eq!(json!(specs("Postgres")), json!([{"version": "15"}, {}]));
+        let own = json!({"version": "15", "size": "shared-m", "storage": "1Gi"});
+        assert_eq!(json!(specs("Postgres")), json!([own, {"size": "shared-m", "storage": "1Gi"}]));
         assert_eq!(specs("ResourceQuota")[1]["hard"], json!({"pods": "3"}));
         assert!(!from_fork || specs("ServiceAccount").is_empty());
     }

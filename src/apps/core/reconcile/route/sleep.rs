@@ -19,7 +19,7 @@ use crate::edge::SleepState::{self, Asleep, Awake, Drowsy, Waking};
 use crate::edge::{Traffic, annotation};
 use crate::reconcile::context::{Pass, Step, ask, hash};
 use crate::reconcile::workloads::{Dormancy, number};
-use crate::reconcile::{Question, Write, replicas};
+use crate::reconcile::{Question, Write, addon_sleep, replicas};
 use crate::validate::{self, WEB};
 
 /// Seconds for the nodes to learn of a new endpoint. Only `h2c` waits for them, since it has no retry.
@@ -70,10 +70,18 @@ pub(super) fn decide(pass: &mut Pass<'_>, ingress: Option<&Value>) -> Step<Sleep
     let state = next(pass, Live(ingress), woken >= Some(number))?;
     // An instance that is about to be stopped still counts as ready, so the way down is finished first.
     let is_down = state == Some(Asleep) || (state == Some(Waking) && is_at_rest(pass) && is_stopping(pass));
+    let is_down = is_down || (state == Some(Waking) && waits_for_addons(pass)?);
     let is_waking = state == Some(Waking) && !is_down;
     (pass.is_asleep, pass.is_waking) = (state == Some(Asleep), state == Some(Waking));
     let woken = woken.max(is_waking.then_some(number));
     Ok(Sleep { state, number, dormancy: Dormancy { is_down, is_waking, woken } })
+}
+
+/// Whether the processes of a waking preview stay at zero for its add-ons. A rollout has already waited for them.
+fn waits_for_addons(pass: &mut Pass<'_>) -> Step<bool> {
+    let is_stopped = web::replicas(pass) == Some(0) && pass.status.rolling_since.is_none();
+    let release = pass.release(pass.status.target_release).filter(|_| is_stopped);
+    Ok(addon_sleep::awaited(pass, release)?.is_some())
 }
 
 /// `is_woken` says whether the Deployment has recorded the end of the Ingress's sleep.

@@ -1,12 +1,15 @@
 //! How the App of a preview differs from others.
 
+use bko_base::condition;
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::World;
+use super::rehearsals::{annotate, shop};
 use super::source_file::{after, by};
-use crate::api::{Access, AppPhase};
+use crate::api::{Access, AppPhase, READY};
 use crate::edge::Traffic;
-use crate::preview::Terms;
+use crate::preview::{Terms, sleep};
 use crate::settings_file::parse;
 use crate::settings_file::source::{Following, SourceFile};
 
@@ -50,6 +53,56 @@ fn the_preview_of_an_internal_app_has_no_route_whatever_its_spec_says() {
     Terms { is_internal: true, ..Terms::default() }.write(&mut world.observed.app);
     world.run();
     assert!(world.routed("Ingress").is_null());
+}
+
+fn set_database(world: &mut World, phase: &str, reason: &str) {
+    let status = &mut world.addons.values_mut().flatten().next().unwrap().status;
+    status.phase = Some(phase.into());
+    status.conditions = vec![condition::new(READY, phase == "Ready", reason, "", None, Timestamp::UNIX_EPOCH)];
+    world.run();
+}
+
+fn asleep_with_database() -> World {
+    let mut world = shop();
+    make_preview(&mut world);
+    for traffic in [Traffic::Busy, Traffic::Idle, Traffic::Checked, Traffic::Busy] {
+        world.traffic = traffic;
+        world.run();
+        assert_eq!(sleep::is_idle(&world.observed.app), world.replicas() == 0);
+    }
+    set_database(&mut world, "Ready", sleep::SLEEPING);
+    assert!(sleep::is_idle(&world.observed.app));
+    world
+}
+
+#[test]
+fn a_request_and_a_release_start_no_process_before_the_database() {
+    for (release, waiting) in [(1, AppPhase::Deploying), (2, AppPhase::Pending)] {
+        let mut world = asleep_with_database();
+        if release == 1 {
+            world.knock("waking");
+        } else {
+            world.edit(json!({"image": super::image("2")}));
+        }
+        for (phase, reason) in [("Ready", sleep::SLEEPING), ("Pending", "Starting"), ("Failed", "Unschedulable")] {
+            set_database(&mut world, phase, reason);
+            assert!(!sleep::is_idle(&world.observed.app));
+            assert_eq!((world.replicas(), world.status().phase), (0, Some(waiting)), "v{release} {reason}");
+        }
+        set_database(&mut world, "Ready", "Ready");
+        assert_eq!((world.replicas(), world.status().live_release), (1, Some(release)));
+    }
+}
+
+#[test]
+fn a_command_wakes_only_the_database_and_for_an_hour() {
+    let mut world = asleep_with_database();
+    annotate(&mut world, sleep::USED_AT, "1970-01-01T00:00:00Z");
+    for (second, is_idle) in [(3599, false), (3600, true)] {
+        world.second = second;
+        world.run();
+        assert_eq!((sleep::is_idle(&world.observed.app), world.replicas()), (is_idle, 0));
+    }
 }
 
 #[test]

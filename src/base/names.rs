@@ -7,6 +7,16 @@ use crate::dns;
 /// Name of an installation, in labels and in the names of its shared objects. Existing installations have it.
 pub const INSTALLATION: &str = "buildkit-operator";
 
+/// Provisioners whose volumes are folders of the node's disk.
+#[doc(hidden)]
+pub const FOLDER_PROVISIONERS: [&str; 5] = [
+    "rancher.io/local-path",
+    "microk8s.io/hostpath",
+    "k8s.io/minikube-hostpath",
+    "docker.io/hostpath",
+    "openebs.io/local",
+];
+
 /// The ConfigMap that declares the Secrets of an installation.
 pub const DECLARATIONS: &str = "buildkit-operator-secrets";
 

@@ -18,15 +18,6 @@ use crate::profile::Values;
 /// The list of storage classes.
 pub const CLASSES: &str = "/apis/storage.k8s.io/v1/storageclasses";
 
-/// Provisioners whose volumes are folders of the node's disk.
-const OF_FOLDERS: [&str; 5] = [
-    "rancher.io/local-path",
-    "microk8s.io/hostpath",
-    "k8s.io/minikube-hostpath",
-    "docker.io/hostpath",
-    "openebs.io/local",
-];
-
 /// How the default of one value is read.
 #[derive(Clone, Copy, Debug)]
 pub struct Derivation {
@@ -90,7 +81,8 @@ pub fn ignores_sizes(observed: &Observed, class: &str) -> bool {
     // Of several default classes, Kubernetes takes the newest.
     let meant = observed.items(CLASSES).iter().filter(is_meant);
     let newest = meant.max_by_key(|one| one["metadata"]["creationTimestamp"].as_str().map(str::to_owned));
-    newest.and_then(|one| one["provisioner"].as_str()).is_some_and(|provisioner| OF_FOLDERS.contains(&provisioner))
+    let provisioner = newest.and_then(|one| one["provisioner"].as_str());
+    provisioner.is_some_and(|name| bko_base::names::FOLDER_PROVISIONERS.contains(&name))
 }
 
 #[cfg(test)]

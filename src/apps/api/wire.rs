@@ -94,7 +94,8 @@ impl From<&App> for Project {
             processes: status.map(|status| status.processes.clone()).unwrap_or_default(),
             created_at: app.creation_timestamp(),
             live_at: status.and_then(|status| status.live_at.clone()),
-            trouble: Some(Situation::of(app)).filter(|it| it.needs_person).map(|it| it.why),
+            trouble: crate::ops::instances::stopped(app)
+                .or_else(|| Some(Situation::of(app)).filter(|it| it.needs_person).map(|it| it.why)),
             maintenance: app.spec.maintenance,
             preview_of: bko_apps_core::preview::parent(&app.metadata).map(str::to_owned),
         }

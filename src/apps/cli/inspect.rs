@@ -7,6 +7,7 @@ use bko_apps_core::api::{
     AppPhase, AppStatus, Build, ConnectionStatus, DRILL, HeadState, ProcessStatus, Rehearsal, ReleaseSpec,
     WAITING_FOR_ACCEPTANCE,
 };
+use bko_apps_core::claims::STOPPED_FOR_DISK;
 use bko_apps_core::rehearsal_request::is_rehearsal_build;
 use bko_apps_core::validate;
 use bko_base::json::to_value;
@@ -74,6 +75,9 @@ fn state(status: &AppStatus) -> String {
     }
     if phase == AppPhase::Failed && status.live_release.is_some() && serves {
         return "Running, last change failed".into();
+    }
+    if ready(&status.conditions).0 == STOPPED_FOR_DISK {
+        return "Failed, stopped for a full disk".into();
     }
     if condition::is_true(&status.conditions, DRILL) {
         return format!("{phase:?}, restore drill");
@@ -196,6 +200,11 @@ pub(super) async fn list(cli: &Cli) -> Outcome {
         let mut json = json!({"app": name, "namespace": app.namespace, "phase": phase, "release": live, "url": url});
         if let Some(parent) = app.preview_of {
             json["previewOf"] = parent.into();
+        }
+        let is_down = phase == AppPhase::Failed && app.processes.values().all(|process| process.ready == 0);
+        if let Some(why) = app.trouble.filter(|_| is_down && live.is_some()) {
+            cli.say(&format!("Note: {name}: {why}"));
+            json["trouble"] = why.into();
         }
         let (ready, age) = (ready_counts(&app.processes), age(app.created_at.as_ref()));
         let faults = health.mark(&name, &mut json);

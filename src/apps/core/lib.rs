@@ -44,6 +44,8 @@ pub mod affinity;
 pub mod api;
 pub mod bindings;
 pub mod buildpacks;
+#[doc(hidden)]
+pub mod claims;
 pub mod command;
 pub mod config;
 pub mod connection;

@@ -14,6 +14,7 @@ mod connection;
 mod context;
 mod default_env;
 mod desired;
+mod disk_stop;
 mod environment;
 mod health_checks;
 mod held_release;

@@ -14,6 +14,7 @@ use bko_apps_core::api::{
     AccessMode, App, AppPhase, AppStatus, CertificateState, Process, Rehearsal, Release, Volume,
     WAITING_FOR_ACCEPTANCE, annotation, label,
 };
+use bko_apps_core::claims::STOPPED_FOR_DISK;
 use bko_apps_core::config::RoutingMode;
 use bko_apps_core::{job, project, validate};
 use kube::ResourceExt as _;
@@ -189,6 +190,7 @@ impl Request {
         let changes_nothing = self.goal.is_without_effect && status.latest_release == self.before.latest_release;
         Ok(match (phase, reason) {
             (_, "NoAccess" | "WriteRefused" | "QuotaExceeded") => failure,
+            (_, STOPPED_FOR_DISK) if !changes_nothing || self.is_scaling(status) => failure,
             (_, "NoSource") => Some(None),
             // The failure of an earlier request is not that of a change of instances.
             (AppPhase::Failed | AppPhase::Running, _) if self.is_scaling(status) => self.scaled(app, status).await,

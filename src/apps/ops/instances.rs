@@ -1,8 +1,8 @@
 //! The pods of an app's process types, by the names that people know them by. Shell.
 
 use bko_apps_core::api::{App, AppPhase, label};
-use bko_apps_core::launcher;
 use bko_apps_core::validate::WEB;
+use bko_apps_core::{claims, disk, launcher};
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -16,7 +16,7 @@ use super::context::{Context, Outcome, failed};
 pub struct Instances {
     /// By process type, the oldest first.
     pub instances: Vec<Instance>,
-    /// Why `web` has none, if that is because it sleeps.
+    /// Why `web` has none, if it sleeps or the app is stopped for a full disk.
     pub asleep: Option<String>,
 }
 
@@ -102,8 +102,18 @@ pub(crate) async fn launched(ctx: &Context, pod: &Pod, command: Vec<String>) -> 
     })
 }
 
-/// Why `web` has no instance, if that is because it sleeps.
+/// Why the app is stopped and how to bring it back, if its data has filled the disk.
+pub(crate) fn stopped(app: &App) -> Option<String> {
+    let stop = disk::Stop::of(&app.metadata)?;
+    let text = format!("{}; {}", claims::stop_message(&stop), claims::stop_hint(&app.name_any(), &stop));
+    Some(bko_base::printable::line(&text, 1000))
+}
+
+/// Why `web` has no instance, if it sleeps or the app is stopped for a full disk.
 pub fn asleep(app: &App) -> Option<String> {
+    if let Some(why) = stopped(app) {
+        return Some(why);
+    }
     let status = app.status.as_ref().filter(|status| status.phase == Some(AppPhase::Sleeping))?;
     Some(format!("`web` sleeps, and a request to {} wakes it", status.url.as_deref().unwrap_or("its address")))
 }

@@ -20,6 +20,9 @@ pub(crate) async fn start(ctx: &Context, process: &str) -> Outcome<ScheduledRun>
             .hint(format!("wait for it, or end it with `bko-install app schedules stop {process}`"))
     };
     let is_free = |app: &mut App| {
+        if let Some(why) = super::instances::stopped(app) {
+            return Err(because(Reason::Refused, why));
+        }
         let is_busy = status(app, process)?.running.is_some() || app.annotations().contains_key(&key);
         if is_busy { Err(busy()) } else { Ok(()) }
     };

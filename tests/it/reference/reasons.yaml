@@ -44,6 +44,7 @@ sections:
         The program would not write to a volume, because its home or its folder is elsewhere. The message has the fix.
       VolumeZone: A process can only mount volumes of one zone.
       WaitingForData, DataMissing: A volume is still being filled from its backup, or could not be filled.
+      StoppedForDisk: The app's data exceeds its size on a [nearly full disk](../apps/server.md#when-the-disk-is-full).
       UnknownData: >-
         A restore has found [data that its archive does not know](../operate/restore.md#data-that-the-archive-does-not-know).
       HostTaken: Another app had that domain first.

@@ -10,14 +10,14 @@ use serde_json::Value;
 
 use super::context::{Pass, State, Step, Stop};
 use super::{
-    Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, held_release, new_volumes,
-    openness, rehearsal_request, rehearsals, releases, restored, rollback, rollout, route, scaling, schedules, standby,
-    status, support, volumes, workloads,
+    Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, disk_stop, held_release,
+    new_volumes, openness, rehearsal_request, rehearsals, releases, restored, rollback, rollout, route, scaling,
+    schedules, standby, status, support, volumes, workloads,
 };
 use crate::api::{App, AppPhase, READY, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
 use crate::facts::REFUSED_KIND;
-use crate::{edge, project, validate};
+use crate::{disk, edge, project, validate};
 
 /// Plans one pass.
 ///
@@ -61,6 +61,7 @@ pub fn plan_in_queue(
 }
 
 fn run(pass: &mut Pass<'_>) -> Step {
+    disk_stop::enforce(pass)?;
     builds::count(pass)?;
     if let Some(release) = releases::count(pass) {
         return Err(store_count(pass, release));
@@ -125,6 +126,9 @@ fn steps(pass: &mut Pass<'_>) -> Step {
         status::finish(pass, state);
         return Ok(());
     }
+    if let Some(stop) = disk::Stop::of(&pass.app.metadata) {
+        return disk_stop::hold(pass, &stop);
+    }
     new_volumes::provide(pass)?;
     let wish = match rollback::answer(pass)? {
         Some(state) => Some(state),
@@ -180,7 +184,8 @@ pub fn wake(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<
         return Ok(plan);
     }
     let mut pass = Pass::new(observed, settings, now);
-    match edge::is_waking(&observed.edge.route).then(|| keep_web(&mut pass)) {
+    let may_wake = edge::is_waking(&observed.edge.route) && disk::Stop::of(&observed.app.metadata).is_none();
+    match may_wake.then(|| keep_web(&mut pass)) {
         Some(Err(Stop::Ask(question))) => Err(question),
         _ => Ok(pass.plan),
     }

@@ -58,7 +58,8 @@ pub(super) fn decide(pass: &mut Pass<'_>) -> Step<Route> {
             }
         }
     }
-    let can_hold = route.is_wanted() && pass.observed.edge.owner.is_some();
+    let is_stopped = crate::disk::Stop::of(&pass.app.metadata).is_some();
+    let can_hold = route.is_wanted() && pass.observed.edge.owner.is_some() && !is_stopped;
     let ingress = access::ingress(&pass.observed.edge.route);
     route.sleep = if can_hold { sleep::decide(pass, ingress)? } else { Sleep::never(pass) };
     Ok(route)

@@ -78,6 +78,20 @@ pub(super) fn follow(pass: &mut Pass<'_>, workloads: &[Value]) -> Step {
     remove_requests(pass, &open)
 }
 
+/// Ends the runs of a stopped app. Those that become due meanwhile do not count as skipped.
+pub(super) fn stop_runs(pass: &mut Pass<'_>) -> Step {
+    for (name, process) in pass.status.processes.clone() {
+        let Some(mut status) = process.schedule else { continue };
+        runs::observe(pass, &name, &mut status)?;
+        if let Some(run) = status.running.as_ref().filter(|run| run.result.is_none()) {
+            runs::end(pass, &run.name, RunResult::Stopped);
+        }
+        status.next_at = None;
+        pass.status.processes.entry(name).or_default().schedule = Some(status);
+    }
+    remove_requests(pass, &[])
+}
+
 fn recorded<'a>(status: Option<&'a AppStatus>, process: &str) -> Option<&'a ScheduleStatus> {
     status?.processes.get(process)?.schedule.as_ref()
 }

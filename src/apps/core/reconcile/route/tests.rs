@@ -4,6 +4,7 @@ mod access;
 mod config_vars;
 mod connection;
 mod declared;
+mod disk_stop;
 mod health_checks;
 mod hosts;
 mod policies;

@@ -49,6 +49,9 @@ pub(crate) fn keep(
 /// Tries to grow a claim to `size`, and returns the remark for the status.
 /// A disk that cannot grow stops neither the server nor its backups.
 pub(crate) fn grow(pass: &mut Pass<'_>, claim: &PersistentVolumeClaim, size: i128) -> String {
+    if bko_apps_core::claims::is_folder(claim) {
+        return String::new();
+    }
     let requested = capacity::requested_size(claim).unwrap_or(size);
     let actual = capacity::actual_size(claim).unwrap_or(requested);
     let (current, desired) = (show("storage", actual), show("storage", size));

@@ -333,6 +333,20 @@ fn a_store_has_no_server_until_its_disk_is_filled() {
 }
 
 #[test]
+fn the_claim_of_a_folder_is_not_resized() {
+    let mut world = World::new("Postgres", json!({}));
+    world.settle();
+    world.object(CLAIM)["metadata"]["annotations"]["volume.kubernetes.io/storage-provisioner"] =
+        json!("rancher.io/local-path");
+    world.object(CLAIM)["status"] = json!({"phase": "Bound", "capacity": {"storage": "5Gi"}});
+    world.addon["spec"]["storage"] = json!("8Gi");
+    world.start();
+    world.settle();
+    assert_eq!(world.object(CLAIM)["spec"]["resources"]["requests"]["storage"], "5Gi");
+    assert!(!world.addon["status"].to_string().contains("not yet 8Gi"));
+}
+
+#[test]
 fn a_disk_grows_once_it_is_bound_and_never_shrinks() {
     let mut world = World::new("Postgres", json!({}));
     world.settle();

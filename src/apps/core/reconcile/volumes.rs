@@ -16,7 +16,7 @@ use crate::api::{
 };
 use crate::quantity::millis;
 use crate::validate::Problem;
-use crate::{project, render};
+use crate::{claims, project, render};
 
 const REFUSED: &str = "ClaimRefused";
 /// Before a claim that was refused is written again.
@@ -174,7 +174,8 @@ fn changed(live: &PersistentVolumeClaim, volume: &Volume, wanted: &ObjectMeta) -
     }
     let is_bound = live.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Bound"));
     let size = new.spec.as_mut().and_then(|spec| spec.resources.as_mut()?.requests.as_mut()?.get_mut("storage"));
-    if let Some(size) = size.filter(|size| is_bound && millis(&size.0) < millis(&volume.spec.size)) {
+    let can_grow = is_bound && !claims::is_folder(live);
+    if let Some(size) = size.filter(|size| can_grow && millis(&size.0) < millis(&volume.spec.size)) {
         size.0.clone_from(&volume.spec.size);
     }
     (new != *live && live.metadata.deletion_timestamp.is_none()).then_some(new)

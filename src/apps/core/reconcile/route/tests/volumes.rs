@@ -34,6 +34,22 @@ fn mounting() -> World {
 }
 
 #[test]
+fn a_resize_changes_the_claim_of_a_disk_and_not_that_of_a_folder() {
+    for (provisioner, want) in [("ebs.csi.aws.com", "5Gi"), ("rancher.io/local-path", "1Gi")] {
+        let mut world = mounting();
+        world.edit_volume(json!({}));
+        world.run();
+        let mut claim = json!(*world.observed.claims[0]);
+        let annotations = json!({"volume.kubernetes.io/storage-provisioner": provisioner});
+        merge(&mut claim, &json!({"metadata": {"annotations": annotations}, "status": {"phase": "Bound"}}));
+        world.put(claim);
+        world.edit_volume(json!({"spec": {"size": "5Gi"}}));
+        world.run();
+        assert_eq!(json!(*world.observed.claims[0])["spec"]["resources"]["requests"]["storage"], want);
+    }
+}
+
+#[test]
 fn no_instance_starts_on_a_volume_before_it_is_filled() {
     let mut world = mounting();
     world.edit_volume(json!({"spec": {"recovery": {"from": "old"}}}));

@@ -54,6 +54,7 @@ pub mod store;
 pub(crate) mod switches;
 pub(crate) mod unsaved;
 pub(crate) mod update;
+pub(crate) mod usage_report;
 pub(crate) mod variables;
 pub mod version;
 pub mod volumes;

@@ -1,4 +1,4 @@
-//! The disk figures in a kubelet's answer to `GET /stats/summary`, for which `k8s_openapi` has no types.
+//! The disk and memory figures in a kubelet's answer to `GET /stats/summary`, for which `k8s_openapi` has no types.
 //!
 //! In: that answer as JSON. Out: a [`Summary`]. IO: none. A kubelet leaves out whatever it has not measured yet.
 
@@ -27,8 +27,24 @@ struct RuntimeStats {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct PodStats {
+    pod_ref: Option<PodName>,
+    memory: Option<MemoryStats>,
     volume: Option<Vec<FileSystem>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PodName {
+    namespace: String,
+    name: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct MemoryStats {
+    working_set_bytes: Option<u64>,
 }
 
 /// The size and use of a node's file system or of a pod's volume.
@@ -62,6 +78,15 @@ impl Summary {
     /// The file system that holds the container images.
     pub fn images(&self) -> &FileSystem {
         &self.node.runtime.image_fs
+    }
+
+    /// The namespace, the name and the working set of each pod.
+    #[doc(hidden)]
+    pub fn pod_memory(&self) -> impl Iterator<Item = (&str, &str, Option<u64>)> {
+        self.pods.iter().flatten().filter_map(|pod| {
+            let PodName { namespace, name } = pod.pod_ref.as_ref()?;
+            Some((namespace.as_str(), name.as_str(), pod.memory.as_ref()?.working_set_bytes))
+        })
     }
 
     /// Each claim that is mounted on the node, once for every pod that mounts it.

@@ -8,6 +8,7 @@ mod kind;
 mod layout;
 mod notify;
 mod recover;
+mod usage;
 
 use std::process::ExitCode;
 
@@ -31,6 +32,8 @@ pub(super) enum Verb {
     /// Decide about data that a restored archive did not know
     #[command(subcommand)]
     Recover(recover::Verb),
+    /// Show what uses the disks and the memory, by project and by kind, and how to free it
+    Usage(usage::UsageArgs),
 }
 
 impl Run for Verb {
@@ -41,6 +44,7 @@ impl Run for Verb {
             Self::Ca(args) => ca::run(&args, global),
             Self::Notify(verb) => notify::run(&verb, global),
             Self::Recover(verb) => recover::run(&verb, global),
+            Self::Usage(args) => usage::run(&args, global),
         })
     }
 }

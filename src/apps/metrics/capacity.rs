@@ -17,7 +17,7 @@ fn millis(quantities: Option<&Quantities>, name: &str) -> Option<i128> {
 }
 
 /// What the scheduler holds for a pod: the most that is requested at any time of its life.
-fn request(pod: &PodSpec, name: &str) -> i128 {
+pub(crate) fn request(pod: &PodSpec, name: &str) -> i128 {
     let of = |container: &Container| {
         millis(container.resources.as_ref().and_then(|it| it.requests.as_ref()), name).unwrap_or(0)
     };

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use bko_apps_core::disk::Report;
+
 use crate::series::{Series, label};
 use crate::wire::DiskUse;
 
@@ -13,6 +15,13 @@ pub(crate) fn figures(used: &Series, capacity: &Series) -> BTreeMap<String, Disk
         (label(labels, "persistentvolumeclaim").to_owned(), disk)
     });
     disks.collect()
+}
+
+/// The claims of a namespace that the controller measures, by their names.
+pub fn reported_disks(report: &Report, namespace: &str) -> BTreeMap<String, DiskUse> {
+    let own = report.disks.iter().flat_map(|disk| &disk.claims).filter(|claim| claim.namespace == namespace);
+    own.map(|it| (it.name.clone(), DiskUse { used_bytes: Some(it.used_bytes), capacity_bytes: it.size_bytes }))
+        .collect()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`wire`] | what is asked and answered |
 //! | `series`, `traffic`, `usage`, `capacity`, `disks`, `targets` | samples and objects → figures and targets. Pure |
+//! | `samples` | the memory of all pods, and the use of all claims |
 //! | `prometheus` | its HTTP API |
 //! | `queries` | all PromQL |
 //! | `routes`, `args` | the server |
@@ -16,6 +17,8 @@ mod disks;
 mod prometheus;
 mod queries;
 mod routes;
+#[doc(hidden)]
+pub mod samples;
 mod series;
 mod targets;
 mod traffic;
@@ -23,3 +26,5 @@ mod usage;
 pub mod wire;
 
 pub use args::ServerArgs;
+#[doc(hidden)]
+pub use disks::reported_disks;

@@ -70,6 +70,16 @@ pub(crate) async fn of_disks(prometheus: &Prometheus, app: &str, now: i64) -> Re
     try_join!(each("used"), each("capacity"))
 }
 
+/// The memory of every pod, and the used and the total bytes of every claim.
+pub(crate) async fn of_pods_and_claims(prometheus: &Prometheus, now: i64) -> Result<(Series, Series, Series)> {
+    let containers = "last_over_time(container_memory_working_set_bytes{container!=\"\"}[2m])";
+    let pods = format!("sum by (namespace, pod) (max by (namespace, pod, container) ({containers}))");
+    let claims = |name: &str| {
+        prometheus.at(format!("max by (namespace, persistentvolumeclaim) (kubelet_volume_stats_{name}_bytes)"), now)
+    };
+    try_join!(prometheus.at(pods, now), claims("used"), claims("capacity"))
+}
+
 /// The millicores and the bytes that each node uses: a kubelet's by `node`, and a node exporter's by `instance`.
 /// cAdvisor has them as those of the root cgroup, which kube-prometheus-stack drops.
 pub(crate) async fn of_nodes(prometheus: &Prometheus, now: i64) -> Result<(Series, Series)> {

@@ -12,11 +12,13 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use bko_apps_core::api::{App, Release};
+use bko_apps_core::config::NAMESPACE;
+use bko_apps_core::disk::{self, Report};
 use bko_apps_core::project::{self, User};
 use bko_apps_core::validate;
 use bko_base::clock::Clock;
 use bko_runtime::internal::{InternalToken, guarded};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client};
 use serde_json::Value;
@@ -24,7 +26,8 @@ use tokio::sync::Semaphore;
 
 use crate::capacity::{self, Requested};
 use crate::prometheus::Prometheus;
-use crate::series::Window;
+use crate::samples::Samples;
+use crate::series::{Labels, Series, Window, label};
 use crate::wire::{AppMetrics, Capacity, DiskUse, MetricsQuery, TOKEN_HEADER};
 use crate::{disks, queries, targets, usage};
 
@@ -60,7 +63,7 @@ type Shared = State<Arc<Server>>;
 
 /// `token` opens all that belongs to no project.
 pub(crate) fn routes(server: Arc<Server>, token: InternalToken) -> Router {
-    let mut all = Router::new().route("/cluster", get(of_cluster));
+    let mut all = Router::new().route("/cluster", get(of_cluster)).route("/cluster/samples", get(samples));
     if !server.namespaces.is_empty() {
         all = all.route("/targets/servers", get(servers)).route("/targets/kubelets", get(kubelets));
         all = all.route("/api/v1/{*path}", get(pass_on).post(pass_on));
@@ -135,7 +138,30 @@ async fn of_disks(
 ) -> Result<Json<BTreeMap<String, DiskUse>>, Refusal> {
     server.admit(&name, &headers).await?;
     let (used, capacity) = queries::of_disks(&server.prometheus, &name, server.clock.now().as_millisecond()).await?;
-    Ok(Json(disks::figures(&used, &capacity)))
+    let namespace = project::namespace(&name);
+    let claims = Api::<PersistentVolumeClaim>::namespaced(server.client.clone(), &namespace);
+    let claims = claims.list(&ListParams::default()).await.context("cannot list the claims")?;
+    let (claims, mut figures) = (Samples::of_claims(&claims.items), disks::figures(&used, &capacity));
+    figures.retain(|claim, disk| claims.is_own_file_system(&namespace, claim, disk.capacity_bytes));
+    let map = Api::<ConfigMap>::namespaced(server.client.clone(), NAMESPACE).get_opt(disk::CONFIG_MAP).await;
+    let report = map.context("cannot read the report on disks")?.as_ref().and_then(Report::from_config_map);
+    figures.extend(disks::reported_disks(&report.unwrap_or_default(), &namespace));
+    Ok(Json(figures))
+}
+
+async fn samples(State(server): Shared) -> Result<Json<Samples>, Refusal> {
+    let mut samples = Samples::list(&server.client).await.context("cannot list the pods and claims")?;
+    let now = server.clock.now().as_millisecond();
+    let (memory, used, capacity) = queries::of_pods_and_claims(&server.prometheus, now).await?;
+    let last = |series: &Series, labels: &Labels| series.get(labels)?.values().next_back().map(|bytes| *bytes as u64);
+    for labels in memory.keys() {
+        samples.measure_pod(label(labels, "namespace"), label(labels, "pod"), last(&memory, labels));
+    }
+    for labels in used.keys() {
+        let (namespace, claim) = (label(labels, "namespace"), label(labels, "persistentvolumeclaim"));
+        samples.measure_claim(namespace, claim, last(&used, labels), last(&capacity, labels));
+    }
+    Ok(Json(samples))
 }
 
 async fn of_cluster(State(server): Shared) -> Result<Json<Capacity>, Refusal> {

@@ -168,13 +168,13 @@ pub struct ReleaseMark {
     pub point: usize,
 }
 
-/// How full a disk is. A folder of a node has the figures of that node's file system, or none.
+/// How full a disk is. A claim that is not measured by itself has no figures.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DiskUse {
     /// What its files take.
     pub used_bytes: Option<u64>,
-    /// What its file system has.
+    /// What its file system has, or the size that was set for a folder of a node.
     pub capacity_bytes: Option<u64>,
 }
 

@@ -1,5 +1,7 @@
 //! An app's daemon and cache, which lie in the farm's namespace and are named after the app's id. Shell.
 
+use std::collections::BTreeMap;
+
 use bko_apps_core::api::{App, label};
 use bko_apps_core::project;
 use bko_base::names::INSTALLER_MANAGER;
@@ -7,7 +9,7 @@ use bko_workload::parts;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams};
-use kube::{Api, ResourceExt as _};
+use kube::{Api, Client, ResourceExt as _};
 
 use super::context::{Context, Outcome, ask, unless};
 use super::version;
@@ -53,10 +55,25 @@ fn repos(ctx: &Context) -> String {
     format!("apps/{}/{}", ctx.namespace, project::build_account(""))
 }
 
+fn build_projects(client: &Client, namespace: &str) -> Api<DynamicObject> {
+    let kind = ApiResource::from_gvk(&GroupVersionKind::gvk(FARM_GROUP, "v1alpha1", "BuildProject"));
+    Api::namespaced_with(client.clone(), namespace, &kind)
+}
+
+/// The app that each daemon of the farm's namespace builds, by the daemon's key.
+pub(super) async fn owners(client: &Client, namespace: &str) -> Outcome<BTreeMap<String, String>> {
+    let (projects, prefix) = (build_projects(client, namespace), format!("apps/{}", project::namespace("")));
+    let all = ask(format!("list BuildProjects in {namespace}"), projects.list(&ListParams::default())).await?;
+    let owners = all.iter().filter_map(|one| {
+        let (app, _) = one.data["spec"]["repo"].as_str()?.strip_prefix(&prefix)?.split_once('/')?;
+        Some((one.name_any(), app.to_owned()))
+    });
+    Ok(owners.collect())
+}
+
 async fn delete(ctx: &Context) -> Outcome {
     let Some(namespace) = ctx.config().await?.farm_namespaces.pop() else { return Ok(()) };
-    let kind = ApiResource::from_gvk(&GroupVersionKind::gvk(FARM_GROUP, "v1alpha1", "BuildProject"));
-    let projects = Api::<DynamicObject>::namespaced_with(ctx.client.clone(), &namespace, &kind);
+    let projects = build_projects(&ctx.client, &namespace);
     let claims = Api::<PersistentVolumeClaim>::namespaced(ctx.client.clone(), &namespace);
     let (repos, params) = (repos(ctx), DeleteParams::background());
     let all = ask(format!("list BuildProjects in {namespace}"), projects.list(&ListParams::default())).await?;

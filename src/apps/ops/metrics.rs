@@ -1,22 +1,41 @@
 //! The figures of an app and of the cluster, from their server through the API server's proxy. Shell.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
-use bko_apps_core::project::PUSH_SECRET;
+use bko_apps_core::disk::{self, Report};
+use bko_apps_core::project::{self, PUSH_SECRET};
+use bko_apps_metrics::reported_disks;
+use bko_apps_metrics::samples::Samples;
 use bko_apps_metrics::wire::{AppMetrics, Capacity, DiskUse, MetricsQuery, PROXY, TOKEN_HEADER, TOKEN_SECRET};
 use bko_base::printable;
 use http::{HeaderValue, StatusCode};
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::client::Body;
 use kube::{Api, Client};
+use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::addons;
 use super::context::{Context, Failure, Outcome, Reason, ask, because, unless};
+
+/// How long a list of volumes waits for the server of metrics.
+const DISKS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The space that a volume's files take.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct VolumeUse {
+    /// The volume's name.
+    pub(crate) name: String,
+    /// The space at the last measurement.
+    pub(crate) used_bytes: u64,
+}
 
 /// Requests, errors, latency, CPU and memory.
 pub async fn of_app(ctx: &Context, query: MetricsQuery) -> Outcome<AppMetrics> {
@@ -29,9 +48,38 @@ pub async fn of_app(ctx: &Context, query: MetricsQuery) -> Outcome<AppMetrics> {
 /// How full an add-on's disk is. Of several servers, the one with most data counts.
 pub(crate) async fn of_disk(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<DiskUse> {
     let addon = addons::existing(ctx, kind, name).await?;
-    let disks: BTreeMap<_, _> =
-        get(&ctx.client, &format!("/apps/{}/disks", ctx.name), ctx.get(PUSH_SECRET).await?).await?;
+    let disks = of_claims(ctx).await?;
     Ok(disk_of(&disks, kind, name, addon.data["status"]["provider"].as_str()))
+}
+
+/// The volumes that are measured.
+pub(crate) async fn of_volumes(ctx: &Context) -> Outcome<Vec<VolumeUse>> {
+    ctx.app().await?;
+    let claims = of_claims(ctx).await.unwrap_or_default();
+    let volumes = claims.iter().filter_map(|(claim, disk)| {
+        Some(VolumeUse { name: claim.strip_prefix(&project::claim(""))?.into(), used_bytes: disk.used_bytes? })
+    });
+    Ok(volumes.collect())
+}
+
+/// The use of a project's claims. Without the server of metrics, it comes from the controller's report, which covers
+/// all projects and so is closed to a developer's kubeconfig.
+async fn of_claims(ctx: &Context) -> Outcome<BTreeMap<String, DiskUse>> {
+    let (path, secret) = (format!("/apps/{}/disks", ctx.name), ctx.get(PUSH_SECRET).await?);
+    let failure = match tokio::time::timeout(DISKS_TIMEOUT, get(&ctx.client, &path, secret)).await {
+        Ok(Ok(claims)) => return Ok(claims),
+        Ok(Err(failure)) => failure,
+        Err(_) => because(Reason::Unavailable, "there are no metrics now: their server does not answer"),
+    };
+    let reported = reported_disks(&disk_report(&ctx.client).await.unwrap_or_default(), &ctx.namespace);
+    if reported.is_empty() { Err(failure) } else { Ok(reported) }
+}
+
+/// The controller's report, which is empty in a cluster whose claims are not folders of nodes.
+pub(super) async fn disk_report(client: &Client) -> Outcome<Report> {
+    let (maps, name) = (Api::<ConfigMap>::namespaced(client.clone(), NAMESPACE), disk::CONFIG_MAP);
+    let map = ask(format!("read ConfigMap {NAMESPACE}/{name}"), maps.get_opt(name)).await?;
+    Ok(map.as_ref().and_then(Report::from_config_map).unwrap_or_default())
 }
 
 fn disk_of(claims: &BTreeMap<String, DiskUse>, kind: AddonKind, name: &str, provider: Option<&str>) -> DiskUse {
@@ -46,11 +94,20 @@ fn disk_of(claims: &BTreeMap<String, DiskUse>, kind: AddonKind, name: &str, prov
 
 /// What the nodes have, and what is requested and used of it.
 pub async fn capacity(client: &Client) -> Outcome<Capacity> {
+    get(client, "/cluster", cluster_token(client).await?).await
+}
+
+/// The memory of all pods, and the use of all claims that have a disk of their own.
+pub(super) async fn samples(client: &Client) -> Outcome<Samples> {
+    get(client, "/cluster/samples", cluster_token(client).await?).await
+}
+
+async fn cluster_token(client: &Client) -> Outcome<Option<Secret>> {
     let secrets = Api::<Secret>::namespaced(client.clone(), NAMESPACE);
     // Without the token, the answer still tells whether there is a server.
     let secret =
         ask(format!("read Secret {NAMESPACE}/{TOKEN_SECRET}"), unless(403, secrets.get_opt(TOKEN_SECRET))).await?;
-    get(client, "/cluster", secret.flatten()).await
+    Ok(secret.flatten())
 }
 
 async fn get<T: DeserializeOwned>(client: &Client, path: &str, secret: Option<Secret>) -> Outcome<T> {

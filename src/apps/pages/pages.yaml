@@ -324,4 +324,5 @@
   reads:
     allowed: {operation: getCapacity, when: "not may('getCapacity')"}
     capacity: {operation: getCapacity, optional: true}
+    usage: {operation: getClusterUsage, optional: true}
   live: {every: 30s}

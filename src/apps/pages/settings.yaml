@@ -1,6 +1,10 @@
 - path: /apps/{project}/settings
   template: settings.html
-  reads: {app: getAppOverview, settings: getAppSettings, volumes: listVolumes}
+  reads:
+    app: getAppOverview
+    settings: getAppSettings
+    volumes: listVolumes
+    measured: {operation: listVolumeUse, optional: true}
 
 - path: /apps/{project}/processes/-/new
   template: process-new.html

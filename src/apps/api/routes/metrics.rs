@@ -6,19 +6,26 @@ use bko_apps_metrics::wire::{AppMetrics, Capacity, DiskUse, MetricsQuery};
 
 use super::addons::named;
 use super::read;
-use crate::api::console::{Console, open};
+use crate::api::console::{Console, open, signed_in};
+use crate::ops::metrics::VolumeUse;
+use crate::ops::usage_report::{self, ClusterUsage, Source};
 use crate::ops::{Outcome, metrics};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     const DISK: &str = "/api/projects/{project}/resources/{kind}/{name}/disk";
     let (admin, nodes) =
         (Need::Platform(Right::ManagePlatform), "Says what the nodes have, and what is requested and used of it.");
+    let usage = "Says what uses the disks and the memory, by project and by kind.";
     vec![
         read("/api/projects/{project}/metrics", "getAppMetrics", "Gives requests, errors, latency, CPU and memory.")
             .with_query::<MetricsQuery>()
             .gives(answers!(of_app)),
         read(DISK, "getDiskUse", "Says how full an add-on's disk is.").gives(answers!(of_disk)),
         Route::new(Method::GET, "/api/cluster/metrics", "getCapacity", admin, nodes).gives(answers!(capacity)),
+        Route::new(Method::GET, "/api/cluster/usage", "getClusterUsage", Need::Platform(Right::ManagePlatform), usage)
+            .gives(answers!(cluster_usage)),
+        read("/api/projects/{project}/volume-use", "listVolumeUse", "Lists the space that measured volumes take.")
+            .gives(answers!(of_volumes)),
     ]
 }
 
@@ -30,6 +37,17 @@ async fn of_app(call: Call) -> Outcome<AppMetrics> {
 async fn of_disk(call: Call) -> Outcome<DiskUse> {
     let (kind, name) = named(&call)?;
     metrics::of_disk(&open(&call, drop).await?, kind, name).await
+}
+
+async fn of_volumes(call: Call) -> Outcome<Vec<VolumeUse>> {
+    metrics::of_volumes(&open(&call, drop).await?).await
+}
+
+async fn cluster_usage(call: Call) -> Outcome<ClusterUsage> {
+    let console = call.state::<Console>()?;
+    let source = if signed_in(&call).is_some() { Source::Prometheus } else { Source::Kubelets };
+    let (objects, kept) = (console.data().await?, console.kept(&call.caller).await?);
+    usage_report::read(&console.client, objects, kept, source).await
 }
 
 async fn capacity(call: Call) -> Outcome<Capacity> {

@@ -1,0 +1,94 @@
+//! The accounts of one server with something of every kind.
+
+use std::sync::Arc;
+
+use bko_base::json::from_value;
+use serde_json::{Value, json};
+
+use super::*;
+
+fn in_shop(name: &str, spec: Value) -> Value {
+    json!({"metadata": {"namespace": "app-shop", "name": name}, "spec": spec})
+}
+
+fn server() -> Observed {
+    let shop = in_shop("shop", json!({"bindings": [{"kind": "Postgres", "name": "db"}]}));
+    let metadata = json!({"namespace": "app-shop-pr-1", "name": "shop-pr-1", "labels": {preview::PARENT: "shop"}});
+    let mut bucket = in_shop("files", json!({}));
+    bucket["status"] = json!({"bytes": 25});
+    let objects = Objects {
+        apps: [shop, json!({"metadata": metadata, "spec": {}})].map(|app| Arc::new(from_value(&app).unwrap())).into(),
+        databases: ["db", "old"].map(|name| Arc::new(from_value(&in_shop(name, json!({}))).unwrap())).into(),
+        volumes: vec![Arc::new(from_value(&in_shop("data", json!({"size": "1Gi"}))).unwrap())],
+        stores: Vec::new(),
+        buckets: vec![Arc::new(from_value(&bucket).unwrap())],
+    };
+    let claims = [
+        ("app-shop", "vol-data", 300),
+        ("app-shop", "postgres-db", 90),
+        ("app-shop", "postgres-old", 80),
+        ("app-shop-pr-1", "postgres-db", 70),
+        ("app-gone", "vol-data", 60),
+        ("bko-apps", "registry", 50),
+        ("builds", "cache-buildkitd-p1-0", 40),
+        ("bko-apps", "garage", 30),
+        ("bko-console", "data", 20),
+        ("app-shop", "vol-deleted", 4),
+        ("app-shop", "redis-foreign", 3),
+    ];
+    let claims = claims.map(|(namespace, name, used)| json!({"namespace": namespace, "name": name, "usedBytes": used}));
+    let disk =
+        json!({"node": "one", "capacityBytes": 2000, "availableBytes": 1000, "imageBytes": 100, "claims": claims});
+    let samples = json!({
+        "claims": {"app-shop/vol-deleted": {"labels": {"shpyrd.io/volume": "deleted"}}, "bko-console/unmounted": {}},
+        "pods": {
+            "app-shop/shop-web-a": {"reservedBytes": 8, "usedBytes": 2},
+            "app-shop/shop-web-b": {"reservedBytes": 8},
+            "app-shop/db-postgres-0": {"labels": {"shpyrd.io/postgres": "db"}, "reservedBytes": 16, "usedBytes": 5},
+        },
+    });
+    Observed {
+        objects,
+        kept: vec!["gone".into()],
+        farm_namespaces: vec!["builds".into()],
+        caches: [("p1".into(), "shop".into())].into(),
+        disks: vec![from_value(&disk).unwrap()],
+        samples: from_value(&samples).unwrap(),
+    }
+}
+
+#[test]
+fn every_byte_of_a_disk_belongs_to_one_item() {
+    let usage = account(&server(), Vec::new());
+    let items = usage.items.iter().map(|it| (&*it.kind, it.project.as_deref(), &*it.name, it.amounts.disk_bytes));
+    let want = [
+        ("volumes", Some("shop"), "data", Some(300)),
+        ("other", None, "one", Some(153)),
+        ("node-images", None, "one", Some(100)),
+        ("databases", Some("shop"), "db", Some(90)),
+        ("unused-databases", Some("shop"), "old", Some(80)),
+        ("previews", Some("shop"), "shop-pr-1", Some(70)),
+        ("kept-data", Some("gone"), "gone", Some(60)),
+        ("registry", None, "registry", Some(50)),
+        ("build-caches", Some("shop"), "p1", Some(40)),
+        ("buckets", Some("shop"), "files", Some(25)),
+        ("platform", None, "bko-console", Some(20)),
+        ("buckets", None, "garage", Some(5)),
+        ("kept-data", Some("shop"), "vol-deleted", Some(4)),
+        ("other", Some("shop"), "redis-foreign", Some(3)),
+        ("processes", Some("shop"), "shop", None),
+    ];
+    assert_eq!(Vec::from_iter(items), want);
+    assert_eq!(usage.kinds.iter().filter_map(|kind| kind.amounts.disk_bytes).sum::<u64>(), 1000);
+    assert_eq!(usage.items[0].command.as_deref(), Some("bko-install app volumes shell data -a shop"));
+    assert_eq!(usage.items[13].command, None);
+}
+
+#[test]
+fn totals_have_what_is_measured_and_notes_count_the_rest() {
+    let usage = account(&server(), Vec::new());
+    let shop = json!({"name": "shop", "diskBytes": 612, "memoryBytes": 7, "reservedMemoryBytes": 32});
+    assert_eq!(json!(usage.projects[0]), shop);
+    assert_eq!(usage.items[3].amounts.memory_bytes, Some(5));
+    assert!(usage.notes.len() == 2 && usage.notes.iter().all(|note| note.ends_with(": 1")), "{:?}", usage.notes);
+}

@@ -187,6 +187,7 @@ async fn the_verbs_of_apps_use_the_sign_in_unless_a_flag_names_a_cluster() {
     for (line, start) in [
         ("app info", "GET /api/projects/shop"),
         ("app shell", "GET /api/projects/shop/shell "),
+        ("app volumes shell data", "GET /api/projects/shop/volumes/data/shell "),
         ("app run true", "GET /api/projects/shop/run "),
         ("app members list", "GET /api/projects/shop/members?"),
         ("app -a blog members set a@x.org user", "POST /api/projects/blog/members "),

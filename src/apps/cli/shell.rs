@@ -1,4 +1,4 @@
-//! `app shell`: a shell or a command in an instance that runs. Shell.
+//! `app shell` and `app volumes shell`: a shell or a command in a running instance, or in a volume. Shell.
 
 use clap::Args;
 use serde_json::json;
@@ -16,6 +16,22 @@ pub(super) struct ShellArgs {
     /// A command and its arguments [default: bash, or else sh]
     #[arg(value_name = "COMMAND", last = true)]
     command: Vec<String>,
+}
+
+#[derive(Args)]
+pub(super) struct VolumeShellArgs {
+    /// Its name
+    name: String,
+    /// A command and its arguments, which starts in the volume's folder [default: sh]
+    #[arg(value_name = "COMMAND", last = true)]
+    command: Vec<String>,
+}
+
+pub(super) async fn in_volume(cli: &Cli, VolumeShellArgs { name, command }: VolumeShellArgs) -> Outcome<u8> {
+    let app = cli.open().await?;
+    let start = CommandStart { command, input: terminal::detect(!cli.json), ..CommandStart::default() };
+    let end = remote::run(cli, app.call("openVolumeShell", &[&name])?, start, None).await?;
+    remote::conclude(cli, &end, json!({"app": app.name(), "volume": name}))
 }
 
 pub(super) async fn run(cli: &Cli, ShellArgs { instance, command }: ShellArgs) -> Outcome<u8> {

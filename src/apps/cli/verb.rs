@@ -301,7 +301,7 @@ impl Verb {
             Self::Shell(args) => return shell::run(cli, args).await,
             Self::Config(verb) => config::run(cli, verb).await,
             Self::Backups { all } => return safety::run(cli, all).await,
-            Self::Volumes(verb) => volumes::run(cli, verb).await,
+            Self::Volumes(verb) => return volumes::run(cli, verb).await,
             Self::Pg(verb) => return verb.run(cli).await,
             Self::Redis(verb) => return verb.run(cli).await,
             Self::Bucket(verb) => verb.run(cli).await,

@@ -3,6 +3,7 @@
 use bko_apps_core::api::{AccessMode, Volume, VolumeSpec};
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::project;
+use bko_base::quantity::size as readable;
 use bko_base::table;
 use clap::Subcommand;
 use kube::ResourceExt as _;
@@ -10,7 +11,9 @@ use serde_json::{Value, json};
 
 use super::data::{AcceptArgs, BackupFlags, DataVerb, FetchArgs, RestoreArgs};
 use super::session::{Cli, age, cell};
+use super::shell::{self, VolumeShellArgs};
 use crate::ops::data::Data;
+use crate::ops::metrics::VolumeUse;
 use crate::ops::{BackupSettings, Outcome, ready, usage};
 
 #[derive(Subcommand)]
@@ -46,6 +49,8 @@ pub(super) enum VolumeVerb {
         #[arg(long)]
         no_wait: bool,
     },
+    /// Open a shell, or run a command, in a volume, also while its app is stopped
+    Shell(VolumeShellArgs),
     /// Change whether and when a volume is backed up
     Update {
         /// Its name
@@ -68,12 +73,16 @@ pub(super) enum VolumeVerb {
     },
 }
 
-pub(super) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome {
-    let show = |volume: Volume| cli.show(&describe(&volume), &rows(&[volume]));
-    match verb {
+pub(super) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome<u8> {
+    let show = |volume: Volume| cli.show(&describe(&volume, &[]), &rows(&[volume], &[]));
+    let outcome = match verb {
+        VolumeVerb::Shell(args) => return shell::in_volume(cli, args).await,
         VolumeVerb::List => {
-            let all = cli.open().await?.volumes().await?;
-            cli.show(&all.iter().map(describe).collect(), &rows(&all))
+            let app = cli.open().await?;
+            let all = app.volumes().await?;
+            // An earlier console lacks this operation.
+            let measured: Vec<VolumeUse> = app.call("listVolumeUse", &[])?.send().await.unwrap_or_default();
+            cli.show(&all.iter().map(|volume| describe(volume, &measured)).collect(), &rows(&all, &measured))
         }
         VolumeVerb::Create { name, size, storage_class, shared, backups, no_wait } => {
             let access_mode = if shared { AccessMode::ReadWriteMany } else { AccessMode::ReadWriteOnce };
@@ -105,26 +114,46 @@ pub(super) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome {
             }
             cli.show(&json!({"name": name, "claim": claim, "claimKept": kept}), &text)
         }
-    }
+    };
+    outcome.map(|()| 0)
 }
 
-fn describe(volume: &Volume) -> Value {
+fn used_bytes(volume: &Volume, measured: &[VolumeUse]) -> Option<u64> {
+    measured.iter().find(|one| one.name == volume.name_any()).map(|one| one.used_bytes)
+}
+
+fn describe(volume: &Volume, measured: &[VolumeUse]) -> Value {
     let (spec, status) = (&volume.spec, volume.status.clone().unwrap_or_default());
     let (reason, message) = ready(&status.conditions);
     json!({
         "name": volume.name_any(), "size": spec.size, "storageClass": spec.storage_class, "accessMode": spec.access_mode,
         "phase": status.phase.unwrap_or_default(), "mountedBy": status.mounted_by, "reason": reason, "message": message,
-        "lastGoodBackup": status.data.last_good_backup,
+        "lastGoodBackup": status.data.last_good_backup, "usedBytes": used_bytes(volume, measured),
     })
 }
 
-fn rows(volumes: &[Volume]) -> String {
+fn rows(volumes: &[Volume], measured: &[VolumeUse]) -> String {
     let row = |volume: &Volume| {
         let (spec, status) = (&volume.spec, volume.status.clone().unwrap_or_default());
         let (phase, mode) = (format!("{:?}", status.phase.unwrap_or_default()), format!("{:?}", spec.access_mode));
         let users = cell((!status.mounted_by.is_empty()).then(|| status.mounted_by.join(", ")));
         let proved = age(status.data.last_good_backup.as_ref());
-        [volume.name_any(), spec.size.clone(), phase, mode, cell(spec.storage_class.as_ref()), users, proved]
+        let used = cell(used_bytes(volume, measured).map(readable));
+        [volume.name_any(), spec.size.clone(), phase, mode, cell(spec.storage_class.as_ref()), users, proved, used]
     };
-    table::plain(["NAME", "SIZE", "PHASE", "ACCESS", "CLASS", "MOUNTED BY", "LAST BACKUP"], volumes.iter().map(row))
+    let heads = ["NAME", "SIZE", "PHASE", "ACCESS", "CLASS", "MOUNTED BY", "LAST BACKUP", "USED"];
+    table::plain(heads, volumes.iter().map(row))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_released_columns_keep_their_positions() {
+        let volume = Volume::new("data", VolumeSpec { size: "5Gi".into(), ..VolumeSpec::default() });
+        let table = rows(&[volume], &[VolumeUse { name: "data".into(), used_bytes: 3 << 30 }]);
+        let row = Vec::from_iter(table.lines().nth(1).unwrap().split_whitespace()).join(" ");
+        assert!(row.starts_with("data 5Gi Pending ReadWriteOnce ") && row.ends_with(" 3.0 GiB"), "{table}");
+    }
 }

@@ -1,5 +1,7 @@
 //! The volumes of an app. Shell.
 
+pub(crate) mod shell;
+
 use std::collections::BTreeSet;
 
 use bko_apps_addons_core::volume_backups::{self, BackupSource};

@@ -18,13 +18,14 @@ use crate::ops::addons::import::{self, Imported};
 use crate::ops::addons::server::{self, Server};
 use crate::ops::exec::{self, End, while_open};
 use crate::ops::one_off::{self, Input, SHELL};
-use crate::ops::{Context, Event, Outcome, because, failed, instances, usage};
+use crate::ops::{Context, Event, Outcome, because, failed, instances, usage, volumes};
 
 /// Buildpacks put their programs on the `PATH` through their launcher.
 const BEST_SHELL: &str = "shell=$(command -v bash) || shell=/bin/sh; launcher=/cnb/lifecycle/launcher; \
     [ -x $launcher ] && exec $launcher -- \"$shell\"; exec \"$shell\"";
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
+    const VOLUME_SHELL: &str = "/api/projects/{project}/volumes/{volume}/shell";
     const APP_TUNNEL: &str = "/api/projects/{project}/tunnel";
     const CLIENT: &str = "/api/projects/{project}/resources/{kind}/{name}/client";
     const IMPORT: &str = "/api/projects/{project}/resources/{kind}/{name}/import";
@@ -37,6 +38,8 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
             .connects(answers!(run, socket)),
         socket("/api/projects/{project}/shell", "openShell", "Open a shell", "Enters an instance that runs.")
             .connects(answers!(shell, socket)),
+        socket(VOLUME_SHELL, "openVolumeShell", "Open a volume", "Runs a shell in a new pod that mounts the volume.")
+            .connects(answers!(volume_shell, socket)),
         socket(APP_TUNNEL, "connectToApp", "Connect to an app", "Relays one connection to `web`.")
             .connects(answers!(to_app, socket)),
         socket(CLIENT, "openClient", "Open an add-on's client", "Runs psql, valkey-cli or redis-cli.")
@@ -96,6 +99,13 @@ async fn shell(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<C
     ctx.emit(Event::Notice(format!("Entering {instance}, pod {pod}")));
     let end = exec::exec(ctx, (&pod, container), command, start.input, &mut socket).await?;
     Ok(CommandEnd { instance: Some(instance), ..ended(end, pod) })
+}
+
+async fn volume_shell(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<CommandEnd> {
+    refuse_instance(&start)?;
+    let (ctx, volume) = (&project(&call, &socket).await?, call.parameter("volume"));
+    let (pod, end) = volumes::shell::run(ctx, volume, start.command, (start.input, start.size), &mut socket).await?;
+    Ok(ended(end, pod))
 }
 
 /// The add-on of the path, if it has a server.

@@ -11,6 +11,7 @@ mod hooks;
 mod refusal;
 mod requests;
 mod statuses;
+mod token;
 mod transport;
 
 use std::net::SocketAddr;

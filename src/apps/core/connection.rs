@@ -17,7 +17,7 @@ use crate::config::{Config, RoutingMode};
 use crate::credentials::{self, CredentialKind};
 use crate::{edge, project};
 
-/// The condition that an App has, as false, while it cannot read the branch that it follows without a connection.
+/// The condition that an App has, as false, while it is refused the branch that it follows, or the checks that it awaits.
 pub const SOURCE: &str = "Source";
 /// What the names of our own statuses begin with.
 const OURS: &str = "bko/";

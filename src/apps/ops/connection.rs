@@ -129,7 +129,11 @@ pub(crate) async fn connect(
     let repository = Repository { forge: connection.forge, url: connection.url.clone(), token: login.token.clone() };
     let known = config.clone().unwrap_or_default();
     let forge = webhook::open(&repository, &known, asker).await?;
-    connection.branch = Some(branch(&forge, &connection).await?);
+    let branch = branch(&forge, &connection).await?;
+    if connection.wait_for_checks {
+        forge.require_readable_checks(&branch).await.map_err(Trouble::failure)?;
+    }
+    connection.branch = Some(branch);
 
     let link = Link { connection, previews: asked.previews, deploys: asked.deploy != Some(false), may_manage, config };
     link.apply(&mut app.clone())?;

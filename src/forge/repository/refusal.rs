@@ -50,7 +50,10 @@ impl Need {
             (Kind::GitHub, Self::Repository | Self::Commits | Self::Archive) => "Contents: read",
             (Kind::GitHub, Self::Requests | Self::Comments) => "Pull requests: write",
             (Kind::GitHub, Self::Statuses) => "Commit statuses: write",
-            (Kind::GitHub, Self::CheckRuns) => "Checks: read",
+            (Kind::GitHub, Self::CheckRuns) => {
+                return "to be a classic one with the scope \"repo\", since a fine-grained one cannot read checks"
+                    .into();
+            }
             (Kind::GitHub, Self::Hooks) => "Webhooks: write",
         };
         format!("the permission \"{permission}\" (a classic token: the scope \"repo\")")

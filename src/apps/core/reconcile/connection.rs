@@ -49,12 +49,9 @@ fn tell_unknown(pass: &mut Pass<'_>, why: String) {
     }
 }
 
-/// Says that an App without a connection stays at its commit until somebody acts. Nothing else would show that.
+/// Says that an App stays at its commit until somebody acts, as when its token has expired.
 pub(super) fn stalled(pass: &mut Pass<'_>, why: &Unavailable) {
     let Unavailable::Missing(why) = why else { return };
-    if connection::follows(pass.app) {
-        return;
-    }
     // The stored condition has the time of the transition.
     let stored = pass.app.status.as_ref().and_then(|status| condition::find(&status.conditions, SOURCE));
     pass.status.conditions.extend(stored.cloned());
@@ -91,6 +88,10 @@ pub(super) fn choose(pass: &mut Pass<'_>, built: Option<&str>, head: String) -> 
         return Ok(head);
     };
     tell(pass, Some(&head), state, Some(why));
+    let observed = pass.observed;
+    if let Some(Err(cause)) = &observed.answers.checks {
+        stalled(pass, cause);
+    }
     let since = pass.status.connection.as_ref().and_then(|status| status.since.as_ref());
     if state == HeadState::WaitingForChecks && pass.age(since) < WHILE_CHECKED.1 {
         pass.again(WHILE_CHECKED.0);

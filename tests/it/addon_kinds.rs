@@ -26,7 +26,7 @@ fn places(kind: AddonKind) -> Vec<(&'static str, String)> {
         ("src/apps/core/api/app.rs", format!("`{name}`")),
         ("docs/apps/addons.md", format!("| `{name}` | `{prefix}_")),
         ("docs/reference/cli.md", format!("app {verb} create")),
-        ("src/apps/notify/term.rs", format!("faults::addon(AddonKind::{name},")),
+        ("src/apps/notify/world.rs", format!("faults::addon(AddonKind::{name},")),
         ("src/apps/backup/inventory.rs", format!("=> DataKind::{name},")),
     ];
     match DataKind::from(kind).row().backup_method {
@@ -79,7 +79,7 @@ fn report_places(kind: DataKind) -> [(&'static str, String); 2] {
             format!("(DataKind::{kind}, BackupSource::from("),
         ),
     };
-    [("src/apps/notify/term.rs", notification), ("src/apps/ops/safety.rs", line)]
+    [("src/apps/notify/world.rs", notification), ("src/apps/ops/safety.rs", line)]
 }
 
 #[test]

@@ -20,8 +20,8 @@ use prometheus_client::registry::Registry;
 use crate::environment::Environment as _;
 use crate::files::Files;
 use crate::metrics::Metrics;
-use crate::parting;
 use crate::server::run;
+use crate::{notifications, parting};
 
 /// The role that builds, releases and rolls out apps.
 pub const ROLE: &str = "apps-controller";
@@ -64,7 +64,7 @@ impl Run for ServerArgs {
         self.log.start(global);
         finish(block_on(async {
             let (mut registry, notifier) = (Registry::default(), Notifier::default());
-            let files = self.files(&mut registry, &notifier).map_err(|error| Failure::new(Code::Usage, error))?;
+            let files = self.files(&mut registry).map_err(|error| Failure::new(Code::Usage, error))?;
             let (server, listener) = start(&self.controller, MANAGER, global).await?;
             // Each project has a watch, and each watch a connection.
             descriptors::raise();
@@ -72,8 +72,14 @@ impl Run for ServerArgs {
             let has_edge = files.settings().config.routing.mode == RoutingMode::Edge;
             let has_backups = !files.settings().config.backup.url.is_empty();
             let work = async {
+                let files = Arc::new(files);
+                let notify = async {
+                    if self.notify {
+                        Box::pin(notifications::run(&notifier, &server, files.clone())).await;
+                    }
+                };
                 tokio::select! {
-                    () = run(&server, Arc::new(files), metrics) => {}
+                    _ = futures::future::join(run(&server, files.clone(), metrics), notify) => {}
                     () = crate::evicted_pods::run(&server, has_backups), if self.delete_evicted_pods => {}
                 }
                 if has_edge {
@@ -87,12 +93,12 @@ impl Run for ServerArgs {
 }
 
 impl ServerArgs {
-    fn files(&self, registry: &mut Registry, notifier: &Notifier) -> anyhow::Result<Files> {
+    fn files(&self, registry: &mut Registry) -> anyhow::Result<Files> {
         let config = read_config(&self.config, |text| text.parse().map_err(anyhow::Error::msg))?;
         let (key, certificates) = (read_key(&self.key_file)?, bko_apps_certificates::Metrics::register(registry));
         let addons = bko_apps_addons::Metrics::register(registry);
-        let (credentials, notifier) = (self.registry_credentials.clone(), self.notify.then(|| notifier.clone()));
-        Files::open(config, key, self.ca_file.clone(), credentials, certificates, addons, notifier)
+        let credentials = self.registry_credentials.clone();
+        Files::open(config, key, self.ca_file.clone(), credentials, certificates, addons)
             .map(|files| files.measuring_disks(self.measure_disks))
     }
 }

@@ -15,7 +15,6 @@ use bko_apps_core::config::{Config, REGISTRY, RoutingMode};
 use bko_apps_core::connection::{Check, Notice, Repository};
 use bko_apps_core::preview::Request;
 use bko_apps_core::reconcile::{Settings, Unavailable};
-use bko_apps_notify::Notifier;
 use bko_dns::Resolver;
 use bko_forge::Guard;
 use bko_registry::{Credentials, Reference};
@@ -82,7 +81,6 @@ pub(crate) struct Files {
     edge: Option<EdgeClients>,
     certificates: bko_apps_certificates::Metrics,
     addons: bko_apps_addons::Metrics,
-    notifier: Option<Notifier>,
     forge_cache: Arc<bko_forge::Cache>,
     measures_disks: bool,
 }
@@ -95,7 +93,6 @@ impl Files {
         credentials: Option<PathBuf>,
         certificates: bko_apps_certificates::Metrics,
         addons: bko_apps_addons::Metrics,
-        notifier: Option<Notifier>,
     ) -> anyhow::Result<Self> {
         let edge = (config.routing.mode == RoutingMode::Edge).then(|| EdgeClients::new(&config)).transpose()?;
         let settings = read(Settings { config, key, ..Settings::default() }, &authority, credentials.as_deref())?;
@@ -107,7 +104,6 @@ impl Files {
             edge,
             certificates,
             addons,
-            notifier,
             forge_cache: Arc::default(),
             measures_disks: false,
         })
@@ -121,7 +117,7 @@ impl Files {
         self.edge.as_ref().ok_or_else(|| away("this installation has no edge"))
     }
 
-    async fn forge(&self, repository: &Repository) -> Result<bko_forge::Repository, Unavailable> {
+    pub(crate) async fn forge(&self, repository: &Repository) -> Result<bko_forge::Repository, Unavailable> {
         let loaded = self.loaded();
         let opened = forge::open(repository, &loaded.settings.config, &loaded.authorities).await?;
         Ok(opened.with_cache(self.forge_cache.clone()))
@@ -227,14 +223,6 @@ impl Environment for Files {
     fn certificates<'a>(&'a self, server: &'a Server) -> BoxFuture<'a, ()> {
         let (settings, metrics) = (self.settings(), self.certificates.clone());
         Box::pin(async move { bko_apps_certificates::run(server, &settings.config, metrics).await })
-    }
-
-    fn notifications<'a>(&'a self, server: &'a Server) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
-            if let Some(notifier) = &self.notifier {
-                notifier.run(server).await;
-            }
-        })
     }
 
     fn disks<'a>(&'a self, server: &'a Server) -> BoxFuture<'a, ()> {

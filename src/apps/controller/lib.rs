@@ -35,6 +35,7 @@ mod images;
 mod layers;
 mod metrics;
 mod notices;
+mod notifications;
 mod parting;
 mod pass;
 mod previews;

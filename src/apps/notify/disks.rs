@@ -2,7 +2,7 @@
 
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
-use bko_apps_core::project;
+use bko_apps_core::{disk, project};
 use bko_base::quantity::size;
 use bko_workload::kubelet::{FileSystem, Summary};
 use k8s_openapi::api::core::v1::{NodeAddress, NodeCondition, NodeDaemonEndpoints};
@@ -17,6 +17,9 @@ use crate::sight::{Fault, Sight, Sights};
 pub(crate) const MEASURED: &str = "disk/";
 /// A disk is well again so many points below the limit.
 const MARGIN: u64 = 5;
+/// From this share, a disk is reported again whenever it has risen by the margin.
+const REPEAT_PERCENT: u64 = 85;
+pub(crate) const USAGE: &str = "bko-install cluster usage";
 
 /// Of a Node, its conditions and the way to its kubelet.
 #[derive(Deserialize)]
@@ -53,7 +56,7 @@ pub(crate) fn pressure(node: &Node) -> Seen {
             kind: "disk",
             title: format!("The node {name} is out of disk space"),
             detail: "its kubelet evicts pods, and starts no new ones".into(),
-            command: format!("kubectl describe node {name}"),
+            command: USAGE.into(),
             ..Fault::default()
         }),
         Some("False") => Sight::Well,
@@ -78,6 +81,10 @@ impl Disk {
         (self.capacity - self.free).saturating_mul(100) / self.capacity
     }
 
+    fn judge_node(self, node: &str, settings: &Settings) -> Sight {
+        self.judge(settings.disk_percent, &format!("The disk of the node {node}"), None, USAGE.into())
+    }
+
     fn judge(self, limit: u64, what: &str, app: Option<&str>, command: String) -> Sight {
         match self.percent() {
             percent if percent >= limit => Sight::Failing(Fault {
@@ -86,6 +93,7 @@ impl Disk {
                 title: format!("{what} is nearly full"),
                 detail: format!("{percent}% is used, and {} of {} is free", size(self.free), size(self.capacity)),
                 command,
+                occurrence: percent.to_string(),
                 ..Fault::default()
             }),
             percent if percent + MARGIN >= limit => Sight::Unsure,
@@ -97,7 +105,7 @@ impl Disk {
 /// The node's own disk, and each of our claims that has another.
 pub(crate) fn judge(node: &str, summary: &Summary, settings: &Settings) -> Sights {
     let own = [summary.root(), summary.images()].map(Disk::of);
-    let (mut sights, mut command) = (Sights::new(), format!("kubectl describe node {node}"));
+    let mut sights = Sights::new();
     for (claim, volume) in summary.claims() {
         let (namespace, claim) = (claim.namespace.as_str(), claim.name.as_str());
         let app = project_of(namespace);
@@ -106,23 +114,44 @@ pub(crate) fn judge(node: &str, summary: &Summary, settings: &Settings) -> Sight
         let cure = cure(namespace, claim, disk);
         // A claim that is a folder of the node has the node's figures.
         if own.iter().flatten().any(|own| own.capacity == disk.capacity) {
-            if (namespace, claim) == (NAMESPACE, "registry") {
-                command = cure;
-            }
             continue;
         }
         let what = format!("The disk {claim} of {}", app.map_or(namespace.into(), |app| format!("the app {app}")));
         sights.insert(format!("{MEASURED}{namespace}/{claim}"), disk.judge(settings.disk_percent, &what, app, cure));
     }
     let fullest = own.into_iter().flatten().max_by_key(|disk| disk.percent());
-    let what = format!("The disk of the node {node}");
-    let mut sight = fullest.map_or(Sight::Unsure, |disk| disk.judge(settings.disk_percent, &what, None, command));
+    let mut sight = fullest.map_or(Sight::Unsure, |disk| disk.judge_node(node, settings));
     if let (Sight::Failing(fault), Some(bytes)) = (&mut sight, summary.images().used_bytes) {
         let remedy = "`crictl rmi --prune` on the node (`k3s crictl` on k3s) removes the unused ones";
         fault.detail = format!("{}. Container images take {}, and {remedy}", fault.detail, size(bytes));
     }
     sights.insert(format!("{MEASURED}{node}"), sight);
     sights
+}
+
+/// A node's disk by the controller's report, unless its figures are out of date.
+pub(crate) fn reported(disk: &disk::Disk, settings: &Settings) -> Option<Sight> {
+    let (capacity, free) = (disk.capacity_bytes, disk.available_bytes.min(disk.capacity_bytes));
+    (disk.error.is_none() && capacity > 0).then(|| Disk { capacity, free }.judge_node(&disk.node, settings))
+}
+
+/// Orders the sights of one disk. The occurrence of its fault is the used share.
+pub(crate) fn severity(sight: &Sight) -> (u8, u64) {
+    match sight {
+        Sight::Well => (0, 0),
+        Sight::Unsure => (1, 0),
+        Sight::Failing(fault) => (2, fault.occurrence.parse().unwrap_or_default()),
+    }
+}
+
+/// The occurrence that an open warning keeps without a message, or `None` if the disk has filled enough for another.
+/// It follows a disk down, so that a second shortage is reported too. Earlier releases stored no share.
+pub(crate) fn quiet_occurrence(reported: &str, current: &str) -> Option<String> {
+    match (reported.parse::<u64>(), current.parse::<u64>()) {
+        (Ok(before), Ok(now)) if now >= before.saturating_add(MARGIN).max(REPEAT_PERCENT) => None,
+        (Ok(before), Ok(now)) if now + 2 * MARGIN > before => Some(reported.into()),
+        _ => Some(current.into()),
+    }
 }
 
 fn cure(namespace: &str, claim: &str, disk: Disk) -> String {
@@ -185,7 +214,7 @@ mod tests {
             "disk/app-shop/redis-cache: Unsure",
             "disk/app-shop/vol-uploads: bko-install app volumes resize uploads 2Gi --app shop",
             "disk/bko-apps/garage: Well",
-            "disk/one: bko-install app registry collect",
+            "disk/one: bko-install cluster usage",
         ];
         assert_eq!(said, wanted);
     }

@@ -1,12 +1,10 @@
-//! What the statuses of apps, volumes, add-ons, certificates and the cluster's archive say. Pure.
+//! What the statuses of rehearsals, volumes, add-ons, certificates and the cluster's archive say. Pure.
 
 use std::sync::Arc;
 
 use bko_apps_addons_core::postgres;
 use bko_apps_addons_core::volume_backups::{self, BackupSource};
-use bko_apps_core::api::{
-    AddonStatus, AppPhase, AppStatus, Postgres, READY, RehearsalPhase, WAITING_FOR_ACCEPTANCE, label,
-};
+use bko_apps_core::api::{AddonStatus, AppStatus, Connection, Postgres, READY, RehearsalPhase, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::{preview, project};
@@ -22,12 +20,26 @@ use crate::sight::{Fault, Sight, Sights};
 /// A key, and how that thing stands. It is `None` for what belongs to no project.
 pub(crate) type Seen = Option<(String, Sight)>;
 
-/// An App without its spec.
+/// An App without most of its spec.
 #[derive(Deserialize)]
 pub(crate) struct App {
-    metadata: ObjectMeta,
+    pub(crate) metadata: ObjectMeta,
     #[serde(default)]
-    status: AppStatus,
+    pub(crate) spec: Spec,
+    #[serde(default)]
+    pub(crate) status: AppStatus,
+}
+
+#[derive(Default, Deserialize)]
+pub(crate) struct Spec {
+    pub(crate) connection: Option<Connection>,
+}
+
+impl App {
+    /// Its name, if it is the App of a project.
+    pub(crate) fn name(&self) -> Option<&str> {
+        names(&self.metadata).filter(|(project, name)| project == name).map(|(_, name)| name)
+    }
 }
 
 /// The project whose namespace this is.
@@ -57,46 +69,8 @@ pub(crate) fn drop_passing(sights: &mut Sights, apps: &[Arc<App>]) {
     }
 }
 
-pub(crate) fn app(App { metadata, status }: &App) -> Seen {
-    let (app, _) = names(metadata).filter(|(project, name)| project == name)?;
-    let sight = match (status.phase, condition::find(&status.conditions, READY)) {
-        (Some(AppPhase::Running | AppPhase::Sleeping), _) => Sight::Well,
-        (_, Some(ready)) if ready.reason == WAITING_FOR_ACCEPTANCE => {
-            match status.processes.iter().find(|(_, process)| process.failing > 0) {
-                Some((name, process)) => {
-                    let title = format!("Instances of the app {app} fail");
-                    let detail = format!("{}: instances of {name} fail", process.reason.as_deref().unwrap_or("Failed"));
-                    passing_fault("app", app, title, detail, format!("bko-install app info --app {app}"))
-                }
-                None if status.processes.values().all(|process| process.ready >= process.desired) => Sight::Well,
-                None => Sight::Unsure,
-            }
-        }
-        // Whoever has cancelled a deploy knows of it.
-        (Some(AppPhase::Failed), Some(ready)) if ready.reason != "Cancelled" => {
-            let is_rollout = status.failure.as_ref().is_some_and(|failure| failure.reason == ready.reason);
-            let is_live = !is_rollout && status.processes.values().any(|process| process.failing > 0);
-            let fault = Fault {
-                app: Some(app.into()),
-                detail: format!("{}: {}", ready.reason, ready.message),
-                command: format!("bko-install app info --app {app}"),
-                ..Fault::default()
-            };
-            Sight::Failing(if is_live {
-                Fault { kind: "app", title: format!("Instances of the app {app} fail"), may_pass: true, ..fault }
-            } else {
-                let occurrence =
-                    format!("b{}v{}", status.latest_build.unwrap_or(0), status.latest_release.unwrap_or(0));
-                Fault { kind: "deploy", title: format!("A deploy of the app {app} has failed"), occurrence, ..fault }
-            })
-        }
-        _ => Sight::Unsure,
-    };
-    Some((format!("app/{app}"), sight))
-}
-
 /// A held release has a key of its own, since the live one can fail and recover meanwhile.
-pub(crate) fn hold(App { metadata, status }: &App) -> Seen {
+pub(crate) fn hold(App { metadata, status, .. }: &App) -> Seen {
     let (app, _) = names(metadata).filter(|(project, name)| project == name)?;
     let seen = status.rehearsal.as_ref()?;
     let is_over = Some(seen.release) != status.latest_release
@@ -109,7 +83,7 @@ pub(crate) fn hold(App { metadata, status }: &App) -> Seen {
             detail: condition::find(&status.conditions, READY).map(|ready| ready.message.clone()).unwrap_or_default(),
             command: format!("bko-install app rehearsals r{} --app {app}", seen.number),
             occurrence: format!("r{}", seen.number),
-            may_pass: false,
+            ..Fault::default()
         })
     } else {
         Sight::Well
@@ -215,11 +189,26 @@ pub(crate) fn archive(note: Option<&ConfigMap>, hours: Option<u32>, watched: Tim
     } else if hours.is_some_and(|hours| age.as_secs() > u64::from(hours) * 3600) {
         fault("The backup of the cluster is overdue", format!("no good one was made in {}", elapsed::one_unit(age)))
     } else if good.is_some() && outcome["last"]["finished"].is_string() {
-        Sight::Well
+        completeness(&bko_base::json::from_value::<Vec<String>>(&outcome["missed"]).unwrap_or_default())
     } else {
         Sight::Unsure
     };
     Some(("archive".into(), sight))
+}
+
+fn completeness(missed: &[String]) -> Sight {
+    if missed.is_empty() {
+        return Sight::Well;
+    }
+    Sight::Failing(Fault {
+        kind: "backup",
+        title: "The backup of the cluster is incomplete".into(),
+        detail: format!("it lacks {}", missed.join("; ")),
+        command: "bko-install cluster backup".into(),
+        // A later failure of the whole backup gets a message of its own.
+        occurrence: "incomplete".into(),
+        ..Fault::default()
+    })
 }
 
 /// The saves of changes between two archives.
@@ -260,42 +249,24 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_deploy_differs_from_failing_instances_and_a_cancelled_one_is_no_fault() {
-        let judged = |phase: &str, reason: &str, failure: Value| {
-            let status = json!({
-                "phase": phase, "conditions": [condition::new(READY, false, reason, "", None, hour(0))],
-                "latestBuild": 2, "latestRelease": 3, "failure": failure,
-                "processes": {"web": {"failing": 1}},
-            });
-            said(app(&read(json!({"metadata": {"namespace": "app-shop", "name": "shop"}, "status": status}))))
+    fn a_hold_ends_with_a_later_release_or_a_cancellation() {
+        let judged = |latest: u32, failure: Value| {
+            let rehearsal = json!({"number": 4, "release": 3, "phase": "Held"});
+            let status = json!({"latestRelease": latest, "failure": failure, "rehearsal": rehearsal});
+            said(hold(&read(json!({"metadata": {"namespace": "app-shop", "name": "shop"}, "status": status}))))
         };
-        let (failure, info) =
-            (json!({"release": 3, "reason": "Crash", "message": ""}), "bko-install app info --app shop");
-        assert_eq!(judged("Failed", "Crash", failure), format!("A deploy of the app shop has failed|{info}|b2v3"));
-        assert_eq!(judged("Failed", "Crash", json!(null)), format!("Instances of the app shop fail|{info}|"));
-        assert_eq!(judged("Failed", "Cancelled", json!(null)), "Unsure");
-        assert_eq!(judged("Building", "Building", json!(null)), "Unsure");
-        assert_eq!(judged("Sleeping", "Sleeping", json!(null)), "Well");
+        let held = "A release of the app shop waits for acceptance|bko-install app rehearsals r4 --app shop|r4";
+        assert_eq!(judged(3, json!(null)), held);
+        assert_eq!(judged(4, json!(null)), "Well");
+        assert_eq!(judged(3, json!({"release": 3, "reason": "Cancelled", "message": ""})), "Well");
     }
 
     #[test]
-    fn a_hold_and_the_live_release_are_judged_apart() {
-        let judged = |web: Value, latest: u32, failure: Value| {
-            let ready = condition::new(READY, false, WAITING_FOR_ACCEPTANCE, "", None, hour(0));
-            let status = json!({
-                "phase": "Pending", "conditions": [ready], "latestRelease": latest, "failure": failure,
-                "rehearsal": {"number": 4, "release": 3, "phase": "Held"}, "processes": {"web": web},
-            });
-            let one: App = read(json!({"metadata": {"namespace": "app-shop", "name": "shop"}, "status": status}));
-            [said(app(&one)), said(hold(&one))]
-        };
-        let held = "A release of the app shop waits for acceptance|bko-install app rehearsals r4 --app shop|r4";
-        let fail = "Instances of the app shop fail|bko-install app info --app shop|";
-        assert_eq!(judged(json!({"desired": 1, "failing": 1}), 3, json!(null)), [fail, held]);
-        assert_eq!(judged(json!({"desired": 1}), 3, json!(null)), ["Unsure", held]);
-        assert_eq!(judged(json!({"desired": 1, "ready": 1}), 3, json!(null)), ["Well", held]);
-        assert_eq!(judged(json!({}), 4, json!(null))[1], "Well");
-        assert_eq!(judged(json!({}), 3, json!({"release": 3, "reason": "Cancelled", "message": ""}))[1], "Well");
+    fn an_archive_that_lacks_something_is_a_fault() {
+        let outcome = json!({"last": {"finished": hour(1)}, "lastSuccess": hour(1), "missed": ["the database db"]});
+        let note: ConfigMap = read(json!({"data": {"outcome.json": outcome.to_string()}}));
+        let want = "The backup of the cluster is incomplete|bko-install cluster backup|incomplete";
+        assert_eq!(said(archive(Some(&note), Some(26), hour(0), hour(2))), want);
     }
 
     #[test]

@@ -15,12 +15,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::message::Message;
 use crate::sight::{Sight, Sights};
+use crate::{apps, disks};
 
 /// The longest that an attempt may take.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(15);
 /// How long an attempt that has not been heard of keeps others off its receiver.
 const CLAIM: Duration = Duration::from_secs(40);
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(300));
+/// After so many failed attempts, which take about five minutes, a receiver counts as unreachable.
+const UNREACHABLE: u32 = 7;
 /// Bytes of open faults and of waiting messages. A ConfigMap holds 1 MiB.
 const MOST_OPEN: usize = 350_000;
 const MOST_WAITING: usize = 550_000;
@@ -35,6 +38,10 @@ pub struct Ledger {
     pub receivers: BTreeMap<String, Progress>,
     /// Why some disks are not measured.
     pub unmeasured: Option<String>,
+    /// The heartbeats, by their names.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub heartbeats: BTreeMap<String, HeartbeatState>,
     /// The oldest first.
     outbox: Vec<Waiting>,
 }
@@ -66,10 +73,27 @@ pub struct Progress {
     pub error: Option<String>,
     /// The answer to the last request for a test.
     pub tested: Option<Tested>,
+    /// The last message that it has refused, and that was set aside.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refused: Option<Message>,
     failures: u32,
     retry_at: Option<Timestamp>,
     busy_until: Option<Timestamp>,
     dropped: u64,
+}
+
+/// How a heartbeat is doing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+#[doc(hidden)]
+pub struct HeartbeatState {
+    /// Why it is not being sent.
+    pub withheld: Option<String>,
+    /// Why the last one did not arrive.
+    pub error: Option<String>,
+    /// The answer to the last request for a test.
+    pub tested: Option<Tested>,
 }
 
 /// What came of a test message.
@@ -86,6 +110,8 @@ pub struct Tested {
 pub(crate) struct Attempt {
     pub(crate) receiver: String,
     pub(crate) message: Message,
+    /// How many attempts in a row have failed before it.
+    pub(crate) failures: u32,
     test: Option<String>,
     dropped: u64,
 }
@@ -98,6 +124,19 @@ impl Ledger {
     /// How many messages wait for a receiver.
     pub fn waiting(&self, receiver: &str) -> usize {
         self.outbox.iter().filter(|waiting| waiting.to.contains(receiver)).count()
+    }
+
+    /// A receiver whose messages have been waiting for minutes.
+    pub(crate) fn unreachable_receiver(&self) -> Option<&String> {
+        let failing = self.receivers.iter().filter(|(_, progress)| progress.failures >= UNREACHABLE);
+        failing.map(|(name, _)| name).find(|name| self.waiting(name) > 0)
+    }
+
+    /// Earlier releases kept an app's failing instances under the key of its deploys.
+    fn move_legacy_keys(&mut self) {
+        let legacy = self.open.extract_if(.., |key, open| key.starts_with("app/") && open.message.kind == "app");
+        let moved = Vec::from_iter(legacy.map(|(key, open)| (apps::instances_key(&key["app/".len()..]), open)));
+        self.open.extend(moved);
     }
 
     /// Forgets other receivers than these. A new one hears of all open faults.
@@ -117,13 +156,21 @@ impl Ledger {
 
     /// Begins and ends faults. A thing without a sight is gone, unless it `may_be_unseen`.
     pub(crate) fn observe(&mut self, sights: &Sights, may_be_unseen: impl Fn(&str) -> bool, now: Timestamp) {
+        self.move_legacy_keys();
         let has_ended = |key: &String| sights.get(key).map_or(!may_be_unseen(key), |sight| *sight == Sight::Well);
         for (key, Open { message, since, told, .. }) in self.open.extract_if(.., |key, _| has_ended(key)) {
             self.outbox.push(Waiting { message: message.resolved(since, !sights.contains_key(&key), now), to: told });
         }
         let mut used = size(&self.open);
         for (key, sight) in sights {
-            let (Sight::Failing(fault), earlier) = (sight, self.open.get(key)) else { continue };
+            let Sight::Failing(fault) = sight else { continue };
+            if let Some(open) = self.open.get_mut(key).filter(|_| key.starts_with(disks::MEASURED))
+                && let Some(occurrence) = disks::quiet_occurrence(&open.occurrence, &fault.occurrence)
+            {
+                open.occurrence = occurrence;
+                continue;
+            }
+            let earlier = self.open.get(key);
             // One that finds no room is told when others have ended.
             if earlier.map_or(used > MOST_OPEN, |open| open.occurrence == fault.occurrence) {
                 continue;
@@ -164,7 +211,7 @@ impl Ledger {
             (None, count) => (Message::dropped(count, progress.delivered_at, now), count),
         };
         progress.busy_until = now.checked_add(CLAIM).ok();
-        Some(Attempt { receiver: receiver.into(), message, test, dropped })
+        Some(Attempt { receiver: receiver.into(), message, failures: progress.failures, test, dropped })
     }
 
     /// Ends an attempt. A message that has failed stays the first of its receiver.

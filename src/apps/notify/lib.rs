@@ -6,28 +6,44 @@
 //! | | |
 //! |---|---|
 //! | `settings`, `receiver` | what the installer and the administrator have set; pure |
-//! | `sight`, `faults`, `disks` | what is wrong now, and whether it has lasted; pure |
+//! | `sight`, `faults`, `apps`, `platform`, `disks`, `usage`, `freshness` | what is wrong, and for how long; pure |
 //! | `message`, `ledger` | what is said, what was told and what waits; pure |
-//! | `store` | the ConfigMap and the Secret |
-//! | `webhook`, `mail`, `kubelets` | the three clients |
-//! | `term` | the watches and the loop |
+//! | `webhook`, `mail`, `kubelets` | the clients |
+//! | `delivery`, `heartbeat`, `tokens` | one attempt, one heartbeat, and the expiry of forge tokens |
+//! | `store`, `world` | the ConfigMap and the Secret, and the caches of all that is watched |
+//! | `term`, `notifier` | the loops, and when this process runs them |
 
+mod apps;
+mod delivery;
 mod disks;
 mod faults;
+mod freshness;
+mod heartbeat;
 mod kubelets;
 mod ledger;
 mod mail;
 mod message;
+mod notifier;
+mod platform;
 mod receiver;
 mod settings;
 mod sight;
 mod store;
 mod term;
+mod tokens;
+mod usage;
 mod webhook;
+mod world;
 
+#[doc(hidden)]
+pub use heartbeat::HeartbeatEntry;
+#[doc(hidden)]
+pub use ledger::HeartbeatState;
 pub use ledger::{Ledger, Open, Progress, Tested};
 pub use message::{Message, State};
+pub use notifier::Notifier;
 pub use receiver::{Form, Receiver};
 pub use settings::Settings;
 pub use store::{NAME, Receivers, Stored, test_annotation};
-pub use term::Notifier;
+#[doc(hidden)]
+pub use tokens::TokenExpiry;

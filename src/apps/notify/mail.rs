@@ -7,9 +7,9 @@ use lettre::transport::smtp::extension::ClientId;
 use lettre::{AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
 
 use crate::message::Message;
-use crate::receiver::{Protection, Receiver};
+use crate::receiver::{Protection, Receiver, SendError};
 
-pub(crate) async fn send(receiver: &Receiver, message: &Message, installation: &str) -> Result<(), String> {
+pub(crate) async fn send(receiver: &Receiver, message: &Message, installation: &str) -> Result<(), SendError> {
     let (host, port, protection) = receiver.server()?;
     let mail = compose(receiver, message, installation)?;
     let hide = |error: lettre::transport::smtp::Error| match receiver.password.as_str() {
@@ -29,7 +29,11 @@ pub(crate) async fn send(receiver: &Receiver, message: &Message, installation: &
     if !receiver.user.is_empty() {
         transport = transport.credentials(Credentials::new(receiver.user.clone(), receiver.password.clone()));
     }
-    transport.build::<Tokio1Executor>().send(mail).await.map(drop).map_err(hide)
+    transport.build::<Tokio1Executor>().send(mail).await.map(drop).map_err(|error| {
+        // The codes of a failed sign-in are lower, and repeating that could lock the account.
+        let is_refusal = error.status().is_some_and(|code| u16::from(code) >= 550);
+        SendError { reason: hide(error), is_refusal }
+    })
 }
 
 /// Our image has no authorities of its own.

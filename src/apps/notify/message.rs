@@ -82,6 +82,16 @@ impl Message {
         }
     }
 
+    /// What follows a refusal of this message: the same without its cause, and then a bare notice.
+    pub(crate) fn substitutes(&self) -> [Self; 2] {
+        let detail = format!("the receiver refused the full text, which `{LIST}` shows");
+        let short = Self { id: format!("{}-short", self.id), detail: detail.clone(), ..self.clone() };
+        [
+            short,
+            Self::info(format!("{}-refused", self.id), "dropped", "A message was refused".into(), detail, self.time),
+        ]
+    }
+
     pub(crate) fn test(receiver: &str, request: &str, now: Timestamp) -> Self {
         let detail = format!("messages reach the receiver {receiver}");
         Self::info(id(request, now), "test", "This is a test message".into(), detail, now)

@@ -42,6 +42,19 @@ pub struct Receiver {
     pub password: String,
 }
 
+/// Why a message has not arrived.
+pub(crate) struct SendError {
+    pub(crate) reason: String,
+    /// Whether the message's content may be the cause.
+    pub(crate) is_refusal: bool,
+}
+
+impl From<String> for SendError {
+    fn from(reason: String) -> Self {
+        Self { reason, is_refusal: false }
+    }
+}
+
 /// How the connection to a mail server is protected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protection {

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
+const SLOW: SignedDuration = SignedDuration::from_mins(5);
+
 /// Something that a person should mend.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Fault {
@@ -17,6 +19,8 @@ pub(crate) struct Fault {
     pub(crate) occurrence: String,
     /// Whether it may pass by itself, so that it is told only once it has lasted.
     pub(crate) may_pass: bool,
+    /// Whether this is normal for a while, as during a start, and counts only after five minutes without a break.
+    pub(crate) is_slow: bool,
 }
 
 /// How one thing stands.
@@ -36,6 +40,7 @@ pub(crate) type Sights = BTreeMap<String, Sight>;
 pub(crate) struct Patience {
     failing_since: BTreeMap<String, Timestamp>,
     well_since: BTreeMap<String, Timestamp>,
+    slow_since: BTreeMap<String, Timestamp>,
 }
 
 impl Patience {
@@ -46,14 +51,18 @@ impl Patience {
         delay: SignedDuration,
         now: Timestamp,
     ) {
-        let Self { failing_since, well_since } = self;
+        let Self { failing_since, well_since, slow_since } = self;
+        slow_since.retain(|key, _| matches!(sights.get(key), Some(Sight::Failing(_))));
         failing_since.retain(|key, _| sights.contains_key(key));
         well_since.retain(|key, _| sights.get(key) == Some(&Sight::Well));
         let has_lasted = |since: &mut BTreeMap<String, Timestamp>, key: &str| {
             now.duration_since(*since.entry(key.to_owned()).or_insert(now)) >= delay
         };
         for (key, sight) in sights {
+            let is_starting = matches!(&*sight, Sight::Failing(fault) if fault.is_slow)
+                && now.duration_since(*slow_since.entry(key.clone()).or_insert(now)) < SLOW;
             let is_early = match &*sight {
+                _ if is_starting => true,
                 Sight::Failing(fault) => !has_lasted(failing_since, key) && fault.may_pass,
                 Sight::Well if failing_since.contains_key(key) || is_open(key) => !has_lasted(well_since, key),
                 _ => false,
@@ -89,6 +98,17 @@ mod tests {
             }
         };
         (0..).zip(seen.chars()).map(step).collect()
+    }
+
+    #[test]
+    fn a_slow_fault_counts_after_five_minutes_without_a_break() {
+        let (mut patience, slow) = (Patience::default(), Sight::Failing(Fault { is_slow: true, ..Fault::default() }));
+        let counts = |minute: &i64| {
+            let mut sights = Sights::from([("a".into(), if *minute == 3 { Sight::Unsure } else { slow.clone() })]);
+            patience.settle(&mut sights, |_| false, SignedDuration::ZERO, Timestamp::from_second(minute * 60).unwrap());
+            sights["a"] == slow
+        };
+        assert_eq!((0..20).find(counts), Some(9));
     }
 
     #[test]

@@ -1,13 +1,18 @@
-//! The Secret with the receivers, and the ConfigMap with the settings and the ledger. IO: only in [`update`].
+//! The Secret with the receivers, and the ConfigMap with the settings and the ledger. IO: only in [`Store`].
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use bko_runtime::requests::{Collection, Error};
+use bko_apps_core::config::NAMESPACE;
+use bko_runtime::requests::{Collection, Error, Requests};
+use bko_runtime::watches::{Cache, Source, Watch};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use serde::Deserialize;
 use serde_json::json;
+use tokio::sync::Mutex;
 
+use crate::heartbeat::HeartbeatEntry;
 use crate::ledger::Ledger;
 use crate::receiver::Receiver;
 use crate::settings::Settings;
@@ -29,17 +34,36 @@ pub fn test_annotation(receiver: &str) -> String {
 pub struct Receivers {
     /// By their names. One that cannot be read fails each attempt, so that its messages wait.
     pub all: BTreeMap<String, Result<Receiver, String>>,
+    /// The monitors that get a heartbeat, by their names.
+    #[doc(hidden)]
+    pub heartbeats: BTreeMap<String, Receiver>,
     pub(crate) tests: BTreeMap<String, String>,
+}
+
+impl Receivers {
+    /// The names of the receivers, and then of the heartbeats.
+    #[doc(hidden)]
+    pub fn names(&self) -> Vec<String> {
+        self.all.keys().chain(self.heartbeats.keys()).cloned().collect()
+    }
 }
 
 impl From<Secret> for Receivers {
     fn from(secret: Secret) -> Self {
         // The parser's message could quote a secret.
         let unread = |_| format!("its entry in the Secret {NAME} is not valid: add the receiver again");
-        let entries = secret.data.into_iter().flatten();
+        let (mut all, mut heartbeats) = (BTreeMap::new(), BTreeMap::new());
+        for (name, text) in secret.data.into_iter().flatten() {
+            if let Ok(entry) = bko_base::json::from_slice::<HeartbeatEntry>(&text.0) {
+                heartbeats.insert(name, entry.heartbeat);
+            } else {
+                all.insert(name, bko_base::json::from_slice::<Receiver>(&text.0).map_err(unread));
+            }
+        }
         let annotations = secret.metadata.annotations.into_iter().flatten();
         Self {
-            all: entries.map(|(name, text)| (name, bko_base::json::from_slice(&text.0).map_err(unread))).collect(),
+            all,
+            heartbeats,
             tests: annotations.filter_map(|(key, value)| Some((key.strip_prefix(TEST)?.to_owned(), value))).collect(),
         }
     }
@@ -63,8 +87,65 @@ impl From<ConfigMap> for Stored {
     }
 }
 
+/// The ledger's storage. While the API server stores nothing, the ledger lives in memory, so that messages still go out
+/// and none is repeated.
+#[derive(Clone)]
+pub(crate) struct Store {
+    maps: Collection,
+    cache: Cache<Stored>,
+    unsaved: Arc<Mutex<Option<Ledger>>>,
+}
+
+impl Store {
+    pub(crate) fn new(requests: &Requests) -> Self {
+        let cache = Cache::new(Source { name: Some(NAME), ..Source::of::<ConfigMap>() });
+        Self { maps: requests.of::<ConfigMap>(Some(NAMESPACE)), cache, unsaved: Arc::default() }
+    }
+
+    pub(crate) fn watch(&self, client: &kube::Client) -> Watch {
+        self.cache.watch(client, Some(NAMESPACE))
+    }
+
+    pub(crate) fn cached(&self) -> Arc<Stored> {
+        self.cache.get(NAMESPACE, NAME).unwrap_or_default()
+    }
+
+    /// The ledger, and whether it is the stored one.
+    pub(crate) async fn current(&self) -> (Ledger, bool) {
+        let unsaved = self.unsaved.lock().await.clone();
+        unsaved.map_or_else(|| (self.cached().ledger.clone(), true), |ledger| (ledger, false))
+    }
+
+    /// Asks the API server only if the change alters the cached ledger.
+    pub(crate) async fn change<T>(&self, change: impl Fn(&mut Ledger) -> T) -> T {
+        let (before, _) = self.current().await;
+        let mut tried = before.clone();
+        let outcome = change(&mut tried);
+        if tried == before { outcome } else { self.write(change).await }
+    }
+
+    pub(crate) async fn write<T>(&self, change: impl Fn(&mut Ledger) -> T) -> T {
+        let mut unsaved = self.unsaved.lock().await;
+        if unsaved.is_none() {
+            match update(&self.maps, &change).await {
+                Ok(outcome) => return outcome,
+                Err(error) => tracing::warn!(error = format!("{error:#}"), "keeping notifications in memory"),
+            }
+        }
+        change(unsaved.get_or_insert_with(|| self.cached().ledger.clone()))
+    }
+
+    /// Tries to store the ledger that is in memory. Deliveries go on meanwhile.
+    pub(crate) async fn flush(&self) {
+        let (ledger, is_saved) = self.current().await;
+        if !is_saved && update(&self.maps, |stored| stored.clone_from(&ledger)).await.is_ok() {
+            self.unsaved.lock().await.take_if(|unsaved| *unsaved == ledger);
+        }
+    }
+}
+
 /// Changes the newest ledger, and again if somebody else was first.
-pub(crate) async fn update<T>(maps: &Collection, change: impl Fn(&mut Ledger) -> T) -> Result<T> {
+async fn update<T>(maps: &Collection, change: impl Fn(&mut Ledger) -> T) -> Result<T> {
     loop {
         let map: ConfigMap = maps.get(NAME).await?.with_context(|| format!("the ConfigMap {NAME} is gone"))?;
         let (metadata, old) = (map.metadata.clone(), Stored::from(map).ledger);

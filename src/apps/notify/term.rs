@@ -1,110 +1,95 @@
-//! The notifier while this process leads. IO: watches, the ledger, and what the clients do.
+//! The notifier's loops while this process is the one that notifies. IO: watches, the ledger, and what the clients do.
 //!
 //! Each look reads only caches, so a platform without news makes no request for it.
+#![expect(clippy::disallowed_methods, reason = "shell: heartbeats run on the monotonic clock")]
 
-use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_apps_addons_core::volume_backups::BackupSource;
-use bko_apps_core::api::{self, ObjectBucket, Postgres, Redis, Volume};
-use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
-use bko_apps_core::data_kind::DataKind;
-use bko_apps_core::edge::{self, CertificateRecord};
 use bko_base::clock::Clock;
 use bko_base::printable;
 use bko_runtime::lock;
-use bko_runtime::requests::{Collection, Requests};
+use bko_runtime::requests::Requests;
 use bko_runtime::server::Server;
 use bko_runtime::watches::{self, Cache, Signal, Source, Watch};
 use futures::StreamExt as _;
-use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::{self, ConfigMap, Secret};
-use kube::Client;
-use tokio::time::{sleep, timeout};
+use jiff::SignedDuration;
+use k8s_openapi::api::core::v1::Secret;
+use tokio::time::{Instant, sleep};
 use tokio_util::task::TaskTracker;
 
-use crate::disks::{self, MEASURED, Node};
-use crate::faults::{self, App};
-use crate::kubelets::{self, Measured};
-use crate::ledger::{ATTEMPT, Attempt, Ledger};
-use crate::message::Message;
-use crate::receiver::{Form, Receiver};
+use crate::delivery::{Delivery, deliver};
+use crate::freshness::{self, Watches};
+use crate::ledger::{Attempt, Ledger, Tested};
+use crate::receiver::Receiver;
 use crate::settings::Settings;
-use crate::sight::{Patience, Sights};
-use crate::store::{self, NAME, Receivers, Stored};
-use crate::{mail, webhook};
+use crate::sight::Patience;
+use crate::store::{NAME, Receivers, Store};
+use crate::tokens::{self, TokenExpiry};
+use crate::world::{View, World};
+use crate::{heartbeat, kubelets};
 
 /// The time between two looks. A receiver gets one message in each, which is what Slack allows.
 const TICK: Duration = Duration::from_secs(1);
 /// The pause after a write that has failed.
-const PAUSE: Duration = Duration::from_secs(5);
-/// The ConfigMap in which `cluster backup` notes its outcome.
-const OUTCOME: &str = "bko-backup-outcome";
+pub(crate) const PAUSE: Duration = Duration::from_secs(5);
 
-/// Lives as long as its process, since an attempt outlasts the term in which it began.
+/// The deliveries that are under way.
 #[derive(Clone, Default)]
-pub struct Notifier {
-    attempts: TaskTracker,
-    /// The receivers of those attempts.
+pub(crate) struct Attempts {
+    pub(crate) tasks: TaskTracker,
+    /// Their receivers.
     busy: Arc<Mutex<BTreeSet<String>>>,
 }
 
-impl Notifier {
-    /// Tells of faults until it is dropped. Only the leader may run it.
-    pub async fn run(&self, server: &Server) {
-        let requests = Requests::new(server.client.clone(), NAME);
-        let term = Term {
-            notifier: self,
-            server,
-            maps: requests.of::<ConfigMap>(Some(NAMESPACE)),
-            requests,
-            receivers: Cache::new(Source { name: Some(NAME), ..Source::of::<Secret>() }),
-            stored: Cache::new(Source { name: Some(NAME), ..Source::of::<ConfigMap>() }),
-        };
-        let (client, namespace) = (&server.client, Some(NAMESPACE));
-        let own = vec![term.receivers.watch(client, namespace), term.stored.watch(client, namespace)];
-        let is_filled = AtomicBool::new(false);
-        futures::join!(follow(own, &is_filled), async {
-            filled(&is_filled).await;
-            term.run().await;
-        });
-    }
-
-    /// Waits until the attempts under way are noted, so that the next leader repeats none.
-    pub async fn finish(&self) {
-        self.attempts.close();
-        if timeout(ATTEMPT + PAUSE, self.attempts.wait()).await.is_err() {
-            tracing::warn!("a notification is not noted as delivered, and may be sent again");
-        }
-    }
+/// Runs until it is dropped. `is_renewed` says whether the Lease of this process is still being renewed.
+pub(crate) async fn run(
+    attempts: &Attempts,
+    server: &Server,
+    is_renewed: &(dyn Fn() -> bool + Sync),
+    tokens: Option<&TokenExpiry>,
+) {
+    let (requests, state) = (Requests::new(server.client.clone(), NAME), Mutex::<Watches>::default());
+    let (store, receivers) = (Store::new(&requests), Cache::new(Source { name: Some(NAME), ..Source::of::<Secret>() }));
+    let term = Term { attempts, server, is_renewed, tokens, requests, receivers, store, verdict: Mutex::default() };
+    let own = vec![term.receivers.watch(&server.client, Some(NAMESPACE)), term.store.watch(&server.client)];
+    futures::join!(follow(own, &state, &server.clock), term.flush(), async {
+        until(|| lock(&state).is_filled).await;
+        term.run().await;
+    });
 }
 
-async fn follow(all: Vec<Watch>, is_filled: &AtomicBool) {
+pub(crate) async fn follow(all: Vec<Watch>, state: &Mutex<Watches>, clock: &Clock) {
     let mut watch = watches::merge(all);
     while let Some(signal) = watch.next().await {
         match signal {
-            Signal::Filled => is_filled.store(true, Ordering::Relaxed),
-            Signal::Forbidden => tracing::error!("notifications lack rights; `bko-install cluster init` restores them"),
+            Signal::Filled => lock(state).is_filled = true,
+            Signal::Forbidden => {
+                tracing::error!("notifications lack rights; `bko-install cluster init` restores them");
+                lock(state).forbidden_at = Some(clock.now());
+            }
         }
     }
 }
 
-async fn filled(is_filled: &AtomicBool) {
-    while !is_filled.load(Ordering::Relaxed) {
+pub(crate) async fn until(holds: impl Fn() -> bool) {
+    while !holds() {
         sleep(TICK).await;
     }
 }
 
 struct Term<'a> {
-    notifier: &'a Notifier,
+    attempts: &'a Attempts,
     server: &'a Server,
+    is_renewed: &'a (dyn Fn() -> bool + Sync),
+    tokens: Option<&'a TokenExpiry>,
     requests: Requests,
-    maps: Collection,
     receivers: Cache<Receivers>,
-    stored: Cache<Stored>,
+    store: Store,
+    /// The time of the last look, and the reason that it found to withhold the heartbeat.
+    verdict: Mutex<Option<(Instant, Option<String>)>>,
 }
 
 impl Term<'_> {
@@ -112,216 +97,170 @@ impl Term<'_> {
         self.receivers.get(NAMESPACE, NAME).unwrap_or_default()
     }
 
-    fn stored(&self) -> Arc<Stored> {
-        self.stored.get(NAMESPACE, NAME).unwrap_or_default()
-    }
-
-    /// The settings, while there is somebody to tell.
+    /// The settings, while there is a receiver or a heartbeat.
     fn wanted(&self) -> Option<Settings> {
-        self.stored().settings.clone().filter(|_| !self.receivers().all.is_empty())
+        self.store.cached().settings.clone().filter(|_| !self.receivers().names().is_empty())
     }
 
     async fn run(&self) {
         loop {
             let Some(settings) = self.wanted() else {
-                if self.receivers().all.is_empty() {
-                    self.change(|ledger| *ledger = Ledger::default()).await;
+                if self.receivers().names().is_empty() {
+                    self.store.change(|ledger| *ledger = Ledger::default()).await;
                 }
                 sleep(TICK).await;
                 continue;
             };
-            let changed = async {
-                while self.wanted().as_ref() == Some(&settings) {
-                    sleep(TICK).await;
-                }
-            };
             tokio::select! {
-                () = changed => {}
+                () = until(|| self.wanted().as_ref() != Some(&settings)) => {}
                 () = self.serve(&settings) => {}
             }
         }
     }
 
-    /// Asks the API server only if the change alters the cached ledger.
-    async fn change<T>(&self, change: impl Fn(&mut Ledger) -> T) -> Option<T> {
-        let stored = self.stored();
-        let mut tried = stored.ledger.clone();
-        change(&mut tried);
-        if tried == stored.ledger {
-            return None;
+    async fn flush(&self) {
+        loop {
+            sleep(PAUSE).await;
+            // Otherwise the stored ledger may belong to another process by now.
+            if (self.is_renewed)() {
+                self.store.flush().await;
+            }
         }
-        let error = match store::update(&self.maps, change).await {
-            Ok(outcome) => return Some(outcome),
-            Err(error) => format!("{error:#}"),
-        };
-        tracing::warn!(error, "cannot note notifications, trying again");
-        sleep(PAUSE).await;
-        None
     }
 
     async fn serve(&self, settings: &Settings) {
-        let (world, is_filled) = (World::new(self.server.clock.now()), AtomicBool::new(false));
+        let clock = &self.server.clock;
+        let (world, state) = (World::new(clock.now()), Mutex::<Watches>::default());
         let measure = async {
-            filled(&is_filled).await;
+            until(|| lock(&state).is_filled).await;
             loop {
                 let measured = kubelets::measure(&self.requests, &world.nodes.all(), settings).await;
                 *lock(&world.measured) = Some(measured);
                 sleep(Duration::from_secs(settings.disk_seconds).max(TICK)).await;
             }
         };
-        let tell = async {
+        let check_tokens = async {
+            until(|| lock(&state).is_filled).await;
+            loop {
+                if let Some(lookup) = self.tokens {
+                    let sights = tokens::check(&self.requests, &world.apps.all(), lookup, clock.now()).await;
+                    *lock(&world.tokens) = Some(sights);
+                }
+                sleep(tokens::INTERVAL).await;
+            }
+        };
+        let report = async {
             let mut patience = Patience::default();
             loop {
-                self.look(settings, is_filled.load(Ordering::Relaxed).then_some(&world), &mut patience).await;
+                let watches = *lock(&state);
+                self.look(settings, &world, watches, &mut patience).await;
                 sleep(TICK).await;
             }
         };
         tokio::select! {
-            () = follow(world.watches(&self.server.client, settings), &is_filled) => {}
+            () = follow(world.watches(&self.server.client, settings), &state, clock) => {}
             () = measure => {}
-            () = tell => {}
+            () = check_tokens => {}
+            () = report => {}
+            () = self.send_heartbeats() => {}
         }
     }
 
-    /// Without the `world`, only what waits is delivered.
-    async fn look(&self, settings: &Settings, world: Option<&World>, patience: &mut Patience) {
-        let (now, receivers, stored) = (self.server.clock.now(), self.receivers(), self.stored());
-        let measured = world.and_then(|world| lock(&world.measured).clone());
-        let sights = world.map(|world| {
-            let mut sights = world.sights(settings, now);
-            sights.extend(measured.iter().flat_map(|measured| measured.sights.clone()));
-            faults::drop_passing(&mut sights, &world.apps.all());
-            let delay = SignedDuration::from_secs(settings.delay_seconds.into());
-            patience.settle(&mut sights, |key| stored.ledger.open.contains_key(key), delay, now);
-            sights
-        });
-        let has_all_disks = measured.as_ref().is_some_and(|measured| measured.error.is_none());
+    async fn look(&self, settings: &Settings, world: &World, watches: Watches, patience: &mut Patience) {
+        let (before, is_saved) = self.store.current().await;
+        let (now, receivers, is_renewed) = (self.server.clock.now(), self.receivers(), (self.is_renewed)());
+        let View { mut sights, unseen } =
+            if is_renewed && watches.is_filled { world.view(settings, now) } else { world.view_without_statuses() };
+        sights.insert("controller".into(), freshness::judge(is_renewed && is_saved, watches, world.since, now));
+        let obstacle = heartbeat::obstacle(&sights, &before);
+        if watches.is_filled || obstacle.is_some() {
+            *lock(&self.verdict) = Some((Instant::now(), obstacle));
+        }
+        let delay = SignedDuration::from_secs(settings.delay_seconds.into());
+        patience.settle(&mut sights, |key| before.open.contains_key(key), delay, now);
+
+        let unmeasured = lock(&world.measured).as_ref().map(|measured| measured.error.clone());
         let names = BTreeSet::from_iter(receivers.all.keys().cloned());
-        let idle = &names - &*lock(&self.notifier.busy);
+        let idle = &names - &*lock(&self.attempts.busy);
         let change = |ledger: &mut Ledger| {
             ledger.address(&names);
-            if let Some(sights) = &sights {
-                ledger.observe(sights, |key| key.starts_with(MEASURED) && !has_all_disks, now);
-            }
-            if let Some(measured) = &measured {
-                ledger.unmeasured.clone_from(&measured.error);
+            ledger.heartbeats.retain(|name, _| receivers.heartbeats.contains_key(name));
+            ledger.observe(&sights, |key| unseen.iter().any(|prefix| key.starts_with(*prefix)), now);
+            if let Some(error) = &unmeasured {
+                ledger.unmeasured.clone_from(error);
             }
             let now = self.server.clock.now();
             Vec::from_iter(idle.iter().filter_map(|name| ledger.claim(name, receivers.tests.get(name), now)))
         };
-        for attempt in self.change(change).await.into_iter().flatten() {
-            let Some(receiver) = receivers.all.get(&attempt.receiver).cloned() else { continue };
-            let (busy, maps, clock) = (self.notifier.busy.clone(), self.maps.clone(), self.server.clock.clone());
-            let installation = settings.installation.clone();
-            lock(&busy).insert(attempt.receiver.clone());
-            self.notifier.attempts.spawn(async move {
-                let error = send(receiver, &attempt.message, &installation).await.err();
-                note(&maps, &clock, &attempt, error.map(|error| printable::line(&error, 300))).await;
-                lock(&busy).remove(&attempt.receiver);
-            });
+        for attempt in self.store.change(change).await {
+            if let Some(receiver) = receivers.all.get(&attempt.receiver) {
+                self.start(attempt, receiver.clone(), settings.installation.clone());
+            }
+        }
+    }
+
+    fn start(&self, attempt: Attempt, receiver: Result<Receiver, String>, installation: String) {
+        let (busy, store, clock) = (self.attempts.busy.clone(), self.store.clone(), self.server.clock.clone());
+        lock(&busy).insert(attempt.receiver.clone());
+        self.attempts.tasks.spawn(async move {
+            let outcome = match receiver {
+                Ok(receiver) => deliver(&receiver, &attempt, &installation).await,
+                Err(error) => Err(error),
+            };
+            note(&store, &clock, &attempt, outcome.map_err(|error| printable::line(&error, 300))).await;
+            lock(&busy).remove(&attempt.receiver);
+        });
+    }
+
+    /// The ledger gets only changes of a heartbeat's state, so a healthy platform writes nothing.
+    async fn send_heartbeats(&self) {
+        let mut sent_at = BTreeMap::<String, Instant>::new();
+        loop {
+            sleep(TICK).await;
+            let Some((looked_at, obstacle)) = lock(&self.verdict).clone() else { continue };
+            let is_late = looked_at.elapsed() > heartbeat::INTERVAL;
+            let withheld = obstacle.or_else(|| is_late.then(|| "The check for faults is overdue".to_owned()));
+            let receivers = self.receivers();
+            sent_at.retain(|name, _| receivers.heartbeats.contains_key(name));
+            for (name, monitor) in &receivers.heartbeats {
+                let answered = self.store.current().await.0.heartbeats.remove(name).and_then(|state| state.tested);
+                let test =
+                    receivers.tests.get(name).filter(|test| answered.as_ref().is_none_or(|it| it.request != **test));
+                let is_due = sent_at.get(name).is_none_or(|time| time.elapsed() >= heartbeat::INTERVAL);
+                let mut outcome = None;
+                if test.is_some() || (is_due && withheld.is_none()) {
+                    sent_at.insert(name.clone(), Instant::now());
+                    outcome = Some(heartbeat::send(monitor).await.map_err(|error| printable::line(&error, 300)));
+                }
+                let change = |ledger: &mut Ledger| {
+                    let state = ledger.heartbeats.entry(name.clone()).or_default();
+                    state.withheld.clone_from(&withheld);
+                    if let Some(outcome) = &outcome {
+                        state.error = outcome.clone().err();
+                    }
+                    if let Some(request) = test {
+                        state.tested = Some(Tested { request: request.clone(), error: state.error.clone() });
+                    }
+                };
+                self.store.change(change).await;
+            }
         }
     }
 }
 
-async fn send(receiver: Result<Receiver, String>, message: &Message, installation: &str) -> Result<(), String> {
-    let receiver = receiver?;
-    let sent = async {
-        match receiver.form {
-            Form::Webhook => webhook::send(&receiver, &message.id, message.generic(installation)).await,
-            Form::Slack => webhook::send(&receiver, &message.id, message.slack(installation)).await,
-            Form::Mail => mail::send(&receiver, message, installation).await,
+async fn note(store: &Store, clock: &Clock, attempt: &Attempt, outcome: Result<Delivery, String>) {
+    let (receiver, title) = (attempt.receiver.as_str(), attempt.message.title.as_str());
+    let error = outcome.as_ref().err().map(String::as_str);
+    match outcome {
+        Ok(Delivery::Whole) => tracing::info!(receiver, title, "a notification is delivered"),
+        Ok(Delivery::SetAside) => tracing::warn!(receiver, title, "a refused notification is set aside"),
+        Err(_) => tracing::warn!(receiver, title, error, "a notification is not delivered"),
+    }
+    let change = |ledger: &mut Ledger| {
+        ledger.finish(attempt, error, clock.now());
+        if let (Ok(Delivery::SetAside), Some(progress)) = (&outcome, ledger.receivers.get_mut(receiver)) {
+            progress.refused = Some(attempt.message.clone());
         }
     };
-    timeout(ATTEMPT, sent).await.unwrap_or_else(|_| Err(format!("no answer in {} s", ATTEMPT.as_secs())))
-}
-
-/// It insists, since a delivery that is not noted is repeated.
-async fn note(maps: &Collection, clock: &Clock, attempt: &Attempt, error: Option<String>) {
-    let (receiver, title, error) = (attempt.receiver.as_str(), attempt.message.title.as_str(), error.as_deref());
-    match error {
-        None => tracing::info!(receiver, title, "a notification is delivered"),
-        Some(error) => tracing::warn!(receiver, title, error, "a notification is not delivered"),
-    }
-    while let Err(failure) = store::update(maps, |ledger| ledger.finish(attempt, error, clock.now())).await {
-        tracing::warn!(error = format!("{failure:#}"), "cannot note a notification, trying again");
-        sleep(PAUSE).await;
-    }
-}
-
-/// All that can have a fault.
-struct World {
-    since: Timestamp,
-    apps: Cache<App>,
-    databases: Cache<Postgres>,
-    stores: Cache<Redis>,
-    buckets: Cache<ObjectBucket>,
-    volumes: Cache<Volume>,
-    certificates: Cache<ConfigMap>,
-    outcome: Cache<ConfigMap>,
-    nodes: Cache<Node>,
-    measured: Mutex<Option<Measured>>,
-}
-
-impl World {
-    fn new(since: Timestamp) -> Self {
-        let lean = |source| Source { trim: |it| (it.managed_fields, it.annotations) = (None, None), ..source };
-        let records = Source { labels: Some(CertificateRecord::LABEL.into()), ..Source::of::<ConfigMap>() };
-        Self {
-            since,
-            apps: Cache::new(lean(Source::of::<api::App>())),
-            databases: Cache::new(lean(Source::of::<Postgres>())),
-            stores: Cache::new(lean(Source::of::<Redis>())),
-            buckets: Cache::new(lean(Source::of::<ObjectBucket>())),
-            volumes: Cache::new(lean(Source::of::<Volume>())),
-            certificates: Cache::new(records),
-            outcome: Cache::new(Source { name: Some(OUTCOME), ..Source::of::<ConfigMap>() }),
-            nodes: Cache::new(lean(Source::of::<v1::Node>())),
-            measured: Mutex::default(),
-        }
-    }
-
-    fn watches(&self, client: &Client, settings: &Settings) -> Vec<Watch> {
-        let mut all = vec![self.apps.watch(client, None), self.nodes.watch(client, None)];
-        all.extend(DataKind::ALL.map(|kind| match kind {
-            DataKind::Postgres => self.databases.watch(client, None),
-            DataKind::Volume => self.volumes.watch(client, None),
-            DataKind::Redis => self.stores.watch(client, None),
-            DataKind::ObjectBucket => self.buckets.watch(client, None),
-        }));
-        all.extend(settings.has_edge.then(|| self.certificates.watch(client, Some(edge::NAMESPACE))));
-        all.extend(settings.archive_namespace.as_deref().map(|namespace| self.outcome.watch(client, Some(namespace))));
-        all
-    }
-
-    fn sights(&self, settings: &Settings, now: Timestamp) -> Sights {
-        let mut seen = Vec::from_iter(self.apps.all().iter().flat_map(|app| [faults::app(app), faults::hold(app)]));
-        for database in self.databases.all() {
-            let status = database.status.as_ref().map(|status| &status.addon);
-            seen.push(faults::addon(AddonKind::Postgres, &database.metadata, status));
-            seen.push(faults::dumps(&database, now));
-            seen.push(faults::log(&database, now));
-        }
-        for store in self.stores.all() {
-            let status = store.status.as_ref().map(|status| &status.addon);
-            seen.push(faults::addon(AddonKind::Redis, &store.metadata, status));
-            seen.push(faults::data(("key-value store", "redis"), &BackupSource::from(&*store), now));
-        }
-        for bucket in self.buckets.all() {
-            let status = bucket.status.as_ref().map(|status| &status.addon);
-            seen.push(faults::addon(AddonKind::ObjectBucket, &bucket.metadata, status));
-            seen.push(faults::data(("bucket", "bucket"), &BackupSource::from(&*bucket), now));
-        }
-        for volume in self.volumes.all() {
-            seen.push(faults::data(("volume", "volumes"), &BackupSource::from(&*volume), now));
-        }
-        seen.extend(self.certificates.all().iter().map(|record| faults::certificate(record)));
-        seen.extend(self.nodes.all().iter().map(|node| disks::pressure(node)));
-        if let Some(namespace) = &settings.archive_namespace {
-            let note = self.outcome.get(namespace, OUTCOME);
-            seen.push(faults::archive(note.as_deref(), settings.archive_hours, self.since, now));
-            // Without a schedule nothing saves changes, and the note is stale.
-            seen.push(settings.archive_hours.and_then(|_| faults::saves(note.as_deref(), now)));
-        }
-        seen.into_iter().flatten().collect()
-    }
+    store.write(change).await;
 }

@@ -149,6 +149,29 @@ async fn note_backup(platform: &Platform, error: Option<&str>) -> Result<()> {
     platform.put(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data})).await.map(drop)
 }
 
+/// The controller loses the right to write its ledger, and the webhook refuses any message with the word `poison`.
+async fn a_refused_message_and_a_ledger_that_cannot_be_stored(platform: &Platform, hook: &Https) -> Result<()> {
+    let monitor = Https::start(Mode::Take).await?;
+    let add = format!("add uptime --heartbeat --ca-file {ROOT}/pki/ca.crt");
+    says(0, &add, &format!("{}/canary", monitor.url), "has reached uptime").await?;
+    monitor.is_asked(0).await?;
+
+    // Its watches stay open.
+    platform.send("DELETE", &format!("{}/bko-notify", path("RoleBinding", NAMESPACE)), &json!(null)).await?;
+    note_backup(platform, Some("poison")).await?;
+    let (short, unsaved) = ("the receiver refused the full text", "The controller cannot write to Kubernetes");
+    has(|| hook.records(), short, 1).await?;
+    has(|| hook.records(), unsaved, 1).await?;
+
+    install(platform).await?;
+    has(|| hook.records(), &format!("Resolved: {unsaved}"), 1).await?;
+    says(0, "list", "", "has failed: poison").await?;
+    says(0, "list", "", "withheld").await?;
+    has(|| hook.records(), short, 1).await?;
+    has(mails, "poison", 1).await?;
+    notify(0, "remove uptime", "").await.map(drop)
+}
+
 async fn story(project: &Project) -> Result<()> {
     let (platform, all) = (project.platform, ["hook", "mail", "slack"]);
     std::fs::create_dir_all(file(""))?;
@@ -209,6 +232,8 @@ async fn story(project: &Project) -> Result<()> {
         has(|| slack.records(), words, 2).await?;
         has(mails, words, 2).await?;
     }
+
+    a_refused_message_and_a_ledger_that_cannot_be_stored(platform, &hook).await?;
 
     let requests = || anyhow::Ok(std::fs::read_to_string(audit::LOG)?.matches("/configmaps/bko-notify").count());
     eventually("three looks make no request", async || {

@@ -1,13 +1,14 @@
 //! `cluster notify`. Shell.
 
 mod health;
+mod heartbeats;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use bko_apps_addons_core::names;
 use bko_apps_core::config::NAMESPACE;
-use bko_apps_notify::{Form, Ledger, NAME, Receiver, Receivers, Stored, test_annotation};
+use bko_apps_notify::{Form, HeartbeatEntry, Ledger, NAME, Receiver, Receivers, Stored, test_annotation};
 use bko_base::error::not_ready;
 use bko_base::table;
 use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, connect, report};
@@ -19,6 +20,7 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
 pub(crate) use self::health::health;
+use crate::ops::health::ControllerState;
 use crate::ops::{Outcome, POLL_INTERVAL, ask, failed, instant, usage};
 
 /// A new leader may have to outwait an attempt of the one before it, and then makes its own.
@@ -30,9 +32,10 @@ pub(crate) enum Verb {
     #[command(examples = [
         "cluster notify add team --slack  # Asks for the URL of an incoming webhook",
         "cluster notify add ops --mail ops@a.test --from bko@a.test --smtp smtp://a.test",
+        "cluster notify add uptime --heartbeat  # Asks for the URL of an outside monitor",
     ])]
     Add(Box<AddArgs>),
-    /// List the receivers, and the faults that have not ended
+    /// List the receivers, the heartbeats, and the faults that have not ended
     List(ListArgs),
     /// Have the cluster send a test message
     Test(TestArgs),
@@ -55,6 +58,9 @@ pub(crate) struct AddArgs {
     /// Post each message as an incoming webhook of Slack takes it
     #[arg(long, group = "form")]
     slack: bool,
+    /// Send no messages, but call a URL every minute while the platform and its backups work
+    #[arg(long, group = "form", conflicts_with_all = ["from", "smtp", "user"])]
+    heartbeat: bool,
     /// Mail each message to these addresses
     #[arg(long, group = "form", value_name = "ADDRESS", value_delimiter = ',', requires_all = ["from", "smtp"])]
     mail: Vec<String>,
@@ -146,11 +152,11 @@ impl Cluster {
 
     /// The receiver of this name, or all.
     fn named(&self, name: Option<&str>) -> Outcome<Vec<String>> {
-        let all = Vec::from_iter(self.receivers.all.keys().cloned());
+        let all = self.receivers.names();
         match name {
             _ if all.is_empty() => Err(failed("no receiver is set").hint(health::ADD)),
             None => Ok(all),
-            Some(name) if self.receivers.all.contains_key(name) => Ok(vec![name.to_owned()]),
+            Some(name) if all.iter().any(|known| known == name) => Ok(vec![name.to_owned()]),
             Some(name) => {
                 Err(failed(format!("there is no receiver {name:?}")).hint(format!("name {}", all.join(" or "))))
             }
@@ -186,7 +192,7 @@ async fn add(args: &AddArgs, global: &Global) -> Done {
     let mut receiver = Receiver {
         form: match args {
             AddArgs { slack: true, .. } => Form::Slack,
-            AddArgs { webhook: true, .. } => Form::Webhook,
+            AddArgs { webhook: true, .. } | AddArgs { heartbeat: true, .. } => Form::Webhook,
             _ => Form::Mail,
         },
         url: args.smtp.clone().unwrap_or_default(),
@@ -197,14 +203,20 @@ async fn add(args: &AddArgs, global: &Global) -> Done {
         password: String::new(),
     };
     if receiver.form != Form::Mail {
-        bko_api_client::read_secret("webhook's URL").await?.trim().clone_into(&mut receiver.url);
+        let what = if args.heartbeat { "heartbeat's URL" } else { "webhook's URL" };
+        bko_api_client::read_secret(what).await?.trim().clone_into(&mut receiver.url);
     }
     receiver.check().map_err(usage)?;
     if !receiver.user.is_empty() {
         receiver.password = bko_api_client::read_secret("mail password").await?;
     }
     let cluster = Cluster::open(global).await?;
-    cluster.patch(json!({"data": {name: ByteString(serde_json::to_vec(&receiver)?)}})).await?;
+    let entry = if args.heartbeat {
+        serde_json::to_vec(&HeartbeatEntry { heartbeat: receiver })?
+    } else {
+        serde_json::to_vec(&receiver)?
+    };
+    cluster.patch(json!({"data": {name: ByteString(entry)}})).await?;
     let saved = format!("saved the receiver {name}");
     if args.no_test {
         return Ok((saved, json!({"saved": name, "tested": []})));
@@ -225,7 +237,11 @@ async fn test(cluster: &Cluster, names: &[String]) -> Done {
     cluster.patch(annotated(request.as_str().into())).await?;
     let answers = loop {
         let ledger = cluster.ledger().await?;
-        let answer = |name: &String| ledger.receivers.get(name)?.tested.clone().filter(|it| it.request == request);
+        let answer = |name: &String| {
+            let of_heartbeat = ledger.heartbeats.get(name).map(|state| &state.tested);
+            let tested = ledger.receivers.get(name).map(|progress| &progress.tested).or(of_heartbeat)?;
+            tested.clone().filter(|it| it.request == request)
+        };
         let answers: Option<Vec<_>> = names.iter().map(answer).collect();
         if answers.is_some() || start.elapsed() > TIMEOUT {
             break answers;
@@ -257,6 +273,7 @@ async fn list(cluster: &Cluster) -> Done {
             "waiting": ledger.waiting(name),
             "deliveredAt": progress.delivered_at.map(|time| format!("{time:.0}")),
             "error": receiver.as_ref().err().or(progress.error.as_ref()),
+            "refused": progress.refused,
         })
     }));
     let row = |receiver: &Value| {
@@ -271,11 +288,25 @@ async fn list(cluster: &Cluster) -> Done {
     } else {
         table::plain(["NAME", "FORM", "TO", "WAITING", "DELIVERED", "ERROR"], receivers.iter().map(row))
     };
+    for (name, progress) in &ledger.receivers {
+        if let Some(message) = &progress.refused {
+            text = format!(
+                "{text}\n\n{name} refused this message of {}: {}: {}",
+                message.time, message.title, message.detail
+            );
+        }
+    }
+    let is_stale = !cluster.receivers.heartbeats.is_empty()
+        && ControllerState::read(&cluster.client).await.is_ok_and(|state| state.stale_since.is_some());
+    let heartbeats = heartbeats::rows(&cluster.receivers, &ledger, is_stale);
+    if !heartbeats.is_empty() {
+        text = format!("{text}\n\n{}", heartbeats::render(&heartbeats));
+    }
     if !ledger.open.is_empty() {
         let rows =
             ledger.open.values().map(|it| [it.since.to_string(), it.message.title.clone(), it.message.command.clone()]);
         text = format!("{text}\n\n{}", table::plain(["SINCE", "FAULT", "RUN"], rows));
     }
     let faults = Vec::from_iter(ledger.open.values().map(|open| &open.message));
-    Ok((text, json!({"receivers": receivers, "faults": faults})))
+    Ok((text, json!({"receivers": receivers, "heartbeats": heartbeats, "faults": faults})))
 }

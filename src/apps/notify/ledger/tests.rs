@@ -63,6 +63,7 @@ fn a_receiver_that_is_down_gets_all_in_order_and_holds_no_other_up() {
         }
     }
     assert_eq!(tried, [0, 5, 15, 35, 75, 155, 315, 615, 915]);
+    assert_eq!(ledger.unreachable_receiver().unwrap(), "down");
     see(&mut ledger, Some(Sight::Well), 1000);
     let told = deliver(&mut ledger, "up", 1000);
     assert_eq!((titles(&told), ledger.waiting("down")), (vec!["down 1", "Resolved: down 1"], 2));
@@ -86,6 +87,25 @@ fn a_new_receiver_hears_of_open_faults_and_a_removed_one_leaves_nothing() {
     let mut ledger = addressed(addressed(ledger, &["new", "old"]), &["new", "old"]);
     assert_eq!((ledger.waiting("old"), titles(&deliver(&mut ledger, "new", 1))), (1, vec!["down 1"]));
     assert!(addressed(ledger, &["new"]).outbox.is_empty());
+}
+
+#[test]
+fn a_disk_is_reported_again_as_it_fills_but_not_as_it_wavers() {
+    let mut ledger = addressed(Ledger::default(), &["ops"]);
+    for (second, percent) in (0..).zip(["", "80", "84", "85", "81", "89", "96", "87", "96", "82", "87"]) {
+        ledger.observe(&Sights::from([("disk/one".into(), failing(percent))]), |_| false, at(second));
+    }
+    assert_eq!(titles(&deliver(&mut ledger, "ops", 20)), ["down", "down 85", "down 96", "down 87"]);
+}
+
+#[test]
+fn an_upgrade_neither_ends_nor_repeats_the_fault_of_a_crashing_app() {
+    let mut ledger = addressed(Ledger::default(), &["ops"]);
+    let crash = Sight::Failing(Fault { kind: "app", ..Fault::default() });
+    ledger.observe(&Sights::from([("app/shop".into(), crash.clone())]), |_| false, at(0));
+    let sights = Sights::from([("app/shop".into(), Sight::Well), ("instances/shop".into(), crash)]);
+    ledger.observe(&sights, |_| false, at(1));
+    assert_eq!((ledger.waiting("ops"), ledger.open.len()), (1, 1));
 }
 
 #[test]

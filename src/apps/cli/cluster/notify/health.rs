@@ -1,7 +1,7 @@
 //! What `cluster check` says about notifications. IO: reads the ledger, which holds no secret.
 
 use bko_apps_core::config::NAMESPACE;
-use bko_apps_notify::{NAME, Stored};
+use bko_apps_notify::{HeartbeatState, NAME, Stored};
 use bko_base::printable;
 use bko_core::preflight::{Check, Finding};
 use bko_engine::cluster::{ApiAnswer, Cluster, RequestError};
@@ -17,7 +17,26 @@ pub(crate) async fn health(cluster: &Cluster) -> Result<Vec<Finding>, RequestErr
     })
 }
 
-fn judge(Stored { settings, ledger }: &Stored) -> Vec<Finding> {
+fn judge(stored: &Stored) -> Vec<Finding> {
+    let heartbeats = stored.ledger.heartbeats.iter().map(|(name, state)| heartbeat(name, state));
+    receivers(stored).into_iter().chain(heartbeats).collect()
+}
+
+fn heartbeat(name: &str, state: &HeartbeatState) -> Finding {
+    match (&state.withheld, &state.error) {
+        (Some(reason), _) => NOTIFICATIONS.warn(
+            format!("the heartbeat {name} is withheld: {}", printable::line(reason, 300)),
+            "`bko-install cluster notify list` shows the faults",
+        ),
+        (None, Some(error)) => NOTIFICATIONS.warn(
+            format!("the heartbeat {name} does not arrive: {}", printable::line(error, 300)),
+            format!("check the monitor, and run `bko-install cluster notify test {name}`"),
+        ),
+        (None, None) => NOTIFICATIONS.ok(format!("the heartbeat {name} is set")),
+    }
+}
+
+fn receivers(Stored { settings, ledger }: &Stored) -> Vec<Finding> {
     if ledger.receivers.is_empty() {
         return vec![if settings.as_ref().is_some_and(|settings| settings.has_alertmanager) {
             NOTIFICATIONS.ok("no receiver is set, and alerts go through Prometheus")
@@ -63,5 +82,7 @@ mod tests {
         let said =
             "Ok faults are told to a|Warn b takes no messages, and 0 wait: 404|Warn some disks are not measured: why";
         assert_eq!(judged(json!({}), ledger), said);
+        let withheld = judged(json!({}), json!({"heartbeats": {"uptime": {"withheld": "why"}}}));
+        assert!(withheld.ends_with("|Warn the heartbeat uptime is withheld: why"), "{withheld}");
     }
 }

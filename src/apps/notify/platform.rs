@@ -1,0 +1,184 @@
+//! The faults of the platform's own workloads, and of log drains. Pure.
+
+use bko_apps_core::api::READY;
+use bko_base::condition;
+use bko_base::names::COMPONENT_LABEL;
+use k8s_openapi::api::apps::v1::DeploymentCondition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::core::ObjectMeta;
+use serde::Deserialize;
+
+use crate::faults::{Seen, project_of};
+use crate::sight::{Fault, Sight, Sights};
+
+/// The key of a workload, and the prefix of the keys that fail with it.
+const CONSEQUENCES: [(&str, &str); 4] = [
+    ("down/bko-console/control-plane-db", "saves"),
+    ("down/bko-console/control-plane-db", "down/bko-console/console"),
+    ("down/bko-apps/garage", "bucket/"),
+    ("down/bko-apps-nodes/bko-apps-nodes", "measurement/"),
+];
+
+/// Selects the workloads that the installer has made. The warm pool's pods are meant to be preempted.
+pub(crate) fn selector() -> String {
+    format!("{COMPONENT_LABEL},{COMPONENT_LABEL}!=warm-pool")
+}
+
+/// The counts of a Deployment, a StatefulSet or a DaemonSet.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Workload {
+    metadata: ObjectMeta,
+    spec: WorkloadSpec,
+    status: WorkloadStatus,
+}
+
+#[derive(Default, Deserialize)]
+struct WorkloadSpec {
+    replicas: Option<i32>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct WorkloadStatus {
+    #[serde(alias = "numberReady")]
+    ready_replicas: i32,
+    desired_number_scheduled: i32,
+    conditions: Vec<DeploymentCondition>,
+    current_revision: Option<String>,
+    update_revision: Option<String>,
+}
+
+impl WorkloadStatus {
+    /// Whether a Deployment or a StatefulSet is getting new pods. A DaemonSet's status does not show that reliably.
+    fn is_rolling_out(&self) -> bool {
+        let progress = self.conditions.iter().find(|it| it.type_ == "Progressing" && it.status == "True");
+        progress.is_some_and(|it| it.reason.as_deref() != Some("NewReplicaSetAvailable"))
+            || self.current_revision != self.update_revision
+    }
+}
+
+/// A workload that lacks some pods has a key of its own, so that it does not hide a later outage.
+pub(crate) fn workload(Workload { metadata, spec, status }: &Workload) -> [(String, Sight); 2] {
+    let [namespace, name] = [&metadata.namespace, &metadata.name].map(|text| text.as_deref().unwrap_or_default());
+    let (ready, desired) = (status.ready_replicas, spec.replicas.unwrap_or(status.desired_number_scheduled));
+    let fault = |state: &str| Fault {
+        kind: "platform",
+        title: format!("The platform's workload {name} {state}"),
+        detail: format!("{ready} of {desired} pods are ready in the namespace {namespace}"),
+        command: "bko-install cluster status".into(),
+        ..Fault::default()
+    };
+    // The installer scales nothing to zero, but a DaemonSet may select no node.
+    let (down, degraded) = if ready == 0 && (desired > 0 || spec.replicas.is_some()) {
+        // An upgrade may end the only pod before the new image is pulled.
+        let is_slow = status.is_rolling_out();
+        (Sight::Failing(Fault { may_pass: true, is_slow, ..fault("is down") }), Sight::Unsure)
+    } else if ready < desired {
+        (Sight::Well, Sight::Failing(Fault { is_slow: true, ..fault("lacks some of its pods") }))
+    } else {
+        (Sight::Well, Sight::Well)
+    };
+    [(format!("down/{namespace}/{name}"), down), (format!("degraded/{namespace}/{name}"), degraded)]
+}
+
+/// Suppresses the faults that follow from a workload that is down.
+pub(crate) fn suppress_consequences(sights: &mut Sights) {
+    for (cause, prefix) in CONSEQUENCES {
+        if matches!(sights.get(cause), Some(Sight::Failing(_))) {
+            sights.iter_mut().filter(|(key, _)| key.starts_with(prefix)).for_each(|(_, sight)| *sight = Sight::Unsure);
+        }
+    }
+}
+
+/// A LogDrain without its URL, which may hold a token.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Drain {
+    metadata: ObjectMeta,
+    status: DrainStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct DrainStatus {
+    phase: Option<String>,
+    conditions: Vec<Condition>,
+}
+
+pub(crate) fn drain(Drain { metadata, status }: &Drain) -> Seen {
+    let (app, name) = (project_of(metadata.namespace.as_deref()?)?, metadata.name.as_deref()?);
+    let sight = match (status.phase.as_deref(), condition::find(&status.conditions, READY)) {
+        (Some("Active"), _) => Sight::Well,
+        (Some("Failing"), Some(ready)) => Sight::Failing(Fault {
+            kind: "drain",
+            app: Some(app.into()),
+            title: format!("The log drain {name} of the app {app} fails"),
+            detail: format!("{}: {}", ready.reason, ready.message),
+            command: format!("bko-install app drains list --app {app}"),
+            is_slow: true,
+            ..Fault::default()
+        }),
+        _ => Sight::Unsure,
+    };
+    Some((format!("drain/{app}/{name}"), sight))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn judged(name: &str, replicas: Option<i32>, status: Value) -> [(String, Sight); 2] {
+        let metadata = json!({"namespace": "bko-console", "name": name});
+        let object = json!({"metadata": metadata, "spec": {"replicas": replicas}, "status": status});
+        workload(&bko_base::json::from_value(&object).unwrap())
+    }
+
+    fn failing(sights: Sights) -> String {
+        sights.into_iter().filter(|(_, sight)| matches!(sight, Sight::Failing(_))).map(|(key, _)| key).collect()
+    }
+
+    #[test]
+    fn a_workload_is_down_or_degraded_by_its_ready_pods() {
+        for (replicas, status, want) in [
+            (Some(2), json!({"readyReplicas": 2}), ""),
+            (Some(2), json!({"readyReplicas": 1}), "degraded/bko-console/a"),
+            (Some(2), json!({}), "down/bko-console/a"),
+            (Some(0), json!({}), "down/bko-console/a"),
+            (None, json!({"desiredNumberScheduled": 1, "numberReady": 1}), ""),
+            (None, json!({"desiredNumberScheduled": 1, "numberReady": 0}), "down/bko-console/a"),
+            (None, json!({}), ""),
+        ] {
+            assert_eq!(failing(judged("a", replicas, status).into()), want);
+        }
+    }
+
+    #[test]
+    fn a_workload_that_is_being_upgraded_gets_time_to_start() {
+        let progress = |status: &str, reason: &str| {
+            let condition = json!({"type": "Progressing", "status": status, "reason": reason});
+            json!({"conditions": [condition]})
+        };
+        for (status, want) in [
+            (progress("True", "ReplicaSetUpdated"), true),
+            (progress("True", "NewReplicaSetAvailable"), false),
+            (progress("False", "ProgressDeadlineExceeded"), false),
+            (json!({"currentRevision": "a-1", "updateRevision": "a-2"}), true),
+            (json!({"currentRevision": "a-2", "updateRevision": "a-2"}), false),
+        ] {
+            let [(_, down), _] = judged("a", Some(1), status);
+            assert!(matches!(&down, Sight::Failing(fault) if fault.is_slow == want), "{down:?}");
+        }
+    }
+
+    #[test]
+    fn neither_the_console_nor_the_saves_are_reported_beside_its_database() {
+        let both = ["console", "control-plane-db"].into_iter().flat_map(|name| judged(name, Some(1), json!({})));
+        let mut sights = Sights::from_iter(both);
+        sights.insert("saves".into(), Sight::Failing(Fault::default()));
+        suppress_consequences(&mut sights);
+        assert_eq!(failing(sights), "down/bko-console/control-plane-db");
+    }
+}

@@ -248,6 +248,10 @@ values:
     format: tolerations
     default: []
     description: Tolerations of the apps controller, the registry, the console and its database
+  notify.ageWarnings:
+    type: bool
+    default: true
+    description: Whether receivers are warned of an old release of the platform, and of PostgreSQL versions near their end of support
   notify.delaySeconds:
     type: int
     min: 0

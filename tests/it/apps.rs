@@ -118,7 +118,7 @@ fn only_the_registry_mounts_a_private_key_whoever_makes_the_certificates() {
             let items = list(&pod(&rendered, id)["volumes"]).flat_map(|volume| list(&volume["secret"]["items"]));
             items.map(|item| item["key"].as_str().unwrap()).collect::<Vec<_>>()
         };
-        assert_eq!(keys("Deployment bko-apps/bko-apps"), [authority]);
+        assert_eq!(keys("Deployment bko-apps/bko-apps"), [authority, all[1]]);
         assert_eq!(keys("DaemonSet bko-apps-nodes/bko-apps-nodes"), [authority]);
         assert_eq!(keys("Deployment bko-apps/registry"), all);
         assert_eq!(find(&rendered, "Certificate bko-apps/bko-apps-registry-certs").is_some(), !set.is_empty());

@@ -73,7 +73,7 @@ impl Args {
         let outcome = self.step();
         let message = match &outcome {
             Ok(None) => return Ok(()),
-            Ok(Some(report)) => serde_json::to_string(report)?,
+            Ok(Some(report)) => crate::collations::with_findings(report, &self.work_dir)?,
             Err(error) => Failure::from_error(error.as_ref()).encode(),
         };
         let written = std::fs::write(&self.report_file, message).context("cannot write the report");

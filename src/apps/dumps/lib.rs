@@ -16,10 +16,12 @@
 //! | `load`, `settings`, `verdict` | how a dump is loaded; what lies beside its rows; what has come of its proof |
 //! | `promise` | how long a shorter retention waits |
 //! | `pooler` | the check that a dump cannot harm the application |
+//! | `collations` | the check for sort orders that a new image has changed |
 //! | `database`, `program`, `counts` | a connection; a child process; the rows of each table |
 #![expect(clippy::disallowed_methods, reason = "shell: every step works on files")]
 
 mod args;
+mod collations;
 mod counts;
 mod database;
 mod fetch;

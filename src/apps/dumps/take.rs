@@ -44,7 +44,10 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     let recipients = job.all_recipients()?;
     let database = job.database().map_err(explain)?;
     pooler::refuse(&database)?;
-    job.write_note(&take(job, &database, &recipients)?)
+    job.write_note(&take(job, &database, &recipients)?)?;
+    // An older external server cannot report its collations, which must not fail the backup.
+    let _ = crate::collations::inspect(&database, job.work);
+    Ok(())
 }
 
 /// Leaves the dump in the Job's file.

@@ -10,12 +10,14 @@
 //! | `message`, `ledger` | what is said, what was told and what waits; pure |
 //! | `webhook`, `mail`, `kubelets` | the clients |
 //! | `delivery`, `heartbeat`, `tokens` | one attempt, one heartbeat, and the expiry of forge tokens |
+//! | `expiry` | warnings of certificates, API tokens and old versions |
 //! | `store`, `world` | the ConfigMap and the Secret, and the caches of all that is watched |
 //! | `term`, `notifier` | the loops, and when this process runs them |
 
 mod apps;
 mod delivery;
 mod disks;
+mod expiry;
 mod faults;
 mod freshness;
 mod heartbeat;

@@ -149,6 +149,10 @@ impl Term<'_> {
                 sleep(tokens::INTERVAL).await;
             }
         };
+        let read_certificates = async {
+            until(|| lock(&state).is_filled).await;
+            world.expiry.read_certificates(&world.nodes).await;
+        };
         let report = async {
             let mut patience = Patience::default();
             loop {
@@ -161,6 +165,7 @@ impl Term<'_> {
             () = follow(world.watches(&self.server.client, settings), &state, clock) => {}
             () = measure => {}
             () = check_tokens => {}
+            () = read_certificates => {}
             () = report => {}
             () = self.send_heartbeats() => {}
         }

@@ -18,6 +18,7 @@ use kube::Client;
 use kube::core::ObjectMeta;
 
 use crate::disks::{self, MEASURED, Node};
+use crate::expiry::Expiry;
 use crate::faults::{self, App};
 use crate::kubelets::Measured;
 use crate::platform::{self, Drain, Workload};
@@ -56,6 +57,7 @@ pub(crate) struct World {
     drains: Cache<Drain>,
     workloads: [Cache<Workload>; 3],
     pub(crate) nodes: Cache<Node>,
+    pub(crate) expiry: Expiry,
     pub(crate) measured: Mutex<Option<Measured>>,
     pub(crate) tokens: Mutex<Option<Sights>>,
 }
@@ -78,6 +80,7 @@ impl World {
             workloads: [Source::of::<Deployment>(), Source::of::<StatefulSet>(), Source::of::<DaemonSet>()]
                 .map(|kind| Cache::new(lean(Source { labels: Some(platform::selector()), ..kind }))),
             nodes: Cache::new(lean(Source::of::<v1::Node>())),
+            expiry: Expiry::new(),
             measured: Mutex::default(),
             tokens: Mutex::default(),
         }
@@ -87,6 +90,7 @@ impl World {
         let mut all = vec![self.apps.watch(client, None), self.nodes.watch(client, None)];
         all.extend([self.report.watch(client, Some(NAMESPACE)), self.drains.watch(client, None)]);
         all.extend(self.workloads.iter().map(|cache| cache.watch(client, None)));
+        all.push(self.expiry.watch(client));
         all.extend(DataKind::ALL.map(|kind| match kind {
             DataKind::Postgres => self.databases.watch(client, None),
             DataKind::Volume => self.volumes.watch(client, None),
@@ -154,6 +158,7 @@ impl World {
         }
         seen.extend(self.certificates.all().iter().map(|record| faults::certificate(record)));
         seen.extend(self.nodes.all().iter().map(|node| disks::pressure(node)));
+        seen.extend(self.expiry.sights(&self.databases.all(), &self.nodes.all(), now));
         if let Some(namespace) = &settings.archive_namespace {
             let note = self.outcome.get(namespace, OUTCOME);
             seen.push(faults::archive(note.as_deref(), settings.archive_hours, self.since, now));

@@ -87,7 +87,7 @@ async fn install(platform: &Platform) -> Result<()> {
     let key = "age16k4nyayu6mtu5rffjpg52g3ncyx29hxrhg37a2d64u9f4hrmhcsqk9a7gm";
     let values = json!({
         "apps": {"routing": {"mode": "none"}},
-        "notify": {"delaySeconds": 1},
+        "notify": {"ageWarnings": false, "delaySeconds": 1},
         "backup": {"url": "s3://backups/one", "secret": "s3", "recipients": [key]},
     });
     platform.put(&json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": OPERATOR_NAMESPACE}})).await?;

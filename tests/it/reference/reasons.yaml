@@ -187,6 +187,12 @@ sections:
       InvalidRetention: The retention is wrong, so no old backup is deleted.
       InvalidDiskSpace: "`diskSpace` is wrong, so its Jobs get the default."
 
+  - title: Collations
+    about: A database has the condition `Collations` only while its last dump has found a changed collation.
+    sources: [src/apps/addons/core/collations.rs]
+    reasons:
+      CollationChanged: A new image may sort text differently. [Rebuild the indexes](../operate/long-term.md#collations).
+
   - title: The write-ahead log
     about: These are reasons of a database's condition `Log`, on which point-in-time recovery depends.
     sources: [src/apps/addons/core/postgres/backups/log.rs]

@@ -19,6 +19,8 @@
 //! | `server`, `disk`, `size`, `quota`, `network`, `health` | a server's pod, its disk, its size, whether it fits, who reaches it, why it does not run |
 
 pub mod bucket;
+#[doc(hidden)]
+pub mod collations;
 mod disk;
 pub mod dump;
 mod health;

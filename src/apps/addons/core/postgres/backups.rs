@@ -119,6 +119,9 @@ pub(super) fn keep(
     let mut after = Vec::new();
     if let Some(backup) = history::running(&status.backups) {
         let outcome = advance(pass, (database, status), &backup.name, jobs, is_up);
+        if let Some(message) = jobs.termination_message(pass, &jobs::name(pass.metadata, &backup.name)) {
+            crate::collations::record(&mut status.addon.conditions, &message, pass.now);
+        }
         after.extend(History::of_dumps(status).record(outcome, pass.now));
     } else if let Some(request) = due_request(pass, database, status, final_request.clone()).filter(|_| can_begin) {
         History::of_dumps(status).begin(request, pass.now);

@@ -74,6 +74,13 @@ impl Jobs {
         if self.find(pass, &second).is_some() { second } else { first.into() }
     }
 
+    /// The termination message of the Job `first` or of its replacement, once that has succeeded.
+    pub(super) fn termination_message(&self, pass: &Pass<'_>, first: &str) -> Option<String> {
+        let job = self.find(pass, &self.current_name(pass, first))?;
+        let Ok(Outcome::Succeeded(message)) = job.outcome(Timeouts::DEFAULT) else { return None };
+        Some(message.to_owned())
+    }
+
     /// Advances a backup. If its verification kills the pod, a second Job stores the backup unverified.
     pub(super) fn back_up(
         &self,

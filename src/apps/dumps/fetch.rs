@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::job::Job;
 use crate::log::gather::{self, Source};
+use crate::space::{self, Priority};
 use crate::upload::warn;
 
 /// The note of this step. It has an error if the database may turn out to need no dump.
@@ -54,6 +55,7 @@ async fn fetch(job: &Job<'_>) -> anyhow::Result<Option<Chosen>> {
     let name = short(&record.name).to_owned();
     let about = About::parse(&record.about)
         .map_err(|why| Failure::other(format!("the backup {name} cannot be used: {why}")).of_backup(&name))?;
+    space::check(job.work, Priority::Essential, 0, record.digest.size)?;
     let mut file = tokio::fs::File::create(job.file()).await.context("cannot write to the Job's disk")?;
     let copied = place.open(&record.name).await?.copy_to(&mut file).await;
     let copied = copied.with_context(|| format!("cannot download the backup {name}"));

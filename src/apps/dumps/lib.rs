@@ -39,6 +39,7 @@ mod restore;
 mod scratch;
 mod scrub;
 mod settings;
+mod space;
 mod take;
 mod upload;
 mod verdict;

@@ -13,6 +13,7 @@ use crate::database::Database;
 use crate::job::Job;
 use crate::program::{Program, listed};
 use crate::settings::Settings;
+use crate::space::{self, Priority};
 use crate::take::Taken;
 use crate::verdict::{OTHER_IMAGE, Verdict};
 use crate::{load, scratch};
@@ -36,7 +37,11 @@ const SETTINGS: [&str; 13] = [
 
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     let (taken, data) = (job.note::<Taken>()?, scratch::data(job));
-    let proof = in_a_new_server(job, Some(taken.at), |admin| prove(job, &taken, admin));
+    // The copy is larger than the compressed dump, but may be far smaller than a bloated original.
+    let proof = match space::check(job.scratch, Priority::Optional, 0, taken.digest.size) {
+        Ok(()) => in_a_new_server(job, Some(taken.at), |admin| prove(job, &taken, admin)),
+        Err(failure) => Err(failure.into()),
+    };
     // The server may have filled the disk. If no verdict can be written even so, the upload says that.
     let _ = std::fs::remove_dir_all(&data);
     let _ = Verdict::new(taken.digest, proof).write(job);

@@ -13,6 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::database::Database;
 use crate::job::Job;
 use crate::program::Program;
+use crate::space::{self, Priority};
 
 /// From the snapshot on. It leaves the upload three of the Job's twelve hours.
 const PROOF_TIMEOUT: SignedDuration = SignedDuration::from_hours(9);
@@ -77,7 +78,15 @@ fn watch(job: &Job<'_>, taken: Option<Timestamp>, ended: &Receiver<()>) -> Optio
 fn limit(job: &Job<'_>, taken: Option<Timestamp>) -> Option<Failure> {
     let is_late = taken.is_some_and(|taken| Timestamp::now().duration_since(taken) > PROOF_TIMEOUT);
     let late = || format!("the backup and its proof have taken more than {} hours", PROOF_TIMEOUT.as_hours());
-    lacks_room(job, "the scratch server", size(job.scratch)).or_else(|| is_late.then(late).map(Failure::other))
+    let written = size(job.scratch);
+    lacks_room(job, "the scratch server", written)
+        .or_else(|| space::check(job.scratch, priority(job, taken), written, 0).err())
+        .or_else(|| is_late.then(late).map(Failure::other))
+}
+
+/// Only the server of a restore is essential, and not that of a verification or of a preview's copy.
+pub(crate) fn priority(job: &Job<'_>, taken: Option<Timestamp>) -> Priority {
+    if taken.is_some() || job.order.scrub.is_some() { Priority::Optional } else { Priority::Essential }
 }
 
 /// Says so if `what` comes too close to the disk space of one of the Job's folders with so many bytes.

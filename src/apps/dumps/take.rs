@@ -16,6 +16,7 @@ use crate::job::{CHUNK, Hashed, Job};
 use crate::pooler;
 use crate::program::{Program, major};
 use crate::settings::Settings;
+use crate::space::{self, Guarded, Priority};
 
 /// Begins a transaction that has locked every table, and has no snapshot yet.
 pub(crate) const LOCK: &str = include_str!("sql/lock.sql");
@@ -87,11 +88,12 @@ pub(crate) fn write_encrypted(
     recipients: &[Recipient],
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> anyhow::Result<Digest> {
-    let file = Hashed::new(BufWriter::with_capacity(CHUNK, File::create(job.file())?));
+    let file = Guarded::new(File::create(job.file())?, job.work, Priority::Essential);
+    let file = Hashed::new(BufWriter::with_capacity(CHUNK, file));
     let mut cipher = bko_backup::encrypt(recipients, file)?;
-    write(&mut cipher)?;
-    let mut file = cipher.finish()?;
-    file.flush()?;
+    write(&mut cipher).map_err(space::from_io)?;
+    let mut file = cipher.finish().map_err(space::from_io)?;
+    file.flush().map_err(space::from_io)?;
     Ok(file.1.digest())
 }
 

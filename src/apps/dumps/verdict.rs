@@ -76,6 +76,7 @@ impl Verdict {
 fn hint(failure: &Failure) -> &str {
     let mentions = |words: &str| failure.message.contains(words);
     match (failure.reason, &failure.hint) {
+        (Reason::DiskSpace, Some(hint)) => hint.as_str(),
         (Reason::DiskSpace | Reason::Evicted, _) => MORE_SPACE,
         _ if DISK_FULL.into_iter().any(mentions) => MORE_SPACE,
         (_, Some(hint)) => hint.as_str(),

@@ -238,9 +238,12 @@ async fn an_empty_database_a_full_disk_and_a_long_lock_are_said(cluster: Arc<Clu
     servers
         .database("wide", "CREATE TABLE t AS SELECT repeat(md5(n::text), 30) FROM generate_series(1, 100000) n")
         .await?;
-    fails(cramped(servers, "work", "64k").await?.back_up(NAME).await, &["take: ", "No space left"])?;
+    fails(cramped(servers, "work", "64k").await?.back_up(NAME).await, &["take: ", "disk is too full"])?;
     let report = cramped(servers, "scratch", "100m").await?.back_up(NAME).await?;
-    is_unproved(&report, &["cannot be restored", "hint: raise spec.backups.diskSpace"])?;
+    // The server may fill so small a disk between two checks.
+    is_unproved(&report, &["free disk space on the node"])?;
+    let report = cramped(servers, "scratch", "1m").await?.back_up("20260309-020000").await?;
+    is_unproved(&report, &["disk is too full", "must stay free", "cluster usage"])?;
 
     let mut job = servers.job("wide", "wide").await?;
     let lock = servers.postgres.sql("wide", "BEGIN; LOCK t; SELECT pg_sleep(600)");

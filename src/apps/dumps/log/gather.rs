@@ -18,6 +18,7 @@ use super::settings::{self, Settings};
 use super::survey::survey;
 use crate::job::Job;
 use crate::scratch::{lacks_room, size};
+use crate::space::{self, Priority};
 
 /// Pieces that are downloaded at once.
 const AT_ONCE: usize = 4;
@@ -142,6 +143,7 @@ async fn pieces(
             let mut read = std::pin::pin!(read.buffered(AT_ONCE));
             let mut used = size(job.work);
             while let Some((piece, bytes)) = read.try_next().await? {
+                space::check(job.work, Priority::Essential, used, bytes.len() as u64)?;
                 used += bytes.len() as u64;
                 make_room(job, used)?;
                 write(&file(piece), &bytes).context("cannot write to the Job's disk")?;
@@ -169,6 +171,7 @@ async fn copy(job: &Job<'_>, place: &Place, base: &Base, file: &Path) -> anyhow:
     let (bases, name) = (place.below(BASES)?, format!("{}{BASE}", base.name));
     let bytes = bases.list().await?.iter().find(|object| object.name == name).map_or(0, |object| object.size);
     make_room(job, size(job.work) + bytes)?;
+    space::check(job.work, Priority::Essential, 0, bytes)?;
     let mut file = tokio::fs::File::create(file).await.context("cannot write to the Job's disk")?;
     let copied = bases.open(&name).await?.copy_to(&mut file).await;
     copied.map(drop).with_context(|| format!("cannot download the base {}", base.name))

@@ -18,6 +18,7 @@ use crate::database::Database;
 use crate::job::{CHUNK, Job};
 use crate::program::{Program, major};
 use crate::scratch;
+use crate::space::{self, Guarded};
 
 /// The database of a builtin server, and its owner.
 const APP: &str = "app";
@@ -101,10 +102,13 @@ impl Recovery<'_> {
         if let Some(lack) = scratch::lacks_room(self.job, "the scratch server", self.base.bytes) {
             bail!(lack);
         }
+        let priority = scratch::priority(self.job, self.taken);
+        space::check(self.job.scratch, priority, 0, self.base.bytes)?;
         let file = BufReader::with_capacity(CHUNK, File::open(self.file)?);
         let plain = bko_backup::decrypt(&[self.job.identity()?], file)?;
-        let mut archive = tar::Archive::new(zstd::stream::read::Decoder::new(plain)?);
-        archive.unpack(data)?;
+        let files = Guarded::new(zstd::stream::read::Decoder::new(plain)?, self.job.scratch, priority);
+        let mut archive = tar::Archive::new(BufReader::with_capacity(CHUNK, files));
+        archive.unpack(data).map_err(space::from_io)?;
         // Only its end shows that nothing was cut off.
         io::copy(&mut archive.into_inner(), &mut io::sink())?;
         Program::output(Command::new("pg_verifybackup").args(["--quiet", "--no-parse-wal"]).arg(data), io::empty())?;

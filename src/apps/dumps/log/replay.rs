@@ -36,7 +36,10 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     let output = moved(job, &folder);
     let chosen = dump(job, &output, fetched).map_err(|error| {
         let failure = Failure::from_error(error.as_ref()).truncate(LONGEST_CAUSE);
-        let hint = if failure.reason == Reason::DiskSpace { "raise spec.backups.diskSpace" } else { WAYS_OUT };
+        let hint = match failure.reason {
+            Reason::DiskSpace => failure.hint.clone().unwrap_or_else(|| "raise spec.backups.diskSpace".into()),
+            _ => WAYS_OUT.to_owned(),
+        };
         anyhow!(failure.hint(hint))
     });
     fetch::leave(&output, chosen)

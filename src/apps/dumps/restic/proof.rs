@@ -12,6 +12,7 @@ use super::job::Job;
 use super::program::Restic;
 use super::rclone::Rclone;
 use crate::job::Hashed;
+use crate::space::{Disk, Priority};
 
 /// The Job's disk, if the order does not say.
 const DISK: u64 = 20 << 30;
@@ -32,8 +33,9 @@ pub(super) fn run(job: &Job<'_>, rclone: &Rclone<'_>, saved: &Saved) -> anyhow::
 /// Beyond its share the pod would be evicted, and on a full disk other pods too.
 fn fits(job: &Job<'_>, rclone: &Rclone<'_>, stored: &str) -> anyhow::Result<bool> {
     let size: Value = bko_base::json::from_slice(&rclone.run(&["size", "--json", "--fast-list", stored])?)?;
-    let disk = rustix::fs::statvfs(job.scratch)?;
-    let room = (job.order.disk_bytes.unwrap_or(DISK) / 4 * 3).min(disk.f_bavail.saturating_mul(disk.f_frsize) / 4);
+    // Four Jobs may measure the same free space at once.
+    let share = Disk::of(job.scratch)?.usable(Priority::Optional) / 4;
+    let room = (job.order.disk_bytes.unwrap_or(DISK) / 4 * 3).min(share);
     Ok(size["bytes"].as_u64().is_some_and(|bytes| bytes <= room))
 }
 

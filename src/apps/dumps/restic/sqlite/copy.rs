@@ -20,6 +20,7 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 
 use super::files::{self, JOURNAL, SHM, SIDECARS, Stamp, WAL, sidecar};
 use crate::job::CHUNK;
+use crate::space::{self, Priority};
 
 /// A database is given up after both this time and this many attempts.
 const COPY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -154,8 +155,17 @@ fn is_busy(error: &rusqlite::Error) -> bool {
 
 /// Stops at the file's present length, since a log may grow as fast as it is read.
 fn copy_bytes(mut source: &File, target: &Path) -> io::Result<()> {
+    /// The free space is checked after so many bytes, since other Jobs may be writing too.
+    const PART: u64 = 64 << 20;
     source.rewind()?;
-    io::copy(&mut source.take(source.metadata()?.len()), &mut File::create(target)?).map(drop)
+    let (length, mut file) = (source.metadata()?.len(), File::create(target)?);
+    for written in (0..length).step_by(PART as usize) {
+        if written > 0 {
+            space::check(target, Priority::Optional, written, 0).map_err(space::into_io)?;
+        }
+        io::copy(&mut source.take(PART.min(length - written)), &mut file)?;
+    }
+    Ok(())
 }
 
 fn has_same_bytes(mut source: &File, copy: &Path) -> io::Result<bool> {

@@ -14,6 +14,7 @@ use bko_base::{printable, quantity};
 use super::files::{self, JOURNAL, Stamp, WAL, sidecar};
 use super::{FILES, INDEX, check, copy};
 use crate::restic::program::Restic;
+use crate::space::{Disk, Priority};
 
 /// Why a database is not proved. The backup has its files as restic read them.
 enum Fault {
@@ -44,12 +45,11 @@ pub(in crate::restic) struct Databases {
 impl Databases {
     /// Copies and checks every database of the volume.
     pub(in crate::restic) fn copy(volume: &Path, scratch: &Path) -> io::Result<Self> {
-        let disk = rustix::fs::statvfs(scratch)?;
         let mut this = Self {
             volume: volume.into(),
             folder: scratch.canonicalize()?.join("sqlite"),
             draft: scratch.join("draft.sqlite"),
-            space: usable_space(disk.f_bavail, disk.f_blocks).saturating_mul(disk.f_frsize),
+            space: Disk::of(scratch)?.usable(Priority::Optional),
             copied: BTreeSet::new(),
             too_large: BTreeMap::new(),
             faults: BTreeMap::new(),
@@ -176,11 +176,6 @@ fn check_uncopied(database: &Path, before: [Option<Stamp>; 3]) -> Result<(), Fau
 fn needed_space(stamps: &[Option<Stamp>; 3]) -> u64 {
     let [database, wal, journal] = stamps.map(|stamp| stamp.map_or(0, |stamp| stamp.size));
     database.saturating_add(wal.saturating_add(journal).saturating_mul(2))
-}
-
-/// The kubelet may evict pods once less than 15% of the node's disk is free. Small copies fit on a fuller disk too.
-fn usable_space(free: u64, total: u64) -> u64 {
-    free.saturating_sub(total / 6).max(free / 20)
 }
 
 impl Fault {

@@ -1,21 +1,20 @@
-//! Stores a dump and reads it back, whatever has come of its proof. Only after a proved one may older ones go.
+//! Stores a dump and reads it back, whatever has come of its proof. Then it applies the retention.
 
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, bail};
 use bko_apps_addons_core::dump::job::{LISTED, Report};
 use bko_apps_addons_core::dump::{About, DUMP};
-use bko_backup::{Backup, Digest, Keep, Place, Upload};
+use bko_backup::{Digest, Place, Upload};
 use bko_base::error::{hinted, one_line};
 use bko_base::printable;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use crate::job::Job;
+use crate::retention::{self, Retention};
 use crate::take::Taken;
 use crate::verdict::Verdict;
 use crate::{location, promise};
 
-/// So many proved ones stay whatever their age, or the first backup after a long pause would be the only one.
-const ALWAYS_KEPT: usize = 3;
 /// In hex. A record may have 1 MiB.
 const LONGEST_SETTINGS: usize = 512 << 10;
 const TOO_MANY_SETTINGS: &str = "the settings of the database and its role have more than 256 KiB";
@@ -34,20 +33,22 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<Report> {
         recipients: job.recipients()?.iter().map(ToString::to_string).collect(),
         settings,
     };
-    store(job, &place, &format!("{name}{DUMP}"), (taken.at, &taken.digest), about.to_value()).await?;
+    let recorded = retention::mark(about.to_value(), about.is_proved);
+    store(job, &place, &format!("{name}{DUMP}"), (taken.at, &taken.digest), recorded).await?;
     let mut report =
         Report { name, bytes: taken.digest.size, proof: about.proof, warning, unproved, ..Report::default() };
-    if let Some(hours) = job.order.retention_hours.filter(|_| about.is_proved) {
-        note_expired(&mut report, retire(&place, hours, job.order.place.log).await);
+    if let Some(hours) = job.order.retention_hours {
+        note_expired(&mut report, retire(&place, hours, job.order.place.log, about.is_proved).await);
     }
     Ok(report)
 }
 
 /// A shorter retention `waits` only with `backup.log`, so an installation of an earlier release expires as it did.
-async fn retire(place: &Place, hours: u32, waits: bool) -> anyhow::Result<Vec<String>> {
+async fn retire(place: &Place, hours: u32, waits: bool, is_proved: bool) -> anyhow::Result<Vec<String>> {
     let hours = if waits { promise::in_force_at(place, hours).await? } else { hours };
-    let within = SignedDuration::from_hours(hours.into());
-    prune(place, within, DUMP, |about| About::parse(about).map(|about| about.is_proved)).await
+    let window = is_proved.then(|| SignedDuration::from_hours(hours.into()));
+    let retention = Retention { hours, window, is_verified: |about| About::parse(about).map(|about| about.is_proved) };
+    prune(place, &retention, DUMP).await
 }
 
 /// Stores the Job's file, which was begun at that time and has that digest, and reads it back.
@@ -91,24 +92,14 @@ pub(crate) fn warn(report: &mut Report, warning: String) {
     report.warning = Some(Vec::from_iter(report.warning.take().into_iter().chain([warning])).join("; "));
 }
 
-/// It deletes nothing beside a backup whose record `is_proved` does not understand.
-pub(crate) async fn prune(
-    place: &Place,
-    within: SignedDuration,
-    suffix: &str,
-    is_proved: fn(&Value) -> Result<bool, String>,
-) -> anyhow::Result<Vec<String>> {
-    let (backups, now) = (place.backups().await?, Timestamp::now());
-    for record in backups.iter().filter_map(Backup::record) {
-        is_proved(&record.about).map_err(|why| anyhow!("{}: {why}", record.name))?;
+/// Deletes the expired backups, and returns the names of the newest of them without their `suffix`.
+pub(crate) async fn prune(place: &Place, retention: &Retention, suffix: &str) -> anyhow::Result<Vec<String>> {
+    let backups = place.backups().await?;
+    let expired = retention.expired(&backups, Timestamp::now())?;
+    for backup in &expired {
+        place.remove(backup).await?;
     }
-    // An unproved one takes the place of no proved one, so all stay back to the last of those that are always kept.
-    let counted = (1..).zip(backups.iter().filter_map(Backup::record).filter(|record| record.created <= now));
-    let proved = counted.filter(|(_, record)| is_proved(&record.about) == Ok(true)).map(|(count, _)| count);
-    let last = Vec::from_iter(proved).get(ALWAYS_KEPT - 1).copied().unwrap_or(backups.len());
-    let keep = Keep { last, within, ..Keep::NEWEST };
-    let deleted = place.prune(&keep, now).await?;
-    Ok(deleted.iter().filter_map(|file| file.strip_suffix(suffix)).map(Into::into).take(LISTED).collect())
+    Ok(expired.iter().filter_map(|backup| backup.name.strip_suffix(suffix)).map(Into::into).take(LISTED).collect())
 }
 
 #[cfg(test)]
@@ -130,7 +121,7 @@ mod tests {
             about[promise::FIELD] = retention.into();
             upload.finish(about).await.unwrap();
         }
-        assert_eq!(retire(&place, 1, true).await.unwrap(), [""; 0]);
-        assert_eq!(retire(&place, 1, false).await.unwrap(), [name(before(24))]);
+        assert_eq!(retire(&place, 1, true, true).await.unwrap(), [""; 0]);
+        assert_eq!(retire(&place, 1, false, true).await.unwrap(), [name(before(24))]);
     }
 }

@@ -8,7 +8,6 @@ use bko_apps_addons_core::dump::job::Report;
 use bko_apps_addons_core::dump::log::{BASE, BASES, Base, Chain, FORMAT, position};
 use bko_backup::{Digest, Place};
 use futures::{StreamExt as _, TryStreamExt as _};
-use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::notes::{Earlier, LOGGED, Taken};
@@ -20,6 +19,7 @@ use crate::database::Database;
 use crate::job::{CHUNK, Job};
 use crate::program::Program;
 use crate::promise;
+use crate::retention::{self, Retention};
 use crate::take::{LOCK, explain, write_encrypted};
 use crate::upload::{note_expired, prune, store};
 use crate::verdict::Verdict;
@@ -98,50 +98,36 @@ fn copy(job: &Job<'_>, streamer: &Database) -> anyhow::Result<(Digest, u64, u64)
     Ok((digest, start.context("the base does not begin with its label")?, bytes))
 }
 
-/// The step `upload-base`. Only after a proved base may older ones go, with the log that only they need.
+/// The step `upload-base`. Expired bases are deleted with the log that only they need.
 pub(crate) async fn upload(job: &Job<'_>) -> anyhow::Result<Report> {
     let (Taken { base, digest, counts, .. }, place) = (job.note()?, settings::place(job)?);
     let Verdict { unproved, warning, has_replayed_earlier, .. } = Verdict::read(job, &digest);
     let earlier = Earlier::read(job)?.filter(|_| unproved.is_none() && !has_replayed_earlier);
     let base = Base { is_proved: unproved.is_none(), fails_since: earlier.map(|earlier| earlier.base.at), ..base };
-    store(job, &place.below(BASES)?, &format!("{}{BASE}", base.name), (base.at, &digest), json!(base)).await?;
+    let about = retention::mark(json!(base), base.is_proved);
+    store(job, &place.below(BASES)?, &format!("{}{BASE}", base.name), (base.at, &digest), about).await?;
     let proof = counts.proof(base.version);
     let mut report = Report { name: base.name, bytes: digest.size, proof, warning, unproved, ..Report::default() };
-    if let Some(hours) = job.order.retention_hours.filter(|_| base.is_proved) {
-        note_expired(&mut report, retire(&place, hours, &base.chain).await);
+    if let Some(hours) = job.order.retention_hours {
+        note_expired(&mut report, retire(&place, hours, &base.chain, base.is_proved).await);
     }
     Ok(report)
 }
 
 /// Bases go before their log, so a kill leaves none that lacks it.
-async fn retire(place: &Place, hours: u32, proved: &Chain) -> anyhow::Result<Vec<String>> {
+async fn retire(place: &Place, hours: u32, current: &Chain, is_proved: bool) -> anyhow::Result<Vec<String>> {
     let hours = promise::in_force_at(&place.below(BASES)?, hours).await?;
     let bases = survey(place).await?.bases;
-    let within = kept(Vec::from_iter(bases.iter().filter(|base| base.is_proved).map(|base| base.at)), hours);
-    let expired =
-        prune(&place.below(BASES)?, within, BASE, |about| Base::parse(about).map(|base| base.is_proved)).await?;
+    let verified = Vec::from_iter(bases.iter().filter(|base| base.is_proved).map(|base| base.at));
+    let window = is_proved.then(|| retention::base_window(&verified, hours));
+    let retention = Retention { hours, window, is_verified: |about| Base::parse(about).map(|base| base.is_proved) };
+    let expired = prune(&place.below(BASES)?, &retention, BASE).await?;
+    if !is_proved && expired.is_empty() {
+        return Ok(expired);
+    }
     let stored = survey(place).await?;
-    let deletions = futures::stream::iter(stored.expired(proved))
+    let deletions = futures::stream::iter(stored.expired(current))
         .map(|(chain, piece)| async move { place.below(&chain.name())?.delete(&piece.name(chain.timeline)).await });
     deletions.buffer_unordered(AT_ONCE).try_collect::<()>().await?;
     Ok(expired)
-}
-
-/// How much older than the newest a base may be. The first second of the retention needs the proved base before it.
-fn kept(proved: Vec<Timestamp>, hours: u32) -> SignedDuration {
-    let (retention, newest) = (SignedDuration::from_hours(hours.into()), proved.iter().max());
-    let ages = proved.iter().filter_map(|at| Some(newest?.duration_since(*at)));
-    ages.filter(|age| *age >= retention).min().unwrap_or(retention)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_base_before_the_retention_stays() {
-        let at = |hour: i64| Timestamp::from_second(hour * 3600).unwrap();
-        let within = |hours| kept([0, 7, 14, 21, 28].map(at).into(), hours).as_hours();
-        assert_eq!([0, 14, 20, 30].map(within), [0, 14, 21, 30]);
-    }
 }

@@ -17,6 +17,7 @@ use super::job::{Done, Job};
 use super::rclone::{Rclone, STAGING};
 use super::staging::{self, ids};
 use super::{objects, proof, repository, retention, store};
+use crate::retention::mark;
 
 const DAMAGED: &str = "check the storage, and mend the repository with `restic repair index`";
 
@@ -47,10 +48,10 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
             return Err(error);
         }
     };
-    job.wait(upload.finish(json!(about)))?;
+    job.wait(upload.finish(mark(json!(about), about.proved)))?;
     let mut report = Report { name, contents: about.saved.contents, added: about.added, unproved, ..Report::default() };
-    if let Some(hours) = job.order.retention_hours.filter(|_| about.proved) {
-        let left = retention::apply(&rclone, &place, hours, &mut report.expired).err();
+    if let Some(hours) = job.order.retention_hours {
+        let left = retention::apply(&rclone, &place, hours, &mut report).err();
         report.warning = left.map(|error| printable::line(&format!("old backups are left: {}", one_line(&error)), 400));
     }
     report.warning = report.warning.or_else(|| job.wait(place.hoards()));

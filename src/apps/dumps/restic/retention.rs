@@ -5,32 +5,31 @@
 use std::collections::BTreeSet;
 
 use anyhow::{anyhow, bail};
-use bko_apps_addons_core::dump::job::LISTED;
 use bko_apps_addons_core::job_failure::Failure;
-use bko_apps_addons_core::restic::job::KEY;
+use bko_apps_addons_core::restic::job::{KEY, Report};
 use bko_apps_addons_core::restic::{self, About, SUFFIX};
-use bko_backup::{Backup, Keep, Place, Record, State};
+use bko_backup::{Backup, Place, Record, State};
 use jiff::{SignedDuration, Timestamp};
 
 use super::rclone::Rclone;
 use super::staging::ids;
 use crate::promise::in_force;
+use crate::retention::Retention;
+use crate::upload::prune;
 
-/// So many proved ones stay whatever their age, or the first backup after a long pause would be the only one.
-const ALWAYS_KEPT: usize = 3;
-
-/// Notes the names of the backups that are gone in `expired`, also if it fails after that.
-pub(super) fn apply(rclone: &Rclone<'_>, place: &Place, hours: u32, expired: &mut Vec<String>) -> anyhow::Result<()> {
-    let job = rclone.job;
-    let (mut backups, now) = (job.wait(place.backups())?, Timestamp::now());
-    // An unproved one takes the place of no proved one, so all stay back to the last of those that are always kept.
-    let past = abouts(&backups)?.into_iter().filter(|(record, _)| record.created <= now);
-    let last = (1..).zip(past).filter(|(_, (_, about))| about.proved).nth(ALWAYS_KEPT - 1).map(|(count, _)| count);
-    let taken = abouts(&backups)?.into_iter().map(|(record, about)| (record.created, about.retention_hours));
-    let within = SignedDuration::from_hours(in_force(hours, taken, now).into());
-    let deleted = job.wait(place.prune(&Keep { last: last.unwrap_or(backups.len()), within, ..Keep::NEWEST }, now))?;
-    expired.extend(deleted.iter().filter_map(|file| file.strip_suffix(SUFFIX)).map(String::from).take(LISTED));
-    backups.retain(|backup| !deleted.contains(&backup.name));
+/// Notes the names of the backups that are gone in `report`, also if it fails after that.
+pub(super) fn apply(rclone: &Rclone<'_>, place: &Place, hours: u32, report: &mut Report) -> anyhow::Result<()> {
+    let (job, is_proved) = (rclone.job, report.unproved.is_none());
+    let before = job.wait(place.backups())?;
+    let taken = abouts(&before)?.into_iter().map(|(record, about)| (record.created, about.retention_hours));
+    let hours = in_force(hours, taken, Timestamp::now());
+    let window = is_proved.then(|| SignedDuration::from_hours(hours.into()));
+    let retention = Retention { hours, window, is_verified: |about| About::parse(about).map(|about| about.proved) };
+    report.expired = job.wait(prune(place, &retention, SUFFIX))?;
+    if !is_proved && report.expired.is_empty() {
+        return Ok(());
+    }
+    let backups = if report.expired.is_empty() { before } else { job.wait(place.backups())? };
     match backups.iter().find(|backup| backup.record().is_none()) {
         // It may be under way in another cluster. If it is dead, it expires within a day.
         Some(Backup { state: State::Unfinished, .. }) => return Ok(()),
@@ -47,7 +46,7 @@ pub(super) fn apply(rclone: &Rclone<'_>, place: &Place, hours: u32, expired: &mu
     for id in &strays {
         job.wait(repository.below("snapshots")?.delete(id))?;
     }
-    if strays.is_empty() && deleted.is_empty() {
+    if strays.is_empty() && report.expired.is_empty() {
         return Ok(());
     }
     rclone.restic(rclone.url(&rclone.repository), "prune")?.run(&["prune"])

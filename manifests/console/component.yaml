@@ -34,6 +34,12 @@ values:
     type: bool
     default: true
     description: Whether people may sign in with a local password
+  console.auditDays:
+    type: int
+    min: 0
+    max: 36500
+    default: 400
+    description: Days for which entries of the audit trail are kept; 0 means for ever
   console.ownerLink:
     type: bool
     default: false
@@ -90,6 +96,8 @@ values:
     optional: true
     default: ""
     description: Name of a Secret of bko-console whose key "url" leads to a managed PostgreSQL, used instead of the bundled one; yours to make
+earlierDefaults:
+  console.auditDays: 0
 impliedBy:
   console.enabled: {apps.enabled: true, apps.routing.mode: edge}
 generated:

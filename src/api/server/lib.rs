@@ -16,6 +16,7 @@
 //! | `sign_in` | passwords, the OpenID provider, and the check before an app |
 //! | `trail`, `metrics` | the audit trail, and counters |
 //! | `projects`, `lifetimes` | what the creation and the end of a project mean for its roles |
+//! | `expiry` | old audit entries, and tokens that are about to expire |
 //! | `import` | shpyrd's teams and members |
 
 mod admin_session;
@@ -28,6 +29,7 @@ mod credential;
 mod dashboard;
 mod dispatch;
 mod endpoints;
+mod expiry;
 mod git;
 mod import;
 mod lifetimes;

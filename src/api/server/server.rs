@@ -27,7 +27,7 @@ use crate::metrics::Metrics;
 use crate::settings::Settings;
 use crate::sign_in::{self, oversize, state::SignIn};
 use crate::trail::Trail;
-use crate::{admin_token, dashboard, endpoints, import, router};
+use crate::{admin_token, dashboard, endpoints, expiry, import, router};
 
 /// Field manager and user agent.
 pub(crate) const MANAGER: &str = "bko-console";
@@ -162,6 +162,7 @@ impl Started {
                 console.store.run(),
                 console.trail.run(),
                 lifetimes::run(&console),
+                expiry::run(&console, &requests),
                 import::run(&console, &requests),
             );
         };

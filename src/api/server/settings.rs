@@ -1,6 +1,7 @@
 //! The console's `settings.json`, as the installer renders it. Pure.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
@@ -30,6 +31,10 @@ pub struct Settings {
     pub limits: Limits,
     /// Who may create a project without being a platform-admin.
     pub(crate) creators: Creators,
+    /// For how many days audit entries are kept. Without it they never expire.
+    pub(crate) audit_days: Option<NonZeroU32>,
+    /// The namespace and name of the ConfigMap in which expiring tokens are published.
+    pub(crate) token_report: Option<(String, String)>,
 }
 
 /// Those who may create a project, and become its admin.

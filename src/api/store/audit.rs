@@ -1,6 +1,9 @@
-//! The audit trail. Nothing here changes or deletes an entry.
+//! The audit trail. No entry is ever changed, and only the oldest ones expire.
+//!
+//! An expiry appends a *checkpoint*: an entry whose object is `v1:NUMBER:HASH` of the last deleted one. The chain is
+//! checked from the newest checkpoint on, so a deletion without one still shows.
 
-use bko_api_core::audit::{AuditCheck, AuditEntry, AuditEvent, AuditQuery, LONGEST_FIELD};
+use bko_api_core::audit::{AuditCheck, AuditEntry, AuditEvent, AuditQuery, LONGEST_FIELD, OK};
 use bko_api_core::page::{self, Page};
 use bko_api_core::problem::{Problem, Reason};
 use bko_api_core::valid;
@@ -24,6 +27,21 @@ const NEWEST: &str = "
   ORDER BY sequence DESC LIMIT $7";
 
 const OLDEST: &str = "SELECT * FROM audit WHERE sequence > $1 AND sequence <= $2 ORDER BY sequence LIMIT 1000";
+
+/// The last entry of the next batch to expire. The limit moves once a day, so that checkpoints are few.
+const LAST_EXPIRED: &str = "
+  SELECT sequence, hash FROM (
+    SELECT sequence, hash, max(time) OVER (ORDER BY sequence) AS latest FROM audit ORDER BY sequence LIMIT 10000) oldest
+  WHERE latest < date_trunc('day', $1::timestamptz) - $2 * interval '1 day' ORDER BY sequence DESC LIMIT 1";
+
+const CHECKPOINT: &str = "
+  SELECT split_part(object, ':', 2)::bigint AS entries, split_part(object, ':', 3) AS hash FROM audit
+  WHERE actor = $1 AND action = $2 AND object ~ '^v1:[0-9]{1,18}:' ORDER BY sequence DESC LIMIT 1";
+const CHECKPOINT_ACTOR: &str = "console";
+const CHECKPOINT_ACTION: &str = "expireAudit";
+
+/// The advisory lock that keeps entries from expiring while the chain is checked.
+const EXPIRY_LOCK: i64 = i64::from_be_bytes(*b"bkoaudit");
 
 #[derive(Deserialize)]
 struct Head {
@@ -80,10 +98,35 @@ impl Store {
         db.commit(Page::of(entries, size, |entry: &AuditEntry| entry.sequence.to_string())).await
     }
 
-    /// Follows the chain of hashes from the first entry to the one that is the newest now.
+    /// Deletes one batch of the entries that are older than `days`, and returns whether there were any. Only age
+    /// counts, so no flood of new entries displaces an older one.
+    #[doc(hidden)]
+    pub async fn expire_audit(&self, days: u32, now: Timestamp) -> Outcome<bool> {
+        let db = self.begin().await?;
+        if !db.run("SELECT WHERE pg_try_advisory_xact_lock($1)", &[&EXPIRY_LOCK]).await? {
+            return db.commit(false).await;
+        }
+        let last: Option<Head> = db.first(LAST_EXPIRED, &[&now.to_string(), &i64::from(days)]).await?;
+        let Some(Head { sequence, hash }) = last else { return db.commit(false).await };
+        db.run("DELETE FROM audit WHERE sequence <= $1", &[&sequence]).await?;
+        let checkpoint = AuditEvent {
+            time: now,
+            actor: CHECKPOINT_ACTOR.into(),
+            action: CHECKPOINT_ACTION.into(),
+            object: format!("v1:{sequence}:{hash}"),
+            outcome: OK.into(),
+            ..AuditEvent::default()
+        };
+        Self::append(db, &[checkpoint]).await.map(|()| true)
+    }
+
+    /// Follows the chain of hashes from the first entry that has not expired to the one that is the newest now.
     pub async fn check_audit(&self) -> Outcome<AuditCheck> {
         let db = self.begin().await?;
-        let (head, mut check): (Head, _) = (db.one(HEAD, &[]).await?, AuditCheck::default());
+        db.run("SELECT FROM pg_advisory_xact_lock_shared($1)", &[&EXPIRY_LOCK]).await?;
+        let head: Head = db.one(HEAD, &[]).await?;
+        let checkpoint: Option<AuditCheck> = db.first(CHECKPOINT, &[&CHECKPOINT_ACTOR, &CHECKPOINT_ACTION]).await?;
+        let mut check = checkpoint.unwrap_or_default();
         while check.broken_at.is_none() && check.entries < head.sequence {
             let entries: Vec<AuditEntry> = db.all(OLDEST, &[&check.entries, &head.sequence]).await?;
             check.broken_at = entries.is_empty().then_some(check.entries + 1);

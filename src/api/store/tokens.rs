@@ -30,7 +30,20 @@ const ADD: &str = "
 
 const VALID: &str = "SELECT count(*) FROM tokens WHERE person = $1::uuid AND expires_at > now()";
 
+/// A token that was made for two weeks or less is meant to expire.
+const EXPIRING: &str = "
+  AND NOT p.disabled AND used_at > now() - interval '30 days' AND expires_at < now() + interval '14 days'
+  AND expires_at > t.created_at + interval '14 days' ORDER BY expires_at, t.id LIMIT 100";
+
 impl Store {
+    /// The tokens that are in use, and have expired or will within two weeks.
+    #[doc(hidden)]
+    pub async fn expiring_tokens(&self) -> Outcome<Vec<Token>> {
+        let db = self.begin().await?;
+        let tokens = db.all(&format!("{TOKENS}{EXPIRING}"), &[&None::<&str>]).await?;
+        db.commit(tokens).await
+    }
+
     /// The tokens of the person with this uuid, or with `None` everybody's.
     pub async fn tokens(&self, person: Option<&str>, query: &PageQuery) -> Outcome<Page<Token>> {
         let db = self.begin().await?;

@@ -10,7 +10,7 @@ use bko_api_core::problem::Reason;
 use bko_api_core::rights::{Caller, Grant, Role};
 use bko_api_store::Store;
 use bko_testkit::{Cluster, Test, test};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{Database, add, member, reason};
 
@@ -21,6 +21,7 @@ pub(super) fn tests() -> Vec<Test<Cluster>> {
         test!(two_stores_keep_the_last_owner),
         test!(a_store_imports_once_and_tells_what_it_left_out),
         test!(two_stores_write_one_chain_of_audit_entries),
+        test!(a_store_expires_audit_entries_and_lists_expiring_tokens),
     ]
 }
 
@@ -151,6 +152,33 @@ async fn a_store_imports_once_and_tells_what_it_left_out(_: Arc<Cluster>) -> Res
     assert!(left_out.len() == 5 && left_out.iter().zip(named).all(|(said, it)| said.contains(it)), "{left_out:?}");
     assert_eq!(grants(&one).await?, ["shop:bob@x.org:reader", "shop:ops:admin"]);
     assert_eq!(one.team("ops").await?.members, ["ada@x.org"]);
+    Ok(())
+}
+
+async fn a_store_expires_audit_entries_and_lists_expiring_tokens(_: Arc<Cluster>) -> Result<()> {
+    let (database, store) = Database::migrated("store_expiry").await?;
+    let day = |number: i64| Timestamp::UNIX_EPOCH + SignedDuration::from_hours(24 * number);
+    // The fourth entry is from a wrong clock, and must not take the third with it.
+    let events = [1, 2, 50, 3, 60].map(|number| AuditEvent { time: day(number), ..AuditEvent::default() });
+    store.append_audit(&events).await?;
+    for (today, kept) in [(60, vec![6, 5, 4, 3]), (85, vec![7, 6, 5])] {
+        assert!(store.expire_audit(30, day(today)).await?);
+        assert!(!store.expire_audit(30, day(today)).await?);
+        let (entries, check) = (store.audit(&AuditQuery::default()).await?.items, store.check_audit().await?);
+        assert_eq!(Vec::from_iter(entries.iter().map(|entry| entry.sequence)), kept);
+        assert_eq!((check.entries, check.broken_at), (kept[0], None));
+    }
+    database.sql("delete from audit where sequence = 5").await?;
+    assert_eq!(store.check_audit().await?.broken_at, Some(5));
+
+    let tokens = "with ana as (insert into people (email) values ('ana@x.org') returning id)
+        insert into tokens (id, hash, person, name, created_at, used_at, expires_at)
+        select gen_random_uuid(), name, id, name, current_date + made, current_date + used, current_date + ends
+        from ana, (values ('expired', -90, -3, -2), ('expiring', -80, -1, 10), ('idle', -80, -40, 10),
+          ('short', -2, -1, 5), ('fresh', -2, -1, 88)) days (name, made, used, ends)";
+    database.sql(tokens).await?;
+    let listed = store.expiring_tokens().await?;
+    assert_eq!(Vec::from_iter(listed.iter().map(|token| token.name.as_str())), ["expired", "expiring"]);
     Ok(())
 }
 

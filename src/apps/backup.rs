@@ -13,6 +13,7 @@ mod images;
 pub(crate) mod import;
 pub(crate) mod inventory;
 mod objects;
+pub(crate) mod orphans;
 mod progress;
 mod project_state;
 mod restore;

@@ -4,6 +4,7 @@
 mod ca;
 mod create;
 mod delete;
+mod housekeeping;
 mod kind;
 mod layout;
 mod notify;
@@ -26,6 +27,8 @@ pub(super) enum Verb {
     Delete(delete::DeleteArgs),
     /// Print the authority that signs the certificates of apps, and say how to trust it
     Ca(ca::CaArgs),
+    /// List what only you may delete or rebuild: backups of deleted data, unused data and old builds
+    Housekeeping(Box<housekeeping::HousekeepingArgs>),
     /// Say who hears of failed deploys, backups, certificates and add-ons, and of filling disks
     #[command(subcommand)]
     Notify(notify::Verb),
@@ -42,6 +45,7 @@ impl Run for Verb {
             Self::Create(args) => create::run(*args, global),
             Self::Delete(args) => delete::run(&args, global),
             Self::Ca(args) => ca::run(&args, global),
+            Self::Housekeeping(args) => housekeeping::run(&args, global),
             Self::Notify(verb) => notify::run(&verb, global),
             Self::Recover(verb) => recover::run(&verb, global),
             Self::Usage(args) => usage::run(&args, global),

@@ -72,11 +72,14 @@ pub(crate) fn of(target: &str) -> Vec<&'static str> {
             FARM, BROWSER, "tests/tools/bases.sh", "docs/apps/api.md", "docs/apps/install.md", "docs/apps/registry.md",
             "tests/tools/django", "tests/tools/socketio", "tests/apps/cluster/calm/screen.rs", RELEASED,
             "tests/apps/cluster/restic/ledger.rs", "tests/apps/cluster/restic/ledger.py",
-            "docs/operate/troubleshooting.md", "docs/apps/addons.md",
+            "docs/operate/troubleshooting.md", "docs/apps/addons.md", "docs/apps/server.md",
         ]],
         "apps_builder" => &[&["tests/apps/builder", FARM, "tests/it/build/daemon.rs"]],
         "apps_registry" => &[&["tests/apps/registry", RELEASED]],
-        "apps_simulation" => &[&["tests/apps/simulation"]],
+        "apps_simulation" => &[&[
+            "tests/apps/simulation", "src/apps/dumps/retention.rs", "src/apps/registry/collect",
+            "src/backup/cluster/backup/expiry.rs", "src/backup/cluster/summary.rs",
+        ]],
         _ => &[],
     };
     groups.concat()

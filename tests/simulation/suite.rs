@@ -43,6 +43,11 @@ static REACHED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 impl<W> Suite<W> {
     pub fn run(&'static self) -> ExitCode {
+        self.run_with_long_plots(&[])
+    }
+
+    /// The `long` plots are played only in a full run, and with one seed.
+    pub fn run_with_long_plots(&'static self, long: &[(&str, Story<W>)]) -> ExitCode {
         history::warm_up(|| (self.tell)(self.plots[0].1));
         let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
         let mut trials = vec![
@@ -51,6 +56,11 @@ impl<W> Suite<W> {
         ];
         for &(name, story) in self.plots {
             trials.push(Trial::test(format!("plot::{name}"), move || self.holds(story, 1)));
+        }
+        for &(name, story) in long.iter().filter(|_| seeds::is_full()) {
+            let only = [seeds::chosen().unwrap_or_default()];
+            let play = move || seeds::hold(&only, |seed| self.play(story, seed, Code::Product)).map(drop);
+            trials.push(Trial::test(format!("plot::{name}"), play));
         }
         for &variant in self.variants {
             trials.push(Trial::test(format!("variant::{}", variant.name), move || self.catches(variant)));

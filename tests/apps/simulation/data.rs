@@ -84,8 +84,10 @@ pub(crate) struct Data {
     pub(crate) location: BTreeMap<String, Vec<Backup>>,
     /// Each fault hits the next pod that has a container of this name.
     pub(crate) faults: Vec<(&'static str, Fault)>,
+    /// Data whose backups always fail their verification.
+    pub(crate) unverifiable: Option<BackupSource>,
     /// The objects in the namespace of backups.
-    objects: Objects,
+    pub(crate) objects: Objects,
     /// The pods of the Jobs that touch data, in all namespaces.
     pods: Vec<JobPod>,
     ledger: check::Ledger,

@@ -23,6 +23,7 @@ mod registry;
 mod requests;
 mod rest;
 mod server;
+mod storage;
 mod storm;
 mod user;
 mod world;
@@ -51,5 +52,5 @@ static SUITE: Suite<World> = Suite {
 };
 
 fn main() -> ExitCode {
-    SUITE.run()
+    SUITE.run_with_long_plots(plots::LONG_PLOTS)
 }

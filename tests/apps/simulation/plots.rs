@@ -6,6 +6,7 @@ mod cancelling;
 mod edge;
 mod previews;
 mod rehearsals;
+mod years;
 
 use addons::{addon_storm, held_addon, kept_data, late_removal, lost_parts};
 use backups::{
@@ -20,6 +21,7 @@ use previews::{
     preview_data, silent_forge,
 };
 use rehearsals::{data_storm, failed_rehearsals, passed_rehearsal};
+use years::{three_months, three_years};
 
 use crate::check::is_running;
 use crate::kubelet::PodState;
@@ -82,6 +84,7 @@ pub(crate) const PLOTS: &[(&str, Story<World>)] = bko_simulation::plots![
     passed_rehearsal,
     failed_rehearsals,
     data_storm,
+    three_months,
     only_webhooks,
     only_polls,
     erratic_webhooks,
@@ -92,6 +95,8 @@ pub(crate) const PLOTS: &[(&str, Story<World>)] = bko_simulation::plots![
     orphan,
     forge_storm,
 ];
+
+pub(crate) const LONG_PLOTS: &[(&str, Story<World>)] = bko_simulation::plots![three_years];
 
 fn config(name: &'static str, value: &str) -> Request {
     Config(name, value.into())

@@ -47,7 +47,7 @@ impl Flavour {
 #[derive(Default)]
 pub(crate) struct Registry {
     /// References with digests.
-    images: BTreeSet<String>,
+    pub(crate) images: BTreeSet<String>,
     tags: BTreeMap<String, String>,
     pub(crate) is_away: bool,
 }

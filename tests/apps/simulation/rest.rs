@@ -87,7 +87,7 @@ impl World {
 }
 
 impl State {
-    fn unrest(&self, at: usize) -> Option<String> {
+    pub(crate) fn unrest(&self, at: usize) -> Option<String> {
         if !self.projects[at].is_alive() {
             return self.projects[at].is_leaving().then(|| "a namespace never goes".into());
         }

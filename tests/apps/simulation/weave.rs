@@ -43,6 +43,16 @@ const UNREACHED: &str = "impl pass::Addon for bko_apps_core::api::ObjectBucket {
             anyhow::bail!(\"no key\")
         }
     }";
+/// The private decisions of other crates about which stored files to keep.
+const STORAGE: [&str; 5] = [
+    "apps/dumps/retention",
+    "apps/registry/collect/keep",
+    "apps/registry/collect/named",
+    "backup/cluster/backup/expiry",
+    "backup/cluster/summary",
+];
+/// What stands for the error of the registry's requests, which no story makes.
+const STORAGE_ERROR: &str = "pub mod error { pub enum Error { List(String, anyhow::Error) } }";
 /// The copy takes and returns the library's types.
 const RECONCILE: &str = "pub use bko_apps_core::reconcile::*;
     pub use self::pass::plan_in_queue;
@@ -91,11 +101,17 @@ fn main() -> std::io::Result<()> {
         let text = weaver.module(&format!("apps/addons/{name}")).replace("crate::", "crate::copy::addons::");
         format!("pub mod {name} {{\n{text}\n}}\n")
     });
+    let storage = STORAGE.map(|path| {
+        let text = weaver.module(path).replace("crate::", "super::").replace("pub(super)", "pub(crate)");
+        format!("pub mod {} {{\n{text}\n}}\n", path.rsplit('/').next().unwrap_or_default())
+    });
+    let storage = storage.concat();
     // A copied module hides the library's of the same name.
     weaver.write(format!(
         "pub use bko_apps_core::*;\n{others}pub mod reconcile {{\n{RECONCILE}\n{steps}}}\n\
          pub mod preview {{\npub use bko_apps_core::preview::*;\n{preview}}}\n\
          pub mod controller {{\nuse bko_apps_controller as environment;\n{}}}\n\
+         pub mod storage {{\n{STORAGE_ERROR}\n{storage}}}\n\
          pub mod addons {{\n{UNREACHED}\n{}}}\n",
         shell.concat(),
         addons.concat()

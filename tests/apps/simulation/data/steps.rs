@@ -15,6 +15,7 @@ use super::{Backup, BackupSource};
 use crate::kubelet::{Env, data};
 use crate::objects::Object;
 use crate::registry::Flavour;
+use crate::storage;
 use crate::world::State;
 
 /// The termination message of a step that has succeeded, or `None` while it runs on.
@@ -114,9 +115,17 @@ impl Step<'_> {
     fn upload(&mut self) -> StepResult {
         let Some(taken) = self.state.data.pods[self.pod].backup.take() else { return RUNNING };
         let order = self.order();
-        let backup = Backup { name: text(&order, "/name").into(), is_verified: order["lostProof"].is_null(), ..taken };
-        self.state.data.location.entry(text(&order, "/folder").into()).or_default().push(backup.clone());
-        Ok(Some(report(&backup)))
+        let is_verified = order["lostProof"].is_null() && self.state.data.unverifiable != Some(taken.source);
+        let backup = Backup { name: text(&order, "/name").into(), is_verified, ..taken };
+        let folder = self.state.data.location.entry(text(&order, "/folder").into()).or_default();
+        folder.push(backup.clone());
+        let stored = Vec::from_iter(folder.iter().map(|backup| (backup.name.clone(), backup.is_verified)));
+        let hours = order["retentionHours"].as_u64().map(|hours| u32::try_from(hours).unwrap());
+        let expired = hours.map(|hours| storage::expired_backups(&stored, hours, None)).unwrap_or_default();
+        folder.retain(|backup| !expired.contains(&backup.name));
+        let mut message: Value = serde_json::from_str(&report(&backup)).unwrap();
+        message["expired"] = json!(expired);
+        Ok(Some(message.to_string()))
     }
 
     /// Takes the backup that the order names, or else the newest verified one.

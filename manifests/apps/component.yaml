@@ -75,6 +75,7 @@ values:
       shared-m: {cpu: 500m, memory: 256Mi, cpuRequest: 62m}
       shared-l: {cpu: "1", memory: 512Mi, cpuRequest: 125m}
       shared-xl: {cpu: "2", memory: 1Gi, cpuRequest: 250m}
+      shared-2xl: {cpu: "2", memory: 2Gi, cpuRequest: 250m}
       dedicated-s: {cpu: "1", memory: 1Gi}
       dedicated-m: {cpu: "2", memory: 4Gi}
       dedicated-l: {cpu: "4", memory: 8Gi}

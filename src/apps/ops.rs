@@ -25,6 +25,7 @@ pub(crate) mod dotenv;
 pub mod drains;
 mod event;
 pub(crate) mod exec;
+mod fit;
 mod follow;
 pub(crate) mod health;
 pub(crate) mod hidden;

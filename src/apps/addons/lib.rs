@@ -10,6 +10,7 @@
 //! | `bucket_route` | the edge's route to the buckets that serve browsers |
 //! | `backups` | the Jobs that dump databases, and [`Metrics`] |
 //! | `volume_backups` | the loop that backs up and fills volumes, key-value stores and buckets |
+//! | `capacity` | what is free on the nodes |
 //! | `slots` | keeps concurrent passes from starting too many Jobs |
 //! | `copies` | the database of another app that a preview may begin with |
 //! | `rehearsals` | the loop that carries out rehearsals |
@@ -18,6 +19,8 @@
 mod backups;
 mod bucket;
 mod bucket_route;
+#[doc(hidden)]
+pub mod capacity;
 mod context;
 mod copies;
 mod listing;

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use bko_apps_addons_core::pass::{Plan, State, Write, tell};
 use bko_apps_addons_core::project::Project;
+use bko_apps_addons_core::resize;
 use bko_apps_core::api::AddonStatus;
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::fit::Replaced;
 use bko_base::json;
 use bko_runtime::queue::{Key, Next};
 use kube::Resource;
@@ -49,7 +51,7 @@ pub(crate) async fn run<K: Addon>(context: Arc<Context>, key: Key) -> Next {
 async fn reconcile<K: Addon>(context: &Context, key: &Key) -> Result<Next, Stop> {
     let addons = context.requests.of::<K>(Some(&key.namespace));
     let Some(addon) = addons.get::<K>(&key.name).await? else { return Ok(Next::Done) };
-    let project = observe(context, K::KIND, addon.meta()).await?;
+    let mut project = observe(context, K::KIND, addon.meta()).await?;
     // The deletion of its namespace will reach it.
     if project.is_leaving && addon.meta().deletion_timestamp.is_none() {
         return Ok(Next::Done);
@@ -59,7 +61,16 @@ async fn reconcile<K: Addon>(context: &Context, key: &Key) -> Result<Next, Stop>
     if live.is_none_or(|live| live.uid != addon.meta().uid) {
         return Err(Stop::Conflict);
     }
-    let Plan { writes, again } = addon.plan(context, &project).await?;
+    let mut plan = addon.plan(context, &project).await?;
+    // A preview's servers displace nothing, and may wait for a node.
+    if !project.is_preview && resize::needs_capacity(&plan, addon.clone().common()) {
+        let own = Replaced { namespace: key.namespace.clone(), label: K::KIND.label(), values: vec![key.name.clone()] };
+        if let Some(capacity) = crate::capacity::read(&context.requests, &own).await? {
+            resize::add_capacity(&mut project, capacity);
+            plan = addon.plan(context, &project).await?;
+        }
+    }
+    let Plan { writes, again } = plan;
     // A change of the add-on itself comes back through its watch.
     let has_changed = Writer::new(context, &addon).write(&writes).await?;
     Ok(if has_changed { Next::After(Duration::from_millis(200)) } else { again.into() })

@@ -69,7 +69,7 @@ pub(super) struct WaitArgs {
 struct ServerArgs {
     /// Its name
     name: String,
-    /// A size of the catalog
+    /// A size of the catalog, or `default`
     #[arg(long)]
     size: Option<String>,
 }
@@ -143,6 +143,7 @@ impl WaitArgs {
             return Err(usage("no setting is named").hint(hint));
         }
         let app = &cli.open().await?;
+        let awaits_size = wanted.spec.contains_key("size") && !self.no_wait;
         let sets_browsers = wanted.spec.contains_key("browsers");
         let sets_version = kind == AddonKind::Redis && wanted.spec.contains_key("version");
         let old = if sets_browsers || sets_version { Some(app.addon(kind, name).await?) } else { None };
@@ -153,6 +154,9 @@ impl WaitArgs {
         }
         let old = old.filter(|old| sets_browsers && old.attached);
         let news = old.and_then(|old| bucket::news(&old.spec, &new.spec, app.name()));
+        if awaits_size && let Some(why) = shown::refused_size(&app.until_ready(kind, name, self.timeout).await?) {
+            return Err(crate::ops::refused(why).hint("choose a smaller size, or `default`"));
+        }
         self.show_ready(cli, app, new).await?;
         news.iter().for_each(|news| cli.say(news));
         Ok(())

@@ -1,6 +1,7 @@
 //! One pass over one App: observe, plan, write. IO: the API server, and whoever answers a question.
 
 mod affinity;
+mod capacity;
 mod observe;
 pub(crate) mod wake;
 mod write;
@@ -197,6 +198,7 @@ impl Pass<'_> {
     async fn plan(&self, observed: &mut Observed, planner: Planner) -> Result<Plan, Stop> {
         self.look_into_caches(observed);
         let mut kept_since = observed.answers.pods.is_some().then(|| self.context.server.clock.now());
+        let mut free = None::<bko_apps_core::fit::Capacity>;
         for _ in 0..QUESTIONS {
             let now = self.context.server.clock.now();
             if kept_since.take_if(|since| now.duration_since(*since) >= observe::FRESH).is_some() {
@@ -204,8 +206,16 @@ impl Pass<'_> {
             }
             let is_queued = observed.answers.turn == Some(false);
             let builds_ahead = if is_queued { self.context.builds_ahead(self.key) } else { None };
-            match planner(observed, &self.settings, now, builds_ahead.as_deref()) {
-                Ok(plan) => return Ok(plan),
+            let planned = match free.as_ref() {
+                None => planner(observed, &self.settings, now, builds_ahead.as_deref()),
+                free => reconcile::plan_within(observed, &self.settings, now, builds_ahead.as_deref(), free),
+            };
+            match planned {
+                Ok(plan) if free.is_some() => return Ok(plan),
+                Ok(plan) => match capacity::read(&self.context.requests, observed, &plan).await? {
+                    None => return Ok(plan),
+                    found => free = found,
+                },
                 Err(question) => self.answer(*question, observed).await?,
             }
         }

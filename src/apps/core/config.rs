@@ -166,7 +166,17 @@ impl Size {
     }
 }
 
-/// The sizes that the reference's files name. A shared one reserves an eighth of its CPU.
+/// The name that stands for having no size.
+#[doc(hidden)]
+pub const DEFAULT_SIZE: &str = "default";
+
+/// The size that a spec names. `default` is none, unless the installation has a size of that name.
+#[doc(hidden)]
+pub fn named_size<'a>(size: Option<&'a String>, config: &Config) -> Option<&'a String> {
+    size.filter(|name| *name != DEFAULT_SIZE || config.sizes.contains_key(DEFAULT_SIZE))
+}
+
+/// The sizes that the reference's files name, and `shared-2xl`. A shared one reserves an eighth of its CPU.
 pub(crate) fn reference_sizes() -> BTreeMap<String, Size> {
     BTreeMap::from([
         size("shared-xs", "250m", "32Mi", Some("31m")),
@@ -174,6 +184,7 @@ pub(crate) fn reference_sizes() -> BTreeMap<String, Size> {
         size("shared-m", "500m", "256Mi", Some("62m")),
         size("shared-l", "1", "512Mi", Some("125m")),
         size("shared-xl", "2", "1Gi", Some("250m")),
+        size("shared-2xl", "2", "2Gi", Some("250m")),
         size("dedicated-s", "1", "1Gi", None),
         size("dedicated-m", "2", "4Gi", None),
         size("dedicated-l", "4", "8Gi", None),

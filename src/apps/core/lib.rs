@@ -32,6 +32,7 @@
 //! | [`procfile`] | a Procfile's bytes → process types |
 //! | [`settings_file`] | `shpyrd.yaml` → the settings of an App |
 //! | [`switches`] | which variables a change of bindings would move to other data |
+//! | `fit` | whether a size fits the nodes |
 //! | [`render`] | a Release or a Build → Kubernetes objects |
 //! | [`queue`] | which builds may run |
 //! | [`reconcile`] | what was observed → the next writes |
@@ -60,6 +61,8 @@ pub mod edge;
 pub mod facts;
 #[doc(hidden)]
 pub mod failures;
+#[doc(hidden)]
+pub mod fit;
 pub mod foreign_files;
 pub mod fork;
 pub mod image;

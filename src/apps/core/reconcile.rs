@@ -60,6 +60,8 @@ use k8s_openapi::api::core::v1::{Event, LimitRange, PersistentVolumeClaim, Pod, 
 use serde_json::Value;
 
 pub use self::masking::clean_log;
+#[doc(hidden)]
+pub use self::pass::plan_within;
 pub use self::pass::{gone, notices, plan, plan_in_queue, refused, refused_kind, wake};
 pub use self::route::{follow_instances, guard, has_access};
 pub use self::volumes::claim_refused;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use bko_apps_core::api::{App, annotation};
-use bko_apps_core::config::Config;
+use bko_apps_core::config::{Config, DEFAULT_SIZE, named_size};
 use bko_apps_core::settings_file::opening::Guards;
 use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::{connection, validate};
@@ -104,13 +104,14 @@ impl Change {
         check_types(ctx, &sizes).await?;
         let config = ctx.config().await?;
         for (_, size) in &sizes {
-            one_of("size", size, &config.sizes.keys().map(String::as_str).collect())?;
+            one_of("size", size, &config.sizes.keys().map(String::as_str).chain([DEFAULT_SIZE]).collect())?;
         }
+        super::fit::check_processes(ctx, &sizes, &config).await?;
         let types = Vec::from_iter(sizes.iter().map(|(name, _)| name.as_str())).join(",");
         Ok(Self::new(Goal::stamped(annotation::RESIZED_AT, format!("{types}@")), move |app| {
             for (name, size) in &sizes {
                 let process = app.spec.processes.entry(name.clone()).or_default();
-                (process.size, process.resources) = (Some(size.clone()), None);
+                (process.size, process.resources) = (named_size(Some(size), &config).cloned(), None);
             }
             let subject = Vec::from_iter(sizes.iter().map(|(name, size)| format!("{name}={size}"))).join(" ");
             app.annotations_mut().insert(annotation::SUBJECT.into(), subject);

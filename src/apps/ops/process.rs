@@ -83,6 +83,10 @@ pub(crate) async fn change(ctx: &Context, name: &str, change: ProcessChange) -> 
     if let Some(mount) = &change.mount {
         volumes::get(ctx, &mount.name).await?;
     }
+    if let Some(size) = &change.size {
+        let config = ctx.config().await?;
+        super::fit::check_processes(ctx, &[(name.to_owned(), size.clone())], &config).await?;
+    }
     let (note, sets_size) = (change.note.clone(), change.size.is_some());
     submit(ctx, name, sets_size, note, move |process| change.apply(process)).await
 }

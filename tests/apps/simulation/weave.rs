@@ -35,6 +35,7 @@ const UNREACHED: &str = "impl pass::Addon for bko_apps_core::api::ObjectBucket {
         async fn plan(&self, _: &context::Context, _: &bko_apps_addons_core::project::Project)
             -> Result<bko_apps_addons_core::pass::Plan, context::Stop> { unreachable!() }
     }
+    pub use bko_apps_addons::capacity;
     mod bucket_route {
         pub async fn keep<T>(_: &super::context::Context, _: &T) {}
     }
@@ -55,7 +56,7 @@ const STORAGE: [&str; 5] = [
 const STORAGE_ERROR: &str = "pub mod error { pub enum Error { List(String, anyhow::Error) } }";
 /// The copy takes and returns the library's types.
 const RECONCILE: &str = "pub use bko_apps_core::reconcile::*;
-    pub use self::pass::plan_in_queue;
+    pub use self::pass::{plan_in_queue, plan_within};
     pub fn plan(observed: &Observed, settings: &Settings, now: jiff::Timestamp) -> Result<Plan, Box<Question>> {
         pass::plan(observed, settings, now)
     }";

@@ -36,6 +36,7 @@ sections:
         A setting is wrong. Fix the key that the message names.
       MissingConfig: A required variable of `config` is not set. The deploy goes on once it is.
       QuotaExceeded: Choose a smaller size or fewer instances, or ask for more quota.
+      DoesNotFit: A size fits no node, so nothing was stopped. A database or a key-value store reports this too.
       WaitingForAddon: The release waits for an add-on that is starting or being restored.
       AddonMissing, AddonFailed, AddonNotReady: >-
         Create or fix the add-on that the message names, or detach it. The release then goes on.
@@ -429,6 +430,7 @@ sections:
 # Words of the same shape in those sources that are no reasons of ours: kinds, types of conditions, and what
 # Kubernetes and other programs say.
 others: >-
+  SizeRefused SizeTrial UpgradeRequest
   AbleToScale AccessGranted AllowBucketKey AlwaysAllow ApplyClusterLayout BackupLocation BaseJavaMigration BuildProject
   BuildProjectStatus CleanupIncompleteUploads ClusterIssuer ColumnLineageDatasetFacet ConfigMap ContainersReady
   ControllerResizeError CrashLoopBackOff CreateBucket CreateContainerConfigError CreateContainerError CreateKey CronJob

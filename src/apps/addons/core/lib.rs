@@ -8,6 +8,7 @@
 //! | [`project`], [`pass`] | what was observed; the plan for one add-on, with its status and its finalizer |
 //! | [`postgres`], [`redis`] | what a spec means, and the plan of each kind |
 //! | [`bucket`] | a bucket's name in Garage, its key, its usage, and the bodies of its S3 requests |
+//! | `resize` | keeps a server at its last size while a new one fits no node |
 //! | `jobs`, `job_failure` | the runner of all Jobs that touch data; how such a Job reports a failure |
 //! | [`dump`] | where the dumps of a database lie, and what their Jobs are told |
 //! | [`restic`] | the same for the backups of volumes, buckets and key-value stores |
@@ -38,6 +39,8 @@ pub mod redis;
 pub mod rehearsal;
 pub mod rehearsal_agent;
 pub mod rehearsal_report;
+#[doc(hidden)]
+pub mod resize;
 pub mod restic;
 mod server;
 mod size;

@@ -29,7 +29,7 @@ pub use self::spec::{DEFAULT_STORAGE, DEFAULT_VERSION, Provider, check, newest_v
 use crate::names;
 use crate::pass::{Pass, Plan, State};
 use crate::project::Project;
-use crate::{network, quota, server, sleep};
+use crate::{network, quota, resize, server, sleep};
 
 /// The next writes. `new` is for a server that has no certificate yet.
 pub fn plan(
@@ -63,8 +63,10 @@ fn serve(
     let wanted = spec::resolve(&database.spec, provider, &version, pass.config)?;
     // That of an external database is not known, and may change.
     (status.provider, status.version) = (Some(provider.name().into()), wanted.as_ref().map(|_| version.clone()));
+    let count = usize::try_from(database.spec.instances.unwrap_or(1)).unwrap_or(1);
+    let wanted = wanted.map(|wanted| resize::choose(pass, wanted, count, &mut status.addon)).transpose()?;
     if let Some(wanted) = &wanted {
-        let servers = Vec::from_iter((0..database.spec.instances.unwrap_or(1)).map(|_| wanted.resources()));
+        let servers = vec![wanted.resources(); count];
         network::check_service(pass, &names::postgres_service(pass.name))?;
         quota::check_servers(pass, &status.addon.servers, &servers)?;
         status.addon.servers = servers;

@@ -14,7 +14,7 @@ use crate::pass::{Pass, Plan, State};
 use crate::project::Project;
 use crate::server::{self, DISK, LiveServer, Server};
 use crate::size::{self, MI, Wanted, invalid};
-use crate::{names, network, quota, sleep, unfilled};
+use crate::{names, network, quota, resize, sleep, unfilled};
 
 /// The default size of a persistent store's disk.
 pub const DEFAULT_STORAGE: &str = "1Gi";
@@ -103,6 +103,7 @@ pub fn plan(store: &Redis, project: &Project, config: &Config, now: Timestamp) -
 fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Result<State, State> {
     let (wanted, engine) = (resolve(spec, pass.config)?, engine(spec));
     let (service, secret) = (AddonKind::Redis.server(pass.name), names::redis_secret(pass.name));
+    let wanted = resize::choose(pass, wanted, 1, status)?;
     let servers = vec![wanted.resources()];
     network::check_service(pass, &service)?;
     quota::check_servers(pass, &status.servers, &servers)?;

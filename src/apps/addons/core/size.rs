@@ -58,6 +58,7 @@ impl Wanted {
         storage: Option<i128>,
         config: &Config,
     ) -> Result<Self, State> {
+        let size = bko_apps_core::config::named_size(size, config);
         let name = size.unwrap_or(&config.default_size);
         let suits = |memory: &str| millis(memory) >= Some(least_memory);
         let Some(found) = config.sizes.get(name).filter(|found| suits(&found.memory)) else {

@@ -80,6 +80,8 @@ struct ProcessSummary {
     name: String,
     command: String,
     size: Option<String>,
+    /// Whether it names no size, and so reserves only a part of `size`.
+    has_default_size: bool,
     desired: i32,
     ready: i32,
     /// How many of the release that rolls out are ready.
@@ -153,6 +155,15 @@ fn without_credentials(git: Git) -> Git {
     Git { url: url.split(['?', '#']).next().unwrap_or_default().into(), ..git }
 }
 
+/// A release stores the name of the installation's default size, so only the App says that none was named.
+fn has_default_size(now: &Snapshot, release: &bko_apps_core::api::Release, name: &str) -> bool {
+    let asked = now.app.spec.processes.get(name).and_then(|process| process.size.as_deref());
+    let released = release.spec.processes.get(name).filter(|process| process.size.is_some());
+    let resources = released.and_then(|process| process.resources.as_ref());
+    asked.is_none_or(|size| size == bko_apps_core::config::DEFAULT_SIZE)
+        && resources.is_some_and(|resources| resources.requests != resources.limits)
+}
+
 fn processes(now: &Snapshot) -> Vec<ProcessSummary> {
     let status = &now.status;
     let Some(release) = now.release(status.target_release.or(status.live_release)) else { return Vec::new() };
@@ -163,6 +174,7 @@ fn processes(now: &Snapshot) -> Vec<ProcessSummary> {
             name: name.clone(),
             command: command(process),
             size: process.size.clone(),
+            has_default_size: has_default_size(now, release, name),
             desired: counts.desired,
             ready: counts.ready,
             updated: counts.updated,

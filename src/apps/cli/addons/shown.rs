@@ -29,6 +29,11 @@ pub(super) fn warning(addon: &Resource) -> Option<String> {
     addon.status.get(listing::WARNING).map(text)
 }
 
+/// Why it does not run with the size that its spec names.
+pub(super) fn refused_size(addon: &Resource) -> Option<String> {
+    condition(addon, bko_apps_addons_core::resize::SIZE_REFUSED)
+}
+
 /// The backup that it was made of, if any.
 pub(in crate::cli) fn origin(addon: &Resource) -> Option<String> {
     condition(addon, "Restored")
@@ -75,6 +80,7 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Origins", (!origins.is_empty()).then(|| origins.join(", "))),
         ("Holds", size.zip(objects).map(|(size, objects)| format!("{} in {objects} objects", bytes(size)))),
         ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
+        ("Refused", refused_size(addon)),
         ("Restored", origin(addon)),
         ("Backups", schedule(addon)),
         ("Last good", (addon.kind == AddonKind::Postgres || schedule(addon).is_some()).then_some(proved)),

@@ -38,6 +38,21 @@ pub fn plan_in_queue(
     now: Timestamp,
     builds_ahead: Option<&str>,
 ) -> Result<Plan, Box<Question>> {
+    plan_within(observed, settings, now, builds_ahead, None)
+}
+
+/// [`plan_in_queue`], which releases no size that exceeds this capacity.
+///
+/// # Errors
+/// As [`plan`].
+#[doc(hidden)]
+pub fn plan_within(
+    observed: &Observed,
+    settings: &Settings,
+    now: Timestamp,
+    builds_ahead: Option<&str>,
+    capacity: Option<&crate::fit::Capacity>,
+) -> Result<Plan, Box<Question>> {
     let app = &observed.app;
     let name = app.metadata.name.as_deref().unwrap_or_default();
     if let Err(fault) = validate::name(name) {
@@ -52,6 +67,11 @@ pub fn plan_in_queue(
     }
     let mut pass = Pass::new(observed, settings, now);
     pass.builds_ahead = builds_ahead;
+    pass.capacity = capacity;
+    if capacity.is_some() {
+        // Nothing watches the pods of other projects.
+        pass.again(30);
+    }
     match run(&mut pass) {
         Ok(()) => Ok(pass.plan),
         Err(Stop::Ask(question)) => Err(question),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::context::Pass;
-use super::replicas;
+use super::{replicas, sizes};
 use crate::api::{Process, Resources};
 use crate::quantity::{millis, show};
 use crate::render;
@@ -46,6 +46,7 @@ pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> R
 /// The same for a new release, whose release command runs beside the instances of the live one.
 pub(super) fn check_release(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> Result<(), Problem> {
     check(pass, processes)?;
+    sizes::check_fit(pass, processes)?;
     let (Some(command), Some(live)) = (processes.get(RELEASE), pass.release(pass.status.live_release)) else {
         return Ok(());
     };

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::Secret;
 
 use super::context::{Pass, State, Step, Stop};
 use super::environment::{self, Environment, Variables};
-use super::{Unavailable, bindings, config_vars, desired, images, openness, quota, status, volumes};
+use super::{Unavailable, bindings, config_vars, desired, images, openness, quota, sizes, status, volumes};
 use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, annotation};
 use crate::restore_point::Moves;
 
@@ -61,6 +61,7 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
     if is_moving {
         return Err(pass.change_app(|app| app.spec.bindings = of_app));
     }
+    sizes::drop_failed(pass, &old.spec)?;
     restore(pass, &config);
     Ok(Some(desired::create(pass, spec)))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Problem, invalid, process_type, short_label};
 use crate::api::{Process, Resources};
-use crate::config::Config;
+use crate::config::{Config, named_size};
 use crate::quantity::{self, Amounts};
 use crate::schedule;
 
@@ -60,7 +60,8 @@ pub(super) fn check(name: &str, process: &Process, config: &Config) -> Result<()
 
 /// With `is_sparing`, a process that says nothing about its CPU or its memory reserves only a part of it.
 fn resources(name: &str, process: &Process, config: &Config, is_sparing: bool) -> Result<Resources, Problem> {
-    let wanted = process.size.as_ref().unwrap_or(&config.default_size);
+    let named = named_size(process.size.as_ref(), config);
+    let wanted = named.unwrap_or(&config.default_size);
     let Some(size) = config.sizes.get(wanted) else {
         let all = config.sizes.keys().cloned().collect::<Vec<_>>().join(", ");
         let message = format!("processes.{name}.size: there is no size \"{wanted}\", only {all}");
@@ -79,12 +80,12 @@ fn resources(name: &str, process: &Process, config: &Config, is_sparing: bool) -
     let limits = read(&given.limits, size.cpu.clone(), size.memory.clone())?;
     let reserved = match size.cpu_request.as_deref().and_then(quantity::millis) {
         Some(cpu) => cpu.min(limits.cpu),
-        None if is_sparing && process.size.is_none() && !given.limits.contains_key("cpu") => {
+        None if is_sparing && named.is_none() && !given.limits.contains_key("cpu") => {
             (limits.cpu * i128::from(config.default_cpu_percent) / 100).max(1)
         }
         None => limits.cpu,
     };
-    let is_unsized = is_sparing && process.size.is_none() && !given.limits.contains_key("memory");
+    let is_unsized = is_sparing && named.is_none() && !given.limits.contains_key("memory");
     let memory = match i128::from(config.default_memory_percent) {
         // In thousandths, of which whole bytes are reserved.
         percent if is_unsized && percent < 100 => (limits.memory / 1000 * percent / 100).max(1) * 1000,
@@ -99,7 +100,8 @@ fn resources(name: &str, process: &Process, config: &Config, is_sparing: bool) -
 
 /// A process with its resources resolved, and with the name of its size if they are that size's.
 pub(crate) fn sized(name: &str, given: Process, config: &Config, is_sparing: bool) -> Result<Process, Problem> {
-    let size = given.resources.is_none().then(|| given.size.clone().unwrap_or_else(|| config.default_size.clone()));
+    let named = named_size(given.size.as_ref(), config);
+    let size = given.resources.is_none().then(|| named.unwrap_or(&config.default_size).clone());
     Ok(Process { size, resources: Some(resources(name, &given, config, is_sparing)?), ..given })
 }
 
@@ -114,6 +116,7 @@ mod tests {
         for (percent, given, want) in [
             (25, json!({}), "128Mi"),
             (100, json!({}), "512Mi"),
+            (25, json!({"size": "default"}), "128Mi"),
             (25, json!({"size": "standard"}), "512Mi"),
             (25, json!({"resources": {"limits": {"memory": "1Gi"}}}), "1Gi"),
         ] {

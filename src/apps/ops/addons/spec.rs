@@ -71,6 +71,9 @@ pub async fn create(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) 
         let failure = because(Reason::Refused, format!("{kind} {name} exists already"));
         return Err(failure.hint(format!("see `bko-install app {} info {name}`", kind.verb())));
     }
+    if kind.has_server() && spec.get("urlFrom").is_none() {
+        crate::ops::fit::check_addon(ctx, kind, name, &spec, &[]).await?;
+    }
     store_url(ctx, name, &wanted).await?;
     let mut object = DynamicObject::new(name, &kind.resource()).data(json!({"spec": spec}));
     object.labels_mut().insert(label::APP.into(), ctx.name.clone());
@@ -124,7 +127,11 @@ pub async fn update(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) 
         let failure = usage(format!("{kind} {name} has its URL in your own Secret {secret:?}"));
         return Err(failure.hint(format!("add the key {BACKUP_URL} or {CA} to that Secret")));
     }
-    merged(ctx, kind, name, old.data["spec"].clone(), &wanted).await?;
+    let spec = merged(ctx, kind, name, old.data["spec"].clone(), &wanted).await?;
+    if ["size", "instances"].iter().any(|field| wanted.spec.contains_key(*field)) {
+        let status: bko_apps_core::api::AddonStatus = Resource::new(kind, &old, &[]).status_as();
+        crate::ops::fit::check_addon(ctx, kind, name, &spec, &status.servers).await?;
+    }
     // A new URL changes only a Secret, and the annotation makes the controller look at that.
     let change = json!({"metadata": {"annotations": {annotation::REQUEST: uuid()?}}, "spec": fields(name, &wanted)});
     store_url(ctx, name, &wanted).await?;

@@ -3,6 +3,7 @@
 mod classes;
 mod cnpg;
 mod copies;
+mod sizes;
 mod sleep;
 mod world;
 

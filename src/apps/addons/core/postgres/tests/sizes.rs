@@ -1,0 +1,45 @@
+//! Sizes that no node can take.
+
+use serde_json::{Value, json};
+
+use super::world::World;
+
+fn leave_one_gibibyte(world: &mut World) {
+    let capacity = json!({"free": {"one": {"millicores": 2000, "bytes": 1 << 30}}});
+    world.put(json!({"kind": "Capacity", "metadata": {"name": "", "namespace": "app-shop"}, "capacity": capacity}));
+}
+
+#[test]
+fn a_size_that_fits_no_node_neither_starts_nor_stops_a_server() {
+    let mut new = World::new(json!({"size": "shared-2xl"}), false);
+    leave_one_gibibyte(&mut new);
+    new.says("Ready", "DoesNotFit", "2Gi of memory");
+    assert!(new.all::<Value>("StatefulSet", "app-shop").is_empty());
+
+    let mut world = World::running(json!({}), false);
+    let before = world.server();
+    leave_one_gibibyte(&mut world);
+    world.database["spec"]["size"] = json!("shared-2xl");
+    world.says("SizeRefused", "DoesNotFit", "1Gi of memory free");
+    assert_eq!(world.server(), before);
+    world.database["spec"]["size"] = json!("default");
+    assert_eq!(world.server(), before);
+    assert!(world.condition("SizeRefused").is_null());
+}
+
+#[test]
+fn an_unschedulable_server_returns_to_its_last_size_and_stays_there() {
+    let mut world = World::running(json!({}), false);
+    let before = world.server();
+    world.database["spec"]["size"] = json!("dedicated-m");
+    let (metadata, spec) = (json!({"name": "db-postgres-0", "namespace": "app-shop"}), world.server()["spec"].take());
+    let status = json!({"conditions": [{"type": "PodScheduled", "status": "False"}]});
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status});
+    world.put(pod.clone());
+    world.wait(300);
+    assert_ne!(world.server(), before);
+    world.wait(1);
+    world.remove(&pod);
+    world.says("SizeRefused", "DoesNotFit", "keeps its last size");
+    assert_eq!(world.server(), before);
+}

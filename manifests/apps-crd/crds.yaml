@@ -3520,7 +3520,7 @@ spec:
                     - "name"
                   type: "object"
                 version:
-                  description: "Its major version, from 15 to 18. It cannot change. Default: `17`."
+                  description: "Its major version, from 15 to 18. Only `app pg upgrade` changes it. Default: `17`."
                   type: "string"
                   maxLength: 16
               type: "object"
@@ -3680,7 +3680,7 @@ spec:
                     type: "object"
                   type: "array"
                 version:
-                  description: "Its major version, which stays too."
+                  description: "The major version of its data."
                   type: "string"
                   maxLength: 16
               type: "object"
@@ -3693,7 +3693,7 @@ spec:
           x-kubernetes-validations:
             - message: "the name has at most 40 small letters, digits and inner hyphens, with a letter first"
               rule: "self.metadata.name.matches('^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$')"
-            - message: "the major version cannot change: run `app pg backup NAME`, then `app pg restore NAME --as NEW` with --version, and attach the new database"
+            - message: "the major version cannot change here: name the one in status.version, or run `app pg upgrade NAME --version N`"
               rule: "!has(self.spec.version) || self.spec.version == '' || !has(oldSelf.status) || !has(oldSelf.status.version) || self.spec.version == oldSelf.status.version"
             - message: "the provider cannot change: run `app pg backup NAME`, then `app pg restore NAME --as NEW`"
               rule: "!has(self.spec.provider) || self.spec.provider == 'auto' || !has(oldSelf.status) || !has(oldSelf.status.provider) || self.spec.provider == oldSelf.status.provider"

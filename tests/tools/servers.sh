@@ -32,7 +32,7 @@ postgres_image() {
     postgres_system_into "$root"
     mkdir -p "$root$shared/extension"
     local files=("$programs"/{postgres,initdb,pg_ctl,pg_isready,pg_controldata,psql,pg_dump,pg_restore,createdb,dropdb})
-    files+=("$programs"/{pg_amcheck,pg_basebackup,pg_receivewal,pg_verifybackup,pg_waldump,pgbench})
+    files+=("$programs"/{pg_amcheck,pg_basebackup,pg_dumpall,pg_receivewal,pg_verifybackup,pg_waldump,pgbench})
     files+=("${programs%/bin}/lib/dict_snowball.so")
     for file in "${extensions[@]}"; do
         files+=("${programs%/bin}/lib/$file.so")

@@ -1,6 +1,7 @@
 //! Reads the project of an add-on. IO: the API server, and the system's randomness.
 
 use bko_apps_addons_core::pass::State;
+use bko_apps_addons_core::postgres::upgrade;
 use bko_apps_addons_core::project::{KINDS, Project, released};
 use bko_apps_core::api::{API_VERSION, App, Release, label};
 use bko_apps_core::bindings::AddonKind;
@@ -9,7 +10,8 @@ use bko_apps_core::project::namespace;
 use bko_runtime::queue::Key;
 use bko_runtime::requests::{Error, path};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::{Namespace, Pod};
 use kube::core::ObjectMeta;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -71,11 +73,27 @@ impl Reader<'_> {
         if kind.has_server() {
             self.server(kind, name, &mut project).await?;
         }
+        if kind == AddonKind::Postgres {
+            self.upgrade_jobs(addon, &mut project).await?;
+        }
         if let (Some(app), Some(_)) = (&project.app, &addon.deletion_timestamp) {
             let releases: Vec<Release> = self.list(API_VERSION, "releases").await?;
             project.released = released(app, &releases);
         }
         Ok(project)
+    }
+
+    /// Adds the Jobs of a database's upgrade and then their pods, while it has a request.
+    async fn upgrade_jobs(&self, database: &ObjectMeta, project: &mut Project) -> Result<(), Error> {
+        if upgrade::Request::of(database).is_none() {
+            return Ok(());
+        }
+        let query = format!("labelSelector={}%3D{}", upgrade::JOB_LABEL, database.name.as_deref().unwrap_or_default());
+        let jobs: Vec<Job> = self.list("batch/v1", &format!("jobs?{query}")).await?;
+        let pods: Vec<Pod> = self.list("v1", &format!("pods?{query}")).await?;
+        project.objects.extend(jobs.iter().map(bko_base::json::to_value));
+        project.objects.extend(pods.iter().map(bko_base::json::to_value));
+        Ok(())
     }
 
     /// What a bucket has no need of.

@@ -66,6 +66,11 @@ mod tests {
     }
 
     #[test]
+    fn a_new_major_version_of_a_database_is_a_change() {
+        assert!(is_change("Postgres", ["status", "version"], json!("18")));
+    }
+
+    #[test]
     fn sleep_restarts_and_backups_are_no_changes() {
         assert!(!is_change("App", ["status", "phase"], json!("Sleeping")));
         assert!(!is_change("App", ["status", "processes"], json!({"web": {"ready": 0}})));

@@ -8,6 +8,7 @@ pub(super) mod postgres;
 pub(super) mod redis;
 pub(super) mod shown;
 pub(super) mod switch;
+mod upgrade;
 
 use std::time::Duration;
 

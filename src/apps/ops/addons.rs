@@ -6,6 +6,7 @@ pub mod import;
 pub mod listing;
 pub mod server;
 pub mod spec;
+pub(crate) mod upgrade;
 pub(crate) mod wake;
 
 use std::collections::BTreeSet;

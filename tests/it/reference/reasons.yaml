@@ -152,6 +152,9 @@ sections:
       NoAccess: The project's Role lacks the rights for add-ons. `app create NAME` brings it up to date.
       NoProvider: CloudNativePG is asked for, and not installed.
       NameTaken: A Service or a Secret of that name is somebody else's, or a process type would get it.
+      Upgrading: The database is closed while its data is copied to a new major version.
+      UpgradeChecking, UpgradeCopying, DeletingKeptData, UpgradeDone, UpgradeFailed: >-
+        The condition `Upgrade` shows how far the last `app pg upgrade` has come.
       OtherData: >-
         Kept data of this name has another version or provider, or is in a bucket whose Secret the project lacks.
       QuotaExceeded: Servers count towards the project's quota. A size that does not fit stops no server.

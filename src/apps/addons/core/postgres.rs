@@ -10,6 +10,8 @@ mod replication;
 mod spec;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod upgrade;
 
 use bko_apps_core::api::{Postgres, PostgresStatus};
 use bko_apps_core::bindings::AddonKind;
@@ -45,7 +47,11 @@ pub fn plan(
     if pass.is_deleted() && bound.is_none() && backups::let_go(&mut pass, database, jobs) {
         return leave(pass, database);
     }
+    if let Some(write) = upgrade::conclude(database) {
+        return Plan { writes: vec![write], again: None };
+    }
     let mut status = database.status.clone().unwrap_or_default();
+    upgrade::advance(&mut pass, database, &mut status);
     let server = serve(&mut pass, database, &mut status, new).unwrap_or_else(|problem| problem);
     let (state, after) = backups::keep(&mut pass, database, &mut status, jobs, server);
     let mut plan = pass.finish(&bound.unwrap_or(state), database.status.as_ref(), status, |status| &mut status.addon);

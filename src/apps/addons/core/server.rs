@@ -73,6 +73,13 @@ pub(crate) struct Server<'a> {
 impl Server<'_> {
     /// Creates or updates all objects of the server, and returns the add-on's state.
     pub(crate) fn keep(&self, pass: &mut Pass<'_>, live: &LiveServer) -> Result<State, State> {
+        let pod = self.pod(pass);
+        self.keep_with_pod(pass, live, pod)
+    }
+
+    /// Like [`Self::keep`], with a pod that the caller has adapted.
+    pub(crate) fn keep_with_pod(&self, pass: &mut Pass<'_>, live: &LiveServer, pod: PodSpec) -> Result<State, State> {
+        let has_init = pod.init_containers.is_some();
         let remark = self.keep_claim(pass, live)?;
         let clients = client_rule(pass, self.port, self.allows_backups);
         keep_policies(pass, vec![clients], Vec::new())?;
@@ -84,10 +91,10 @@ impl Server<'_> {
         let metadata = pass.owned(pass.kind.server(pass.name));
         let checksum = hash(self.password);
         let annotations = [("checksum/password", checksum.as_str())];
-        let set = single_server::stateful_set(metadata, &self.service, &labels, &annotations, self.pod(pass));
+        let set = single_server::stateful_set(metadata, &self.service, &labels, &annotations, pod);
         let mut set = json::to_value(&set);
         let live_pod = live.set.as_ref().and_then(single_server::pod_spec);
-        if self.init.is_none() && live_pod.is_some_and(|pod| pod.init_containers.is_some()) {
+        if !has_init && live_pod.is_some_and(|pod| pod.init_containers.is_some()) {
             // An update keeps the fields that it omits, and removes those that are null.
             set["spec"]["template"]["spec"]["initContainers"] = serde_json::Value::Null;
         }
@@ -115,7 +122,7 @@ impl Server<'_> {
     }
 
     /// The server's pod, which runs without privileges.
-    fn pod(&self, pass: &Pass<'_>) -> PodSpec {
+    pub(crate) fn pod(&self, pass: &Pass<'_>) -> PodSpec {
         let data = match self.wanted.storage {
             Some(_) => parts::claim_volume("disk", &pass.kind.claim(pass.name)),
             None => parts::empty_dir("disk", None),

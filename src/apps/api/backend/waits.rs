@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bko_api::Reason;
 use bko_api_client::{is_temporary, reason};
+use bko_apps_addons_core::postgres::upgrade::{self, Stage};
 use bko_apps_core::api::{DatabaseBackup, DomainStatus};
 use bko_apps_core::bindings::AddonKind::{self, Postgres};
 use bko_apps_core::data_kind::DataKind;
@@ -85,6 +86,25 @@ impl Backend {
             }
         };
         self.watch(kind, name, limit, look).await
+    }
+
+    /// Waits until the upgrade of this request has ended, and the database has started again.
+    pub(crate) async fn until_upgraded(&self, name: &str, request: &str, limit: Duration) -> Outcome<Resource> {
+        let look = |addon: Option<Resource>| {
+            let addon = addon.ok_or_else(|| addons::absent(Postgres, name))?;
+            let status = addon.status_as();
+            let Some((stage, message)) = upgrade::progress(&status, request) else {
+                return Ok(Look::Waiting("waiting for the controller".into()));
+            };
+            match (stage, addon.phase.as_str()) {
+                _ if !stage.has_ended() => Ok(Look::Working(message.into())),
+                (_, "Pending") => Ok(Look::Waiting(addon.message)),
+                (Stage::Failed, _) => Err(failed(format!("Postgres {name}: {message}"))),
+                (_, "Ready") => Ok(Look::Done(addon)),
+                _ => Err(failed(format!("Postgres {name} is {}: {}", addon.phase, addon.message)).hint(message)),
+            }
+        };
+        self.watch(Postgres, name, limit, look).await
     }
 
     /// Waits until it is gone.

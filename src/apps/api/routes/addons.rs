@@ -11,6 +11,7 @@ use crate::api::console::open;
 use crate::api::wire::{BackupRequest, Detachment, NewBinding, NewResource, Reported, ResourceDeletion};
 use crate::ops::addons::backups::{self, Restore};
 use crate::ops::addons::spec::{self, Wanted};
+use crate::ops::addons::upgrade::{self, DatabaseUpgrade, UpgradeRequest};
 use crate::ops::addons::{self, Resource, deletion};
 use crate::ops::{Order, Outcome, Submitted, because, usage};
 
@@ -19,6 +20,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const ONE: &str = "/api/projects/{project}/resources/{kind}/{name}";
     const BACKUPS: &str = "/api/projects/{project}/resources/{kind}/{name}/backups";
     const RESTORE: &str = "/api/projects/{project}/resources/{kind}/{name}/restore";
+    const UPGRADE: &str = "/api/projects/{project}/resources/{kind}/{name}/upgrade";
     const BINDINGS: &str = "/api/projects/{project}/bindings";
     const BINDING: &str = "/api/projects/{project}/bindings/{kind}/{name}";
     vec![
@@ -36,6 +38,8 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
             .gives(answers!(back_up)),
         change(Method::POST, RESTORE, "restoreDatabase", "Restore a database", "Makes a new database of a backup.")
             .takes(answers!(restore, body)),
+        change(Method::POST, UPGRADE, "upgradeDatabase", "Upgrade a database", "Changes a database's major version.")
+            .takes(answers!(upgrade, body)),
         change(Method::POST, BINDINGS, "attach", "Attach an add-on", "Gives the app an add-on's variables.")
             .versioned()
             .takes(answers!(attach, body)),
@@ -101,6 +105,16 @@ async fn back_up(call: Call) -> Outcome<BackupRequest> {
 async fn restore(call: Call, body: Restore) -> Outcome<Resource> {
     let name = database(&call)?;
     backups::restore(&open(&call, drop).await?, name, body).await
+}
+
+async fn upgrade(call: Call, body: DatabaseUpgrade) -> Outcome<UpgradeRequest> {
+    let (AddonKind::Postgres, name) = named(&call)? else {
+        return Err(because(Reason::NotFound, "only the kind Postgres has upgrades"));
+    };
+    if body.delete_kept && !call.caller.may(Right::Manage, Some(call.parameter("project"))) {
+        return Err(because(Reason::Forbidden, "only an admin of the project may delete data").hint("ask one"));
+    }
+    upgrade::request(&open(&call, drop).await?, name, &body).await
 }
 
 async fn attach(call: Call, body: NewBinding) -> Outcome<Reported<Submitted>> {

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::export::{self, ExportArgs};
 use super::import::{self, ImportArgs};
+use super::upgrade::{self, UpgradeArgs};
 use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, shown, switch};
 use crate::api::wire::BackupRequest;
 use crate::cli::data::show_finished;
@@ -25,7 +26,7 @@ pub(in crate::cli) enum PostgresVerb {
     Create {
         #[command(flatten)]
         settings: Settings,
-        /// Its major version, which cannot change [default: 17]
+        /// Its major version [default: 17]
         #[arg(long, value_name = "N")]
         version: Option<String>,
         /// Who runs it [default: auto, which is cnpg where CloudNativePG is installed]
@@ -47,6 +48,9 @@ pub(in crate::cli) enum PostgresVerb {
         #[arg(long, value_name = "FILE")]
         backup_ca_file: Option<PathBuf>,
     },
+    /// Move it to a new major version, and keep the old data. It is closed while it is copied
+    #[command(disable_version_flag = true, arg = super::short_version_flag())]
+    Upgrade(UpgradeArgs),
     /// Run psql in its pod, and exit with that code
     Psql(ClientArgs),
     /// List its newest backups
@@ -174,6 +178,7 @@ impl PostgresVerb {
                 }
                 settings.wait.update(cli, Postgres, &settings.server.name, wanted).await
             }
+            Self::Upgrade(args) => upgrade::run(cli, args).await,
             Self::Psql(args) => return args.run(cli, Postgres).await,
             Self::Backups { name } => backups(cli, &name).await,
             Self::Backup { name, wait } => back_up(cli, &name, &wait).await,

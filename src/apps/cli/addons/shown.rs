@@ -82,6 +82,7 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
         ("Refused", refused_size(addon)),
         ("Restored", origin(addon)),
+        ("Upgrade", condition(addon, bko_apps_addons_core::postgres::upgrade::CONDITION)),
         ("Backups", schedule(addon)),
         ("Last good", (addon.kind == AddonKind::Postgres || schedule(addon).is_some()).then_some(proved)),
         ("Log", condition(addon, "Log")),

@@ -15,7 +15,7 @@ use super::{DataBackups, DataRecovery, DataStatus, DeletionPolicy, Resources, is
 #[kube(printcolumn = r#"{"name":"Phase","type":"string","jsonPath":".status.phase"}"#)]
 #[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
 pub struct PostgresSpec {
-    /// Its major version, from 15 to 18. It cannot change. Default: `17`.
+    /// Its major version, from 15 to 18. Only `app pg upgrade` changes it. Default: `17`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// A size with at least 128Mi of memory. A change restarts the server. Default: `apps.defaultSize`.
@@ -98,7 +98,7 @@ pub struct PostgresStatus {
     /// Who runs it. The choice stays once it is made.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub provider: Option<String>,
-    /// Its major version, which stays too.
+    /// The major version of its data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// When the newest verified backup was begun.

@@ -110,8 +110,9 @@ fn postgres() -> Definition {
     database.at("spec.instances")["minimum"] = json!(1);
     database.at("spec.instances")["maximum"] = json!(9);
     let way = "run `app pg backup NAME`, then `app pg restore NAME --as NEW`";
-    let message = format!("the major version cannot change: {way} with --version, and attach the new database");
-    database.rule("", &stays_chosen("version", ""), &message);
+    let message = "the major version cannot change here: name the one in status.version, or run \
+                   `app pg upgrade NAME --version N`";
+    database.rule("", &stays_chosen("version", ""), message);
     database.rule("", &stays_chosen("provider", "auto"), &format!("the provider cannot change: {way}"));
     database.rule(
         "",

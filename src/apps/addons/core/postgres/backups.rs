@@ -174,6 +174,9 @@ fn due_request(
     if pass.config.drill {
         return None;
     }
+    if has_location && super::upgrade::needs_dump(pass, status) {
+        return Some(None);
+    }
     // No dump lies under the new name of a restored database, and the cluster's archive holds only dumps.
     let is_copy = database.spec.recovery.as_ref().is_some_and(|recovery| recovery.from != pass.name);
     if is_copy && status.backups.is_empty() && status.log.is_some() {

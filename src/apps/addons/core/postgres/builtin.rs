@@ -8,7 +8,7 @@ use bko_workload::{capacity, single_server};
 
 use super::credentials::{Credentials, OWNER, PORT};
 use super::spec::{VERSION, parameters};
-use super::{extensions, replication};
+use super::{extensions, replication, upgrade};
 use crate::names;
 use crate::pass::{Pass, Phase, State};
 use crate::server::{DISK, LiveServer, Server};
@@ -99,6 +99,9 @@ pub(super) fn keep(
     };
     server.env.extend(log.into_iter().flat_map(|log| log.env));
     server.env.extend((!extensions.is_empty()).then(|| variable("EXTENSIONS", extensions.join(" "))));
-    let state = server.keep(pass, &live)?;
+    let mut pod = server.pod(pass);
+    upgrade::adapt_pod(pass, &mut pod);
+    let state = server.keep_with_pod(pass, &live, pod)?;
+    let state = upgrade::closed(pass).unwrap_or(state);
     Ok(extensions::failure(pass, version).filter(|_| state.phase == Phase::Ready).unwrap_or(state))
 }

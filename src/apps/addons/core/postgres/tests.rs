@@ -5,6 +5,7 @@ mod cnpg;
 mod copies;
 mod sizes;
 mod sleep;
+mod upgrades;
 mod world;
 
 use bko_apps_core::config::Place;

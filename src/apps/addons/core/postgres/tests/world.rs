@@ -123,6 +123,7 @@ impl World {
                 match write {
                     Write::Finalizers(all) => self.database["metadata"]["finalizers"] = json!(all),
                     Write::Status(status) => self.database["status"] = status,
+                    Write::Update(new) if new["kind"] == "Postgres" => self.database = new,
                     Write::Create(new) | Write::Update(new) | Write::Attempt(new) => self.put(new),
                     Write::Delete(gone) => self.remove(&gone),
                     Write::Event { .. } => {}

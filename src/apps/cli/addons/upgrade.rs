@@ -1,0 +1,67 @@
+//! `app pg upgrade`. Shell.
+
+use bko_apps_core::bindings::AddonKind::Postgres;
+use clap::Args;
+
+use super::WaitArgs;
+use crate::api::Backend;
+use crate::cli::session::Cli;
+use crate::cli::terminal;
+use crate::ops::addons::upgrade::{DatabaseUpgrade, UpgradeRequest};
+use crate::ops::{Outcome, refused, usage};
+
+#[derive(Args)]
+pub(in crate::cli) struct UpgradeArgs {
+    /// Its name [default: the project's only database]
+    name: Option<String>,
+    /// The major version to run
+    #[arg(long, value_name = "N", required_unless_present_any = ["delete_kept", "cancel"])]
+    version: Option<u32>,
+    /// Return to the kept data of that version, which lacks all later writes
+    #[arg(long)]
+    revert: bool,
+    /// Delete the data that the last upgrade or revert has kept
+    #[arg(long, conflicts_with_all = ["version", "revert", "cancel"])]
+    delete_kept: bool,
+    /// End an upgrade that is under way, and reopen the database
+    #[arg(long, conflicts_with_all = ["version", "revert"])]
+    cancel: bool,
+    /// Its name again, to confirm --revert or --delete-kept
+    #[arg(long, value_name = "NAME")]
+    confirm: Option<String>,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+pub(super) async fn run(cli: &Cli, args: UpgradeArgs) -> Outcome {
+    let UpgradeArgs { name, version, revert, delete_kept, cancel, confirm, wait } = args;
+    let app = &cli.open().await?;
+    let name = match name {
+        Some(name) => name,
+        None => only_database(app).await?,
+    };
+    if delete_kept {
+        terminal::confirm("deleting data", &format!("the kept data of Postgres {name}"), &name, confirm.as_deref())?;
+    } else if revert && confirm.as_ref() != Some(&name) {
+        let why = format!("the kept data of Postgres {name} lacks all writes since the version last changed");
+        return Err(refused(why).hint(format!("to return to it, pass --confirm {name}")));
+    }
+    let wanted = DatabaseUpgrade { version: version.map(|major| major.to_string()), revert, delete_kept, cancel };
+    let asked: UpgradeRequest = app.call("upgradeDatabase", &[Postgres.name(), &name])?.json(&wanted).send().await?;
+    if wait.no_wait {
+        return cli.print(&asked, &format!("Requested. See `bko-install app pg info {name}`."));
+    }
+    cli.say("Requested. The work continues if this command is stopped.");
+    let database = app.until_upgraded(&name, &asked.request, wait.timeout).await?;
+    super::show(cli, &database)
+}
+
+async fn only_database(app: &Backend) -> Outcome<String> {
+    let mut all = app.addons().await?;
+    all.retain(|addon| addon.kind == Postgres && addon.exists());
+    match &all[..] {
+        [only] => Ok(only.name.clone()),
+        _ => Err(usage(format!("{} has {} databases", app.name(), all.len()))
+            .hint("name one that `bko-install app pg list` shows")),
+    }
+}

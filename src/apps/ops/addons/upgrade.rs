@@ -1,0 +1,106 @@
+//! Asks the controller to change a database's major version. Shell.
+
+use bko_apps_addons_core::postgres::upgrade::{Action, FORMAT, REQUEST, Request, progress};
+use bko_apps_addons_core::postgres::{self, Provider};
+use bko_apps_core::api::{PostgresSpec, PostgresStatus};
+use bko_apps_core::bindings::AddonKind::Postgres;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::{Resource, existing, patch};
+use crate::ops::context::{Context, Outcome, refused, usage, uuid};
+
+/// A change of a database's major version. It needs one of `version`, `deleteKept` and `cancel`.
+#[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub(crate) struct DatabaseUpgrade {
+    /// The major version to run, such as `18`.
+    pub(crate) version: Option<String>,
+    /// Whether the database returns to the kept data of that version, which lacks all later writes.
+    pub(crate) revert: bool,
+    /// Whether the kept data is deleted. That needs the right to manage the project.
+    pub(crate) delete_kept: bool,
+    /// Whether an upgrade that is under way is cancelled.
+    pub(crate) cancel: bool,
+}
+
+/// An upgrade that has been asked for.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub(crate) struct UpgradeRequest {
+    /// Once the database's condition `UpgradeRequest` has this message, its condition `Upgrade` shows the progress.
+    pub(crate) request: String,
+}
+
+impl DatabaseUpgrade {
+    fn action(&self) -> Outcome<Action> {
+        let major = |text: &str| text.parse::<u32>().map_err(|_| usage("version: want a major version, such as 18"));
+        match (self.version.as_deref(), self.revert, self.delete_kept, self.cancel) {
+            (Some(version), false, false, false) => major(version).map(Action::Upgrade),
+            (Some(version), true, false, false) => major(version).map(Action::Revert),
+            (None, false, true, false) => Ok(Action::DeleteKept),
+            (None, false, false, true) => Ok(Action::Cancel),
+            _ => Err(usage("want exactly one of version, deleteKept and cancel, and revert only with version")),
+        }
+    }
+}
+
+/// Writes the request. If the same one is under way, that one is returned.
+pub(crate) async fn request(ctx: &Context, name: &str, wanted: &DatabaseUpgrade) -> Outcome<UpgradeRequest> {
+    let action = wanted.action()?;
+    let object = existing(ctx, Postgres, name).await?;
+    let database = Resource::new(Postgres, &object, &[]);
+    let status: PostgresStatus = database.status_as();
+    check_provider(name, &status)?;
+    let is_open = |request: &Request| progress(&status.addon, &request.id).is_none_or(|(stage, _)| !stage.has_ended());
+    match Request::of(&object.metadata).filter(is_open) {
+        Some(open) if open.action == action => return Ok(UpgradeRequest { request: open.id }),
+        Some(_) if action != Action::Cancel => {
+            let hint = format!("wait for it, or run `bko-install app pg upgrade {name} --cancel`");
+            return Err(refused(format!("another upgrade of Postgres {name} is under way")).hint(hint));
+        }
+        _ => {}
+    }
+    // Without the installation's settings, which not everybody may read, the controller checks the version.
+    let config = ctx.config().await.ok();
+    if let (Action::Upgrade(version), Some(config)) = (action, config) {
+        let spec = PostgresSpec { version: Some(version.to_string()), ..database.spec_as() };
+        postgres::check(&spec, &config).map_err(|state| usage(format!("Postgres {name}: {}", state.message)))?;
+    }
+    let request = Request { format: FORMAT, id: uuid()?, uid: object.metadata.uid.clone(), action };
+    let annotation = bko_base::json::to_value(&request).to_string();
+    let change = json!({"metadata": {"annotations": {REQUEST: annotation}}, "spec": {"version": null}});
+    patch(ctx, Postgres, name, change).await?;
+    Ok(UpgradeRequest { request: request.id })
+}
+
+fn check_provider(name: &str, status: &PostgresStatus) -> Outcome {
+    let pg = "bko-install app pg";
+    let (why, hint) = match Provider::named(status.provider.as_deref()) {
+        Some(Provider::Builtin) => return Ok(()),
+        Some(Provider::Cnpg) => (
+            "is run by CloudNativePG",
+            format!(
+                "stop the app, and run `{pg} backup {name}` and `{pg} restore {name} --as NEW --version N --switch`"
+            ),
+        ),
+        Some(Provider::External) => ("runs elsewhere", "upgrade it at its provider".to_owned()),
+        None => ("has not started yet", format!("see `{pg} info {name}`")),
+    };
+    Err(refused(format!("Postgres {name} {why}, so this command cannot upgrade it")).hint(hint))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_names_exactly_one_action() {
+        let action = |body| bko_base::json::from_value::<DatabaseUpgrade>(&body).unwrap().action().ok();
+        assert_eq!(action(json!({"version": "18"})), Some(Action::Upgrade(18)));
+        assert_eq!(action(json!({"version": "15", "revert": true})), Some(Action::Revert(15)));
+        for wrong in [json!({}), json!({"version": "18.1"}), json!({"version": "18", "deleteKept": true})] {
+            assert_eq!(action(wrong), None);
+        }
+    }
+}

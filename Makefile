@@ -32,7 +32,7 @@ TIMED = TIMEFORMAT='$(1): %0R s, CPU %0U + %0S s'; time
 NODE_MODULES := $(BKO_CACHE)/dashboard/node_modules
 NODE := NODE_PATH=$(NODE_MODULES) $(BKO_CACHE)/dashboard/node
 
-PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps soak-backups ordinary-apps integrations nodes fuzz flux helm3 kubernetes upgrade k3s kernel
+PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps soak-backups ordinary-apps integrations nodes fuzz flux helm3 kubernetes upgrade k3s unattended kernel
 
 .PHONY: help tools build release macos check test test-changed test-full stale simulation demo demo-cluster demo-apps screenshot bench fuzz lint audit sbom format clean
 
@@ -182,7 +182,7 @@ part-kubernetes: compiled
 	@$(call TIMED,Kubernetes) tests/tools/install.sh kubernetes
 	@$(RUN_PART) --set KUBEBUILDER_ASSETS=$(BKO_CACHE)/kubernetes
 
-part-k3s: compiled
+part-k3s part-unattended: compiled
 	@$(call TIMED,k3s) tests/tools/k3s.sh
 	@$(RUN_PART)
 

@@ -183,6 +183,18 @@ fn backups_soak() -> Vec<Vec<Tier>> {
     vec![first.into(), second.into()]
 }
 
+/// The bad days of one server. Each story gets a k3s node of its own.
+fn unattended() -> Vec<Tier> {
+    vec![
+        story("apps_node-deploys", "unattended::deploys"),
+        story("apps_node-faults", "unattended::faults"),
+        story("apps_node-full_disk", "unattended::full_disk"),
+        story("apps_node-full_volume", "unattended::full_volume"),
+        story("apps_node-pg_upgrade", "unattended::pg_upgrade"),
+        story("apps_node-pull_requests", "unattended::pull_requests"),
+    ]
+}
+
 /// The stories of one server. Each gets a k3s node of its own, which fills two cores.
 fn one_server() -> Vec<Tier> {
     let others = [
@@ -285,10 +297,10 @@ fn on_kubernetes(more: [Vec<Tier>; 2]) -> Vec<Stage> {
 
 /// The parts of `make test-full`.
 #[rustfmt::skip]
-pub(crate) const PARTS: [&str; 19] = [
+pub(crate) const PARTS: [&str; 20] = [
     "variants", "release", "simulation", "soak-node", "soak-host", "soak-cluster", "soak-delivery", "soak-apps",
     "soak-backups", "ordinary-apps", "integrations", "nodes", "fuzz", "flux", "helm3", "kubernetes", "upgrade",
-    "k3s", "kernel",
+    "k3s", "unattended", "kernel",
 ];
 
 /// The stages of one of the [`PARTS`].
@@ -300,7 +312,7 @@ pub(crate) fn part(name: &str) -> Result<Vec<Stage>> {
         "release" => (&[("BKO_PART", name)], &[EXECUTABLE]),
         "simulation" => (&[("BKO_REPEAT", "full")], &[]),
         "fuzz" | "kernel" => (&[], &[]),
-        "k3s" => (&[("BKO_PART", name)], &["tests/k3s", "tests/tools/k3s"]),
+        "k3s" | "unattended" => (&[("BKO_PART", "k3s")], &["tests/k3s", "tests/tools/k3s"]),
         // `$BKO_PREVIOUS` chooses its test.
         "upgrade" => (&[], &[EXECUTABLE, "tests/released", "tests/tools/released.sh"]),
         "flux" => (&[("BKO_PART", name)], &["tests/tools/source-controller", "tests/tools/kustomize-controller"]),
@@ -351,6 +363,7 @@ fn tiers_of(part: &str) -> Vec<Stage> {
         "ordinary-apps" => vec![lane(["apps_node"])],
         "integrations" => integrations(),
         "k3s" => vec![one_server()],
+        "unattended" => vec![unattended()],
         "kernel" => vec![vec![make("virtual-machine", &["src/farm", "tests/kernel"])]],
         "nodes" => vec![three_nodes()],
         "fuzz" => vec![vec![make("fuzz-briefly", &["src/farm", "tests/fuzz"])]],

@@ -61,6 +61,7 @@ mod streams;
 mod takeover;
 mod terminal;
 mod times;
+mod unattended;
 mod uploads;
 mod verify;
 mod volumes;
@@ -84,6 +85,7 @@ fn main() -> ExitCode {
     let limit = Duration::from_secs(if Part::Soak.runs() { 2400 } else { 1200 });
     let integration = |test: Test<Node>| test.limit(limit).guard().serial().only_in(Part::Integrations);
     let k3s = |test: Test<Node>| test.limit(Duration::from_secs(2400)).guard().on_k3s().only_in(Part::K3s);
+    let unattended = |test: Test<Node>| k3s(test).limit(Duration::from_secs(7000));
     bko_testkit::run(vec![
         test!(from_source_to_a_release_and_back).limit(limit).guard().also_in(Part::Soak),
         // Each needs an empty cluster, so the runner gives each of these a node of its own.
@@ -141,6 +143,12 @@ fn main() -> ExitCode {
         k3s(test!(greed::a_build_that_takes_everything_ends_alone)),
         k3s(test!(room::idle_daemons_and_their_caches_give_way)),
         k3s(test!(idle::an_idle_platform_asks_little)),
+        unattended(test!(unattended::deploys::story)),
+        unattended(test!(unattended::faults::story)),
+        unattended(test!(unattended::full_disk::story)),
+        unattended(test!(unattended::full_volume::story)),
+        unattended(test!(unattended::pg_upgrade::story)),
+        unattended(test!(unattended::pull_requests::story)),
         test!(verify::it_passes_and_names_each_planted_fault).limit(limit).guard().serial().only_in(Part::Soak),
         test!(notify::a_filling_disk_is_told_once_and_so_is_its_end).limit(limit).guard().serial().only_in(Part::Soak),
         test!(pushes::every_git_deploys).limit(limit).guard().serial().only_in(Part::Soak),

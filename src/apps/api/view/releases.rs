@@ -34,6 +34,8 @@ pub(super) struct ReleaseSummary {
     live_at: Option<Time>,
     /// Whether it has a release command.
     has_command: bool,
+    /// Whether its image was deleted to free disk space, so that a rollback to it is refused.
+    trimmed: bool,
     /// To what its databases can return, once that has been started.
     restore_points: Vec<RestorePoint>,
     /// Which of `image`, `processes` and `variables` differ from the release that was live before it, if that is kept.
@@ -65,6 +67,7 @@ impl ReleaseSummary {
             created_at: release.creation_timestamp(),
             live_at: release.status.as_ref().and_then(|status| status.live_at.clone()),
             has_command: spec.processes.contains_key(RELEASE),
+            trimmed: release.is_trimmed(),
             restore_points: release.restore_points().to_vec(),
             changed,
         }
@@ -208,6 +211,15 @@ mod tests {
             {"name": "process worker", "from": null, "to": "bin/work -v"},
         ]);
         assert_eq!(json!(changes.settings), want);
+    }
+
+    #[test]
+    fn a_summary_says_whether_its_release_is_trimmed() {
+        let releases = [2, 1].map(|number| release(number, true, "a", json!({})));
+        let now = snapshot(json!({"releases": releases}));
+        let mut old = now.releases[1].clone();
+        old.annotations_mut().insert(bko_apps_core::api::annotation::TRIMMED.into(), "true".into());
+        assert_eq!([&now.releases[0], &old].map(|one| ReleaseSummary::of(one, &now).trimmed), [false, true]);
     }
 
     #[test]

@@ -60,11 +60,15 @@ fn way(releases: &[Release], number: u32) -> Outcome<(u32, &[RestorePoint])> {
         return Err(refused(format!("v{number} has no restore point: {why}")).hint(hint));
     }
     let was_live = |release: &&Release| release.status.as_ref().is_some_and(|status| status.live_at.is_some());
-    let numbers = releases.iter().filter(was_live).map(|release| release.spec.number);
-    numbers.filter(|live| *live < number).max().map(|live| (live, points)).ok_or_else(|| {
-        refused(format!("no release that is kept was live before v{number}, so there is no code to return to"))
-            .hint(format!("for the data alone, run {}", commands.join(" and ")))
-    })
+    let earlier = releases.iter().filter(was_live).filter(|release| release.spec.number < number);
+    let why = match earlier.max_by_key(|release| release.spec.number) {
+        // The controller would refuse it too, but only after the copies have been started on a disk that is short.
+        Some(live) if live.is_trimmed() => format!("the image of v{} was deleted to free disk space", live.spec.number),
+        Some(live) => return Ok((live.spec.number, points)),
+        None => format!("no release that is kept was live before v{number}"),
+    };
+    Err(refused(format!("{why}, so there is no code to return to"))
+        .hint(format!("for the data alone, run {}", commands.join(" and "))))
 }
 
 /// Makes the copy, unless an earlier try has left one that no release has had. Returns its name.
@@ -108,6 +112,17 @@ mod tests {
         let mut release = Release { status: bko_base::json::from_value(&status).unwrap(), ..Release::default() };
         release.spec.number = number;
         release
+    }
+
+    #[test]
+    fn a_trimmed_release_is_refused_before_any_database_is_copied() {
+        let time = "2026-03-01T14:30:00.250000Z";
+        let status = json!({"liveAt": time, "restorePoints": [{"database": "db", "time": time}]});
+        let mut releases = [1, 2, 3].map(|number| release(number, status.clone()));
+        releases[1].metadata.annotations.get_or_insert_default().insert(annotation::TRIMMED.into(), "true".into());
+        let said = way(&releases, 3).unwrap_err().error.unwrap().to_string();
+        assert!(said.contains("the image of v2 was deleted"), "{said}");
+        assert_eq!(way(&releases, 2).unwrap().0, 1);
     }
 
     #[test]

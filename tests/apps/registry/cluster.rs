@@ -1,10 +1,10 @@
-//! An API server that only lists, one object a page.
+//! An API server that lists, one object a page, and annotates Releases.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use axum::extract::{Path, Query, State};
-use axum::routing::get;
+use axum::routing::{get, patch};
 use axum::{Json, Router};
 use bko_apps_core::api::{App, Build, BuildPhase, Release};
 use http::StatusCode;
@@ -59,6 +59,7 @@ pub(crate) async fn start() -> (Cluster, String) {
         .route("/version", get(|| async { Json(version) }))
         .route("/apis/shpyrd.io/v1alpha1/{plural}", get(list))
         .route("/apis/shpyrd.io/v1alpha1/namespaces/{namespace}/builds", get(one_build))
+        .route("/apis/shpyrd.io/v1alpha1/namespaces/{namespace}/releases/{name}", patch(annotate))
         .with_state(cluster.clone());
     let kubeconfig = json!({
         "apiVersion": "v1", "kind": "Config", "current-context": "test",
@@ -87,6 +88,17 @@ async fn list(
         objects.releases.extend(objects.late.take());
     }
     Ok(Json(json!({"metadata": {"continue": next}, "items": Vec::from_iter(all.get(at))})))
+}
+
+async fn annotate(
+    State(cluster): State<Cluster>,
+    Path((_, name)): Path<(String, String)>,
+    Json(change): Json<Value>,
+) -> Json<Release> {
+    let mut objects = cluster.lock().unwrap();
+    let release = objects.releases.iter_mut().find(|release| release.metadata.name.as_ref() == Some(&name)).unwrap();
+    release.metadata.annotations = bko_base::json::from_value(&change["metadata"]["annotations"]).unwrap();
+    Json(release.clone())
 }
 
 async fn one_build(

@@ -15,3 +15,4 @@ mod sources;
 mod supervision;
 mod support;
 mod transfer;
+mod trimming;

@@ -107,10 +107,27 @@ impl Server {
     }
 
     pub(crate) async fn start_with(distribution: Option<&str>, flags: &[String]) -> Self {
+        Self::launch(distribution, flags, false).await
+    }
+
+    /// Its volume is a tmpfs of 10 MiB. Also returns the path by which the test reaches that volume.
+    pub(crate) async fn start_on_small_disk(distribution: &str) -> (Self, PathBuf) {
+        let server = Self::launch(Some(distribution), &[], true).await;
+        let volume = format!("/proc/{}/root{}", server.starts()[0].2, server.path("data").display());
+        (server, volume.into())
+    }
+
+    async fn launch(distribution: Option<&str>, flags: &[String], has_small_disk: bool) -> Self {
         let [service, store, registry] = [(); 3].map(|()| Service::reserve(Ipv4Addr::LOCALHOST).unwrap());
         let (cluster, kubeconfig) = cluster::start().await;
         let mut server = Self { http: certify(service.folder()), service, ports: [store, registry], cluster };
         let mut command = Command::new(bko_testkit::executable::executable().unwrap());
+        if has_small_disk {
+            let script = r#"mkdir "$0" && mount -t tmpfs -o size=10m tmpfs "$0" && exec "$@""#;
+            let executable = command.get_program().to_owned();
+            command = Command::new("unshare");
+            command.args(["--map-root-user", "--mount", "sh", "-c", script]).arg(server.path("data")).arg(executable);
+        }
         command.env("KUBECONFIG", server.service.write("kubeconfig", &kubeconfig).unwrap());
         // Distribution would take this as a setting.
         command.env("REGISTRY_HTTP_ADDR", "nowhere").args(["app-agent", "registry"]).args(flags);

@@ -87,7 +87,7 @@ pub fn stop_hint(app: &str, Stop { claim, .. }: &Stop) -> String {
         Some(addon) => format!("bko-install app {} update {name} --storage SIZE -a {app}", addon.verb()),
     };
     let cleanup = cleanup_command(app, kind, name);
-    format!("delete data with `{cleanup}`, or raise the size with `{resize}` if the disk has the space; {then}")
+    format!("delete data with `{cleanup}`, or raise the size with `{resize}` if disk and quota allow it; {then}")
 }
 
 #[cfg(test)]

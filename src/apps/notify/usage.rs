@@ -86,8 +86,8 @@ fn measurement(disk: &Disk) -> Sight {
     disk.error.as_ref().map_or(Sight::Well, |error| {
         Sight::Failing(Fault {
             kind: "disk",
-            title: format!("The volumes of the node {} are not measured", disk.node),
-            detail: format!("an app that fills the disk may not be stopped in time: {error}"),
+            title: format!("The disk of the node {} is not fully protected", disk.node),
+            detail: format!("the disk may fill before the platform can act: {error}"),
             command: USAGE.into(),
             is_slow: true,
             ..Fault::default()

@@ -105,12 +105,12 @@ impl NodeArgs {
 
     /// Starts to remove images and to measure volumes, as far as the flags ask. Returns the route of the measurements.
     fn start_disk_tasks(&self) -> axum::Router {
-        let image_bytes = images::ImageBytes::default();
+        let runtime = images::SharedStatus::default();
         if let Some(socket) = &self.runtime_socket {
-            tokio::spawn(images::run(socket.clone(), image_bytes.clone()));
+            tokio::spawn(images::run(socket.clone(), runtime.clone()));
         }
         match (&self.storage_dir, &self.disk_token) {
-            (Some(root), Some(token)) => disk::start(root.clone(), token, image_bytes),
+            (Some(root), Some(token)) => disk::start(root.clone(), token, runtime),
             _ => axum::Router::new(),
         }
     }

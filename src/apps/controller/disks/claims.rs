@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::{App, Binding, Postgres, Redis, Volume};
+use bko_apps_core::api::{App, Binding, Postgres, Redis, Volume, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::disk::{Claim, Stop};
 use bko_apps_core::{preview, project, quantity};
 use bko_runtime::watches::{Cache, Source, Watch};
-use bko_workload::capacity::requested_size;
+use bko_workload::capacity::{limits, requested_size};
 use bko_workload::fields::MetadataExt as _;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, ResourceQuota};
 use kube::core::ObjectMeta;
 use serde::Deserialize;
 
@@ -23,6 +24,8 @@ pub(super) struct BoundClaim {
     /// that of a backup or of a rehearsal's database.
     pub(super) is_written_by_app: bool,
     pub(super) is_preview: bool,
+    /// The longest grace period of the app's processes.
+    pub(super) grace_seconds: u64,
 }
 
 /// The metadata and the bindings of an App.
@@ -39,12 +42,60 @@ struct Spec {
     bindings: Vec<Binding>,
 }
 
+/// The metadata of a Deployment, and the grace period of its pods.
+#[derive(Deserialize)]
+struct DeploymentOutline {
+    metadata: ObjectMeta,
+    spec: DeploymentSpec,
+}
+
+#[derive(Deserialize)]
+struct DeploymentSpec {
+    template: Template,
+}
+
+#[derive(Deserialize)]
+struct Template {
+    spec: PodSpec,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PodSpec {
+    #[serde(default)]
+    termination_grace_period_seconds: u64,
+}
+
+/// What each namespace has left of its storage quota, in thousandths of a byte. Kubernetes counts only the size with
+/// which a folder's claim was created, so resizes are counted here.
+#[derive(Default)]
+struct FreeQuota(BTreeMap<String, i128>);
+
+impl FreeQuota {
+    fn add(&mut self, quota: &ResourceQuota) {
+        for limit in limits(quota).iter().filter(|limit| limit.resource == "requests.storage" && !limit.is_scoped) {
+            let free = self.0.entry(quota.metadata.namespace().to_owned()).or_insert(i128::MAX);
+            *free = (limit.hard - limit.used).clamp(0, *free);
+        }
+    }
+
+    /// Raises a claim's `requested` size to the `asked` one, as far as the quota allows.
+    fn grant(&mut self, namespace: &str, requested: i128, asked: i128) -> i128 {
+        let Some(free) = self.0.get_mut(namespace) else { return asked.max(requested) };
+        let growth = (asked - requested).clamp(0, *free);
+        *free -= growth;
+        requested + growth
+    }
+}
+
 pub(super) struct Claims {
     apps: Cache<AppOutline>,
     claims: Cache<PersistentVolumeClaim>,
     volumes: Cache<Volume>,
     postgres: Cache<Postgres>,
     redis: Cache<Redis>,
+    quotas: Cache<ResourceQuota>,
+    deployments: Cache<DeploymentOutline>,
 }
 
 impl Claims {
@@ -55,16 +106,20 @@ impl Claims {
             volumes: Cache::new(Source::of::<Volume>()),
             postgres: Cache::new(Source::of::<Postgres>()),
             redis: Cache::new(Source::of::<Redis>()),
+            quotas: Cache::new(Source::of::<ResourceQuota>()),
+            deployments: Cache::new(Source { labels: Some(label::PROCESS.into()), ..Source::of::<Deployment>() }),
         }
     }
 
-    pub(super) fn watches(&self, client: &kube::Client) -> [Watch; 5] {
+    pub(super) fn watches(&self, client: &kube::Client) -> [Watch; 7] {
         [
             self.apps.watch(client, None),
             self.claims.watch(client, None),
             self.volumes.watch(client, None),
             self.postgres.watch(client, None),
             self.redis.watch(client, None),
+            self.quotas.watch(client, None),
+            self.deployments.watch(client, None),
         ]
     }
 
@@ -77,11 +132,32 @@ impl Claims {
 
     /// The bound claims, by the name of their PersistentVolume.
     pub(super) fn by_volume(&self) -> BTreeMap<String, BoundClaim> {
-        let claims = self.claims.all();
-        claims.iter().filter_map(|it| Some((it.spec.as_ref()?.volume_name.clone()?, self.describe(it)))).collect()
+        let (mut free, grace_periods) = (FreeQuota::default(), self.grace_periods());
+        for quota in self.quotas.all() {
+            free.add(&quota);
+        }
+        // A fixed order divides a quota in the same way in each round.
+        let mut claims = self.claims.all();
+        claims.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
+        let bound = claims.iter().filter_map(|claim| {
+            let volume = claim.spec.as_ref()?.volume_name.clone()?;
+            let grace_seconds = grace_periods.get(claim.metadata.namespace()).copied().unwrap_or_default();
+            Some((volume, self.describe(claim, &mut free, grace_seconds)))
+        });
+        bound.collect()
     }
 
-    fn describe(&self, claim: &PersistentVolumeClaim) -> BoundClaim {
+    /// The longest grace period in each namespace.
+    fn grace_periods(&self) -> BTreeMap<String, u64> {
+        let mut periods = BTreeMap::new();
+        for deployment in self.deployments.all() {
+            let longest = periods.entry(deployment.metadata.namespace().to_owned()).or_insert(0_u64);
+            *longest = deployment.spec.template.spec.termination_grace_period_seconds.max(*longest);
+        }
+        periods
+    }
+
+    fn describe(&self, claim: &PersistentVolumeClaim, free: &mut FreeQuota, grace_seconds: u64) -> BoundClaim {
         let (namespace, name) = (claim.metadata.namespace(), claim.metadata.name());
         let app = app_of(namespace).and_then(|key| self.apps.get(&key.namespace, &key.name));
         let volume = name.strip_prefix(&project::claim("")).and_then(|volume| self.volumes.get(namespace, volume));
@@ -94,7 +170,8 @@ impl Claims {
             Some((AddonKind::ObjectBucket, _)) | None => volume.as_ref().map(|volume| volume.spec.size.clone()),
         };
         // local-path cannot expand a claim, so after a resize only the owner's spec has the new size.
-        let millis = asked.as_deref().and_then(quantity::millis).max(requested_size(claim));
+        let asked = asked.as_deref().and_then(quantity::millis).unwrap_or_default();
+        let millis = requested_size(claim).map(|requested| free.grant(namespace, requested, asked));
         let size_bytes = millis.and_then(|millis| u64::try_from(millis / 1000).ok());
         let is_attached = |binding: &Binding| addon.is_some_and(|(kind, name)| binding.is_to(kind, name));
         BoundClaim {
@@ -103,6 +180,7 @@ impl Claims {
                 .as_ref()
                 .is_some_and(|app| volume.is_some() || app.spec.bindings.iter().any(is_attached)),
             is_preview: app.as_ref().is_some_and(|app| preview::parent(&app.metadata).is_some()),
+            grace_seconds,
         }
     }
 }
@@ -130,5 +208,18 @@ mod tests {
         assert_eq!(addon_of(&other), None);
         other.set_label("cnpg.io/cluster", "db");
         assert_eq!(addon_of(&other), Some((AddonKind::Postgres, "db")));
+    }
+
+    #[test]
+    fn resizes_share_what_is_left_of_the_quota() {
+        let quota = serde_json::json!({
+            "metadata": {"namespace": "app-a"},
+            "spec": {"hard": {"requests.storage": "10", "pods": "1"}},
+            "status": {"used": {"requests.storage": "4"}},
+        });
+        let mut free = FreeQuota::default();
+        free.add(&bko_base::json::from_value::<ResourceQuota>(&quota).unwrap());
+        assert_eq!([0, 5000, 9000, 2000].map(|asked| free.grant("app-a", 1000, asked)), [1000, 5000, 3000, 1000]);
+        assert_eq!(free.grant("app-b", 1000, 99_000), 99_000);
     }
 }

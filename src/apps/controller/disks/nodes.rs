@@ -68,7 +68,10 @@ impl Nodes {
 fn refresh(disk: &mut Disk, measurement: &Measurement, claims: &BTreeMap<String, BoundClaim>) -> SharedDisk {
     let (space, earlier) = (measurement.space, std::mem::take(&mut disk.claims));
     (disk.capacity_bytes, disk.available_bytes) = (space.capacity_bytes, space.available_bytes);
-    (disk.image_bytes, disk.error) = (measurement.image_bytes, None);
+    disk.image_bytes = measurement.image_bytes;
+    disk.error = measurement.runtime_error.as_ref().map(|error| {
+        format!("unused images cannot be removed through apps.nodes.runtimeSocket: {}", printable::line(error, 200))
+    });
     let mut shared = SharedDisk { space, claims: Vec::new() };
     for folder in &measurement.folders {
         let Some(bound) = claims.get(folder.volume()) else { continue };
@@ -88,7 +91,12 @@ fn refresh(disk: &mut Disk, measurement: &Measurement, claims: &BTreeMap<String,
         }
         let claim = Claim { used_bytes: usage.bytes, ..bound.claim.clone() };
         if bound.is_written_by_app {
-            shared.claims.push(AppClaim { claim: claim.clone(), measured_at: usage.at, is_preview: bound.is_preview });
+            shared.claims.push(AppClaim {
+                claim: claim.clone(),
+                measured_at: usage.at,
+                is_preview: bound.is_preview,
+                grace_seconds: bound.grace_seconds,
+            });
         }
         disk.claims.push(claim);
     }
@@ -113,7 +121,7 @@ mod tests {
         let claims =
             [("pvc-1", "vol-data", true), ("pvc-2", "dumps", false)].map(|(volume, name, is_written_by_app)| {
                 let claim = Claim { namespace: "app-a".into(), name: name.into(), ..Claim::default() };
-                (volume.to_owned(), BoundClaim { claim, is_written_by_app, is_preview: false })
+                (volume.to_owned(), BoundClaim { claim, is_written_by_app, is_preview: false, grace_seconds: 0 })
             });
         nodes.update([("one".to_owned(), answer)].into(), &claims.into(), Timestamp::from_second(second).unwrap())
     }
@@ -144,5 +152,14 @@ mod tests {
         }
         assert!(!nodes.update(Answers::new(), &BTreeMap::new(), Timestamp::UNIX_EPOCH).is_complete);
         assert!(nodes.report().disks.is_empty());
+    }
+
+    #[test]
+    fn a_broken_runtime_socket_is_reported_and_the_claims_are_still_judged() {
+        let mut nodes = Nodes::new(Report::default());
+        let round =
+            update(&mut nodes, 0, Ok(Measurement { runtime_error: Some("refused".into()), ..measured(Some(7)) }));
+        assert!(nodes.disks["one"].error.as_ref().unwrap().ends_with("apps.nodes.runtimeSocket: refused"));
+        assert_eq!(round.disks[0].claims.len(), 1);
     }
 }

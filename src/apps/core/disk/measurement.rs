@@ -24,6 +24,8 @@ pub struct Measurement {
     pub space: Space,
     /// The space that container images take, if the runtime reports it.
     pub image_bytes: Option<u64>,
+    /// Why unused images cannot be removed, if that has been failing for a while.
+    pub runtime_error: Option<String>,
     /// The provisioner's folders.
     pub folders: Vec<Folder>,
 }

@@ -14,8 +14,10 @@ use super::{Claim, Stop};
 
 /// The free share of the disk below which the kubelet of k3s evicts pods.
 const EVICTION_FREE_PERCENT: u64 = 5;
-/// How long an app may go on writing: the next measurement, the reconciler, a grace period of 30 s, and a margin.
-const STOP_SECONDS: u64 = 75;
+/// How long an app may go on writing besides its grace period: the next measurement, the reconciler, and a margin.
+const REACTION_SECONDS: u64 = 40;
+/// The shortest grace period that is assumed, which is the default one.
+const MIN_GRACE_SECONDS: u64 = 35;
 /// The used share from which fast growth stops an app.
 const FAST_PERCENT: u64 = 70;
 /// The used share from which slow growth stops an app too.
@@ -62,6 +64,8 @@ pub struct AppClaim {
     pub measured_at: Timestamp,
     /// Whether the app is a preview.
     pub is_preview: bool,
+    /// The longest time that one of the app's instances may take to end.
+    pub grace_seconds: u64,
 }
 
 /// A change of one App's annotation.
@@ -94,6 +98,13 @@ struct Candidate<'a> {
     owned: &'a AppClaim,
     bytes_per_second: u64,
     is_past_baseline: bool,
+}
+
+impl Candidate<'_> {
+    fn bytes_until_stopped(&self) -> u64 {
+        let duration = self.owned.grace_seconds.max(MIN_GRACE_SECONDS).saturating_add(REACTION_SECONDS);
+        self.bytes_per_second.saturating_mul(duration)
+    }
 }
 
 fn seconds(from: Timestamp, to: Timestamp) -> i64 {
@@ -167,8 +178,8 @@ impl Policy {
             }
         }
         let headroom = available_bytes.saturating_sub(capacity_bytes / 100 * EVICTION_FREE_PERCENT);
-        let rate = candidates.iter().map(|one| one.bytes_per_second).fold(0, u64::saturating_add);
-        let is_imminent = percent >= FAST_PERCENT && rate.saturating_mul(STOP_SECONDS) >= headroom;
+        let expected = candidates.iter().map(Candidate::bytes_until_stopped).fold(0, u64::saturating_add);
+        let is_imminent = percent >= FAST_PERCENT && expected >= headroom;
         let due = candidates.iter().filter(|one| is_imminent || one.is_past_baseline);
         let first = due.max_by_key(|one| (one.owned.is_preview, one.bytes_per_second))?;
         Some(first.owned.claim.clone())

@@ -14,7 +14,7 @@ use bko_runtime::lock;
 use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
-use super::images::ImageBytes;
+use super::images::{SharedStatus, Status};
 use super::survey::{self, Survey};
 
 const PAUSE: Duration = Duration::from_secs(2);
@@ -27,13 +27,13 @@ const MAX_AGE: Duration = Duration::from_secs(60);
 
 struct Shared {
     authorization: String,
-    image_bytes: ImageBytes,
+    runtime: SharedStatus,
     latest: Mutex<Option<(Instant, Result<Measurement, String>)>>,
 }
 
 /// Starts to measure the folders in `root`, and returns the route that serves the figures.
-pub(super) fn start(root: PathBuf, token: &str, image_bytes: ImageBytes) -> Router {
-    let shared = Arc::new(Shared { authorization: format!("Bearer {token}"), image_bytes, latest: Mutex::default() });
+pub(super) fn start(root: PathBuf, token: &str, runtime: SharedStatus) -> Router {
+    let shared = Arc::new(Shared { authorization: format!("Bearer {token}"), runtime, latest: Mutex::default() });
     let routes = Router::new().route(PATH, get(answer)).with_state(shared.clone());
     bko_runtime::descriptors::raise();
     // Unlike a blocking task, a thread that hangs on the disk does not delay the end of the process.
@@ -53,7 +53,7 @@ fn measure(survey: &mut Survey, root: &Path) -> std::io::Result<Measurement> {
     let (space, start) = (survey::space(root)?, Instant::now());
     let budget = if space.used_percent() >= TRIM_RELEASES_PERCENT { URGENT_BUDGET } else { BUDGET };
     let folders = survey.advance(root, space, Timestamp::now(), &|| start.elapsed() < budget)?;
-    Ok(Measurement { space, image_bytes: None, folders })
+    Ok(Measurement { space, folders, ..Measurement::default() })
 }
 
 async fn answer(
@@ -68,8 +68,8 @@ async fn answer(
     let latest = lock(&shared.latest).clone().filter(|(at, _)| at.elapsed() < MAX_AGE);
     let outcome = latest.map_or_else(|| Err("there is no recent measurement".to_owned()), |(_, outcome)| outcome);
     let measurement = outcome.map_err(|error| (StatusCode::SERVICE_UNAVAILABLE, error))?;
-    let image_bytes = *lock(&shared.image_bytes);
-    Ok(Json(Measurement { image_bytes, ..measurement }))
+    let Status { image_bytes, error: runtime_error, .. } = lock(&shared.runtime).clone();
+    Ok(Json(Measurement { image_bytes, runtime_error, ..measurement }))
 }
 
 #[cfg(test)]
@@ -82,7 +82,7 @@ mod tests {
     async fn only_the_holder_of_the_token_gets_the_figures() {
         let shared = Arc::new(Shared {
             authorization: "Bearer right".into(),
-            image_bytes: Arc::new(Mutex::new(Some(7))),
+            runtime: Arc::new(Mutex::new(Status { image_bytes: Some(7), ..Status::default() })),
             latest: Mutex::new(Some((Instant::now(), Ok(Measurement::default())))),
         });
         let refused = Err(StatusCode::UNAUTHORIZED);

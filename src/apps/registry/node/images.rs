@@ -21,9 +21,33 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const AFTER_PULL: Duration = Duration::from_secs(60);
 /// How long an image stays after its last container was seen, in case that container is being replaced.
 const AFTER_USE: Duration = Duration::from_secs(10);
+/// A shorter failure, such as a restart of the runtime, is only logged.
+const REPORT_AFTER: Duration = Duration::from_secs(60);
 
-/// The space that images take, as the runtime last reported it.
-pub(super) type ImageBytes = Arc<Mutex<Option<u64>>>;
+pub(super) type SharedStatus = Arc<Mutex<Status>>;
+
+/// The outcome of the last rounds.
+#[derive(Clone, Default)]
+pub(super) struct Status {
+    /// The space that images take.
+    pub(super) image_bytes: Option<u64>,
+    /// The error of a lasting failure.
+    pub(super) error: Option<String>,
+    pub(super) failing_since: Option<Instant>,
+}
+
+impl Status {
+    fn record(&mut self, outcome: Result<Option<u64>>, now: Instant) {
+        *self = match outcome {
+            Ok(image_bytes) => Self { image_bytes, ..Self::default() },
+            Err(error) => {
+                let since = self.failing_since.unwrap_or(now);
+                let error = (now >= since + REPORT_AFTER).then(|| error.root_cause().to_string());
+                Self { image_bytes: None, error, failing_since: Some(since) }
+            }
+        };
+    }
+}
 
 /// The time from which each of our images may be removed, by its id.
 #[derive(Default)]
@@ -62,7 +86,7 @@ fn is_removable(image: &Image) -> bool {
 }
 
 /// Runs until the process ends.
-pub(super) async fn run(socket: PathBuf, image_bytes: ImageBytes) {
+pub(super) async fn run(socket: PathBuf, status: SharedStatus) {
     let (mut expiries, mut is_failing) = (Expiries::default(), false);
     loop {
         // Each round has a new connection, since a restarted runtime has a new socket.
@@ -72,7 +96,7 @@ pub(super) async fn run(socket: PathBuf, image_bytes: ImageBytes) {
             tracing::warn!(error = format!("{error:#}"), "cannot remove unused images; check apps.nodes.runtimeSocket");
         }
         is_failing = outcome.is_err();
-        *lock(&image_bytes) = outcome.ok().flatten();
+        lock(&status).record(outcome, Instant::now());
         tokio::time::sleep(PAUSE).await;
     }
 }
@@ -133,5 +157,16 @@ mod tests {
             expiries.take_expired(now).unwrap_or_default()
         });
         assert_eq!(taken, ["", "replaced", "", "pulled", "replaced", "", ""]);
+    }
+
+    #[test]
+    fn only_a_lasting_failure_is_reported() {
+        let (mut status, start) = (Status::default(), Instant::now());
+        let errors = [(0, false), (59, false), (60, false), (65, true), (70, false)].map(|(second, works)| {
+            let outcome = if works { Ok(None) } else { Err(anyhow!("refused")) };
+            status.record(outcome, start + Duration::from_secs(second));
+            status.error.clone().unwrap_or_default()
+        });
+        assert_eq!(errors, ["", "", "refused", "", ""]);
     }
 }

@@ -20,6 +20,7 @@ struct Server {
     round: Round,
     second: i64,
     other_bytes: u64,
+    grace_seconds: u64,
     apps: Vec<Writer>,
 }
 
@@ -57,7 +58,12 @@ impl Server {
                 }
                 let (namespace, name) = (app.name.into(), "vol-data".into());
                 let claim = Claim { namespace, name, used_bytes: app.used, size_bytes: Some(app.size) };
-                claims.push(AppClaim { claim, measured_at: now, is_preview: app.name == "preview" });
+                claims.push(AppClaim {
+                    claim,
+                    measured_at: now,
+                    is_preview: app.name == "preview",
+                    grace_seconds: self.grace_seconds,
+                });
             }
             let space = self.space();
             self.round.disks = vec![SharedDisk { space, claims }];
@@ -78,6 +84,12 @@ fn only_the_fast_writer_is_stopped_and_it_ends_before_the_kubelet_evicts() {
     let mut server = Server::new(1000, vec![app("shop", 0, 20 * MB), app("archive", 2000, 1000)]);
     assert_eq!(server.run(3600), ["156 s: stop shop at 76%"]);
     assert_eq!(server.space().used_percent(), 87);
+}
+
+#[test]
+fn a_writer_with_a_longer_grace_period_is_stopped_that_much_earlier() {
+    let mut server = Server { grace_seconds: 55, ..Server::new(3000, vec![app("shop", 0, 20 * MB)]) };
+    assert_eq!(server.run(156), ["136 s: stop shop at 71%"]);
 }
 
 #[test]

@@ -20,6 +20,7 @@ mod context;
 pub mod credentials;
 pub(crate) mod data;
 mod deploy;
+mod disk_limit;
 pub mod domains;
 pub(crate) mod dotenv;
 pub mod drains;

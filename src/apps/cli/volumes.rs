@@ -2,7 +2,7 @@
 
 use bko_apps_core::api::{AccessMode, Volume, VolumeSpec};
 use bko_apps_core::data_kind::DataKind;
-use bko_apps_core::project;
+use bko_apps_core::{project, quantity};
 use bko_base::quantity::size as readable;
 use bko_base::table;
 use clap::Subcommand;
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::data::{AcceptArgs, BackupFlags, DataVerb, FetchArgs, RestoreArgs};
 use super::session::{Cli, age, cell};
 use super::shell::{self, VolumeShellArgs};
+use crate::api::Backend;
 use crate::ops::data::Data;
 use crate::ops::metrics::VolumeUse;
 use crate::ops::{BackupSettings, Outcome, ready, usage};
@@ -74,24 +75,27 @@ pub(super) enum VolumeVerb {
 }
 
 pub(super) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome<u8> {
-    let show = |volume: Volume| cli.show(&describe(&volume, &[]), &rows(&[volume], &[]));
+    let show =
+        |volume: Volume, measured: &[VolumeUse]| cli.show(&describe(&volume, measured), &rows(&[volume], measured));
     let outcome = match verb {
         VolumeVerb::Shell(args) => return shell::in_volume(cli, args).await,
         VolumeVerb::List => {
             let app = cli.open().await?;
             let all = app.volumes().await?;
-            // An earlier console lacks this operation.
-            let measured: Vec<VolumeUse> = app.call("listVolumeUse", &[])?.send().await.unwrap_or_default();
+            let measured = measure(cli, &app, &all).await?;
             cli.show(&all.iter().map(|volume| describe(volume, &measured)).collect(), &rows(&all, &measured))
         }
         VolumeVerb::Create { name, size, storage_class, shared, backups, no_wait } => {
             let access_mode = if shared { AccessMode::ReadWriteMany } else { AccessMode::ReadWriteOnce };
             let backups = backups.settings().as_ref().map(BackupSettings::checked).transpose()?;
             let spec = VolumeSpec { size, storage_class, access_mode, backups, ..VolumeSpec::default() };
-            show(cli.open().await?.create_volume(&name, spec, !no_wait).await?)
+            show(cli.open().await?.create_volume(&name, spec, !no_wait).await?, &[])
         }
         VolumeVerb::Resize { name, size, no_wait } => {
-            show(cli.open().await?.resize_volume(&name, &size, !no_wait).await?)
+            let app = cli.open().await?;
+            let volume = app.resize_volume(&name, &size, !no_wait).await?;
+            let measured = measure(cli, &app, std::slice::from_ref(&volume)).await?;
+            show(volume, &measured)
         }
         VolumeVerb::Update { name, backups } => {
             let none = || usage("no setting is named").hint("see `bko-install app volumes update --help`");
@@ -116,6 +120,27 @@ pub(super) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome<u8> {
         }
     };
     outcome.map(|()| 0)
+}
+
+/// Reads the use of the app's volumes, and warns of each of `volumes` that exceeds its size.
+async fn measure(cli: &Cli, app: &Backend, volumes: &[Volume]) -> Outcome<Vec<VolumeUse>> {
+    // An earlier console lacks this operation.
+    let measured: Vec<VolumeUse> = app.call("listVolumeUse", &[])?.send().await.unwrap_or_default();
+    for warning in volumes.iter().filter_map(|volume| excess_warning(volume, &measured)) {
+        cli.say(&warning);
+    }
+    Ok(measured)
+}
+
+fn excess_warning(volume: &Volume, measured: &[VolumeUse]) -> Option<String> {
+    let (name, size, used) = (volume.name_any(), &volume.spec.size, used_bytes(volume, measured)?);
+    (i128::from(used) * 1000 > quantity::millis(size)?).then(|| {
+        format!(
+            "warning: volume {name} holds {}, more than its size of {size}, so the app can be stopped when the disk \
+             fills; delete files, or raise the size",
+            readable(used)
+        )
+    })
 }
 
 fn used_bytes(volume: &Volume, measured: &[VolumeUse]) -> Option<u64> {
@@ -155,5 +180,13 @@ mod tests {
         let table = rows(&[volume], &[VolumeUse { name: "data".into(), used_bytes: 3 << 30 }]);
         let row = Vec::from_iter(table.lines().nth(1).unwrap().split_whitespace()).join(" ");
         assert!(row.starts_with("data 5Gi Pending ReadWriteOnce ") && row.ends_with(" 3.0 GiB"), "{table}");
+    }
+
+    #[test]
+    fn only_a_volume_beyond_its_size_gets_a_warning() {
+        let volume = Volume::new("data", VolumeSpec { size: "1Gi".into(), ..VolumeSpec::default() });
+        let warning = |bytes: u64| excess_warning(&volume, &[VolumeUse { name: "data".into(), used_bytes: bytes }]);
+        assert_eq!([warning(1 << 30), excess_warning(&volume, &[])], [None, None]);
+        assert!(warning(3 << 30).unwrap().contains("data holds 3.0 GiB, more than its size of 1Gi"));
     }
 }

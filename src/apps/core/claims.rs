@@ -68,10 +68,14 @@ pub fn stop_message(Stop { claim, .. }: &Stop) -> String {
         Some((kind, name)) => (kind.row().noun, name),
         None => ("claim", claim.name.as_str()),
     };
-    let limit = claim.size_bytes.map(|bytes| format!(" of {}", size(bytes))).unwrap_or_default();
+    let limit = match claim.size_bytes.map(size) {
+        Some(limit) if claim.exceeds_size() => format!("beyond its size of {limit}"),
+        Some(limit) => format!("with a size of {limit} that the disk cannot hold"),
+        None => "beyond its size".to_owned(),
+    };
     format!(
         "the app is stopped, because the server's disk was nearly full and its {noun} \"{name}\" had grown to {}, \
-         beyond its size{limit}",
+         {limit}",
         size(claim.used_bytes)
     )
 }
@@ -110,5 +114,12 @@ mod tests {
             let text = format!("{}; {}", stop_message(&stop), stop_hint("shop", &stop));
             assert!(parts.iter().all(|part| text.contains(part)), "{text}");
         }
+    }
+
+    #[test]
+    fn a_stop_within_the_size_is_explained_by_the_disk() {
+        let claim = Claim { used_bytes: 3 << 30, size_bytes: Some(500 << 30), ..Claim::default() };
+        let text = stop_message(&Stop { claim, ..Stop::default() });
+        assert!(text.ends_with("3.0 GiB, with a size of 500.0 GiB that the disk cannot hold"), "{text}");
     }
 }

@@ -34,7 +34,8 @@ fn describe(Claim { namespace, name, .. }: &Claim) -> (String, String) {
 }
 
 fn figures(claim: &Claim) -> String {
-    let limit = claim.size_bytes.map(|bytes| format!(", but its size is {}", size(bytes))).unwrap_or_default();
+    let exceeded = claim.size_bytes.filter(|_| claim.exceeds_size());
+    let limit = exceeded.map(|bytes| format!(", but its size is {}", size(bytes))).unwrap_or_default();
     format!("holds {}{limit}", size(claim.used_bytes))
 }
 

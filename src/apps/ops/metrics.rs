@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
-use bko_apps_core::disk::{self, Report};
 use bko_apps_core::project::{self, PUSH_SECRET};
 use bko_apps_metrics::reported_disks;
 use bko_apps_metrics::samples::Samples;
 use bko_apps_metrics::wire::{AppMetrics, Capacity, DiskUse, MetricsQuery, PROXY, TOKEN_HEADER, TOKEN_SECRET};
 use bko_base::printable;
 use http::{HeaderValue, StatusCode};
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::client::Body;
 use kube::{Api, Client};
@@ -23,6 +22,7 @@ use serde_json::json;
 
 use super::addons;
 use super::context::{Context, Failure, Outcome, Reason, ask, because, unless};
+use super::disk_limit::disk_report;
 
 /// How long a list of volumes waits for the server of metrics.
 const DISKS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -73,13 +73,6 @@ async fn of_claims(ctx: &Context) -> Outcome<BTreeMap<String, DiskUse>> {
     };
     let reported = reported_disks(&disk_report(&ctx.client).await.unwrap_or_default(), &ctx.namespace);
     if reported.is_empty() { Err(failure) } else { Ok(reported) }
-}
-
-/// The controller's report, which is empty in a cluster whose claims are not folders of nodes.
-pub(super) async fn disk_report(client: &Client) -> Outcome<Report> {
-    let (maps, name) = (Api::<ConfigMap>::namespaced(client.clone(), NAMESPACE), disk::CONFIG_MAP);
-    let map = ask(format!("read ConfigMap {NAMESPACE}/{name}"), maps.get_opt(name)).await?;
-    Ok(map.as_ref().and_then(Report::from_config_map).unwrap_or_default())
 }
 
 fn disk_of(claims: &BTreeMap<String, DiskUse>, kind: AddonKind, name: &str, provider: Option<&str>) -> DiskUse {

@@ -21,7 +21,7 @@ pub(crate) use self::model::{ClusterUsage, UsageAmounts, UsageTotal};
 use super::context::{Outcome, ask, settings};
 use super::kept::KeptProject;
 use super::safety::Objects;
-use super::{cache, metrics};
+use super::{cache, disk_limit, metrics};
 
 /// How many kubelets are asked at the same time.
 const AT_ONCE: usize = 16;
@@ -43,7 +43,7 @@ pub(crate) async fn read(
 ) -> Outcome<ClusterUsage> {
     let farm_namespaces = settings(client.clone()).await?.farm_namespaces;
     let mut notes = Vec::new();
-    let report = or_note(metrics::disk_report(client).await, "Folders of nodes are not measured", &mut notes);
+    let report = or_note(disk_limit::disk_report(client).await, "Folders of nodes are not measured", &mut notes);
     let caches = match farm_namespaces.last() {
         Some(namespace) => or_note(cache::owners(client, namespace).await, "Build caches have no project", &mut notes),
         None => BTreeMap::new(),

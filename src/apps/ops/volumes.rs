@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::context::{Context, Outcome, Reason, ask, because, ready, refused, unless, until, usage};
 use super::update::retry_on_conflict;
-use super::{safety, version};
+use super::{disk_limit, safety, version};
 
 /// All of them.
 pub async fn list(ctx: &Context) -> Outcome<Vec<Volume>> {
@@ -54,6 +54,17 @@ pub(crate) fn check_size(field: &str, text: &str) -> Outcome {
     if is_size { Ok(()) } else { Err(usage(format!("{field}: want a size, such as 1Gi"))) }
 }
 
+fn check_growth(name: &str, old: &str, new: &str) -> Outcome {
+    if quantity::millis(new) >= quantity::millis(old) {
+        Ok(())
+    } else if new.ends_with(|last: char| last.is_ascii_digit()) {
+        Err(usage(format!("size: {new} has no unit, so it means bytes"))
+            .hint(format!("add one, as in {new}Mi or {new}Gi")))
+    } else {
+        Err(usage(format!("volume {name} has {old}, and cannot shrink")))
+    }
+}
+
 /// Lets a volume grow. With `wait`, it is returned once the controller has seen that.
 pub async fn resize(ctx: &Context, name: &str, size: &str, wait: bool) -> Outcome<Volume> {
     ctx.app().await?;
@@ -61,9 +72,8 @@ pub async fn resize(ctx: &Context, name: &str, size: &str, wait: bool) -> Outcom
     let attempt = || async {
         let old = get(ctx, name).await?;
         version::check(ctx, &old)?;
-        if quantity::millis(size) < quantity::millis(&old.spec.size) {
-            return Err(usage(format!("volume {name} has {}, and cannot shrink", old.spec.size)));
-        }
+        check_growth(name, &old.spec.size, size)?;
+        disk_limit::check(ctx, (DataKind::Volume, name), &old.spec.size, size).await?;
         let patch =
             Patch::Merge(json!({"metadata": {"resourceVersion": old.resource_version()}, "spec": {"size": size}}));
         ask(&what, unless(409, volumes.patch(name, &params, &patch))).await
@@ -103,4 +113,17 @@ async fn answered(ctx: &Context, volume: Volume) -> Outcome<Volume> {
         return Err(because(Reason::Refused, format!("volume {name}: {reason}: {message}")));
     }
     Ok(volume)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_unit_is_not_reported_as_shrinking() {
+        let error = |new: &str| check_growth("data", "1Gi", new).err().map(|failure| failure.into_problem().error);
+        assert_eq!(error("200").unwrap(), "size: 200 has no unit, so it means bytes");
+        assert_eq!(error("200Mi").unwrap(), "volume data has 1Gi, and cannot shrink");
+        assert_eq!(["1024Mi", "2147483648"].map(error), [None, None]);
+    }
 }

@@ -93,7 +93,7 @@ struct Trend {
     baseline: Option<u64>,
 }
 
-/// A running app's claim that exceeds its size and grows significantly.
+/// A running app's claim that exceeds its size, or is unbounded, and grows significantly.
 struct Candidate<'a> {
     owned: &'a AppClaim,
     bytes_per_second: u64,
@@ -113,6 +113,11 @@ fn seconds(from: Timestamp, to: Timestamp) -> i64 {
 
 fn key(claim: &Claim) -> (String, String) {
     (claim.namespace.clone(), claim.name.clone())
+}
+
+/// A size above the disk's can never be exceeded, so it is no allowance for filling the disk.
+fn is_unbounded(claim: &Claim, space: Space) -> bool {
+    claim.size_bytes > Some(space.capacity_bytes)
 }
 
 impl Trend {
@@ -167,7 +172,8 @@ impl Policy {
         let mut candidates = Vec::new();
         for owned in &disk.claims {
             let used = owned.claim.used_bytes;
-            let may_stop = owned.claim.exceeds_size() && !round.stopped.contains_key(&owned.claim.namespace);
+            let lacks_allowance = owned.claim.exceeds_size() || is_unbounded(&owned.claim, disk.space);
+            let may_stop = lacks_allowance && !round.stopped.contains_key(&owned.claim.namespace);
             let trend = self.trends.entry(key(&owned.claim)).or_default();
             let bytes_per_second = trend.add(Usage { bytes: used, at: owned.measured_at });
             let baseline = trend.baseline.unwrap_or(used).min(used);
@@ -191,11 +197,13 @@ impl Policy {
         // The claim is deleted or detached, unless a measurement is missing.
         let Some((space, claim)) = found else { return round.is_complete };
         let age = seconds(stop.since, now);
-        if claim.exceeds_size() {
+        let unbounded = is_unbounded(claim, space);
+        // A volume's size cannot be lowered, so an unbounded claim only has to hold less than at the stop.
+        if claim.exceeds_size() || (unbounded && claim.used_bytes >= stop.claim.used_bytes) {
             return space.used_percent() < AMPLE_PERCENT && age >= LONG_HOLD_SECONDS;
         }
         // An app that deletes its temporary files as it stops would otherwise be stopped and started in quick succession.
         let hold = if self.resumed.contains_key(namespace) { LONG_HOLD_SECONDS } else { SHORT_HOLD_SECONDS };
-        claim.size_bytes > stop.claim.size_bytes || age >= hold
+        (!unbounded && claim.size_bytes > stop.claim.size_bytes) || age >= hold
     }
 }

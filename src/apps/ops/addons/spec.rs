@@ -21,7 +21,7 @@ use serde_json::{Map, Value, json};
 use super::{Resource, api, bindings, existing, find, patch, request};
 use crate::ops::context::{Context, Outcome, Reason, ask, because, usage, uuid};
 use crate::ops::event::Event;
-use crate::ops::{lifecycle, safety};
+use crate::ops::{disk_limit, lifecycle, safety};
 
 /// What an add-on is to be. It has no `Debug`, since it may hold a password.
 #[derive(Default, Deserialize, Serialize, JsonSchema)]
@@ -131,6 +131,10 @@ pub async fn update(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) 
     if ["size", "instances"].iter().any(|field| wanted.spec.contains_key(*field)) {
         let status: bko_apps_core::api::AddonStatus = Resource::new(kind, &old, &[]).status_as();
         crate::ops::fit::check_addon(ctx, kind, name, &spec, &status.servers).await?;
+    }
+    if let Some(storage) = wanted.spec.get("storage").and_then(Value::as_str) {
+        let before = old.data.pointer("/spec/storage").and_then(Value::as_str).unwrap_or_default();
+        disk_limit::check(ctx, (kind.into(), name), before, storage).await?;
     }
     // A new URL changes only a Secret, and the annotation makes the controller look at that.
     let change = json!({"metadata": {"annotations": {annotation::REQUEST: uuid()?}}, "spec": fields(name, &wanted)});

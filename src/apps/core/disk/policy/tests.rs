@@ -165,3 +165,13 @@ fn the_rate_of_a_rarely_measured_claim_spans_its_measurements() {
     let rates = samples.map(|(second, bytes)| trend.add(Usage { bytes, at: Timestamp::from_second(second).unwrap() }));
     assert_eq!(rates, [0, 0, 5, 5, 1, 0]);
 }
+
+#[test]
+fn a_size_above_the_disks_neither_prevents_nor_ends_a_stop() {
+    let mut server = Server::new(3000, vec![Writer { size: CAPACITY + 1, ..app("shop", 0, 20 * MB) }]);
+    assert_eq!(server.run(156), ["156 s: stop shop at 76%"]);
+    server.apps[0].size = 2 * CAPACITY;
+    assert_eq!(server.run(1000), [""; 0]);
+    server.apps[0].used = 2600 * MB;
+    assert_eq!(server.run(2), ["1158 s: start shop at 70%"]);
+}

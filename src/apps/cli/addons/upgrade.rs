@@ -48,11 +48,17 @@ pub(super) async fn run(cli: &Cli, args: UpgradeArgs) -> Outcome {
     }
     let wanted = DatabaseUpgrade { version: version.map(|major| major.to_string()), revert, delete_kept, cancel };
     let asked: UpgradeRequest = app.call("upgradeDatabase", &[Postgres.name(), &name])?.json(&wanted).send().await?;
+    let Some(request) = &asked.request else {
+        // The description names the way back from the last upgrade.
+        let database = app.addon(Postgres, &name).await?;
+        let text = format!("{name} already runs {}.\n\n{}", version.unwrap_or_default(), super::shown::one(&database));
+        return if wait.no_wait { cli.print(&asked, &text) } else { cli.print(&database, &text) };
+    };
     if wait.no_wait {
         return cli.print(&asked, &format!("Requested. See `bko-install app pg info {name}`."));
     }
     cli.say("Requested. The work continues if this command is stopped.");
-    let database = app.until_upgraded(&name, &asked.request, wait.timeout).await?;
+    let database = app.until_upgraded(&name, request, wait.timeout).await?;
     super::show(cli, &database)
 }
 

@@ -4,6 +4,7 @@ use bko_apps_addons_core::postgres::upgrade::{Action, FORMAT, REQUEST, Request, 
 use bko_apps_addons_core::postgres::{self, Provider};
 use bko_apps_core::api::{PostgresSpec, PostgresStatus};
 use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_apps_core::config::Config;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -29,7 +30,8 @@ pub(crate) struct DatabaseUpgrade {
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 pub(crate) struct UpgradeRequest {
     /// Once the database's condition `UpgradeRequest` has this message, its condition `Upgrade` shows the progress.
-    pub(crate) request: String,
+    /// It is null if the database already runs that version, so that nothing was requested.
+    pub(crate) request: Option<String>,
 }
 
 impl DatabaseUpgrade {
@@ -54,16 +56,20 @@ pub(crate) async fn request(ctx: &Context, name: &str, wanted: &DatabaseUpgrade)
     check_provider(name, &status)?;
     let is_open = |request: &Request| progress(&status.addon, &request.id).is_none_or(|(stage, _)| !stage.has_ended());
     match Request::of(&object.metadata).filter(is_open) {
-        Some(open) if open.action == action => return Ok(UpgradeRequest { request: open.id }),
+        Some(open) if open.action == action => return Ok(UpgradeRequest { request: Some(open.id) }),
         Some(_) if action != Action::Cancel => {
             let hint = format!("wait for it, or run `bko-install app pg upgrade {name} --cancel`");
             return Err(refused(format!("another upgrade of Postgres {name} is under way")).hint(hint));
+        }
+        None if database.phase == "Ready" && already_runs(action, &status) => {
+            return Ok(UpgradeRequest { request: None });
         }
         _ => {}
     }
     // Without the installation's settings, which not everybody may read, the controller checks the version.
     let config = ctx.config().await.ok();
     if let (Action::Upgrade(version), Some(config)) = (action, config) {
+        check_image(&version.to_string(), &config)?;
         let spec = PostgresSpec { version: Some(version.to_string()), ..database.spec_as() };
         postgres::check(&spec, &config).map_err(|state| usage(format!("Postgres {name}: {}", state.message)))?;
     }
@@ -71,7 +77,23 @@ pub(crate) async fn request(ctx: &Context, name: &str, wanted: &DatabaseUpgrade)
     let annotation = bko_base::json::to_value(&request).to_string();
     let change = json!({"metadata": {"annotations": {REQUEST: annotation}}, "spec": {"version": null}});
     patch(ctx, Postgres, name, change).await?;
-    Ok(UpgradeRequest { request: request.id })
+    Ok(UpgradeRequest { request: Some(request.id) })
+}
+
+fn already_runs(action: Action, status: &PostgresStatus) -> bool {
+    matches!(action, Action::Upgrade(version) if status.version == Some(version.to_string()))
+}
+
+fn check_image(version: &str, config: &Config) -> Outcome {
+    let images = config.addons.postgres.iter().filter(|(_, image)| !image.is_empty());
+    let offered = Vec::from_iter(images.map(|(major, _)| major.as_str()));
+    if offered.contains(&version) {
+        return Ok(());
+    }
+    let image = Config::default().addons.postgres.get(version).cloned().unwrap_or_else(|| "IMAGE".into());
+    let command = format!("bko-install cluster init --set apps.addons.images.postgres.{version}={image}");
+    let why = format!("this installation has no image of PostgreSQL {version}, only of {}", offered.join(", "));
+    Err(usage(why).hint(format!("an administrator adds one with `{command}`")))
 }
 
 fn check_provider(name: &str, status: &PostgresStatus) -> Outcome {
@@ -102,5 +124,22 @@ mod tests {
         for wrong in [json!({}), json!({"version": "18.1"}), json!({"version": "18", "deleteKept": true})] {
             assert_eq!(action(wrong), None);
         }
+    }
+
+    #[test]
+    fn only_an_upgrade_to_the_running_version_needs_no_request() {
+        let status = PostgresStatus { version: Some("15".into()), ..PostgresStatus::default() };
+        let actions = [Action::Upgrade(15), Action::Upgrade(18), Action::DeleteKept];
+        assert_eq!(actions.map(|action| already_runs(action, &status)), [true, false, false]);
+    }
+
+    #[test]
+    fn a_missing_image_names_the_command_that_adds_it() {
+        let mut config = Config::default();
+        config.addons.postgres = [("15".into(), "postgres:15".into()), ("18".into(), String::new())].into();
+        assert!(check_image("15", &config).is_ok());
+        let problem = check_image("18", &config).unwrap_err().into_problem();
+        assert_eq!(problem.error, "this installation has no image of PostgreSQL 18, only of 15");
+        assert!(problem.hint.unwrap().contains("--set apps.addons.images.postgres.18=docker.io/library/postgres:18"));
     }
 }

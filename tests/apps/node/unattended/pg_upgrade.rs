@@ -92,6 +92,7 @@ async fn upgrade(world: &World) -> Result<()> {
     mentions(&analyzed, &["analyzed id"])?;
     app(world, "deploy --working-tree").await?;
     app(world, "rollback 1").await?;
+    mentions(&app(world, "pg upgrade --version 18").await?, &["db already runs 18", "--revert --version 15"])?;
     all([runs(world, 18).await, traffic.stop(world).await.map(drop)])
 }
 

@@ -7,7 +7,7 @@ use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{preview, project};
 use bko_backup_cluster::{Installation, InstallationArgs};
 use bko_base::clock::Clock;
-use bko_base::error::{not_ready, one_line};
+use bko_base::error::{Code, Failure, not_ready, one_line};
 use bko_base::{printable, table};
 use bko_engine::cli::{Global, Output, OutputArgs, block_on, connect, report};
 use clap::Args;
@@ -67,14 +67,20 @@ async fn list(args: &HousekeepingArgs, global: &Global) -> Outcome {
         Err(error) => warning = Some(format!("Backups were not checked: {}", printable::line(&one_line(&error), 500))),
     }
     match args.output.output {
-        Output::Json => report::print_json(&json!({"items": items, "warning": warning})),
-        Output::Text if items.is_empty() => {
-            report::print(warning.as_deref().unwrap_or("There is nothing to clean up."))
-        }
-        Output::Text => {
+        Output::Json => report::print_json(&json!({"items": items, "warning": warning}))?,
+        Output::Text => report::print(&text(items, warning.as_deref()))?,
+    }
+    if warning.is_some() { Err(Failure::silent(Code::Failed)) } else { Ok(()) }
+}
+
+fn text(items: Vec<Item>, warning: Option<&str>) -> String {
+    match warning {
+        None if items.is_empty() => "There is nothing to clean up.".into(),
+        Some(warning) if items.is_empty() => format!("{warning}\nThe other checks found nothing to clean up."),
+        _ => {
             let rows = items.into_iter().map(|item| [item.app, item.description, item.action]);
             let rows = table::plain(["APP", "WHAT", "POSSIBLE ACTION"], rows);
-            report::print(format!("{}\n\n{}", rows.trim_end(), warning.unwrap_or_default()).trim_end())
+            format!("{}\n\n{}", rows.trim_end(), warning.unwrap_or_default()).trim_end().to_owned()
         }
     }
 }
@@ -184,5 +190,11 @@ mod tests {
         let action = old_build(&release, &builds, day(91)).unwrap().action;
         assert_eq!(action, "bko-install app redeploy --no-cache --app shop");
         assert_eq!([170, 171].map(|today| old_build(&release, &[], day(today)).is_some()), [false, true]);
+    }
+
+    #[test]
+    fn an_incomplete_check_says_what_the_rest_has_found() {
+        assert_eq!(text(Vec::new(), None), "There is nothing to clean up.");
+        assert_eq!(text(Vec::new(), Some("Not checked")), "Not checked\nThe other checks found nothing to clean up.");
     }
 }

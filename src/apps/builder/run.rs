@@ -76,9 +76,16 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
         0 | 1 => recipe.build(&mut farm, report).await?,
         _ => index::build(&mut farm, &mut recipe, report).await?,
     });
-    let (cached, total) = (report.cached_steps, report.total_steps);
-    farm.log.say(&format!("{IMAGE_PUSHED}{cached} of {total} steps came from the cache"));
+    farm.log.say(&format!("{IMAGE_PUSHED}{}", cache_summary(report, no_cache)));
     Ok(())
+}
+
+/// Even with `no_cache`, BuildKit counts a `FROM` as cached if the registry still has the same image.
+fn cache_summary(report: &Report, no_cache: bool) -> String {
+    if no_cache {
+        return "built without the cache".into();
+    }
+    format!("{} of {} steps came from the cache", report.cached_steps, report.total_steps)
 }
 
 /// The flags that offer the config vars of `build.secrets` as secrets.
@@ -149,4 +156,16 @@ async fn archive(farm: &mut Farm<'_>, blob: &Blob, root: &Path) -> Result<(), Bu
     notes.iter().for_each(|note| farm.log.say(note));
     farm.log.say(&format!("unpacked {} entries, {} bytes", size.entries, size.bytes));
     std::fs::remove_file(path).map_err(unread)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_build_without_the_cache_does_not_count_its_base_image() {
+        let report = Report { cached_steps: 1, total_steps: 2, ..Report::default() };
+        assert_eq!(cache_summary(&report, true), "built without the cache");
+        assert_eq!(cache_summary(&report, false), "1 of 2 steps came from the cache");
+    }
 }

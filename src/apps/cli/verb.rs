@@ -153,7 +153,7 @@ pub(super) enum Verb {
     /// Set the size of the instances of process types
     Resize {
         /// Such as web=small
-        #[arg(value_name = "TYPE=SIZE", required = true, value_parser = pair)]
+        #[arg(value_name = "TYPE=SIZE", required = true, value_parser = process_size)]
         sizes: Vec<(String, String)>,
         #[command(flatten)]
         change: ChangeArgs,
@@ -256,13 +256,14 @@ fn release_number(text: &str) -> Result<u32, &'static str> {
     text.strip_prefix('v').unwrap_or(text).parse().map_err(|_| "want a release, such as 3 or v3")
 }
 
-fn pair(text: &str) -> Result<(String, String), &'static str> {
-    text.split_once('=').map(|(name, value)| (name.into(), value.into())).ok_or("want a process type, = and a value")
+fn process_size(text: &str) -> Result<(String, String), &'static str> {
+    let want = "want TYPE=SIZE, such as web=small; for a volume, run `bko-install app volumes resize data 5Gi`";
+    text.split_once('=').map(|(name, value)| (name.into(), value.into())).ok_or(want)
 }
 
 fn count(text: &str) -> Result<(String, i32), &'static str> {
-    let (name, count) = pair(text)?;
-    Ok((name, count.parse().ok().filter(|count| (0..=1000).contains(count)).ok_or("want 0 to 1000 instances")?))
+    let (name, count) = text.split_once('=').ok_or("want TYPE=N, such as web=3")?;
+    Ok((name.into(), count.parse().ok().filter(|count| (0..=1000).contains(count)).ok_or("want 0 to 1000 instances")?))
 }
 
 impl Verb {
@@ -320,5 +321,17 @@ impl Verb {
             Self::People(verb) => verb.run(&cli.invocation()).await,
         }
         .map(|()| 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_argument_without_a_value_gets_an_example() {
+        let error = process_size("data").unwrap_err();
+        assert!(error.contains("web=small") && error.contains("app volumes resize"), "{error}");
+        assert_eq!(count("web"), Err("want TYPE=N, such as web=3"));
     }
 }

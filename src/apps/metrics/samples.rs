@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use bko_apps_core::api::label::BUILD;
 use bko_apps_core::{claims, quantity};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::ListParams;
@@ -26,7 +27,7 @@ pub struct Samples {
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Sample {
-    /// The labels that name its volume or add-on.
+    /// The labels that name its volume, add-on or build.
     pub labels: BTreeMap<String, String>,
     /// The memory that a pod requests, or the size of a claim's disk. A folder of a node has none.
     pub reserved_bytes: Option<u64>,
@@ -36,7 +37,7 @@ pub struct Sample {
 
 fn entry(object: &impl ResourceExt, reserved_millis: Option<i128>) -> (String, Sample) {
     let mut labels = object.labels().clone();
-    labels.retain(|key, _| claims::OWNER_LABELS.iter().any(|(label, _)| *label == key.as_str()));
+    labels.retain(|key, _| key == BUILD || claims::OWNER_LABELS.iter().any(|(label, _)| *label == key.as_str()));
     let reserved_bytes = reserved_millis.and_then(|millis| u64::try_from(millis / 1000).ok());
     let key = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
     (key, Sample { labels, reserved_bytes, used_bytes: None })

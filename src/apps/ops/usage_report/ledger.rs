@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::App;
+use bko_apps_core::api::{App, label};
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::Disk;
@@ -107,6 +107,9 @@ impl Observed {
     fn pod_key(&self, namespace: &str, pod: &str, labels: &BTreeMap<String, String>) -> Key {
         self.key(namespace, pod, |app| match claims::owner_by_labels(labels) {
             Some(owner) if self.exists(namespace, owner) => data_key(app, owner),
+            _ if labels.contains_key(label::BUILD) => {
+                Key::new("builds", Some(app.metadata.name()), app.metadata.name())
+            }
             _ => {
                 let name = app.metadata.name();
                 Key::new("processes", Some(name), name).freed_by(format!("bko-install app scale TYPE=COUNT -a {name}"))
@@ -192,7 +195,7 @@ impl Observed {
 
 /// The label that the platform itself puts on the claims of a kind.
 fn own_label(kind: DataKind) -> &'static str {
-    kind.addon().map_or(bko_apps_core::api::label::VOLUME, |addon| addon.label())
+    kind.addon().map_or(label::VOLUME, |addon| addon.label())
 }
 
 fn data_key(app: &App, (kind, name): (DataKind, &str)) -> Key {
@@ -208,7 +211,8 @@ fn data_key(app: &App, (kind, name): (DataKind, &str)) -> Key {
         DataKind::Redis => "redis",
         DataKind::ObjectBucket => "buckets",
     };
-    Key::new(group, Some(project), name).freed_by(claims::cleanup_command(project, kind, name))
+    let advice = if kind == DataKind::Postgres { "  # then TRUNCATE or DROP TABLE; DELETE frees nothing" } else { "" };
+    Key::new(group, Some(project), name).freed_by(claims::cleanup_command(project, kind, name) + advice)
 }
 
 fn used_bytes(disk: &Disk) -> u64 {

@@ -81,6 +81,7 @@ fn every_byte_of_a_disk_belongs_to_one_item() {
     assert_eq!(Vec::from_iter(items), want);
     assert_eq!(usage.kinds.iter().filter_map(|kind| kind.amounts.disk_bytes).sum::<u64>(), 1000);
     assert_eq!(usage.items[0].command.as_deref(), Some("bko-install app volumes shell data -a shop"));
+    assert!(usage.items[3].command.as_ref().unwrap().contains("pg psql db -a shop  # then TRUNCATE"));
     assert_eq!(usage.items[13].command, None);
 }
 
@@ -91,4 +92,10 @@ fn totals_have_what_is_measured_and_notes_count_the_rest() {
     assert_eq!(json!(usage.projects[0]), shop);
     assert_eq!(usage.items[3].amounts.memory_bytes, Some(5));
     assert!(usage.notes.len() == 2 && usage.notes.iter().all(|note| note.ends_with(": 1")), "{:?}", usage.notes);
+}
+
+#[test]
+fn the_pod_of_a_build_is_no_process() {
+    let key = server().pod_key("app-shop", "shop-b2-x", &[(label::BUILD.to_owned(), "2".to_owned())].into());
+    assert_eq!((key.kind, key.project.as_deref(), key.command.as_deref()), ("builds", Some("shop"), None));
 }

@@ -18,7 +18,7 @@ use crate::project::{Project, text};
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     let limit = Duration::from_secs(1200);
     vec![
-        test!(every_page_of_the_dashboard_is_sound).also_in(Part::Soak).limit(limit),
+        test!(every_page_of_the_dashboard_is_sound).also_in(Part::Variants).also_in(Part::Soak).limit(limit),
         test!(a_developer_uses_the_dashboard_by_keyboard).variant().limit(limit),
         test!(the_dashboard_shows_each_role_only_its_own).variant().guard().limit(limit),
     ]
@@ -39,7 +39,13 @@ async fn the_dashboard_shows_each_role_only_its_own(cluster: Arc<Cluster>) -> Re
 async fn tell(cluster: &Cluster, name: &str) -> Result<()> {
     let installation = Installation::shared(cluster).await?;
     let (settings, is_soak) = (&installation.settings, Part::Soak.runs());
-    let given = json!({"adminToken": ADMIN_TOKEN, "password": PASSWORD, "settings": settings, "isSoak": is_soak});
+    let given = json!({
+        "adminToken": ADMIN_TOKEN,
+        "password": PASSWORD,
+        "settings": settings,
+        "isSoak": is_soak,
+        "samplesDarkTheme": Part::chosen().is_none(),
+    });
     let mut scene = Scene { cluster, installation, consoles: Vec::new(), projects: BTreeMap::new() };
     Story::new(name, &given)?.tell_with(async |what, with| Box::pin(scene.answer(&what, &with)).await).await
 }

@@ -13,7 +13,7 @@ use crate::installation::ADMIN_TOKEN;
 use crate::project::Project;
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    vec![test!(a_generated_client_goes_from_create_to_rollback)]
+    vec![test!(a_generated_client_goes_from_create_to_rollback).variant()]
 }
 
 async fn a_generated_client_goes_from_create_to_rollback(cluster: Arc<Cluster>) -> Result<()> {

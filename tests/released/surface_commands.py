@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 from fields import Json, contents, fields
@@ -117,6 +118,7 @@ def succeeds(*words: Word) -> bool:
     return subprocess.run(words, capture_output=True).returncode == 0
 
 
+@cache
 def is_accepted(executable: Path, line: str) -> bool:
     """Whether a name that is shown no more still works."""
     if found := re.fullmatch(r"flag bko-install((?: [^ -]\S*)*(?: --roles=\S+)?) (-\S+)(?: takes (\S+))?", line):

@@ -341,7 +341,7 @@ fn tiers_of(part: &str) -> Vec<Stage> {
     let lanes = match part {
         "variants" => {
             let mut values = Tier { environment: vec![("BKO_REPEAT", "full")], ..tier("it") };
-            values.arguments.push("effects::every_value");
+            values.arguments.extend(["effects::every_value", "export::again::"]);
             return on_kubernetes([lane(["delivery_node"]), [one_host().into(), vec![values]].concat()]);
         }
         "kubernetes" => return on_kubernetes([Vec::new(), Vec::new()]),

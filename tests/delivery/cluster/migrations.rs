@@ -46,7 +46,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(packages::the_workload_waits_and_a_rollback_meets_its_policy),
         named!(packages::no_undo_runs_whoever_published_it),
         named!(packages::a_long_history_runs_in_order_before_its_workload).variant(),
-        named!(tools::the_folder_of_each_tool_applies_unchanged),
+        named!(tools::the_folder_of_each_tool_applies_unchanged).variant(),
         named!(tools::goose_and_golang_migrate_are_taken_over_halfway),
         named!(tools::the_tables_of_the_other_tools_are_taken_over).variant(),
         named!(histories::nothing_runs_until_a_person_decides),

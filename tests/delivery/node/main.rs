@@ -39,7 +39,7 @@ fn main() -> ExitCode {
         test!(stores::a_rotation_rolls_services_spares_runs_and_shows_no_secret).guard(),
         test!(streaming::the_old_mode_goes_when_the_new_is_ready).variant(),
         test!(runs::an_eviction_is_no_attempt).variant(),
-        test!(runs::failures_are_told),
+        test!(runs::failures_are_told).variant(),
         test!(pods::one_that_cannot_start_is_named_with_its_cause),
         test!(pods::a_rollback_ends_the_attempts_of_the_withdrawn_version).variant(),
         test!(pods::an_environment_shapes_them),

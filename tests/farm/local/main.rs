@@ -222,7 +222,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(neighbours::a_fork_sees_no_cache_mount_and_no_history_of_its_project).guard(),
         test!(released::no_verb_flag_default_value_or_metric_is_lost),
         test!(released::no_route_listener_or_field_of_one_host_is_lost),
-        test!(released::records_and_objects_open_and_no_field_of_a_cluster_is_lost),
+        test!(released::records_and_objects_open_and_no_field_of_a_cluster_is_lost).also_in(Part::Variants),
         test!(released::a_line_that_is_lost_is_named).variant(),
         test!(released::the_state_folder_of_each_release_opens_whole),
         test!(released::commands_understand_the_running_farm_of_each_release),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::executable::executable;
 use bko_testkit::host::{Farm, Who, printed};
-use bko_testkit::process;
+use bko_testkit::{Part, process};
 use http::{StatusCode, Uri};
 use serde_json::Value;
 
@@ -36,7 +36,15 @@ pub(crate) async fn no_route_listener_or_field_of_one_host_is_lost(_: Arc<Machin
 }
 
 pub(crate) async fn records_and_objects_open_and_no_field_of_a_cluster_is_lost(_: Arc<Machine>) -> Result<()> {
-    process::output(surface("cluster")?).await.map(drop)
+    let (mut check, folder) = (surface("cluster")?, tempfile::tempdir()?);
+    // Each release needs an API server, so those between the first and the last are variants.
+    if !Part::Variants.runs() {
+        let ([first, .., last], mut copy) = (RELEASES, Command::new("cp"));
+        copy.current_dir("tests/released").args(["-a", "changed.txt", first, last]).arg(folder.path());
+        process::output(copy).await?;
+        check.arg(folder.path());
+    }
+    process::output(check).await.map(drop)
 }
 
 pub(crate) async fn a_line_that_is_lost_is_named(_: Arc<Machine>) -> Result<()> {

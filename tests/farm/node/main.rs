@@ -81,6 +81,7 @@ fn one_after_the_other() -> Vec<Test<Node>> {
         test!(builds::a_release_of_helm_3_is_taken_over_under_a_build).guard().only_in(Part::Helm3),
         test!(lifetime::from_an_export_to_a_removal).variant().guard().limit(LONG),
         test!(pushed_image::one_command_installs_and_a_later_executable_needs_no_flag)
+            .variant()
             .guard()
             .limit(LONG)
             .also_in(Part::Soak),

@@ -63,4 +63,4 @@ pub(crate) const STATES: &[&str] = &[
 ];
 
 /// Seeds that reach the states which the first ones do not.
-pub(crate) const RARE: &[u64] = &[107, 119, 126, 198, 239, 248, 338];
+pub(crate) const RARE: &[u64] = &[107, 119, 126, 128, 131, 198, 239, 248, 298, 307, 338];

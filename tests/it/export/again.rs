@@ -13,6 +13,11 @@ const FORMATS: [&str; 4] = [
      --argocd-namespace=gitops --argocd-project=infra",
 ];
 
+/// All formats in the part `variants`, and otherwise the one with the most options.
+fn formats() -> impl Iterator<Item = &'static str> {
+    FORMATS.into_iter().rev().take(bko_testkit::repetitions(FORMATS.len()))
+}
+
 fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().collect()
 }
@@ -35,7 +40,7 @@ fn assert_same_as_fresh(dir: &Path, flags: &str) {
 
 #[test]
 fn the_profile_the_values_and_the_format_are_remembered() {
-    for format in FORMATS {
+    for format in formats() {
         let dir = tempfile::tempdir().unwrap();
         let first = format!("{format} --profile=ha --set=gateway.domains=builds.example.com");
         export(0, dir.path(), &format!("{first} --image=old/image:1"));
@@ -61,7 +66,7 @@ fn flags_replace_and_forget_what_is_remembered() {
 
 #[test]
 fn dropping_a_family_needs_consent_in_every_format() {
-    for format in FORMATS {
+    for format in formats() {
         let dir = tempfile::tempdir().unwrap();
         export(0, dir.path(), &format!("--image={IMAGE} {format} --set=delivery.enabled=true"));
         let said = export(5, dir.path(), "--profile=delivery");

@@ -194,10 +194,10 @@ pub type Rule = (&'static str, &'static str, &'static [&'static str]);
 const WATCH: &[&str] = &["list", "watch"];
 const WRITE: &[&str] = &["create", "update", "delete"];
 
-/// The controller's ClusterRole. It reads no Secret, and lists pods only to see whether a size fits the nodes. It
-/// writes statuses, and the finalizers of add-ons, since a namespace that is being deleted loses its Role first. It
-/// also writes what the `shpyrd.yaml` of a source asks for, rehearsals, and the snapshots from which volumes are backed
-/// up, since an upgrade does not renew the Roles of projects.
+/// The controller's ClusterRole. It reads no Secret and no pod. It writes statuses, and the finalizers of add-ons,
+/// since a namespace that is being deleted loses its Role first. It also writes what the `shpyrd.yaml` of a source asks
+/// for, rehearsals, and the snapshots from which volumes are backed up, since an upgrade does not renew the Roles of
+/// projects.
 pub const CLUSTER: &[Rule] = role![
     (GROUP, "apps", &["get", "list", "watch", "update"]),
     (GROUP, "apps/status", &["update"]),
@@ -218,7 +218,6 @@ pub const CLUSTER: &[Rule] = role![
     ("", "resourcequotas", WATCH),
     ("", "limitranges", WATCH),
     ("", "nodes", WATCH),
-    ("", "pods", &["list"]),
     ("", "namespaces", &["get", "list"]),
     ("", "events", &["list"]),
     ("policy", "poddisruptionbudgets", WATCH),

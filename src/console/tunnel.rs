@@ -2,9 +2,10 @@
 
 use std::net::Ipv4Addr;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail};
 use bko_api_store::Database;
 use bko_runtime::port_forward::{self, Tunnel};
+use bko_runtime::reason;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::{Api, Client};
@@ -56,5 +57,5 @@ async fn forward(pods: &Api<Pod>) -> Result<Tunnel> {
     else {
         bail!("cannot forward a port to pod {NAMESPACE}/{POD}: the API server does not answer");
     };
-    opened.with_context(|| format!("cannot forward a port to pod {NAMESPACE}/{POD}"))
+    opened.map_err(|error| anyhow!("cannot forward a port to pod {NAMESPACE}/{POD}: {}", reason::of_request(&error)))
 }

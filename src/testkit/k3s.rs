@@ -171,6 +171,19 @@ pub async fn restart(node: &Node) -> Result<()> {
     follow_settings(node).await
 }
 
+/// Starts the parts that have ended by themselves, as systemd restarts k3s. The pods keep running.
+///
+/// # Errors
+/// A program does not start.
+pub async fn restart_ended(node: &Node) -> Result<()> {
+    for name in PROGRAMS {
+        if output(script(&["runs", name])).await.is_err() {
+            start(node, &[name]).await?;
+        }
+    }
+    Ok(())
+}
+
 /// Lets changed settings take effect, as `systemctl restart k3s` does. The pods keep running.
 ///
 /// # Errors

@@ -2,6 +2,7 @@
 # Does in the tests' sandbox what the program k3s and its host would do. README.md lists the differences.
 #   server.sh furnish MEMORY DISK     makes a small server of the sandbox
 #   server.sh run PROGRAM [FLAG…]     becomes one of the parts of k3s
+#   server.sh runs PROGRAM            fails if that part has ended
 #   server.sh stop PROGRAM            ends that part
 #   server.sh deploy                  starts the pods that k3s brings
 #   server.sh halt                    takes the server's power
@@ -94,6 +95,10 @@ run() { # PROGRAM [FLAG…]
     echo $$ | tee "$own/$name.pid" >"$group/system/cgroup.procs"
     unset GOGC
     PATH=$parts:$PATH exec "$parts/$name" "$@" "${flags[@]}"
+}
+
+runs() { # PROGRAM
+    grep -qx "$(cat "$own/$1.pid")" "$group/system/cgroup.procs"
 }
 
 stop() { # PROGRAM

@@ -91,11 +91,14 @@ async fn outage(world: &World) -> Result<()> {
             world.ends(1, "", &format!("cat /dev/zero >>{file}")).await?;
         }
         // The API server may be unable to answer.
-        let counts = pods(world).await.map(|pods| (pods.len(), pods.iter().filter(|pod| has_ended(pod)).count()));
+        let listed = tokio::time::timeout(Duration::from_secs(3), pods(world)).await.ok().and_then(Result::ok);
+        let counts = listed.map(|pods| (pods.len(), pods.iter().filter(|pod| has_ended(pod)).count()));
         let free = k3s::usage()?.free_disk >> 20;
-        eprintln!("minute {minute}: {free} MiB are free; all pods and ended pods: {:?}", counts.ok());
+        eprintln!("minute {minute}: {free} MiB are free; all pods and ended pods: {counts:?}");
     }
-    Ok(std::fs::remove_file(file)?)
+    std::fs::remove_file(file)?;
+    // kine exits when it cannot compact its database.
+    k3s::restart_ended(&world.node).await
 }
 
 /// The kubelet reports disk pressure for five more minutes, and a container may wait as long for its restart.

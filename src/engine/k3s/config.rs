@@ -36,6 +36,7 @@ pub(crate) struct Config {
 pub(crate) struct UserSettings {
     pub(crate) reserved_memory: Option<String>,
     pub(crate) image_thresholds: Option<String>,
+    pub(crate) minimum_reclaim: Option<String>,
     pub(crate) oom_kill: Option<String>,
     /// The values of the user's image thresholds, in percent.
     pub(crate) high_threshold: Option<u64>,
@@ -96,6 +97,7 @@ impl Config {
                     settings.image_thresholds = source;
                     settings.low_threshold = value.parse().ok();
                 }
+                "eviction-minimum-reclaim" => settings.minimum_reclaim = source,
                 "system-reserved" | "kube-reserved" if value.contains("memory=") => settings.reserved_memory = source,
                 "system-reserved" => settings.flag_omits_memory = true,
                 _ => {}
@@ -135,6 +137,9 @@ impl UserSettings {
         }
         if sets(&["/imageGCHighThresholdPercent", "/imageGCLowThresholdPercent"]) {
             self.image_thresholds = Some(path.to_owned());
+        }
+        if sets(&["/evictionMinimumReclaim"]) {
+            self.minimum_reclaim = Some(path.to_owned());
         }
         if sets(&["/singleProcessOOMKill"]) {
             self.oom_kill = Some(path.to_owned());

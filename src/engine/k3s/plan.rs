@@ -22,6 +22,9 @@ const RESERVED_MIB: u128 = 768;
 /// Unused images must go before caches are pruned, which begins when 75% of the disk is used.
 const IMAGE_THRESHOLDS: &str = "imageGCHighThresholdPercent: 65\nimageGCLowThresholdPercent: 55\n";
 
+/// With k3s's own 10%, a disk that has once reached 95% admits no pod until it is back at 85%, although apps may fill 90%.
+const MINIMUM_RECLAIM: &str = "evictionMinimumReclaim:\n  imagefs.available: 1%\n  nodefs.available: 1%\n";
+
 /// The kubelet's own low threshold. It refuses to start unless the high one is above the low one.
 const DEFAULT_LOW_THRESHOLD: u64 = 80;
 
@@ -136,6 +139,7 @@ impl Plan {
             ("reserved memory", user.reserved_memory, reservation.as_str()),
             // The kubelet refuses to start if the user's low threshold is above our high one.
             ("image thresholds", user.image_thresholds, IMAGE_THRESHOLDS),
+            ("evictionMinimumReclaim", user.minimum_reclaim, MINIMUM_RECLAIM),
             ("singleProcessOOMKill", user.oom_kill, "singleProcessOOMKill: true\n"),
         ] {
             match source {

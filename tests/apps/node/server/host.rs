@@ -20,6 +20,7 @@ pub(super) async fn prepare_adds_what_check_misses(world: &World) -> Result<()> 
     let running = world.get("/api/v1/nodes/node1/proxy/configz").await?;
     let found = json!(KUBELET_SETTINGS.map(|name| &running["kubeletconfig"][name]));
     ensure!(found == json!([{"memory": "768Mi"}, 65, true]), "{found}");
+    ensure!(running["kubeletconfig"]["evictionMinimumReclaim"]["nodefs.available"] == "1%", "{running}");
     let again = world.sh("", "bko-install cluster prepare").await?;
     ensure!(again.contains("nothing to change") && !again.contains("next: restart"), "{again}");
     Ok(())

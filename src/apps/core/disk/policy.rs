@@ -14,8 +14,9 @@ use super::{Claim, Stop};
 
 /// The free share of the disk below which the kubelet of k3s evicts pods.
 const EVICTION_FREE_PERCENT: u64 = 5;
-/// How long an app may go on writing besides its grace period: the next measurement, the reconciler, and a margin.
-const REACTION_SECONDS: u64 = 40;
+/// How long an app may go on writing besides its grace period: on a busy server, the measurement, the reconciler
+/// and the kubelet take 25 seconds. The rest is a margin for what others write meanwhile, such as pulled images.
+const REACTION_SECONDS: u64 = 85;
 /// The shortest grace period that is assumed, which is the default one.
 const MIN_GRACE_SECONDS: u64 = 35;
 /// The used share from which fast growth stops an app.

@@ -5,7 +5,7 @@ use super::*;
 const MB: u64 = 1_000_000;
 const CAPACITY: u64 = 8000 * MB;
 /// A stopped app goes on writing for its grace period, and for the time that the controller and the kubelet take.
-const LINGER_SECONDS: i64 = 45;
+const LINGER_SECONDS: i64 = 60;
 
 struct Writer {
     name: &'static str,
@@ -36,7 +36,7 @@ impl Server {
     /// A server whose only app has just been stopped, and writes no more.
     fn with_stopped_app() -> Self {
         let mut server = Self::new(3000, vec![app("shop", 0, 20 * MB)]);
-        assert_eq!(server.run(156), ["156 s: stop shop at 76%"]);
+        assert_eq!(server.run(130), ["130 s: stop shop at 70%"]);
         server.apps[0].bytes_per_second = 0;
         server
     }
@@ -82,14 +82,24 @@ impl Server {
 #[test]
 fn only_the_fast_writer_is_stopped_and_it_ends_before_the_kubelet_evicts() {
     let mut server = Server::new(1000, vec![app("shop", 0, 20 * MB), app("archive", 2000, 1000)]);
-    assert_eq!(server.run(3600), ["156 s: stop shop at 76%"]);
-    assert_eq!(server.space().used_percent(), 87);
+    assert_eq!(server.run(3600), ["130 s: stop shop at 70%"]);
+    assert_eq!(server.space().used_percent(), 85);
+}
+
+#[test]
+fn an_image_that_is_pulled_during_a_stop_causes_no_eviction() {
+    let mut server = Server::new(3000, vec![app("shop", 0, 20 * MB)]);
+    assert_eq!(server.run(160).len(), 1);
+    server.other_bytes += 500 * MB;
+    assert_eq!(server.run(600), [""; 0]);
+    assert_eq!(server.space().used_percent(), 91);
 }
 
 #[test]
 fn a_writer_with_a_longer_grace_period_is_stopped_that_much_earlier() {
-    let mut server = Server { grace_seconds: 55, ..Server::new(3000, vec![app("shop", 0, 20 * MB)]) };
-    assert_eq!(server.run(156), ["136 s: stop shop at 71%"]);
+    let mut server = Server { grace_seconds: 55, ..Server::new(3000, vec![app("shop", 0, 10 * MB)]) };
+    assert_eq!(server.run(600), ["320 s: stop shop at 77%"]);
+    assert_eq!(Server::new(3000, vec![app("shop", 0, 10 * MB)]).run(600), ["340 s: stop shop at 80%"]);
 }
 
 #[test]
@@ -116,37 +126,37 @@ fn no_app_is_blamed_for_what_others_write() {
 #[test]
 fn a_preview_is_stopped_first_and_production_only_if_it_goes_on() {
     let mut server = Server::new(1000, vec![app("preview", 1000, 10 * MB), app("shop", 1000, 15 * MB)]);
-    assert_eq!(server.run(600), ["110 s: stop preview at 71%", "140 s: stop shop at 81%"]);
-    assert_eq!(server.space().used_percent(), 91);
+    assert_eq!(server.run(600), ["104 s: stop preview at 70%", "112 s: stop shop at 72%"]);
+    assert_eq!(server.space().used_percent(), 90);
 }
 
 #[test]
 fn a_sufficient_resize_starts_the_app_at_once() {
     let mut server = Server::with_stopped_app();
-    server.apps[0].size = 3119 * MB;
+    server.apps[0].size = 2599 * MB;
     assert_eq!(server.run(2), [""; 0]);
-    server.apps[0].size = 3120 * MB;
-    assert_eq!(server.run(600), ["160 s: start shop at 76%"]);
+    server.apps[0].size = 2600 * MB;
+    assert_eq!(server.run(600), ["134 s: start shop at 70%"]);
 }
 
 #[test]
 fn deleted_files_start_the_app_and_a_repeated_stop_lasts_longer() {
     let mut server = Server::with_stopped_app();
     server.apps[0].used = 0;
-    assert_eq!(server.run(60), ["216 s: start shop at 37%"]);
+    assert_eq!(server.run(60), ["190 s: start shop at 37%"]);
     server.apps[0].bytes_per_second = 20 * MB;
-    assert_eq!(server.run(156), ["372 s: stop shop at 76%"]);
+    assert_eq!(server.run(130), ["320 s: stop shop at 70%"]);
     server.apps[0] = app("shop", 0, 0);
-    assert_eq!(server.run(900), ["972 s: start shop at 37%"]);
+    assert_eq!(server.run(900), ["920 s: start shop at 37%"]);
 }
 
 #[test]
 fn an_oversized_app_starts_only_with_ample_space_even_under_a_new_leader() {
     let mut server = Server::with_stopped_app();
-    (server.policy, server.other_bytes) = (Policy::default(), 1680 * MB);
+    (server.policy, server.other_bytes) = (Policy::default(), 2200 * MB);
     assert_eq!(server.run(1000), [""; 0]);
     server.other_bytes -= MB;
-    assert_eq!(server.run(1000), ["1158 s: start shop at 59%"]);
+    assert_eq!(server.run(1000), ["1132 s: start shop at 59%"]);
 }
 
 #[test]
@@ -155,7 +165,7 @@ fn a_missing_claim_starts_the_app_only_if_all_nodes_are_measured() {
     server.apps.clear();
     assert_eq!(server.run(1000), [""; 0]);
     server.round.is_complete = true;
-    assert_eq!(server.run(2), ["1158 s: start shop at 37%"]);
+    assert_eq!(server.run(2), ["1132 s: start shop at 37%"]);
 }
 
 #[test]
@@ -169,9 +179,9 @@ fn the_rate_of_a_rarely_measured_claim_spans_its_measurements() {
 #[test]
 fn a_size_above_the_disks_neither_prevents_nor_ends_a_stop() {
     let mut server = Server::new(3000, vec![Writer { size: CAPACITY + 1, ..app("shop", 0, 20 * MB) }]);
-    assert_eq!(server.run(156), ["156 s: stop shop at 76%"]);
+    assert_eq!(server.run(130), ["130 s: stop shop at 70%"]);
     server.apps[0].size = 2 * CAPACITY;
     assert_eq!(server.run(1000), [""; 0]);
-    server.apps[0].used = 2600 * MB;
-    assert_eq!(server.run(2), ["1158 s: start shop at 70%"]);
+    server.apps[0].used = 2000 * MB;
+    assert_eq!(server.run(2), ["1132 s: start shop at 62%"]);
 }

@@ -96,6 +96,10 @@ pub async fn started(ctx: &Context, name: &str) -> Outcome {
         if let Ok(pod) = ctx.get::<Pod>(name).await {
             let Some(pod) = pod else { return Ok(()) };
             let status = pod.status.clone().unwrap_or_default();
+            if status.reason.as_deref() == Some("Evicted") {
+                why = status.message.unwrap_or_else(|| "its node has evicted it".into());
+                break;
+            }
             if status.phase.is_some_and(|phase| phase != "Pending") {
                 return Ok(());
             }

@@ -10,6 +10,7 @@ use bko_apps_core::{private_images, project, render};
 use bko_workload::parts;
 use k8s_openapi::api::core::v1::{
     Affinity, Container, NodeAffinity, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, Pod, PodSpec,
+    Toleration,
 };
 use kube::api::PostParams;
 use kube::core::ObjectMeta;
@@ -26,7 +27,7 @@ const FOLDER: &str = "/data";
 const LIFETIME_SECONDS: i64 = 3600;
 /// The user of a pod whose app has no release.
 const DEFAULT_USER: i64 = 1000;
-const START_HINT: &str = "if the server's disk is too full for the pod's image, free other space as `bko-install cluster \
+const START_HINT: &str = "if the server's disk is too full to start a pod, free other space as `bko-install cluster \
     usage` shows, or delete files on the server itself, where k3s keeps volumes in /var/lib/rancher/k3s/storage";
 
 /// Runs the command, or a shell if there is none. Returns the name of the deleted pod, and how the command ended.
@@ -86,7 +87,14 @@ fn pod(app: &str, volume: &Volume, release: Option<&ReleaseSpec>, others: &[Pod]
     };
     let claim = project::claim(&volume.name_any());
     let node = mounting_node(others, &claim).filter(|_| volume.spec.access_mode == AccessMode::ReadWriteOnce);
+    // Under disk pressure, the kubelet then rejects the pod at once and says why, where the scheduler would let it wait.
+    let pressure = Toleration {
+        key: Some("node.kubernetes.io/disk-pressure".into()),
+        operator: Some("Exists".into()),
+        ..Toleration::default()
+    };
     let mut spec = PodSpec {
+        tolerations: Some(vec![pressure]),
         affinity: node.map(on_node),
         volumes: Some(vec![parts::claim_volume("data", &claim)]),
         restart_policy: Some("Never".into()),

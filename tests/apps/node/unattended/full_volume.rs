@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_testkit::{ADDRESS, Node};
+use bko_testkit::{ADDRESS, Node, k3s};
 use serde_json::{Value, json};
 
 use super::witness::Traffic;
 use super::{Server, within};
 use crate::internet::DOMAIN;
-use crate::world::{World, all, items, mentions, name, ready, write};
+use crate::world::{World, all, condition, items, mentions, name, ready, write};
 
 const APP: &str = "shop";
 const SIZE_BYTES: u64 = 200 << 20;
@@ -35,6 +35,8 @@ pub(crate) async fn story(node: Arc<Node>) -> Result<()> {
             world.stage("the guide's commands bring it back", recover(world)).await,
             world.stage("nothing was evicted", nothing_was_evicted(world)).await,
             world.stage("the witness lost no request", traffic.stop_without_failures(world)).await,
+            world.stage("a shell under disk pressure says why it fails", shell_is_refused(world)).await,
+            world.stage("the pressure ends with a tenth of the disk free", pressure_ends(world)).await,
         ])
     })
     .await
@@ -118,4 +120,34 @@ async fn nothing_was_evicted(world: &World) -> Result<()> {
     let found = Vec::from_iter(items(&events["items"]).iter().filter(is_eviction));
     ensure!(found.is_empty(), "{found:?}");
     Ok(())
+}
+
+/// Resizes a file outside of Kubernetes so that this share of the disk is free.
+async fn leave_free(world: &World, percent: u64) -> Result<()> {
+    let file = format!("{}/filler", k3s::DATA);
+    let present = std::fs::metadata(&file).map_or(0, |file| file.len());
+    let size = (present + k3s::usage()?.free_disk).saturating_sub(k3s::DISK / 100 * percent);
+    world.sh("", &format!("truncate --size {size} {file}; fallocate --length {size} {file}")).await.map(drop)
+}
+
+async fn shell_is_refused(world: &World) -> Result<()> {
+    within(3, "the node has disk pressure", async || {
+        leave_free(world, 2).await?;
+        let node = world.get("/api/v1/nodes/node1").await?;
+        ensure!(condition(&node, "DiskPressure")["status"] == "True", "{}", node["status"]["conditions"]);
+        Ok(())
+    })
+    .await?;
+    mentions(&world.ends(1, "", &format!("{OPEN} -- ls")).await?, &["DiskPressure", k3s::STORAGE])
+}
+
+async fn pressure_ends(world: &World) -> Result<()> {
+    within(10, "the node takes pods", async || {
+        leave_free(world, 10).await?;
+        let node = world.get("/api/v1/nodes/node1").await?;
+        ensure!(items(&node["spec"]["taints"]).is_empty(), "{}", node["spec"]);
+        Ok(())
+    })
+    .await?;
+    mentions(&world.ends(0, "", &format!("{OPEN} -- cat index.html")).await?, &["precious"])
 }

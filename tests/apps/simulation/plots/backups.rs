@@ -109,17 +109,20 @@ pub(super) async fn stuck_backups(world: &World) {
     begin(world);
     world.create("blog", "1h");
     world.create("wiki", "1h");
-    let volumes = [(0, "a"), (0, "b"), (1, "a"), (1, "b"), (2, "a")].map(|(at, name)| BackupSource::volume(at, name));
+    let volumes = [(1, "a"), (2, "a"), (0, "a"), (1, "b"), (2, "b")].map(|(at, name)| BackupSource::volume(at, name));
     for source in volumes.into_iter().chain([DB]) {
         provide(world, source, json!({})).await;
     }
     world.state().data.faults = vec![("install", NeverStarts); 4];
     let request = world.request_backup(DB);
     until(world, "a stuck dump", |state| state.data.faults.len() == 3).await;
-    for volume in volumes {
-        world.request_backup(volume);
+    // The second group asks for the last slot, so any two passes that overlap would both take it.
+    for (group, free_slots) in [(&volumes[..2], 1), (&volumes[2..], 0)] {
+        for volume in group {
+            world.request_backup(*volume);
+        }
+        until(world, "further stuck Jobs", |state| state.data.faults.len() == free_slots).await;
     }
-    until(world, "four stuck Jobs", |state| state.data.faults.is_empty()).await;
     world.wait(20).await;
     skip_minutes(world, 10);
     until(world, "a free slot", |state| state.data.location.len() == 2).await;

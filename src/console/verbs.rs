@@ -101,7 +101,7 @@ fn replaced(loaded: Result<Loaded, Problem>) -> Result<Summary, Failure> {
             warn_of(&foreign);
             report::complain(&format!(
                 "warning: every revocation since {:.0} is undone; repeat each later `bko-install tokens revoke`, \
-                 `people disable`, `people remove`, `people password`, `members remove` and `teams remove`",
+                 `people disable`, `people remove`, `people password`, `people reset-two-factor`, `members remove` and `teams remove`",
                 summary.taken_at
             ));
             Ok(summary)

@@ -23,6 +23,8 @@ use crate::{action, events, text};
 /// Pages that are kept up to date at once, in one process and for one caller.
 const VIEWERS: usize = 1024;
 const VIEWERS_OF_ONE: usize = 128;
+/// The console's only pages for somebody who must set up two-factor authentication first.
+const TWO_FACTOR_SETUP: &str = "/account/two-factor";
 
 struct Site {
     api: Arc<dyn Api>,
@@ -114,6 +116,9 @@ async fn page(visit: &Visit, body: Body, values: &mut Values) -> Outcome<Respons
     let form = if visit.head.method == Method::POST { Some(action::form(visit, body).await?) } else { None };
     match (visit.address.path.as_str(), &form) {
         ("/theme", Some(form)) => return Ok(action::choose_theme(visit, form)),
+        (path, None) if visit.visitor.caller.must_set_up_two_factor && !path.starts_with(TWO_FACTOR_SETUP) => {
+            return Ok(redirect(&visit.address.to(TWO_FACTOR_SETUP, &Query::new())));
+        }
         ("/", None) => match visit.entries().as_slice() {
             [] => return Ok(answer::text(&visit.head.headers, HTML, visit.render("welcome.html", values).await?)),
             all @ [first, ..] if all.iter().all(|page| page.path != "/") => {

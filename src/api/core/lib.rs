@@ -7,6 +7,7 @@
 //! | [`people`] | the workspace, its people and teams, and their grants |
 //! | [`account`] | a person's groups and sessions |
 //! | [`tokens`] | a person's tokens |
+//! | `two_factor` | a person's second factor |
 //! | [`device`] | the command line's sign-in by a code |
 //! | [`audit`] | the audit trail and its chain of hashes |
 //! | [`page`] | a part of a list |
@@ -21,4 +22,6 @@ pub mod people;
 pub mod problem;
 pub mod rights;
 pub mod tokens;
+#[doc(hidden)]
+pub mod two_factor;
 pub mod valid;

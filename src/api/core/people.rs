@@ -29,6 +29,9 @@ pub struct Workspace {
     pub imported_at: Option<Timestamp>,
     /// The email addresses of its owners who are not disabled.
     pub owners: Vec<String>,
+    /// Whether everybody who has a password must use two-factor authentication.
+    #[serde(default)]
+    pub requires_two_factor: bool,
 }
 
 /// Somebody who can be granted a role.
@@ -48,6 +51,9 @@ pub struct Person {
     pub teams: Vec<String>,
     /// Whether there is a local password.
     pub has_password: bool,
+    /// Whether signing in with that password also needs a code.
+    #[serde(default)]
+    pub has_two_factor: bool,
     /// The issuer of the provider that the person signs in with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer: Option<String>,

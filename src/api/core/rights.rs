@@ -151,6 +151,9 @@ pub struct Caller {
     /// The most that its token may do, if that is less than its owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ceiling: Option<Grant>,
+    /// Whether this session has no rights until its person sets up two-factor authentication.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub must_set_up_two_factor: bool,
 }
 
 impl Caller {
@@ -164,6 +167,7 @@ impl Caller {
             teams: Vec::new(),
             grants: vec![Grant { role: Role::Owner, project: None }],
             ceiling: None,
+            must_set_up_two_factor: false,
         }
     }
 

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use crate::admin_session::{self, AdminSessions};
 use crate::admin_token::AdminToken;
 use crate::credential::{bearer, host, is_same_origin, session};
+use crate::enrolment;
 use crate::lifetimes::FirstPass;
 use crate::limits::Failures;
 use crate::settings::Settings;
@@ -34,6 +35,7 @@ pub(crate) struct Callers {
     url: String,
     store: Store,
     has_database: bool,
+    passwords_enabled: bool,
     clock: Clock,
     failures: Failures,
     cache: Mutex<Cache>,
@@ -68,6 +70,7 @@ impl Callers {
             url,
             store,
             has_database,
+            passwords_enabled: settings.passwords,
             clock,
             failures,
             cache: Mutex::default(),
@@ -183,6 +186,7 @@ impl Callers {
                 self.first_pass.ensure(&self.store).await?;
                 caller = self.store.caller(&key.0, &key.1).await?;
             }
+            let caller = caller.map(|caller| enrolment::restrict(caller, self.passwords_enabled));
             lock(&self.cache).keep(key.clone(), now, caller.clone());
             Ok(caller)
         };

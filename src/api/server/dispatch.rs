@@ -25,7 +25,7 @@ use tokio_util::task::TaskTracker;
 use crate::console::Console;
 use crate::metrics::Metrics;
 use crate::sockets::Handshake;
-use crate::{bodies, endpoints, projects, rules, trail};
+use crate::{bodies, endpoints, enrolment, projects, rules, trail};
 
 /// How often a stream's right is checked again, and how long that may take.
 const RECHECK: Duration = Duration::from_secs(1);
@@ -233,7 +233,9 @@ impl Dispatcher {
                     return Problem::new(Reason::Unauthenticated, "the credential can no longer be confirmed");
                 };
                 let caller = console.within(caller, project.as_deref());
-                if let Err(problem) = authorise(need, &caller, project.as_deref()) {
+                if let Err(problem) =
+                    enrolment::check(&caller).and_then(|()| authorise(need, &caller, project.as_deref()))
+                {
                     return problem;
                 }
             }

@@ -14,6 +14,7 @@
 //! | `endpoints`, `openapi` | the console's own endpoints, and the document of all |
 //! | `dashboard` | the pages below `/ui`, over those endpoints |
 //! | `sign_in` | passwords, the OpenID provider, and the check before an app |
+//! | `enrolment` | what a session may do until its person has the required second factor |
 //! | `trail`, `metrics` | the audit trail, and counters |
 //! | `projects`, `lifetimes` | what the creation and the end of a project mean for its roles |
 //! | `expiry` | old audit entries, and tokens that are about to expire |
@@ -29,6 +30,7 @@ mod credential;
 mod dashboard;
 mod dispatch;
 mod endpoints;
+mod enrolment;
 mod expiry;
 mod git;
 mod import;

@@ -14,13 +14,14 @@ use tokio::time::{sleep, timeout};
 
 use crate::callers::FRESH;
 use crate::console::Console;
-use crate::lifetimes;
 use crate::settings::Creators;
+use crate::{enrolment, lifetimes};
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Lets in who has the right that a route needs, and to a route that begins a project also the creators.
 pub(crate) fn authorise(creators: &Creators, route: &Route, caller: &Caller, project: Option<&str>) -> Outcome<()> {
+    enrolment::check_route(route, caller)?;
     let Err(refusal) = bko_api::authorise(route.need, caller, project) else { return Ok(()) };
     if !route.begins_project {
         return Err(refusal);

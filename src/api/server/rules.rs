@@ -14,7 +14,7 @@ use crate::credential::Source;
 /// The fields of an answer that say what was made, set or removed, and why.
 const NAMES: [&str; 10] = ["id", "name", "email", "team", "role", "project", "access", "exposure", "act", "because"];
 /// The fields of a request that hold only names, numbers and switches.
-const ASKED: [&str; 18] = [
+const ASKED: [&str; 19] = [
     "image",
     "from",
     "release",
@@ -33,6 +33,7 @@ const ASKED: [&str; 18] = [
     "remove",
     "number",
     "commit",
+    "required",
 ];
 
 /// The project of a path that has one.

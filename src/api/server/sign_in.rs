@@ -3,6 +3,7 @@
 //! | | |
 //! |---|---|
 //! | `password`, `hashing`, `attempts` | with a local password |
+//! | `second_factor`, `totp`, `two_factor` | the code after the password, and the endpoints that manage it |
 //! | `oidc`, `provider` | with an OpenID provider |
 //! | `link` | with the admin token, by a one-time link |
 //! | `owner` | the first owner, who signs up by a one-time link |
@@ -27,8 +28,11 @@ mod owner;
 mod pages;
 mod password;
 mod provider;
+mod second_factor;
 mod session;
 pub(crate) mod state;
+mod totp;
+mod two_factor;
 mod visit;
 
 use std::sync::Arc;
@@ -48,6 +52,7 @@ pub(crate) fn pages(console: Arc<Console>) -> Router {
     Router::new()
         .route("/", get(session::home))
         .route("/auth/signin", get(page(session::sign_in_form)).post(page(password::sign_in)))
+        .route("/auth/two-factor", get(page(second_factor::form)).post(page(second_factor::sign_in)))
         .route("/auth/signout", get(page(session::sign_out_form)).post(page(session::sign_out)))
         .route("/auth/link", get(link::form).post(page(link::sign_in)))
         .route("/auth/owner", get(owner::form).post(page(owner::sign_up)))
@@ -66,14 +71,16 @@ pub(crate) fn edge(console: Arc<Console>) -> Router {
 
 /// For the API.
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    vec![
+    let mut all = vec![
         device::start_endpoint(),
         device::poll_endpoint(),
         session::endpoint(),
         password::endpoint(),
         link::endpoint(),
         owner::endpoint(),
-    ]
+    ];
+    all.extend(two_factor::endpoints());
+    all
 }
 
 #[cfg(test)]

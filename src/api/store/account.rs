@@ -24,9 +24,9 @@ const END_OTHERS: &str = "
 
 /// The session that asks.
 #[derive(Deserialize)]
-struct Current {
+pub(crate) struct Current {
     id: String,
-    person: String,
+    pub(crate) person: String,
 }
 
 impl Store {
@@ -66,15 +66,21 @@ impl Store {
     pub async fn end_other_sessions(&self, own: &Hash) -> Outcome<EndedSessions> {
         let db = self.begin_alone().await?;
         let current = db.current(own).await?;
-        let ended: Vec<IgnoredAny> = db.all(END_OTHERS, &[&current.person, &current.id]).await?;
-        db.run("DELETE FROM device_codes WHERE person = $1::uuid", &[&current.person]).await?;
-        db.commit(EndedSessions { ended_sessions: ended.len() }).await
+        let ended_sessions = db.end_other_sessions(&current).await?;
+        db.commit(EndedSessions { ended_sessions }).await
     }
 }
 
 impl Transaction {
+    /// Returns how many sessions it has closed.
+    pub(crate) async fn end_other_sessions(&self, current: &Current) -> Outcome<usize> {
+        let ended: Vec<IgnoredAny> = self.all(END_OTHERS, &[&current.person, &current.id]).await?;
+        self.run("DELETE FROM device_codes WHERE person = $1::uuid", &[&current.person]).await?;
+        Ok(ended.len())
+    }
+
     /// A session is believed for a moment after its end, and must not strike back at the one that has ended it.
-    async fn current(&self, own: &Hash) -> Outcome<Current> {
+    pub(crate) async fn current(&self, own: &Hash) -> Outcome<Current> {
         let found =
             self.first("SELECT id, person FROM sessions WHERE hash = $1 AND expires_at > now()", &[&own.0]).await?;
         found.ok_or_else(|| Problem::new(Reason::Unauthenticated, "the session has ended").hint("sign in again"))

@@ -74,7 +74,7 @@ impl Admitted {
     /// What to repeat after the load, a line for each thing.
     pub fn warnings(&self) -> Vec<String> {
         let mut lines = vec![format!(
-            "people, passwords, roles, teams, tokens and sessions return to their state of {:.0}, so every revocation \
+            "people, passwords, second factors, roles, teams, tokens and sessions return to their state of {:.0}, so every revocation \
              since then is undone and must be repeated",
             self.taken_at
         )];
@@ -86,7 +86,7 @@ impl Admitted {
             emails.truncate(SHOWN);
             lines.push(format!(
                 "these people can sign in: {}{more}; repeat each later `bko-install people disable EMAIL`, `people remove`, \
-                 `people password`, `people unlink`, `members remove`, `teams remove` and `teams delete`",
+                 `people password`, `people reset-two-factor`, `people unlink`, `members remove`, `teams remove` and `teams delete`",
                 emails.join(", ")
             ));
         }

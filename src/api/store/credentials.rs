@@ -10,6 +10,8 @@ use crate::{Outcome, Store};
 
 const CALLER: &str = r#"
   SELECT credential, p.id, email, name, ceiling, "recordsUse",
+    credential = 'session' AND password_hash IS NOT NULL AND totp_key IS NULL
+      AND (SELECT requires_two_factor FROM workspace) AS "mustSetUpTwoFactor",
     ARRAY(SELECT t.name FROM belonging b JOIN teams t ON t.id = b.team WHERE b.person = p.id ORDER BY 1) AS teams,
     ARRAY(SELECT json_build_object('role', role, 'project', nullif(project, '')) FROM grants
           WHERE holder = ANY(p.id || ARRAY(SELECT team FROM belonging WHERE person = p.id))

@@ -5,11 +5,13 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::address::{Address, Settings};
 use crate::{Loaded, Outcome, Summary, dump, kept, load, schema};
 
-/// Leaves out sessions, the audit trail and the times of last use, which change all day.
+/// Leaves out sessions, the audit trail and the times of last use, which change all day. It names no column, so it
+/// also reads a database that is not migrated yet.
 const ACCESS_HASH: &str = "
   SELECT to_json(encode(sha256(convert_to(coalesce(string_agg(line::text, '' ORDER BY line::text), ''), 'UTF8')), 'hex'))
   FROM (
-    SELECT to_jsonb(t) - 'signed_in_at' AS line FROM bko_console.people t
+    SELECT to_jsonb(t) - 'signed_in_at' - 'totp_last_step' AS line FROM bko_console.people t
+    UNION ALL SELECT to_jsonb(t) -> 'requires_two_factor' FROM bko_console.workspace t
     UNION ALL SELECT to_jsonb(t) - 'used_at' FROM bko_console.tokens t
     UNION ALL SELECT to_jsonb(t) FROM bko_console.teams t
     UNION ALL SELECT to_jsonb(t) FROM bko_console.team_members t
@@ -32,7 +34,7 @@ impl Database {
         dump::write(&self.settings.client().await?, to).await
     }
 
-    /// A hash that changes with people, teams, roles and tokens.
+    /// A hash that changes with people, their second factors, teams, roles and tokens.
     pub async fn access_hash(&self) -> Outcome<String> {
         dump::ask(&self.settings.client().await?, ACCESS_HASH).await
     }

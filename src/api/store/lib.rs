@@ -2,13 +2,14 @@
 //!
 //! A [`Store`] exists without its database, and [`Store::run`] keeps trying to reach and migrate it. Each other method
 //! checks its input and is one transaction. While the database cannot be used, it fails with
-//! [`Reason::DatabaseUnavailable`] and the cause. Secrets are made here, and only their hashes are stored.
+//! [`Reason::DatabaseUnavailable`] and the cause. Secrets are made here, and only their hashes are stored,
+//! except for TOTP keys, which verifying a code needs.
 //!
 //! | | |
 //! |---|---|
 //! | `address`, `schema`, `transaction` | the URL, the migrations, and statements with their time limits |
 //! | `people`, `teams`, `grants`, `import` | who there is, and with which roles |
-//! | `credentials`, `tokens`, `sessions`, `devices`, `attempts` | how they show who they are |
+//! | `credentials`, `tokens`, `sessions`, `devices`, `two_factor`, `attempts` | how they show who they are |
 //! | `account` | a person's groups, and where the person is signed in |
 //! | `lifetimes` | which project of a name a role or a token belongs to |
 //! | `audit` | what they did |
@@ -35,6 +36,7 @@ mod sessions;
 mod teams;
 mod tokens;
 mod transaction;
+mod two_factor;
 
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -51,6 +53,8 @@ pub use dump::Summary;
 pub use load::Loaded;
 pub use sessions::{Identity, Login, Session};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
+#[doc(hidden)]
+pub use two_factor::SecondFactor;
 
 use crate::address::Address;
 use crate::transaction::Transaction;

@@ -11,12 +11,13 @@ use crate::transaction::Transaction;
 use crate::{Login, Outcome, Store};
 
 const WORKSPACE: &str = r#"
-  SELECT id, created_at AS "createdAt", imported_at AS "importedAt", ARRAY(SELECT email FROM owners ORDER BY 1) AS owners
+  SELECT id, created_at AS "createdAt", imported_at AS "importedAt", ARRAY(SELECT email FROM owners ORDER BY 1) AS owners,
+    requires_two_factor AS "requiresTwoFactor"
   FROM workspace"#;
 
 const PEOPLE: &str = r#"
   SELECT email AS key, id, email, name, password_hash IS NOT NULL AS "hasPassword", issuer, disabled,
-    created_at AS "createdAt", signed_in_at AS "signedInAt",
+    totp_key IS NOT NULL AS "hasTwoFactor", created_at AS "createdAt", signed_in_at AS "signedInAt",
     (SELECT role FROM grants WHERE holder = p.id AND project = '') AS role,
     ARRAY(SELECT t.name FROM belonging b JOIN teams t ON t.id = b.team WHERE b.person = p.id ORDER BY 1) AS teams
   FROM people p"#;

@@ -16,7 +16,10 @@ pub(crate) const NAME: &str = "bko_console";
 pub(crate) type File = (&'static str, &'static str);
 
 /// The version is their number. Each is one transaction, and only adds: the release before still serves while it runs.
-pub(crate) const FILES: [File; 1] = [("people", include_str!("migrations/0001_people.sql"))];
+pub(crate) const FILES: [File; 2] = [
+    ("people", include_str!("migrations/0001_people.sql")),
+    ("two_factor", include_str!("migrations/0002_two_factor.sql")),
+];
 
 /// How long the lock of a console that was killed holds the others back.
 const LOCK: Duration = Duration::from_secs(10);
@@ -71,6 +74,9 @@ mod tests {
             assert!(migration.bound.is_ok() && script.statements.iter().all(|it| it.form.transactional));
             (script.segments().len(), script.checksum[..16].to_owned())
         };
-        assert_eq!(migrations(&FILES).iter().map(facts).collect::<Vec<_>>(), [(1, "aebfc1e53138ea93".to_owned())]);
+        assert_eq!(
+            migrations(&FILES).iter().map(facts).collect::<Vec<_>>(),
+            [(1, "aebfc1e53138ea93".to_owned()), (1, "d676382da4f64da0".to_owned())]
+        );
     }
 }

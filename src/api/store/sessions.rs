@@ -81,7 +81,7 @@ pub struct Session {
 /// A kind of session, and the hours that it lasts.
 #[derive(Clone, Copy)]
 pub(crate) struct Kind(&'static str, i64);
-const BROWSER: Kind = Kind("browser", 12);
+pub(crate) const BROWSER: Kind = Kind("browser", 12);
 pub(crate) const COMMAND_LINE: Kind = Kind("command-line", 30 * 24);
 
 #[derive(Deserialize)]
@@ -101,9 +101,13 @@ impl Store {
         db.commit(login).await
     }
 
-    /// Begins a browser's session for somebody whose password has been verified.
+    /// Begins a browser's session for somebody whose password has been verified, and who has no second factor.
     pub async fn start_session(&self, login: &Login) -> Outcome<Session> {
         let db = self.begin_as(login).await?;
+        if db.has_second_factor(&login.person).await? {
+            let problem = Problem::new(Reason::Unauthenticated, "this account also needs a two-factor code");
+            return Err(problem.hint("sign in again"));
+        }
         let session = db.start_session(&login.person, BROWSER).await?;
         db.commit(session).await
     }
@@ -123,7 +127,7 @@ impl Store {
     }
 
     /// Verifying takes long, and the password may have been changed meanwhile.
-    async fn begin_as(&self, login: &Login) -> Outcome<Transaction> {
+    pub(crate) async fn begin_as(&self, login: &Login) -> Outcome<Transaction> {
         let db = self.begin_alone().await?;
         if db.run(STILL, &[&login.person, &login.hash]).await? {
             return Ok(db);

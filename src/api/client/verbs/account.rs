@@ -32,6 +32,7 @@ pub(super) async fn show(cli: &Invocation<'_>, console: &Client, email: Option<&
         ("Role", cell(person.role.map(Role::as_str))),
         ("Teams", list(&person.teams)),
         ("Password", if person.has_password { "set" } else { "-" }.to_owned()),
+        ("2FA", if person.has_two_factor { "on" } else { "-" }.to_owned()),
         ("Provider", cell(person.issuer.as_ref())),
         ("Groups", list(groups)),
         ("Seen", cell(person.signed_in_at.map(minute))),

@@ -6,7 +6,7 @@ use bko_engine::cli::platform::Run;
 use bko_engine::cli::{Global, block_on, exit, report};
 use clap::Subcommand;
 
-use super::{admin_token, dashboard, owner_link};
+use super::{admin_token, dashboard, owner_link, two_factor};
 
 #[expect(missing_docs, reason = "clap would make it the description of the command above")]
 #[derive(Subcommand)]
@@ -15,6 +15,8 @@ pub enum Verb {
     Dashboard(dashboard::DashboardArgs),
     /// Print a one-time link on which the first owner signs up
     OwnerLink(owner_link::LinkArgs),
+    /// Reset the two-factor authentication of a person who has lost their device and recovery codes
+    ResetTwoFactor(two_factor::ResetArgs),
     /// Print, replace or disable the console's admin token
     Token(admin_token::TokenArgs),
 }
@@ -24,6 +26,7 @@ impl Run for Verb {
         let (output, result) = match &self {
             Self::Dashboard(args) => (args.output.output, block_on(dashboard::run(args, global))),
             Self::OwnerLink(args) => (args.output.output, block_on(owner_link::run(&args.output, global))),
+            Self::ResetTwoFactor(args) => (args.output.output, block_on(two_factor::reset_by_kubeconfig(args, global))),
             Self::Token(args) => (args.output.output, block_on(admin_token::run(args, global))),
         };
         report::failed(output, &result);

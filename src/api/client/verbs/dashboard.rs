@@ -83,7 +83,7 @@ pub(super) async fn public_url(cluster: &kube::Client) -> Outcome<Option<String>
 }
 
 /// The token is sent only after this, since the address may lead to the console of another cluster.
-async fn reach(url: &str, instance: &str) -> Outcome<Client> {
+pub(super) async fn reach(url: &str, instance: &str) -> Outcome<Client> {
     let address: Address = url.parse().map_err(failed)?;
     let console = Client::new(address, named_authorities()?.unwrap_or_default().as_bytes())?;
     let config: Value = console.get(&["config"]).timeout(PATIENCE).send().await?;

@@ -60,7 +60,9 @@ pub(super) async fn login(cli: &Invocation<'_>, args: LoginArgs) -> Outcome {
     if saved::variable("SHPYRD_TOKEN").is_some() || !saved::named_url().is_ok_and(|it| it.is_none_or(|it| it == url)) {
         cli.say("warning: SHPYRD_URL and SHPYRD_TOKEN come before the saved sign-in; unset them to use it");
     }
-    if caller.grants.is_empty() {
+    if caller.must_set_up_two_factor {
+        cli.say(&two_factor_notice(&url));
+    } else if caller.grants.is_empty() {
         cli.say("You have no role yet. An administrator grants one with `bko-install members set`.");
     }
     cli.show(&describe(&url, &caller), &format!("Signed in at {url} as {}.", caller.actor()))
@@ -146,6 +148,9 @@ pub(super) async fn logout(cli: &Invocation<'_>) -> Outcome {
 pub(super) async fn whoami(cli: &Invocation<'_>) -> Outcome {
     let console = console()?;
     let caller: Caller = console.get(&["me"]).send().await?;
+    if caller.must_set_up_two_factor {
+        cli.say(&two_factor_notice(console.address()));
+    }
     let credential = match (caller.credential, &caller.ceiling) {
         (Credential::AdminToken, _) => "the admin token".into(),
         (Credential::Session, _) => "a session".into(),
@@ -161,6 +166,10 @@ pub(super) async fn whoami(cli: &Invocation<'_>) -> Outcome {
     ];
     let text = lines.map(|(label, text)| format!("{label:10} {text}")).join("\n");
     cli.show(&describe(console.address(), &caller), &text)
+}
+
+fn two_factor_notice(url: &Address) -> String {
+    format!("Your roles do not apply until you set up two-factor authentication at {url}/ui/account/two-factor")
 }
 
 fn describe(url: &Address, caller: &Caller) -> Value {

@@ -66,7 +66,8 @@ pub async fn has_owner(cluster: kube::Client) -> Outcome<bool> {
     }
 }
 
-async fn reach(cluster: kube::Client) -> Outcome<(Forward, Client)> {
+/// A client with the admin token, which works while the port forward runs.
+pub(super) async fn reach(cluster: kube::Client) -> Outcome<(Forward, Client)> {
     let token = admin_token::token(&admin_token::read(&cluster).await?).ok_or_else(|| {
         refused("the admin token is disabled").hint("make a new one with `bko-install cluster token --enable`")
     })?;

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 
 use super::session::{Invocation, all, cell, console, day, list, role};
-use super::{account, prompt};
+use super::{account, prompt, two_factor};
 use crate::{Client, Outcome};
 
 #[derive(Subcommand)]
@@ -47,6 +47,14 @@ pub enum PersonVerb {
         #[arg(long)]
         revoke_tokens: bool,
     },
+    /// Require two-factor authentication of everybody who has a password (owners only)
+    RequireTwoFactor {
+        /// Stop requiring it
+        #[arg(long)]
+        off: bool,
+    },
+    /// Reset another person's two-factor authentication, and sign them out (owners only)
+    ResetTwoFactor(Who),
     /// Refuse a person's sign-ins and tokens, and end the sessions
     Disable(Who),
     /// Take that back
@@ -73,11 +81,13 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: PersonVerb) -> Outcome {
     let (email, change, done) = match verb {
         PersonVerb::List => {
             let people: Vec<Person> = all(&console, &["workspace", "people"]).await?;
-            let head = ["EMAIL", "NAME", "ROLE", "TEAMS", "SIGN-IN", "SEEN"];
+            let head = ["EMAIL", "NAME", "ROLE", "TEAMS", "SIGN-IN", "SEEN", "2FA"];
             return cli.show(&people, &table::plain(head, people.iter().map(row)));
         }
         PersonVerb::Show { email } => return account::show(cli, &console, email.as_deref()).await,
         PersonVerb::Sessions(args) => return account::sessions(cli, &console, args).await,
+        PersonVerb::RequireTwoFactor { off } => return two_factor::require(cli, &console, !off).await,
+        PersonVerb::ResetTwoFactor(who) => return two_factor::reset(cli, &console, &who.email).await,
         PersonVerb::Add { who, name, role, password } => {
             let password = if password { Some(prompt::new_password().await?) } else { None };
             return add(cli, &console, NewPerson { email: who.email, name: name.unwrap_or_default(), password, role })
@@ -134,7 +144,7 @@ async fn own_password(cli: &Invocation<'_>, console: &Client, revoke_tokens: boo
     cli.show(&answer, &format!("{done}{}", fate(answer, false)))
 }
 
-fn row(person: &Person) -> [String; 6] {
+fn row(person: &Person) -> [String; 7] {
     let way = match (person.disabled, person.has_password, person.issuer.is_some()) {
         (true, ..) => "disabled",
         (_, true, true) => "password, provider",
@@ -143,5 +153,6 @@ fn row(person: &Person) -> [String; 6] {
         (_, false, false) => "-",
     };
     let (name, role) = (cell(Some(&person.name)), cell(person.role.map(Role::as_str)));
-    [person.email.clone(), name, role, list(&person.teams), way.into(), day(person.signed_in_at)]
+    let two_factor = if person.has_two_factor { "on" } else { "-" };
+    [person.email.clone(), name, role, list(&person.teams), way.into(), day(person.signed_in_at), two_factor.into()]
 }

@@ -3,6 +3,7 @@
   nav: {group: Platform, label: People, icon: people, order: 41}
   reads:
     people: {operation: listPeople, query: [q, sort, after]}
+    workspace: getWorkspace
 - path: /people/new
   template: person-new.html
   action:

@@ -8,18 +8,20 @@ use bko_api::{Outcome, Problem, Reason};
 use bko_api_store::Store;
 use bko_runtime::source::Prefix;
 
-const WINDOW: Duration = Duration::from_secs(300);
+pub(super) const WINDOW: Duration = Duration::from_secs(300);
+const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// Attempts that count together, and how many of them may fail in the window.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Counter {
     key: String,
     most: u32,
+    window: Duration,
 }
 
 impl Counter {
     pub(super) fn new(what: &str, who: &str, most: u32) -> Self {
-        Self { key: format!("{what} {who}"), most }
+        Self { key: format!("{what} {who}"), most, window: WINDOW }
     }
 
     pub(super) fn of_source(what: &str, source: &str, most: u32) -> Self {
@@ -37,6 +39,13 @@ impl Counter {
                 Self::new("account", email, 25),
             ],
         }
+    }
+
+    /// For a code, whatever its source. Three of a million TOTP codes are valid at any time, so the short window alone
+    /// would let a patient guesser in within months. Recovery codes are too long for that, and need no daily limit.
+    pub(super) fn of_second_factor(account: &str, is_totp: bool) -> Vec<Self> {
+        let daily = is_totp.then(|| Self { window: DAY, ..Self::new("daily second factor", account, 20) });
+        [Self::new("second factor", account, 5)].into_iter().chain(daily).collect()
     }
 }
 
@@ -62,7 +71,7 @@ impl From<Refusal> for Problem {
 /// Counts an attempt, or refuses it.
 pub(super) async fn count(store: &Store, counters: &[Counter]) -> Result<(), Refusal> {
     for counter in counters {
-        if let Some(wait) = store.count_attempt(&counter.key, counter.most, WINDOW).await? {
+        if let Some(wait) = store.count_attempt(&counter.key, counter.most, counter.window).await? {
             let hint = format!("try again in {} seconds", wait.as_secs());
             let problem = Problem::new(Reason::TooMany, "there have been too many attempts").hint(hint);
             return Err(Refusal { problem, wait: Some(wait) });

@@ -9,6 +9,8 @@ use url::form_urlencoded;
 pub(super) const OIDC: &str = "__Host-shpyrd_oidc_";
 /// At the console: a browser in which somebody has signed in with a password.
 pub(super) const KNOWN: &str = "__Host-shpyrd_known";
+/// At the console: a sign-in whose password was right, and that waits for its code.
+pub(super) const SECOND_STEP: &str = "__Host-shpyrd_second_step";
 /// At an app: the browser that was sent to the console.
 pub(super) const STATE: &str = "__Host-shpyrd_state";
 /// At an app: the visitor.

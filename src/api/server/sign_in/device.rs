@@ -9,8 +9,9 @@ use minijinja::context;
 
 use super::attempts::{self, Counter, Refusal, network};
 use super::pages::{self, Page};
-use super::visit::{Visit, event_by, sign_in_first};
+use super::visit::{Visit, enrol_first, event_by, sign_in_first};
 use crate::console::Console;
+use crate::enrolment;
 
 const PATH: &str = "/auth/device";
 
@@ -36,6 +37,9 @@ async fn poll(call: Call, asked: DevicePoll) -> Outcome<DeviceStatus> {
 /// Asks for the code, or shows what it belongs to.
 pub(super) async fn show(visit: Visit) -> Outcome<Response> {
     let Some(person) = visit.person().await? else { return Ok(sign_in(&visit)) };
+    if person.must_set_up_two_factor {
+        return Ok(enrol_first(PATH, &[("code", &user_code(visit.fields.get("code")).unwrap_or_default())]));
+    }
     if visit.fields.get("code").is_empty() {
         return Ok(form().into_response());
     }
@@ -52,6 +56,7 @@ pub(super) async fn show(visit: Visit) -> Outcome<Response> {
 
 pub(super) async fn decide(visit: Visit) -> Outcome<Response> {
     let Some(person) = visit.person().await? else { return Ok(sign_in(&visit)) };
+    enrolment::check(&person)?;
     let (approver, action, title, text) = match visit.fields.get("decision") {
         "approve" => (person.id.as_deref(), "confirmDevice", "Confirmed", "You can go back to your terminal."),
         "deny" => (None, "refuseDevice", "Refused", "That command line is not signed in."),

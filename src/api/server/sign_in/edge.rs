@@ -26,6 +26,7 @@ use super::pages::{Page, for_visitors};
 use super::visit::{Visit, event, event_by};
 use crate::console::Console;
 use crate::credential::{Source, bearer};
+use crate::enrolment;
 
 /// How long a visitor of an app that is open to all waits for the database.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -102,8 +103,15 @@ async fn visitor(visit: &Visit, app: &App) -> Outcome<Option<Caller>> {
     let callers = &visit.console.callers;
     let token = bearer(&visit.headers).filter(|token| is_of_a_person(token));
     let found = match (token, visit.cookie(EDGE)) {
-        (Some(token), _) => Some(callers.of_secret(token, Via::Bearer, &visit.source).await?),
-        (None, Some(session)) => callers.find(session, Via::Edge(app.scope())).await?,
+        (Some(token), _) => {
+            let person = callers.of_secret(token, Via::Bearer, &visit.source).await?;
+            enrolment::check(&person)?;
+            Some(person)
+        }
+        // A browser that counts as signed out is sent to the console, which leads it to the setup.
+        (None, Some(session)) => {
+            callers.find(session, Via::Edge(app.scope())).await?.filter(|it| !it.must_set_up_two_factor)
+        }
         (None, None) => None,
     };
     Ok(found.map(|person| visit.console.within(person, Some(&app.project))))

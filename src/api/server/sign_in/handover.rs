@@ -13,7 +13,7 @@ use super::browser::{EDGE, Fields, STATE, encode, local_path, text};
 use super::keys::{Sealed, digest, secret};
 use super::pages::redirect;
 use super::session;
-use super::visit::{Visit, event, event_by, sign_in_first};
+use super::visit::{Visit, enrol_first, event, event_by, sign_in_first};
 use crate::credential::SESSION_COOKIE;
 
 /// The paths of an app's host that never reach the app.
@@ -79,6 +79,9 @@ pub(super) async fn issue_code(visit: Visit) -> Outcome<Response> {
     let sealed = visit.fields.get("request");
     let old = || Problem::new(Reason::Invalid, "this link to an app is too old").hint("open the app again");
     let Request { app, state, path } = visit.open(sealed).ok_or_else(old)?;
+    if visit.person().await?.is_some_and(|person| person.must_set_up_two_factor) {
+        return Ok(enrol_first("/auth/app", &[("request", sealed)]));
+    }
     let code = match visit.cookie(SESSION_COOKIE) {
         Some(session) => visit.console.store.edge_code(&Hash::of(session), &app.scope(), &state).await?,
         None => None,

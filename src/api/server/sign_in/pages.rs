@@ -14,6 +14,7 @@ const FRAME: &str = include_str!("pages/page.html");
 const STYLE: &str = include_str!("pages/page.css");
 const MESSAGE: &str = include_str!("pages/message.html");
 pub(super) const SIGN_IN: &str = include_str!("pages/sign_in.html");
+pub(super) const TWO_FACTOR: &str = include_str!("pages/two_factor.html");
 pub(super) const SIGN_OUT: &str = include_str!("pages/sign_out.html");
 pub(super) const SIGNED_OUT: &str = include_str!("pages/signed_out.html");
 pub(super) const CODE: &str = include_str!("pages/code.html");
@@ -148,7 +149,7 @@ mod tests {
             text, link => text, label => text, provider => text, passwords => true, query => text, next => text,
             email => text, app => text, host => text, code => text, client => text, source => text, own_source => "other",
         };
-        for template in [MESSAGE, SIGN_IN, SIGN_OUT, SIGNED_OUT, CODE, CONFIRM] {
+        for template in [MESSAGE, SIGN_IN, TWO_FACTOR, SIGN_OUT, SIGNED_OUT, CODE, CONFIRM] {
             let page = Page::new("Title", template, values.clone()).with(&Problem::new(Reason::Invalid, text));
             let html = page.html().unwrap();
             assert!(html.contains("&gt;&lt;b&gt;") && !html.contains("<b>") && !html.contains("&lt;p"), "{html}");

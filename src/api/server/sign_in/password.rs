@@ -14,8 +14,8 @@ use super::attempts::{self, Counter, Refusal};
 use super::browser::KNOWN;
 use super::keys::{Sealed, secret};
 use super::pages::redirect;
-use super::session;
 use super::visit::{Visit, event};
+use super::{second_factor, session};
 use crate::console::Console;
 use crate::credential::SESSION_COOKIE;
 
@@ -31,33 +31,52 @@ impl Sealed for Known {
     const SECONDS: i64 = 180 * 24 * 3600;
 }
 
+/// What the right password leads to.
+enum Accepted {
+    SignedIn(Session),
+    NeedsCode(Login),
+}
+
 pub(super) async fn sign_in(visit: Visit) -> Outcome<Response> {
     // What is no address may be a password, so it is neither shown nor audited.
     let email = valid::email(visit.fields.get("email").trim()).unwrap_or_default();
     let started = start(&visit, &email).await;
-    visit.audit(event("signIn", &email, "password"), started.as_ref().err().map(|it| &it.problem)).await;
+    let action = if matches!(started, Ok(Accepted::NeedsCode(_))) { "beginSignIn" } else { "signIn" };
+    visit.audit(event(action, &email, "password"), started.as_ref().err().map(|it| &it.problem)).await;
     match started {
-        Ok(started) => {
-            let known = visit.set_cookie(KNOWN, &visit.seal(&Known { email, id: secret()? })?, Known::SECONDS);
-            Ok(redirect(&visit.next(), vec![session::keep(&visit, SESSION_COOKIE, &started), known]))
-        }
+        Ok(Accepted::SignedIn(started)) => Ok(redirect(&visit.next(), cookies(&visit, &email, &started)?)),
+        Ok(Accepted::NeedsCode(login)) => second_factor::challenge(&visit, &email, &login),
         Err(Refusal { problem, wait }) => {
             Ok(session::choices(&visit, &email).with(&problem).retry_after(wait).into_response())
         }
     }
 }
 
-async fn start(visit: &Visit, email: &str) -> Result<Session, Refusal> {
+/// The `Set-Cookie` values of a completed sign-in.
+pub(super) fn cookies(visit: &Visit, email: &str, started: &Session) -> Outcome<Vec<String>> {
+    let known = visit.seal(&Known { email: email.into(), id: secret()? })?;
+    Ok(vec![session::keep(visit, SESSION_COOKIE, started), visit.set_cookie(KNOWN, &known, Known::SECONDS)])
+}
+
+async fn start(visit: &Visit, email: &str) -> Result<Accepted, Refusal> {
     let known = visit.cookie(KNOWN).and_then(|text| visit.open::<Known>(text)).filter(|it| it.email == email);
     let counters = Counter::of_password(email, &visit.source, known.as_ref().map(|known| known.id.as_str()));
-    match check(&visit.console, email, visit.fields.get("password"), &counters).await? {
-        Some(login) => Ok(visit.console.store.start_session(&login).await?),
-        None => Err(Problem::new(Reason::Unauthenticated, "the email address or the password is wrong").into()),
+    let Some(login) = check(&visit.console, email, visit.fields.get("password"), &counters).await? else {
+        return Err(Problem::new(Reason::Unauthenticated, "the email address or the password is wrong").into());
+    };
+    if visit.console.store.totp_key(&login).await?.is_some() {
+        return Ok(Accepted::NeedsCode(login));
     }
+    Ok(Accepted::SignedIn(visit.console.store.start_session(&login).await?))
 }
 
 /// An unknown person costs the same work as a wrong password, and gives the same answer.
-async fn check(console: &Console, email: &str, password: &str, counters: &[Counter]) -> Result<Option<Login>, Refusal> {
+pub(super) async fn check(
+    console: &Console,
+    email: &str,
+    password: &str,
+    counters: &[Counter],
+) -> Result<Option<Login>, Refusal> {
     if !console.settings.passwords {
         return Err(Problem::new(Reason::Refused, "passwords are switched off by console.passwords").into());
     }

@@ -135,7 +135,7 @@ async fn without_the_database_an_open_app_gets_what_is_its_own_and_nothing_of_ou
 
 #[tokio::test]
 async fn only_the_consoles_own_forms_are_taken() {
-    for path in ["/auth/signin", "/auth/link", "/auth/owner", "/auth/signout", "/auth/device"] {
+    for path in ["/auth/signin", "/auth/two-factor", "/auth/link", "/auth/owner", "/auth/signout", "/auth/device"] {
         for (origin, is_refused) in [("https://shop.test", true), ("null", true), ("https://shpyrd.test", false)] {
             let answer = send(console().visitors, "POST", path, &[("origin", origin)]).await;
             assert_eq!(answer.status() == 403, is_refused, "{path} {origin}");

@@ -19,7 +19,7 @@ use super::keys::Sealed;
 use super::pages::{Page, redirect};
 use crate::console::Console;
 use crate::credential::{self, SESSION_COOKIE, Source, cookie_name};
-use crate::trail;
+use crate::{enrolment, trail};
 
 /// Of a form, in bytes.
 const LONGEST_FORM: usize = 16 << 10;
@@ -124,6 +124,15 @@ pub(super) fn event_by(action: &str, person: &Caller, object: &str) -> AuditEven
 
 /// Sends the browser to the sign-in, and from there to this path.
 pub(super) fn sign_in_first(path: &str, query: &[(&str, &str)]) -> Response {
+    detour("/auth/signin", path, query)
+}
+
+/// Sends the browser to the setup of two-factor authentication, and from there to this path.
+pub(super) fn enrol_first(path: &str, query: &[(&str, &str)]) -> Response {
+    detour(enrolment::PAGE, path, query)
+}
+
+fn detour(first: &str, path: &str, query: &[(&str, &str)]) -> Response {
     let next = format!("{path}?{}", browser::encode(query));
-    redirect(&format!("/auth/signin?{}", browser::encode(&[("next", &next)])), Vec::new())
+    redirect(&format!("{first}?{}", browser::encode(&[("next", &next)])), Vec::new())
 }

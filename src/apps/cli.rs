@@ -39,6 +39,7 @@ mod session;
 mod shell;
 mod store;
 mod terminal;
+mod topics;
 mod tunnel;
 mod verb;
 mod volumes;
@@ -54,6 +55,7 @@ use clap::{Args, Subcommand};
 
 use self::agent::Agent;
 use self::session::Cli;
+use self::topics::GroupVerbs as _;
 use self::verb::Verb;
 
 /// Apps, as a part of an executable.
@@ -87,6 +89,7 @@ const ABOUT: &str = "Build, release and run apps";
 #[derive(Args)]
 #[command(about = ABOUT)]
 #[command(mut_args = OutputArgs::inherited, mut_subcommands = hide_console_verb, after_long_help = CONSOLE_VERBS)]
+#[command(group_verbs())]
 struct AppArgs {
     /// The app [default: `name` of shpyrd.yaml or app.yaml in the current folder]
     #[arg(long, short, global = true, value_name = "NAME")]

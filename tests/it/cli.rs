@@ -81,7 +81,8 @@ fn describe(command: &clap::Command, text: &mut String) {
         arg.hide_env_values(true).hide(hidden)
     });
     writeln!(text, "\n## `{path}`\n\n```text").unwrap();
-    for line in shown.render_long_help().to_string().lines() {
+    // The help of `app` has this heading even when all of its options are hidden.
+    for line in shown.render_long_help().to_string().replace("\nOptions:\n\n\n", "\n").lines() {
         text.push_str(line.trim_end());
         text.push('\n');
     }

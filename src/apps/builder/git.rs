@@ -5,16 +5,17 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use bko_apps_core::api::{BuildFailure, Git};
+use bko_apps_core::api::{BuildFailure, Commit, Git};
 use bko_apps_core::job;
 use url::Url;
 
 use crate::farm::{Farm, option, read};
+use crate::pushed::Repository;
 use crate::report::failure;
 use crate::tree::invalid;
 
-/// Exports the commit with its submodules into `root`.
-pub(crate) async fn fetch(farm: &mut Farm<'_>, git: &Git, root: &Path) -> Result<(), BuildFailure> {
+/// Exports the commit with its submodules into `root`. Returns its subject and author, if the daemon can export them.
+pub(crate) async fn fetch(farm: &mut Farm<'_>, git: &Git, root: &Path) -> Result<Option<Commit>, BuildFailure> {
     let revision = farm.order.revision.as_deref().or(git.revision.as_deref()).filter(|revision| *revision != "HEAD");
     let address = address(&git.url, revision)?;
     farm.log.say(&format!("fetching {address}"));
@@ -24,13 +25,24 @@ pub(crate) async fn fetch(farm: &mut Farm<'_>, git: &Git, root: &Path) -> Result
         let login = login(farm)?;
         words.push(option("--secret=id=GIT_AUTH_HEADER,src", farm.write("git-login", &format!("basic {login}"))?));
     }
-    words.extend(["--".into(), option("--opt=context:source", &address)]);
-    let Err(failed) = farm.build(&words).await?.result() else { return Ok(()) };
+    let words_for = |address: &str| [&words[..], &["--".into(), option("--opt=context:source", address)]].concat();
+    let mut fetched = farm.build(&words_for(&with_git_dir(&address))).await?.result();
+    // An older BuildKit in `daemon.image` takes the query for a part of the repository's address.
+    if fetched.as_ref().is_err_and(|failed| failed.reason == "BuildFailed") {
+        fetched = farm.build(&words_for(&address)).await?.result();
+    }
+    let Err(failed) = fetched else { return Repository::take_from_checkout(root) };
     if failed.reason != "BuildFailed" {
         return Err(failed);
     }
     let hint = hint(&address, &failed.cause);
     Err(failure("SourceUnavailable", format!("cannot fetch {address}; {hint}: {}", failed.cause)))
+}
+
+/// The address with which BuildKit also exports `.git`, with a history of one commit.
+fn with_git_dir(address: &str) -> String {
+    let (repository, revision) = address.split_at(address.find('#').unwrap_or(address.len()));
+    format!("{repository}?keep-git-dir=true{revision}")
 }
 
 /// The user and the token, in base64.
@@ -87,6 +99,12 @@ mod tests {
             assert!(!address(url, None).unwrap_err().cause.contains("hunter2"), "{url}");
         }
         assert!(address("https://h/a", Some("main:folder")).is_err());
+    }
+
+    #[test]
+    fn the_query_comes_before_the_revision() {
+        assert_eq!(with_git_dir("https://h/a.git#0a1b"), "https://h/a.git?keep-git-dir=true#0a1b");
+        assert_eq!(with_git_dir("https://h/a.git"), "https://h/a.git?keep-git-dir=true");
     }
 
     #[test]

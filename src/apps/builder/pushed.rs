@@ -8,7 +8,7 @@ use std::io::{self, BufRead, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use bko_apps_core::api::BuildFailure;
+use bko_apps_core::api::{BuildFailure, Commit};
 use bko_base::printable;
 
 use crate::packs::Packs;
@@ -30,6 +30,7 @@ pub(crate) struct Unpacked {
     pub(crate) size: Size,
     /// For the log.
     pub(crate) notes: Vec<String>,
+    pub(crate) commit: Option<Commit>,
 }
 
 /// Takes the first line of a source that was pushed, and nothing of any other.
@@ -66,17 +67,38 @@ impl Repository {
             let cure = "for the commit of a tag, push 'TAG^{commit}:refs/heads/main'";
             return Err(invalid(format!("a {kind} was pushed, and no commit; {cure}")));
         }
-        let subject = self.end(self.start(&["log", "--no-walk", "--format=%s", commit])?).unwrap_or_default();
+        let described = self.describe(commit);
+        let subject = described.as_ref().map_or("", |described| described.subject.as_str());
         let size = self.export(commit, root, most)?;
         std::fs::remove_dir_all(&self.0).map_err(|error| broken("remove the repository", &error))?;
 
-        let mut notes = vec![format!("commit {commit}: {}", printable::line(&subject, 200))];
+        let mut notes = vec![format!("commit {commit}: {subject}")];
         if root.join(".gitmodules").symlink_metadata().is_ok() {
             let cure = "if the build needs them, run `bko-install app deploy` in a clone";
             notes.push(format!("warning: a push brings no submodules, so their folders are empty; {cure}"));
         }
         notes.extend(crate::lfs::warning(root));
-        Ok(Unpacked { size, notes })
+        Ok(Unpacked { size, notes, commit: described })
+    }
+
+    /// Reads the commit that BuildKit has checked out into `root`, and removes `.git`, which must not reach the image.
+    pub(crate) fn take_from_checkout(root: &Path) -> Result<Option<Commit>, BuildFailure> {
+        let repository = Self(root.join(".git"));
+        if !repository.0.symlink_metadata().is_ok_and(|found| found.is_dir()) {
+            return Ok(None);
+        }
+        let commit = repository.describe("HEAD");
+        std::fs::remove_dir_all(&repository.0).map_err(|error| broken("remove the repository", &error))?;
+        Ok(commit)
+    }
+
+    /// Reads a commit's subject and author. A build does not fail for the lack of them.
+    fn describe(&self, revision: &str) -> Option<Commit> {
+        let log = self.start(&["log", "--no-walk", "--encoding=UTF-8", "--format=%H%x00%an%x00%s", revision, "--"]);
+        let printed = self.end(log.ok()?).ok()?;
+        let (id, rest) = printed.split_once('\0')?;
+        let (author, subject) = rest.split_once('\0')?;
+        Some(Commit::new(id, subject, author))
     }
 
     fn create(&self, commit: &str) -> Result<(), BuildFailure> {

@@ -1,6 +1,6 @@
 //! Failures, and a report that fits a termination message. Pure.
 
-use bko_apps_core::api::BuildFailure;
+use bko_apps_core::api::{BuildFailure, Commit};
 use bko_apps_core::job::{LONGEST_REPORT, Report};
 use bko_apps_core::validate::Problem;
 use bko_base::printable::clip;
@@ -33,6 +33,11 @@ pub(crate) fn message(mut report: Report, clean: impl Fn(&str) -> String) -> Str
     }
     let mut steps: Vec<_> = std::mem::take(&mut report.steps).into_iter().enumerate().collect();
     steps.sort_by_key(|(_, step)| std::cmp::Reverse(step.millis));
+    report.commit = report.commit.take().map(|commit| Commit::new(&commit.id, &clean(&commit.subject), &commit.author));
+    // The longest Procfile or failure leaves no space for a commit, and a build needs those more.
+    if json(&report).len() > LONGEST_REPORT {
+        report.commit = None;
+    }
     let mut size = json(&report).len();
     let fitting = steps.into_iter().map_while(|(index, mut step)| {
         step.name = clip(&clean(&step.name), LONGEST_NAME);
@@ -69,6 +74,16 @@ mod tests {
         assert!(kept > 10 && report.total_steps == 500);
         assert!(report.steps.iter().all(|step| step.millis >= 500 - kept));
         assert!(report.steps.is_sorted_by_key(|step| &step.name));
+    }
+
+    #[test]
+    fn a_commit_is_left_out_only_if_the_report_would_not_fit() {
+        let commit = Some(Commit::new("a", &"🙂".repeat(200), &"🙂".repeat(100)));
+        let beside = |length: usize| {
+            let procfile = [("web".to_owned(), "x".repeat(length))].into();
+            fitted(Report { commit: commit.clone(), procfile, ..Report::default() }).commit
+        };
+        assert_eq!((beside(100), beside(3000)), (commit.clone(), None));
     }
 
     #[test]

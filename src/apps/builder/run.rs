@@ -6,7 +6,7 @@ use std::io::BufReader;
 use std::path::Path;
 
 use anyhow::Context as _;
-use bko_apps_core::api::{Blob, BuildFailure, BuildPhase};
+use bko_apps_core::api::{Blob, BuildFailure, BuildPhase, Commit};
 use bko_apps_core::job::{FileUse, Order, Report};
 use bko_apps_core::marker::IMAGE_PUSHED;
 use bko_apps_core::no_cache::JobOrder;
@@ -48,7 +48,8 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
     let JobOrder { order, no_cache } = serde_json::from_str(&args.order)
         .map_err(|error| failure("JobFailed", format!("cannot read what to build: {error}")))?;
     let mut farm = Farm::open(args, &order, log)?;
-    let whole = fetch(&mut farm).await?;
+    let (whole, commit) = fetch(&mut farm).await?;
+    report.commit = commit;
     if let Some(folder) = &order.settings_folder {
         report.file = source_file::read(&whole, folder, |line| farm.log.say(line))?;
     }
@@ -105,15 +106,17 @@ fn secrets(farm: &mut Farm<'_>) -> Result<Vec<OsString>, BuildFailure> {
     Ok(words)
 }
 
-async fn fetch(farm: &mut Farm<'_>) -> Result<Tree, BuildFailure> {
+async fn fetch(farm: &mut Farm<'_>) -> Result<(Tree, Option<Commit>), BuildFailure> {
     let (source, root) = (&farm.order.source, farm.path("source"));
     tree::make_folder(&root).map_err(|error| broken("make the folder of the source", &error))?;
-    match (&source.blob, &source.git) {
+    let commit = match (&source.blob, &source.git) {
         (Some(blob), None) => archive(farm, blob, &root).await?,
         (None, Some(git)) => git::fetch(farm, git, &root).await?,
         _ => return Err(tree::invalid("want one of source.git and source.blob".into())),
-    }
-    Tree::open(&root, "")
+    };
+    // The revision of an annotated tag may be the tag's own hash, and a release finds its commit by the revision.
+    let commit = commit.map(|commit| Commit { id: farm.order.revision.clone().unwrap_or(commit.id), ..commit });
+    Ok((Tree::open(&root, "")?, commit))
 }
 
 /// The part of the source that is built.
@@ -127,7 +130,7 @@ fn open(farm: &Farm<'_>, root: &Path) -> Result<Tree, BuildFailure> {
     tree.with_app(source.app_path.as_deref().unwrap_or_default())
 }
 
-async fn archive(farm: &mut Farm<'_>, blob: &Blob, root: &Path) -> Result<(), BuildFailure> {
+async fn archive(farm: &mut Farm<'_>, blob: &Blob, root: &Path) -> Result<Option<Commit>, BuildFailure> {
     farm.log.say(&format!("fetching the archive {}", blob.sha256));
     let token = read(&farm.args.credentials_dir.join("token"))?;
     farm.log.hide_password(&token);
@@ -147,15 +150,16 @@ async fn archive(farm: &mut Farm<'_>, blob: &Blob, root: &Path) -> Result<(), Bu
     let unpacking = tokio::task::spawn_blocking(move || match packs {
         Some(packs) => repository.unpack(file, &packs, &commit, &root, unpack::LARGEST),
         None => match unpack::unpack(file, &root, unpack::LARGEST) {
-            Ok(size) => Ok(pushed::Unpacked { size, notes: Vec::new() }),
+            Ok(size) => Ok(pushed::Unpacked { size, notes: Vec::new(), commit: None }),
             Err(error) => Err(tree::invalid(error.to_string())),
         },
     });
     let unpacked = farm.unless_stopped(unpacking).await?.map_err(|error| unread(error.into()))?;
-    let pushed::Unpacked { size, notes } = unpacked?;
+    let pushed::Unpacked { size, notes, commit } = unpacked?;
     notes.iter().for_each(|note| farm.log.say(note));
     farm.log.say(&format!("unpacked {} entries, {} bytes", size.entries, size.bytes));
-    std::fs::remove_file(path).map_err(unread)
+    std::fs::remove_file(path).map_err(unread)?;
+    Ok(commit)
 }
 
 #[cfg(test)]

@@ -141,6 +141,7 @@ pub(super) async fn prepare(
         source: args.image.is_none().then(|| source(args, file.as_ref(), context.as_ref())),
         settings: file.map(Settings::from),
         subject: commit.as_ref().map(|commit| commit.subject.clone()),
+        author: None,
         rehearse,
     };
     if !is_dry {
@@ -152,6 +153,7 @@ pub(super) async fn prepare(
         context.iter().for_each(|context| cli.say(&format!("The source is all of {}", context.folder.display())));
         let tree = committed.filter(|_| context.is_none()).map_or_else(|| Tree::of(top, commit.as_ref()), Ok)?;
         let sha256 = upload(cli, &app, &checked, tree).await?;
+        deploy.author = commit.as_ref().filter(|_| checked.accepts_author).map(|commit| commit.author.clone());
         let blob = Some(Blob { sha256, url: None, r#ref: commit.map(|commit| commit.hash) });
         deploy.source = deploy.source.map(|source| Source { blob, ..source });
     }

@@ -1,7 +1,7 @@
 //! `app releases`. Shell.
 
 use bko_apps_addons_core::rehearsal_report;
-use bko_apps_core::api::{Binding, Rehearsal, Release, ReleasePhase, ReleaseSpec, annotation};
+use bko_apps_core::api::{Binding, Reason, Rehearsal, Release, ReleasePhase, ReleaseSpec, annotation};
 use bko_apps_core::bindings::PUBLIC_VARS;
 use bko_base::table;
 use kube::ResourceExt as _;
@@ -15,6 +15,9 @@ use crate::ops::{Cause, Outcome};
 
 fn describe(one: &Release) -> Value {
     let mut json = flat(&one.metadata, &one.spec, &one.status, one.phase());
+    if let Some(commit) = one.commit() {
+        json["commit"] = bko_base::json::to_value(&commit);
+    }
     if one.is_trimmed() {
         json["trimmed"] = true.into();
     }
@@ -24,6 +27,15 @@ fn describe(one: &Release) -> Value {
 fn reason(spec: &ReleaseSpec) -> String {
     let to = spec.rollback_to.map_or(String::new(), |to| format!(" to v{to}"));
     format!("{:?}{to}", spec.reason).to_lowercase()
+}
+
+/// What the release changes. A rollback and a promotion name the commit that they bring.
+fn subject(release: &Release) -> Option<String> {
+    let spec = &release.spec;
+    let is_promotion = spec.reason == Reason::Deploy && spec.build.is_none();
+    let brought = release.commit().filter(|_| is_promotion || spec.reason == Reason::Rollback);
+    let parts = Vec::from_iter(spec.subject.clone().into_iter().chain(brought.map(|commit| commit.subject)));
+    (!parts.is_empty()).then(|| parts.join(": "))
 }
 
 /// The phase `Phase` says nothing beside its label.
@@ -65,13 +77,14 @@ pub(super) async fn run(cli: &Cli, number: Option<u32>) -> Outcome {
             reason(spec),
             cell(spec.build),
             short(spec.revision.as_deref()),
+            cell(release.commit().map(|commit| bko_base::printable::clip(&commit.author, 20))),
             cell(spec.actor.as_ref()),
             age(release.metadata.creation_timestamp.as_ref()),
-            cell(spec.subject.as_ref().map(|subject| bko_base::printable::clip(subject, 50))),
+            cell(subject(release).map(|subject| bko_base::printable::clip(&subject, 50))),
             spec.note.clone().unwrap_or_default(),
         ]
     });
-    let head = ["RELEASE", "PHASE", "REASON", "BUILD", "REVISION", "ACTOR", "AGE", "SUBJECT", "NOTE"];
+    let head = ["RELEASE", "PHASE", "REASON", "BUILD", "REVISION", "AUTHOR", "ACTOR", "AGE", "SUBJECT", "NOTE"];
     cli.show(&releases.iter().map(describe).collect(), &table::plain(head, rows))
 }
 
@@ -93,6 +106,8 @@ fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsa
         ("Actor", spec.actor.clone()),
         ("Age", Some(age(release.metadata.creation_timestamp.as_ref()))),
         ("Revision", spec.revision.clone()),
+        ("Commit", release.commit().map(|commit| commit.subject)),
+        ("Author", release.commit().map(|commit| commit.author)),
         ("Image", Some(image_name(spec))),
         ("Trimmed", release.is_trimmed().then(|| "its image was deleted to free disk space".to_owned())),
         ("Processes", list(&Vec::from_iter(spec.processes.keys().cloned()))),
@@ -126,6 +141,22 @@ mod tests {
         let release = Release { status: bko_base::json::from_value(&status).unwrap(), ..Release::default() };
         let want = "Reason     CrashLoop: web ends\n  | fatal: DATABASE_URL is not set\nHint       set it";
         assert_eq!(cause_fields(&Cause::of_release(&release).unwrap()), want);
+    }
+
+    #[test]
+    fn a_rollback_and_a_promotion_name_the_commit_that_they_bring() {
+        let shown = |reason, build, own: Option<&str>| {
+            let mut release = Release::default();
+            (release.spec.reason, release.spec.build, release.spec.subject) = (reason, build, own.map(Into::into));
+            let commit = bko_apps_core::api::Commit::new("a", "Add a cart", "author");
+            bko_apps_core::api::Commit::write(Some(&commit), &mut release.metadata);
+            assert_eq!(describe(&release)["commit"], json!({"id": "a", "subject": "Add a cart", "author": "author"}));
+            subject(&release).unwrap()
+        };
+        assert_eq!(shown(Reason::Rollback, Some(1), None), "Add a cart");
+        assert_eq!(shown(Reason::Deploy, None, Some("Promote staging v2")), "Promote staging v2: Add a cart");
+        assert_eq!(shown(Reason::Deploy, Some(1), Some("Add a cart")), "Add a cart");
+        assert_eq!(shown(Reason::Config, Some(1), Some("Set A")), "Set A");
     }
 
     #[test]

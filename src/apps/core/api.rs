@@ -5,6 +5,7 @@
 mod addons;
 mod app;
 mod build;
+mod commit;
 mod connection;
 mod data;
 pub mod definitions;
@@ -25,6 +26,7 @@ mod volume;
 pub use addons::*;
 pub use app::*;
 pub use build::*;
+pub use commit::*;
 pub use connection::*;
 pub use data::*;
 pub use domain::*;

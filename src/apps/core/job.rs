@@ -100,6 +100,9 @@ pub struct Report {
     pub failure: Option<BuildFailure>,
     /// What was used.
     pub strategy: Option<Strategy>,
+    /// The commit that was built, if the source has Git's history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commit: Option<crate::api::Commit>,
     /// The Procfile: process types and their shell commands.
     pub procfile: BTreeMap<String, String>,
     /// How the source closes the app, if it does.

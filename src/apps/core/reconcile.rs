@@ -9,6 +9,7 @@ mod addon_sleep;
 mod bindings;
 mod builds;
 mod cancel;
+mod commits;
 mod config_vars;
 mod connection;
 mod context;

@@ -1,6 +1,6 @@
 //! A source or an image, and the app's settings, in one update of the App. Shell.
 
-use bko_apps_core::api::{App, AppSpec, Binding, Source, annotation};
+use bko_apps_core::api::{App, AppSpec, Binding, Commit, Source, annotation};
 use bko_apps_core::config::Config;
 use bko_apps_core::settings_file::source::{Following, app_folder};
 use bko_apps_core::{rehearsal_request, settings_file, validate};
@@ -33,6 +33,8 @@ pub struct Deploy {
     pub may_not_set_access: bool,
     /// What the list of releases calls it, such as the subject of a commit.
     pub subject: Option<String>,
+    /// The author of the commit that the archive's `ref` names. With it, `subject` is recorded as that commit's.
+    pub author: Option<String>,
     /// Whether its release is rehearsed first. Default: as the app's setting says.
     pub rehearse: Option<bool>,
 }
@@ -56,6 +58,9 @@ pub struct Checked {
     pub builder: Option<String>,
     /// Whether an earlier version of the platform made the live release, perhaps without its submodules.
     pub is_of_an_earlier_version: bool,
+    /// Whether a deploy may name an `author`. An earlier console leaves this out, and refuses that field.
+    #[serde(default)]
+    pub accepts_author: bool,
 }
 
 impl Change {
@@ -78,6 +83,7 @@ impl Deploy {
             spec: AppSpec { source: app.spec.source, build: app.spec.build, ..AppSpec::default() },
             builder: config.map(|config| config.builder),
             is_of_an_earlier_version: live.ok().flatten().is_some_and(|live| !live.spec.image_defaults),
+            accepts_author: true,
         })
     }
 
@@ -124,11 +130,18 @@ impl Deploy {
         if let Some(subject) = self.subject.as_ref().filter(|subject| !subject.is_empty()) {
             app.annotations_mut().insert(annotation::SUBJECT.into(), printable::line(subject, 200));
         }
+        Commit::write(self.commit().as_ref(), &mut app.metadata);
         let checked = config.map_or(Ok(()), |config| validate::spec(&app.spec, config));
         checked.and_then(|()| bko_apps_core::schedule::check_new(&app.spec.processes, &[&before])).map_err(|problem| {
             let place = self.settings.as_ref().map_or(String::new(), |settings| format!("{}: ", settings.place));
             usage(format!("{place}{} ({})", problem.message, problem.reason))
         })
+    }
+
+    /// The commit of an archive, as the deployer describes it.
+    fn commit(&self) -> Option<Commit> {
+        let id = self.source.as_ref()?.blob.as_ref()?.r#ref.as_ref()?;
+        Some(Commit::new(id, self.subject.as_deref().unwrap_or_default(), self.author.as_ref()?))
     }
 
     /// The annotation names this deploy, and so holds for no later one.

@@ -4,7 +4,7 @@ mod commits;
 
 use std::collections::BTreeSet;
 
-use bko_apps_core::api::{App, AppPhase, Binding, Process, ReleaseSpec, annotation};
+use bko_apps_core::api::{App, AppPhase, Binding, Commit, Process, Release, ReleaseSpec, annotation};
 use bko_apps_core::config::Config;
 use bko_apps_core::preview;
 use bko_apps_core::promotion::{Promotion, private_digest};
@@ -57,6 +57,7 @@ struct Origin {
     ctx: Context,
     app: App,
     live: ReleaseSpec,
+    commit: Option<Commit>,
 }
 
 impl Origin {
@@ -72,16 +73,18 @@ impl Origin {
             return Err(refused(format!("{from} is a preview, and none is promoted"))
                 .hint(format!("merge its pull request, and promote from {parent}")));
         }
-        let live = live(&ctx, &app).await?;
+        let live: Option<Release> = ctx.release(app.status.as_ref().and_then(|status| status.live_release)).await?;
         let live = live.ok_or_else(|| refused(format!("{from} has no live release")).hint("deploy it first"))?;
-        Ok(Self { ctx, app, live })
+        Ok(Self { ctx, app, commit: live.commit(), live: live.spec })
     }
 
     fn apply(&self, app: &mut App, config: Option<&Config>) -> Outcome {
         let (promotion, live) = (Promotion::new(&self.live, app), &self.live);
         promotion.write(live, &self.app.spec.processes, app).map_err(|why| Failure::new(Code::Refused, why))?;
         let subject = Some(format!("Promote {} v{}", live.app, live.number));
-        Deploy { image: Some(promotion.image), subject, ..Deploy::default() }.apply(app, config)
+        Deploy { image: Some(promotion.image), subject, ..Deploy::default() }.apply(app, config)?;
+        Commit::write(self.commit.as_ref(), &mut app.metadata);
+        Ok(())
     }
 
     /// Fails as the promotion would, and writes nothing. Returns the App as it would be.

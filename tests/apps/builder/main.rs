@@ -163,6 +163,7 @@ async fn a_commit_is_fetched_with_a_token_and_its_links_reach_no_credential() {
     world.write("git/token", &format!("{}\n", servers::GIT_TOKEN));
     let built = world.build(source("app"), json!({})).await.succeeded();
     assert_eq!((built.report.procfile["worker"].as_str(), built.report.total_steps), ("first", 1));
+    assert_eq!(json!(built.report.commit), json!({"id": commit, "subject": "first", "author": "a"}));
     let declared = json!({"file": "app/shpyrd.yaml", "access": "authenticated", "exposure": "internal"});
     assert_eq!(json!(built.report.declared), declared);
     assert!(built.log.contains("warning: this deploy does not read these settings of app/shpyrd.yaml: env;"));

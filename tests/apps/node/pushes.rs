@@ -105,6 +105,8 @@ impl Pusher<'_> {
             git push $REMOTE main";
         let live = format!("remote: Release v1 is live: {}", self.app.url(""));
         mentions(&self.sh(0, script).await?, &["COPY index.html", &live, "main -> main"])?;
+        let release = &self.app.world.object(name, "releases").await?["items"][0];
+        ensure!(release["spec"]["subject"] == "Begin", "{release}");
         self.serves(1, "the first page").await
     }
 

@@ -28,6 +28,10 @@ pub(super) struct ReleaseSummary {
     actor: Option<String>,
     image: String,
     revision: Option<String>,
+    /// The first line of the message of that revision's commit.
+    commit_subject: Option<String>,
+    /// The author of that commit.
+    commit_author: Option<String>,
     build: Option<u32>,
     rollback_to: Option<u32>,
     created_at: Option<Time>,
@@ -62,6 +66,8 @@ impl ReleaseSummary {
             actor: spec.actor.clone(),
             image: spec.app_image().reference.clone(),
             revision: spec.revision.clone(),
+            commit_subject: release.commit().map(|commit| commit.subject),
+            commit_author: release.commit().map(|commit| commit.author),
             build: spec.build,
             rollback_to: spec.rollback_to,
             created_at: release.creation_timestamp(),

@@ -52,6 +52,9 @@ pub struct Deployment {
     pub settings_file: Option<String>,
     /// What the list of releases calls it, such as the subject of a commit.
     pub subject: Option<String>,
+    /// The author of the commit that `blob.ref` names. With it, `subject` is recorded as that commit's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub author: Option<String>,
     /// Whether the release is first rehearsed on copies of the app's databases. Default: as `rehearsal.enabled` says.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rehearse: Option<bool>,
@@ -187,6 +190,7 @@ impl Deployment {
             settings: deploy.settings.as_ref().map(covered),
             settings_file: deploy.settings.as_ref().map(|settings| settings.place.clone()),
             subject: deploy.subject.as_ref().map(|subject| printable::line(subject, LONGEST_TEXT)),
+            author: deploy.author.as_ref().map(|author| printable::line(author, LONGEST_TEXT)),
             rehearse: deploy.rehearse,
             note,
         }
@@ -194,7 +198,7 @@ impl Deployment {
 
     /// One that names nothing to release stands for an archive that is still to be packed.
     pub(in crate::api) fn read(self) -> Outcome<Deploy> {
-        let Self { image, git, blob, sub_path, app_path, settings, switch_to, subject, rehearse, .. } = self;
+        let Self { image, git, blob, sub_path, app_path, settings, switch_to, subject, author, rehearse, .. } = self;
         let is_source = git.is_some() || blob.is_some() || sub_path.is_some() || app_path.is_some();
         if (image.is_some() && is_source) || (git.is_some() && blob.is_some()) {
             return Err(usage("want only one of image, git and blob, and no paths for an image"));
@@ -211,6 +215,7 @@ impl Deployment {
             ("subPath", sub_path.as_ref()),
             ("appPath", app_path.as_ref()),
             ("subject", subject.as_ref()),
+            ("author", author.as_ref()),
         ];
         texts.into_iter().try_for_each(|(field, text)| check_text(field, text))?;
         if switch_to.len() > MOST_NAMED {
@@ -219,7 +224,7 @@ impl Deployment {
         let place = printable::line(self.settings_file.as_deref().unwrap_or(Settings::NO_FILE), LONGEST_TEXT);
         let settings = settings.map(read_settings).transpose()?.map(|spec| Settings { place, spec });
         let source = image.is_none().then_some(Source { git, blob, sub_path, app_path });
-        Ok(Deploy { image, switch_to, source, settings, subject, rehearse, ..Deploy::default() })
+        Ok(Deploy { image, switch_to, source, settings, subject, author, rehearse, ..Deploy::default() })
     }
 }
 

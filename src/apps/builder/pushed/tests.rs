@@ -148,3 +148,24 @@ fn the_history_that_a_release_has_stored_is_unpacked() {
     assert_eq!(text(&root, "message.txt"), "The second push.\n");
     assert!(text(&root, "Procfile").starts_with("web:"), "the first push's files are missing");
 }
+
+#[test]
+#[ignore = "needs git; run make test"]
+fn a_push_and_a_checkout_both_give_the_subject_and_the_author() {
+    let work = Work::new("sha1");
+    work.commit("echo a >a");
+    let amend = "git commit -q --amend --author 'Some One <one@example.org>' -m \"$(printf 'Fix \\033[2Jit')\" -m body";
+    let id = work.line(&format!("{amend}; git rev-parse HEAD"));
+    let want = Some(Commit { id: id.clone(), subject: "Fix \u{fffd}[2Jit".into(), author: "Some One".into() });
+
+    let (root, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (pack, packs) = (work.pack("HEAD"), Packs { is_shallow: false, earlier: Vec::new() });
+    let pushed = Repository(folder.path().join("git")).unpack(pack.as_slice(), &packs, &id, root.path(), LARGEST);
+    assert_eq!(pushed.unwrap().commit, want);
+
+    let checkout = folder.path().join("checkout");
+    work.shell(&format!("git clone -q --depth=1 \"file://$PWD\" '{}'", checkout.display()));
+    assert_eq!(Repository::take_from_checkout(&checkout).unwrap(), want);
+    assert!(checkout.join("a").exists() && !checkout.join(".git").exists());
+    assert_eq!(Repository::take_from_checkout(&checkout).unwrap(), None);
+}

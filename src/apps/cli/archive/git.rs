@@ -81,6 +81,7 @@ pub(super) fn submodules(folder: &Path) -> Vec<PathBuf> {
 pub(in crate::cli) struct Commit {
     pub(in crate::cli) hash: String,
     pub(in crate::cli) subject: String,
+    pub(in crate::cli) author: String,
 }
 
 impl Commit {
@@ -93,8 +94,10 @@ impl Commit {
         if answer(folder, &["ls-tree", &hash]).map_err(none)?.is_empty() {
             return Err(none(io::Error::other("the last commit has no file in it")));
         }
-        let args = ["log", "-1", "--no-show-signature", "--encoding=UTF-8", "--format=%s", &hash, "--"];
-        Ok(Self { subject: answer(folder, &args).unwrap_or_default(), hash })
+        let args = ["log", "-1", "--no-show-signature", "--encoding=UTF-8", "--format=%an%x00%s", &hash, "--"];
+        let printed = answer(folder, &args).unwrap_or_default();
+        let (author, subject) = printed.split_once('\0').unwrap_or_default();
+        Ok(Self { subject: subject.into(), author: author.into(), hash })
     }
 
     pub(in crate::cli) fn is_behind(folder: &Path) -> bool {

@@ -98,6 +98,7 @@ fn a_commit_gives_its_folder_as_a_checkout_has_it() {
     }
     assert!(Commit::is_behind(&web));
     assert_eq!(Commit::of(&web).unwrap().subject, "The first");
+    assert!(!Commit::of(&web).unwrap().author.is_empty());
 
     let tree = committed(&web);
     assert_eq!(tree.text(Path::new("Dockerfile")).unwrap().unwrap(), "FROM a");

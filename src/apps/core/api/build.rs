@@ -7,7 +7,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Access, BuildSettings, Exposure, ImageConfig, Source, Strategy, is_default};
+use super::{Access, BuildSettings, Commit, Exposure, ImageConfig, Source, Strategy, is_default};
 
 /// One source, built once. The controller makes it, and it cannot change.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -63,6 +63,9 @@ pub struct BuildStatus {
     /// What `auto` chose.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strategy: Option<Strategy>,
+    /// The commit that was built, if the source is a Git repository or was pushed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commit: Option<Commit>,
     /// The digest of its image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,

@@ -224,6 +224,7 @@ fn ended(
         let log = last_attempt(&pods).map(|pod| pass.log(pod, REPORT_PIECES)).transpose()?;
         report.file = log.and_then(crate::job::printed_report).and_then(|printed| printed.file);
     }
+    status.commit = report.commit.map(|commit| commit.sanitized());
     (status.strategy, status.steps) = (report.strategy, report.steps);
     (status.total_steps, status.cached_steps) = (report.total_steps, report.cached_steps);
     if let Some(failure) = report.failure {

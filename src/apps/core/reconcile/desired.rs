@@ -15,10 +15,10 @@ use super::context::{Pass, State, Step, hash};
 use super::environment::{self, Environment, Variables};
 use super::images::{self, Answer, Origin};
 use super::{
-    Write, default_env, health_checks, identity, openness, quota, rehearsals, rollout, schedules, sizes, source_file,
+    Write, commits, default_env, health_checks, identity, openness, quota, rehearsals, rollout, schedules, sizes, source_file,
     volumes,
 };
-use crate::api::{Basis, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
+use crate::api::{Basis, Commit, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
 use crate::quantity::seconds;
 use crate::validate::{self, Past, Problem};
 use crate::{mounts, project, promotion, render, root};
@@ -255,6 +255,8 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
     let asker = asker(pass, &spec).and_then(|metadata| metadata.annotations.as_ref());
     let public = public_variables(pass, &spec);
     let said = |name| asker?.get(name).map(|text| printable::line(text, 200));
+    let commit = commits::find(pass, &spec);
+    let subject = said(annotation::SUBJECT).or_else(|| commits::subject(pass, &spec, commit.as_ref()));
     let spec = ReleaseSpec {
         app: pass.name.into(),
         number,
@@ -262,7 +264,7 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
         actor: said(annotation::ACTOR),
         note: said(annotation::RELEASE_NOTE),
         rollout: Some(rollout(pass)),
-        subject: said(annotation::SUBJECT).or_else(|| has_new_credentials(pass, &spec).then(|| renewal(pass, &public))),
+        subject: subject.or_else(|| has_new_credentials(pass, &spec).then(|| renewal(pass, &public))),
         ..spec
     };
     let spec = ReleaseSpec { default_env: default_env::resolve(pass, &spec), ..spec };
@@ -270,6 +272,7 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
     if !public.is_empty() {
         metadata.annotations.get_or_insert_default().insert(crate::bindings::PUBLIC_VARS.into(), public.join(","));
     }
+    Commit::write(commit.as_ref(), &mut metadata);
     rehearsals::stamp(pass, &spec, &mut metadata);
     let mut release = Release { metadata, spec, status: None };
     if may_be_first_on_its_node(pass, &release.spec) {

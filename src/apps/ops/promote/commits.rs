@@ -32,7 +32,7 @@ pub(crate) struct Commit {
     pub(crate) id: String,
     /// It may be empty.
     pub(crate) subject: String,
-    /// For a release, who has deployed it.
+    /// For a release that has not recorded its commit, who has deployed it.
     pub(crate) author: String,
 }
 
@@ -96,7 +96,7 @@ async fn compare(ctx: &Context, app: &App, base: &str, head: &str, asker: Asker)
 /// Walks back from release `next` until it meets `old`. `releases` has the newest first.
 fn released(releases: &[Release], old: Option<&ReleaseSpec>, mut next: u32) -> Commits {
     let (mut commits, mut is_forward) = (Vec::<Commit>::new(), None);
-    for Release { spec, status, .. } in releases {
+    for release @ Release { spec, status, .. } in releases {
         let was_live = status.as_ref().is_some_and(|status| status.live_at.is_some());
         if spec.number > next || (spec.number < next && !was_live) {
             continue;
@@ -111,7 +111,10 @@ fn released(releases: &[Release], old: Option<&ReleaseSpec>, mut next: u32) -> C
         }
         let id = spec.revision.as_deref().unwrap_or_else(|| digest(spec).trim_start_matches("sha256:"));
         let told = |text: &Option<String>| text.clone().filter(|_| spec.reason == Reason::Deploy).unwrap_or_default();
-        let commit = Commit::new(id, &told(&spec.subject), &told(&spec.actor));
+        let commit = match release.commit() {
+            Some(recorded) => Commit::new(id, &recorded.subject, &recorded.author),
+            None => Commit::new(id, &told(&spec.subject), &told(&spec.actor)),
+        };
         // The oldest release of a commit is the one that tells of it.
         commits.pop_if(|newer| newer.id == commit.id);
         commits.push(commit);
@@ -135,6 +138,16 @@ mod tests {
         (spec.revision, spec.image.reference) = (Some(commit.repeat(40)), format!("staging@sha256:{commit}"));
         let status = json!({"liveAt": was_live.then_some("2026-01-01T00:00:00Z")});
         Release { status: bko_base::json::from_value(&status).unwrap(), ..release }
+    }
+
+    #[test]
+    fn a_release_that_has_recorded_its_commit_gives_the_author_and_not_the_deployer() {
+        let mut only = release(1, "a", Reason::Config, true);
+        only.spec.actor = Some("deployer".into());
+        let recorded = bko_apps_core::api::Commit::new(&"a".repeat(40), "Add a cart", "author");
+        bko_apps_core::api::Commit::write(Some(&recorded), &mut only.metadata);
+        let found = released(&[only], None, 1).commits;
+        assert_eq!((found[0].subject.as_str(), found[0].author.as_str()), ("Add a cart", "author"));
     }
 
     #[test]

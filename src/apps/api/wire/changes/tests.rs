@@ -14,6 +14,7 @@ fn a_deploy_arrives_as_it_was_sent() {
         source: Some(Source { blob: Some(blob), app_path: Some("web".into()), ..Source::default() }),
         settings: Some(Settings { place: "shpyrd.yaml".into(), spec: bko_base::json::from_value(&settings).unwrap() }),
         subject: Some("Mend the cart".into()),
+        author: Some("Some One".into()),
         rehearse: Some(false),
         ..Deploy::default()
     };
@@ -23,6 +24,7 @@ fn a_deploy_arrives_as_it_was_sent() {
 #[test]
 fn an_earlier_console_meets_no_new_field_unless_it_is_asked_for() {
     assert_eq!(json!(Deployment::new(&Deploy::default(), None)).get("rehearse"), None);
+    assert_eq!(json!(Deployment::new(&Deploy::default(), None)).get("author"), None);
 }
 
 #[test]

@@ -25,6 +25,7 @@ mod masking;
 mod new_volumes;
 mod notices;
 mod openness;
+mod own_address;
 mod pass;
 mod policy_wait;
 mod priorities;

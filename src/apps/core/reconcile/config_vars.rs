@@ -10,7 +10,7 @@ use kube_core::ResourceExt as _;
 
 use super::context::{Pass, State, Step, Stop, ask};
 use super::environment::{self, Environment, Variables};
-use super::{Question, images};
+use super::{Question, images, own_address};
 use crate::api::{AppPhase, ReleaseSpec, annotation};
 use crate::project;
 use crate::validate::config_vars::names;
@@ -43,12 +43,14 @@ fn is_set(pass: &Pass<'_>, wanted: &Environment, name: &str) -> bool {
 /// The required variables that `wanted` lacks. `then` ends the hint, and says what follows once they are set.
 pub(super) fn missing(pass: &Pass<'_>, wanted: &Environment, then: &str) -> Option<Missing> {
     let (needs, mut lacking) = (&pass.app.spec.config, BTreeMap::<&str, Option<String>>::new());
+    let address = own_address::variables(pass);
     let exists = |name: &str| wanted.get(name).is_some() || is_bound(pass, name);
     for (name, need) in needs {
         if need.required && !is_set(pass, wanted, name) {
             lacking.insert(name, need.description.as_ref().map(|text| printable::line(text, 100)));
         }
-        for part in need.from.iter().filter(|_| !exists(name)).flat_map(|from| names(from)).filter(|it| !exists(it)) {
+        let parts = need.from.iter().filter(|_| !exists(name)).flat_map(|from| names(from));
+        for part in parts.filter(|part| !exists(part) && !address.contains_key(*part)) {
             lacking.entry(part).or_insert_with(|| Some(format!("{name} is made of it")));
         }
     }
@@ -84,6 +86,8 @@ pub(super) fn unfilled(pass: &Pass<'_>, spec: &ReleaseSpec, environment: &Enviro
     let bucket = |name: &str| spec.bindings.iter().find(|one| one.public_variable().as_deref() == Some(name));
     let derived = spec.default_env.from.iter().filter(|(name, _)| lacks(name));
     let parts = derived.flat_map(|(name, from)| names(from).map(move |part| (part, Some(name))));
+    let address = own_address::variables(pass);
+    let parts = parts.filter(|(part, _)| !address.contains_key(*part));
     let is_current = spec.basis.image != images::rolled_back(pass);
     let required =
         pass.app.spec.config.iter().filter(|(name, need)| is_current && need.required && bucket(name).is_some());

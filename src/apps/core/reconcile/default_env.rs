@@ -7,6 +7,7 @@ use bko_base::json;
 
 use super::context::{Pass, hash};
 use super::environment::{self, Environment};
+use super::own_address;
 use crate::api::{Compatibility, DefaultEnv, Process, ReleaseSpec};
 use crate::config::RoutingMode;
 use crate::project;
@@ -70,7 +71,10 @@ pub(super) fn resolve_in(pass: &Pass<'_>, spec: &ReleaseSpec, own: &Environment)
         }
         values.retain(|name, _| is_unset(name));
     }
-    shared.extend(from.iter().map(|(name, text)| (name.clone(), for_kubernetes(text))));
+    let mut address = own_address::variables(pass);
+    address.retain(|name, _| is_unset(name));
+    shared.extend(from.iter().map(|(name, text)| (name.clone(), for_kubernetes(text, &address))));
+    shared.extend(address);
     shared.retain(|name, _| own.get(name).is_none());
     DefaultEnv { compatibility, from, shared, processes }
 }
@@ -111,10 +115,11 @@ fn of_dyno(name: &str, process: &Process, web_memory: i128) -> Values {
     sized.chain([("DYNO".to_owned(), format!("{name}.1"))]).collect()
 }
 
-fn for_kubernetes(from: &str) -> String {
+/// Kubernetes replaces only the names of variables that come earlier in a container, so `known` values are written out.
+fn for_kubernetes(from: &str, known: &Values) -> String {
     let written = |part| match part {
         Part::Text(text) => text.replace('$', "$$"),
-        Part::Variable(name) => format!("$({name})"),
+        Part::Variable(name) => known.get(name).cloned().unwrap_or_else(|| format!("$({name})")),
     };
     parts(from).unwrap_or_default().into_iter().map(written).collect()
 }

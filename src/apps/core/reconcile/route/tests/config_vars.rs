@@ -304,3 +304,57 @@ fn a_release_names_the_address_for_browsers_that_it_brings_or_takes() {
         assert_eq!(release.annotations().get(PUBLIC_VARS).map(String::as_str), listed);
     }
 }
+
+const ADDRESS: [&str; 2] = ["SHPYRD_APP_URL", "SHPYRD_APP_HOST"];
+
+#[test]
+fn every_kind_of_instance_knows_the_address_of_its_app() {
+    let (command, schedule) = (json!({"command": ["work"]}), json!({"command": ["report"], "schedule": "@daily"}));
+    let mut world = World::new("edge", json!({"processes": {"web": {}, "worker": command, "report": schedule}}));
+    world.settings.config.edge.https_port = 8443;
+    world.run();
+    let url = world.status().url.clone().unwrap();
+    assert_eq!(world.given("web", ADDRESS), ["https://shop.apps.example:8443", "shop.apps.example"]);
+    assert_eq!(world.given("worker", ADDRESS)[0], url);
+    let release = &world.observed.releases[0];
+    let others = [
+        world.object("CronJob", "shop-report"),
+        json!(crate::render::one_off(release, vec!["env".into()])),
+        json!(crate::render::release_job(release, &world.settings.config)),
+    ];
+    let variable = json!({"name": ADDRESS[0], "value": url}).to_string();
+    others.iter().for_each(|object| assert!(object.to_string().contains(&variable), "{object}"));
+
+    for (mode, want) in [("ingress", ["http://shop.apps.example", "shop.apps.example"]), ("none", ["", ""])] {
+        let mut world = World::new(mode, json!({}));
+        world.run();
+        assert_eq!(world.given("web", ADDRESS), want);
+    }
+}
+
+#[test]
+fn a_config_var_overrides_the_address_also_where_another_variable_is_made_of_it() {
+    const NAMES: [&str; 2] = ["SHPYRD_APP_URL", "CALLBACK"];
+    let mut world = World::running(json!({"config": {"CALLBACK": {"from": "${SHPYRD_APP_URL}/back"}}}));
+    assert_eq!(world.given("web", NAMES), ["https://shop.apps.example", "https://shop.apps.example/back"]);
+    world.configure(NAMES[0], Some("https://www.example.org"));
+    assert_eq!(world.given("web", NAMES), ["", "$(SHPYRD_APP_URL)/back"]);
+}
+
+#[test]
+fn neither_an_upgrade_nor_a_domain_replaces_instances_for_the_address() {
+    let mut world = World::running(json!({}));
+    let mut stored = json!(world.observed.releases[0]);
+    stored["spec"].as_object_mut().unwrap().remove("defaultEnv").unwrap();
+    world.put(stored);
+    world.change(1, json!({"domains": ["www.example.org"]}));
+    assert_eq!((world.outcome().1, world.given("web", ADDRESS)), (1, [String::new(), String::new()]));
+    world.request_at(annotation::RESTARTED_AT, "1");
+    assert_eq!((world.outcome().1, world.given("web", ADDRESS)[1].as_str()), (2, "shop.apps.example"));
+
+    world.settings.config.routing.domain = "moved.example".into();
+    world.run();
+    assert_eq!((world.outcome().1, world.given("web", ADDRESS)[1].as_str()), (2, "shop.apps.example"));
+    world.request_at(annotation::RESTARTED_AT, "2");
+    assert_eq!(world.given("web", ADDRESS)[1], "shop.moved.example");
+}

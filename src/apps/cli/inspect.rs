@@ -178,8 +178,8 @@ pub(super) async fn info(cli: &Cli) -> Outcome {
         text += &format!("\nRehearsal  {}; {report}", verdict(&rehearsal));
         json["rehearsal"] = rehearsal_json(&rehearsal);
     }
-    if let Some(hint) = info.status.hint.as_ref().filter(|_| ready(&info.status.conditions).0 == WAITING_FOR_ACCEPTANCE)
-    {
+    let is_waiting = matches!(ready(&info.status.conditions).0, WAITING_FOR_ACCEPTANCE | "Deploying");
+    if let Some(hint) = info.status.hint.as_ref().filter(|_| is_waiting) {
         text += &format!("\nHint       {hint}");
         json["hint"] = json!(hint);
     }

@@ -69,7 +69,7 @@ pub(in crate::api) struct Overview {
     /// The last lines of the build or the release command that runs.
     output: Vec<String>,
     /// What its latest release would lose or ignore: files outside of a volume, variables of `env` that an add-on hides,
-    /// and an `autoscale` that has no effect.
+    /// and an `autoscale` that has no effect. During a rollout, also a port that its instances do not open.
     warnings: Vec<String>,
 }
 
@@ -117,6 +117,7 @@ impl From<&Snapshot> for Overview {
         let mut warnings = crate::ops::unsaved::of_app(&now.app, now.release(status.latest_release));
         warnings.extend(scaling_warning(status));
         warnings.extend(source_warning(status));
+        warnings.extend(status.hint.clone().filter(|_| status.phase == Some(AppPhase::Deploying)));
         Self {
             version: version::of(&now.app),
             phase: status.phase.unwrap_or_default(),

@@ -18,7 +18,7 @@ pub struct AppStatus {
     /// `Ready`, whose reason and message say what goes on or what is wrong. Behind the edge, `DomainsReady` follows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// What to do about instances of the live release that fail.
+    /// What to do about instances of the live release that fail, or about new ones that do not open their port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
     /// The generation that this status describes.

@@ -1,5 +1,6 @@
 //! The latest release on its way: release command, rollout, and then live or back.
 
+mod closed_port;
 mod container;
 mod failure;
 mod finding;
@@ -219,7 +220,8 @@ fn roll(pass: &mut Pass<'_>, release: &Release, health: Health<'_>) -> Step<Stat
         }
         Health::Waiting(why) => {
             pass.again(POLL_INTERVAL);
-            Ok(State::new(AppPhase::Deploying, "Deploying", why.after(&format!("v{number} rolls out"))))
+            let state = State::new(AppPhase::Deploying, "Deploying", why.after(&format!("v{number} rolls out")));
+            Ok(State { hint: closed_port::hint(pass, release, &why)?, ..state })
         }
     }
 }

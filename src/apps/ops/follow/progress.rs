@@ -103,6 +103,8 @@ impl Progress {
             // What is in the way comes after a colon. The counts tell the rest.
             let why = marker::DETAILED.read(ready(&status.conditions).1).map(|[_, why]| obstacle(why));
             events.extend(why.and_then(|why| self.once("obstacle", why)));
+            let hint = status.hint.as_ref().map(|hint| Event::Notice(format!("hint: {hint}")));
+            events.extend(hint.and_then(|hint| self.once("hint", hint)));
         }
         // An earlier release may still roll out, and its instances are no part of this stage.
         if matches!(self.phase, AppPhase::Pending | AppPhase::Building | AppPhase::Releasing) {
@@ -278,6 +280,19 @@ mod tests {
             "==> Going back to v1",
         ];
         assert_eq!(lines, want);
+    }
+
+    #[test]
+    fn the_hint_of_a_rollout_is_shown_once_while_it_still_waits() {
+        let mut progress = second_deploy();
+        let mut hints = |hint: Option<&str>| {
+            let rest = json!({"latestRelease": 2, "targetRelease": 2, "hint": hint});
+            let status = status("Deploying", "Deploying", "v2 rolls out", rest);
+            progress.building(&status);
+            let lines = Vec::from_iter(progress.rolling(&status).iter().map(Event::to_string));
+            lines.iter().filter(|line| *line == "hint: use port 8000").count()
+        };
+        assert_eq!([None, Some("use port 8000"), Some("use port 8000")].map(&mut hints), [0, 1, 0]);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Whole passes over the app `shop`, whose writes are taken into what the next one observes.
 
 mod access;
+mod closed_port;
 mod commits;
 mod config_vars;
 mod connection;

@@ -46,6 +46,18 @@ enum ScheduleVerb {
         #[arg(long)]
         wait: bool,
     },
+    /// Pause a cron job until it is resumed. Deploys keep it paused
+    Pause {
+        /// The process type that has the schedule
+        #[arg(value_name = "TYPE")]
+        process: String,
+    },
+    /// Resume a paused cron job
+    Resume {
+        /// The process type that has the schedule
+        #[arg(value_name = "TYPE")]
+        process: String,
+    },
 }
 
 pub(super) async fn run(cli: &Cli, args: ScheduleArgs) -> Outcome {
@@ -53,6 +65,19 @@ pub(super) async fn run(cli: &Cli, args: ScheduleArgs) -> Outcome {
     match args.verb.unwrap_or(ScheduleVerb::List) {
         ScheduleVerb::List => list(cli, &app.info().await?.status),
         ScheduleVerb::Run { process, wait } => start(cli, app, &process, wait).await,
+        ScheduleVerb::Pause { process } => {
+            let status: ScheduleStatus = app.call("pauseSchedule", &[&process])?.send().await?;
+            if status.running.is_some() {
+                cli.say(&format!("Note: the current run continues; `bko-install app schedules stop {process}` stops it"));
+            }
+            let resume = format!("`bko-install app schedules resume {process} -a {}`", app.name());
+            cli.print(&status, &format!("The cron job {process} is paused until you run {resume}."))
+        }
+        ScheduleVerb::Resume { process } => {
+            let status: ScheduleStatus = app.call("resumeSchedule", &[&process])?.send().await?;
+            let due = next(&status, Clock::default().now()).map(|next| format!(" Its next run is due {next}."));
+            cli.print(&status, &format!("The cron job {process} is resumed.{}", due.unwrap_or_default()))
+        }
         ScheduleVerb::Stop { process, wait } => {
             let mut run: ScheduledRun = app.call("stopRun", &[&process])?.send().await?;
             if wait {
@@ -135,7 +160,8 @@ fn list(cli: &Cli, status: &AppStatus) -> Outcome {
         json["process"] = json!(name);
         described.push(json);
         let [name, cron, zone] = [name, &one.cron, &one.time_zone].map(String::clone);
-        let [next, running, last] = [next(one, now), running(one, now), last(one, now)].map(cell);
+        let next = if one.paused { Some("paused".into()) } else { next(one, now) };
+        let [next, running, last] = [next, running(one, now), last(one, now)].map(cell);
         rows.push([name, cron, zone, cell(one.timeout.as_ref()), next, one.skipped.to_string(), running, last]);
     }
     if rows.is_empty() {
@@ -155,7 +181,8 @@ fn line(name: &str, status: &ScheduleStatus, now: Timestamp) -> String {
         1 => "1 run skipped".into(),
         count => format!("{count} runs skipped"),
     });
-    let mut parts = Vec::from_iter(running(status, now));
+    let mut parts = Vec::from_iter(status.paused.then(|| "paused".to_owned()));
+    parts.extend(running(status, now));
     parts.extend(last(status, now).map(|last| format!("last run {last}")));
     if parts.is_empty() {
         parts.push("no run yet".into());
@@ -185,6 +212,7 @@ mod tests {
         });
         let want = "running for 2h; last run failed with exit code 3, 3h ago; 2 runs skipped; next in 30m";
         assert_eq!(shown(hung), format!("report (@hourly, UTC): {want}"));
+        assert!(shown(json!({"paused": true})).starts_with("report (@hourly, UTC): paused"));
         assert!(shown(json!({"lastSkippedAt": at("12:00")})).contains("; last skipped 30m ago; "));
     }
 

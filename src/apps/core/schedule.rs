@@ -22,6 +22,9 @@ pub const DEFAULT_ZONE: &str = "UTC";
 pub const START: &str = "shpyrd.io/start.";
 /// On an App, before a process type: the name of a run that is to end.
 pub const STOP: &str = "shpyrd.io/stop.";
+/// On an App, before a process type: any text. While it is there, the schedule starts no run. A deploy leaves it alone.
+#[doc(hidden)]
+pub const PAUSED: &str = "shpyrd.io/paused.";
 /// How late a run may still begin.
 pub(crate) const LATEST_START_SECONDS: i64 = 600;
 

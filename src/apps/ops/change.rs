@@ -87,7 +87,9 @@ impl Change {
                 let process = app.spec.processes.entry(name.clone()).or_default();
                 if name == "release" || process.schedule.is_some() {
                     let why = format!("\"{name}\" does not run all the time, so it has no instances to scale");
-                    return Err(usage(why));
+                    let verb = if *count == 0 { "pause" } else { "resume" };
+                    let hint = format!("to {verb} this cron job, run `bko-install app schedules {verb} {name}`");
+                    return Err(if name == "release" { usage(why) } else { usage(why).hint(hint) });
                 }
                 if process.autoscale.is_some() {
                     let hint = "change its `autoscale` in shpyrd.yaml";

@@ -1,9 +1,9 @@
-//! Starts and stops the runs of a schedule. Shell.
+//! Starts and stops the runs of a schedule, and pauses and resumes it. Shell.
 //!
 //! A request is an annotation of the App, so neither a developer nor the console needs a right on Jobs.
 
 use bko_apps_core::api::{App, ScheduleStatus, ScheduledRun};
-use bko_apps_core::schedule::{self, START, STOP};
+use bko_apps_core::schedule::{self, PAUSED, START, STOP};
 use bko_apps_core::validate;
 use bko_base::value::did_you_mean;
 use kube::ResourceExt as _;
@@ -56,6 +56,15 @@ pub(crate) async fn stop(ctx: &Context, process: &str) -> Outcome<ScheduledRun> 
         })
     })
     .await
+}
+
+/// Pauses or resumes a schedule, and returns its status once the controller has done so. A run that is under way goes on.
+pub(crate) async fn set_paused(ctx: &Context, process: &str, is_paused: bool) -> Outcome<ScheduleStatus> {
+    let (key, value) = (format!("{PAUSED}{process}"), is_paused.then(|| "true".to_owned()));
+    write(ctx, &[(&key, value)], &|app| status(app, process).map(drop)).await?;
+    let is_done = |found: &ScheduleStatus| found.paused == is_paused;
+    let done = until(|| async { Ok(Some(status(&ctx.app().await?, process)?.clone()).filter(is_done)) }).await;
+    done.map_err(|failure| failure.hint("the request is saved; check with `bko-install app schedules` that it took effect"))
 }
 
 fn status<'a>(app: &'a App, process: &str) -> Outcome<&'a ScheduleStatus> {

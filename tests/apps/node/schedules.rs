@@ -112,8 +112,11 @@ async fn a_run_fails(world: &World) -> Result<()> {
 }
 
 async fn by_name(world: &World) -> Result<()> {
+    mentions(&exits(world, 2, "bko-install app scale tick=0").await?, &["app schedules pause tick"])?;
+    mentions(&exits(world, 0, "bko-install app schedules pause tick").await?, &["is paused"])?;
     mentions(&exits(world, 0, "bko-install app schedules run tick --wait").await?, &["The run of tick succeeded"])?;
     mentions(&exits(world, 0, "bko-install app logs -p tick").await?, &["tock"])?;
+    mentions(&exits(world, 0, "bko-install app schedules resume tick").await?, &["Its next run is due in"])?;
     exits(world, 0, "bko-install app schedules run report").await?;
     shows(world, "report", &["0 9 * * 7, Europe/Paris", "running for"]).await?;
     let verb = |words: &str| format!("! bko-install app schedules {words}");

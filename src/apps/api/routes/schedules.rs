@@ -2,7 +2,7 @@
 
 use axum::http::Method;
 use bko_api::{Call, Endpoint};
-use bko_apps_core::api::ScheduledRun;
+use bko_apps_core::api::{ScheduleStatus, ScheduledRun};
 
 use super::change;
 use crate::api::console::open;
@@ -11,11 +11,17 @@ use crate::ops::{Outcome, schedules};
 pub(super) fn endpoints() -> Vec<Endpoint> {
     const RUN: &str = "/api/projects/{project}/schedules/{process}/run";
     const STOP: &str = "/api/projects/{project}/schedules/{process}/stop";
+    const PAUSE: &str = "/api/projects/{project}/schedules/{process}/pause";
+    const RESUME: &str = "/api/projects/{project}/schedules/{process}/resume";
     vec![
         change(Method::POST, RUN, "startRun", "Start a scheduled run", "Starts a run of a schedule at once.")
             .gives(answers!(start)),
         change(Method::POST, STOP, "stopRun", "Stop a scheduled run", "Ends the run of a schedule that is under way.")
             .gives(answers!(stop)),
+        change(Method::POST, PAUSE, "pauseSchedule", "Pause a schedule", "Pauses a schedule until it is resumed.")
+            .gives(answers!(pause)),
+        change(Method::POST, RESUME, "resumeSchedule", "Resume a schedule", "Resumes a paused schedule.")
+            .gives(answers!(resume)),
     ]
 }
 
@@ -25,4 +31,12 @@ async fn start(call: Call) -> Outcome<ScheduledRun> {
 
 async fn stop(call: Call) -> Outcome<ScheduledRun> {
     schedules::stop(&open(&call, drop).await?, call.parameter("process")).await
+}
+
+async fn pause(call: Call) -> Outcome<ScheduleStatus> {
+    schedules::set_paused(&open(&call, drop).await?, call.parameter("process"), true).await
+}
+
+async fn resume(call: Call) -> Outcome<ScheduleStatus> {
+    schedules::set_paused(&open(&call, drop).await?, call.parameter("process"), false).await
 }

@@ -15,6 +15,9 @@ pub struct ScheduleStatus {
     /// How long a run may take. Absent if there is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<String>,
+    /// Whether the schedule is paused, so that only `app schedules run` starts a run.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub paused: bool,
     /// From when its runs are recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,

@@ -18,7 +18,7 @@ use serde_json::Value;
 use super::context::{Pass, Step};
 use super::{Write, workloads};
 use crate::api::{App, AppSpec, AppStatus, Process, RunResult, ScheduleStatus, ScheduledRun, label};
-use crate::schedule::{self, DEFAULT_TIMEOUT, DEFAULT_ZONE, LATEST_START_SECONDS, START, STOP};
+use crate::schedule::{self, DEFAULT_TIMEOUT, DEFAULT_ZONE, LATEST_START_SECONDS, PAUSED, START, STOP};
 use crate::validate::Problem;
 
 /// Checks the expressions that no release has.
@@ -47,7 +47,11 @@ pub(super) fn with_timeouts(pass: &Pass<'_>, mut all: BTreeMap<String, Process>)
 /// A preview and a restore drill have only the runs that somebody asks for.
 pub(super) fn is_held(pass: &Pass<'_>, process: &str) -> bool {
     let has_manual_run = request(pass, process).is_some() || runs::under_way(pass, process).any(runs::is_manual);
-    pass.preview.is_some() || pass.config.drill || has_manual_run
+    pass.preview.is_some() || pass.config.drill || has_manual_run || is_paused(pass, process)
+}
+
+fn is_paused(pass: &Pass<'_>, process: &str) -> bool {
+    pass.app.annotations().contains_key(&format!("{PAUSED}{process}"))
 }
 
 /// The name of the run that somebody asks for.
@@ -86,7 +90,7 @@ pub(super) fn stop_runs(pass: &mut Pass<'_>) -> Step {
         if let Some(run) = status.running.as_ref().filter(|run| run.result.is_none()) {
             runs::end(pass, &run.name, RunResult::Stopped);
         }
-        status.next_at = None;
+        (status.next_at, status.paused) = (None, is_paused(pass, &name));
         pass.status.processes.entry(name).or_default().schedule = Some(status);
     }
     remove_requests(pass, &[])
@@ -104,9 +108,12 @@ fn observe(pass: &mut Pass<'_>, name: &str, live: &CronJob) -> Step<ScheduleStat
     let old = recorded(pass.app.status.as_ref(), name).cloned().unwrap_or_default();
     let next_at = old.next_at.clone().filter(|_| old.cron == cron && old.time_zone == time_zone);
     let since = old.since.clone().or(Some(Time(pass.now)));
-    let mut status = ScheduleStatus { cron, time_zone, timeout, since, next_at, ..old };
+    let mut status = ScheduleStatus { cron, time_zone, timeout, since, next_at, paused: is_paused(pass, name), ..old };
     runs::observe(pass, name, &mut status)?;
-    if pass.preview.is_none()
+    if status.paused {
+        // No run is due, so none counts as skipped, now or when the schedule resumes.
+        (status.next_at, status.skipped) = (None, 0);
+    } else if pass.preview.is_none()
         && !pass.config.drill
         && let Some(seconds) = skips::count(&mut status, live, pass.now)
     {

@@ -65,6 +65,9 @@ export default (tour) => ({
     await send(`${APP}/schedules/report/stop`, "Stop the run");
     await olga.sees("Was stopped");
     await visit(APP, "Schedules", "Europe/Paris", "at most 20m", "Run now");
+    await send(`${APP}/schedules/report/pause`, "Pause the schedule");
+    await olga.sees("Paused");
+    await send(`${APP}/schedules/report/resume`, "Resume the schedule");
 
     await send(`${APP}/volumes/new`, "Create the volume", { name: "files", size: "2Mi" });
     await visit(`${APP}/volumes/files/grow`, "It has 2Mi now");

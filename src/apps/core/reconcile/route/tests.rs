@@ -9,6 +9,7 @@ mod declared;
 mod disk_stop;
 mod health_checks;
 mod hosts;
+mod paused;
 mod policies;
 mod policy_wait;
 mod previews;

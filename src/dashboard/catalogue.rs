@@ -97,3 +97,26 @@ fn files((path, embedded): &Folder) -> anyhow::Result<BTreeMap<String, String>> 
     };
     std::fs::read_dir(checkout.join(path)).context(*path)?.map(|entry| read(entry?)).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chart_gives_each_alert_as_a_line_and_as_text_in_its_caption_and_its_table() {
+        let page = r#"{% import "ui.html" as ui %}
+            {% set rows = [{"at": "2026-01-01T10:00:00Z", "n": 1}, {"at": "2026-01-01T10:01:00Z", "n": 2}] %}
+            {{ ui.line("Memory", rows, "at", [{"key": "n", "label": "N"}], "number", "%H:%M", [[0, "v2"]], ALERTS) }}"#;
+        let mut templates = Catalogue::load(&[]).unwrap().templates;
+        let mut render = |alerts: &str| {
+            templates.add_template_owned("page.html", page.replace("ALERTS", alerts)).unwrap();
+            templates.get_template("page.html").unwrap().render(minijinja::context! {}).unwrap()
+        };
+        let alert = |row: u8, time: &str| format!(r#"{{"row": {row}, "label": "Killed <b>", "time": "{time}"}}"#);
+        let html = render(&format!("[{}, {}]", alert(0, "2026-01-01T09:59:30Z"), alert(1, "2026-01-01T10:00:30Z")));
+        assert!(html.contains("Killed &lt;b&gt; at 09:59, 10:00</span></figcaption>"), "{html}");
+        assert_eq!((html.matches("class=\"alert\"").count(), html.matches("class=\"tag\"").count()), (2, 3), "{html}");
+        let html = render("[]");
+        assert!(!html.contains("class=\"alert\"") && html.contains("<span class=\"tag\">v2</span>"), "{html}");
+    }
+}

@@ -10,6 +10,7 @@ use bko_apps_core::api::{
 use bko_apps_core::claims::STOPPED_FOR_DISK;
 use bko_apps_core::rehearsal_request::is_rehearsal_build;
 use bko_apps_core::validate;
+use bko_base::clock::Clock;
 use bko_base::json::to_value;
 use bko_base::{condition, table};
 use kube::core::ObjectMeta;
@@ -17,6 +18,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::domains::describe;
+use super::exits;
 use super::health::{Health, warn_if_stale};
 use super::session::{Cli, age, cell};
 use crate::api::Backend;
@@ -167,6 +169,10 @@ pub(super) async fn info(cli: &Cli) -> Outcome {
             (if at == 0 { "Add-ons" } else { "" }, if one.attached { "" } else { ", not attached" });
         text += &format!("\n{label:10} {} {}: {}{attached}", one.kind, one.name, one.phase);
     }
+    if let Some(lines) = exits::field(info.status.exits.iter().take(exits::SHOWN_IN_INFO), Clock::default().now()) {
+        text += &format!("\nExits      {lines}");
+    }
+    json["exits"] = json!(info.status.exits);
     let mut warnings = info.live.as_ref().map(|live| crate::ops::unsaved::warnings(&live.spec)).unwrap_or_default();
     warnings.extend(scaling_warning(&info.status));
     warnings.extend(source_warning(&info.status));
@@ -286,7 +292,7 @@ pub(super) async fn ps(cli: &Cli) -> Outcome {
     for one in all.instances {
         json.push(json!({
             "instance": one.instance, "process": one.process, "release": one.release, "state": one.state,
-            "ready": one.ready, "restarts": one.restarts, "pod": one.pod,
+            "ready": one.ready, "restarts": one.restarts, "pod": one.pod, "lastExit": one.last_exit,
         }));
         // Programs get it, but for people a release command that has ended is no instance.
         if one.process == validate::RELEASE && one.has_ended {
@@ -294,9 +300,11 @@ pub(super) async fn ps(cli: &Cli) -> Outcome {
         }
         let (ready, age) = (if one.ready { "yes" } else { "no" }, age(one.created_at.as_ref()));
         let (release, restarts) = (version(one.release), one.restarts.to_string());
-        rows.push([one.instance, release, one.state, ready.into(), restarts, age, one.pod]);
+        let last_exit = cell(one.last_exit.map(|exit| exits::brief(&exit, Clock::default().now())));
+        rows.push([one.instance, release, one.state, ready.into(), restarts, age, one.pod, last_exit]);
     }
-    cli.show(&json.into(), &table::plain(["INSTANCE", "RELEASE", "STATE", "READY", "RESTARTS", "AGE", "POD"], rows))
+    let head = ["INSTANCE", "RELEASE", "STATE", "READY", "RESTARTS", "AGE", "POD", "LAST EXIT"];
+    cli.show(&json.into(), &table::plain(head, rows))
 }
 
 #[cfg(test)]

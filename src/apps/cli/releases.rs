@@ -1,8 +1,9 @@
 //! `app releases`. Shell.
 
 use bko_apps_addons_core::rehearsal_report;
-use bko_apps_core::api::{Binding, Reason, Rehearsal, Release, ReleasePhase, ReleaseSpec, annotation};
+use bko_apps_core::api::{Binding, InstanceExit, Reason, Rehearsal, Release, ReleasePhase, ReleaseSpec, annotation};
 use bko_apps_core::bindings::PUBLIC_VARS;
+use bko_base::clock::Clock;
 use bko_base::table;
 use kube::ResourceExt as _;
 use serde_json::Value;
@@ -63,7 +64,9 @@ pub(super) async fn run(cli: &Cli, number: Option<u32>) -> Outcome {
     if let Some(number) = number {
         let (release, types) = app.release(number).await?;
         let all = rehearsals(app, std::slice::from_ref(&release)).await?;
-        return show(cli, &release, &types, rehearsal(&all, &release));
+        let mut exits = app.info().await?.status.exits;
+        exits.retain(|exit| exit.release == Some(number));
+        return show(cli, &release, &types, rehearsal(&all, &release), &exits);
     }
     let releases = app.releases().await?;
     let all = rehearsals(app, &releases).await?;
@@ -95,7 +98,7 @@ fn variables(release: &Release) -> Vec<String> {
     release.spec.bindings.iter().flat_map(Binding::variables).chain(public).collect()
 }
 
-fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsal>) -> Outcome {
+fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsal>, exits: &[InstanceExit]) -> Outcome {
     let spec = &release.spec;
     let text = fields([
         ("Release", Some(version(Some(spec.number)))),
@@ -116,9 +119,11 @@ fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsa
         ("Variables", list(&variables(release))),
         ("Added", list(&types.added)),
         ("Removed", list(&types.removed)),
+        ("Exits", super::exits::field(exits, Clock::default().now())),
     ]);
     let cause = Cause::of_release(release).map(|cause| cause_fields(&cause)).unwrap_or_default();
     let (mut json, mut text) = (describe(release), format!("{text}\n{cause}"));
+    json["exits"] = bko_base::json::to_value(exits);
     if let Some(rehearsal) = rehearsal {
         json["rehearsal"] = rehearsal_json(rehearsal);
         text = format!("{}\n\n{}", text.trim_end(), rehearsal_report::text(rehearsal));

@@ -68,7 +68,9 @@ pub(super) async fn run(cli: &Cli, args: ScheduleArgs) -> Outcome {
         ScheduleVerb::Pause { process } => {
             let status: ScheduleStatus = app.call("pauseSchedule", &[&process])?.send().await?;
             if status.running.is_some() {
-                cli.say(&format!("Note: the current run continues; `bko-install app schedules stop {process}` stops it"));
+                cli.say(&format!(
+                    "Note: the current run continues; `bko-install app schedules stop {process}` stops it"
+                ));
             }
             let resume = format!("`bko-install app schedules resume {process} -a {}`", app.name());
             cli.print(&status, &format!("The cron job {process} is paused until you run {resume}."))

@@ -17,6 +17,7 @@ mod default_env;
 mod desired;
 mod disk_stop;
 mod environment;
+mod exits;
 mod health_checks;
 mod held_release;
 mod identity;

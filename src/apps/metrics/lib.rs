@@ -14,6 +14,7 @@
 mod args;
 mod capacity;
 mod disks;
+mod kills;
 mod prometheus;
 mod queries;
 mod routes;

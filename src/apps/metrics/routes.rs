@@ -29,7 +29,7 @@ use crate::prometheus::Prometheus;
 use crate::samples::Samples;
 use crate::series::{Labels, Series, Window, label};
 use crate::wire::{AppMetrics, Capacity, DiskUse, MetricsQuery, TOKEN_HEADER};
-use crate::{disks, queries, targets, usage};
+use crate::{disks, kills, queries, targets, usage};
 
 /// Answers about apps that are worked out at once. Each may hold many samples.
 pub(crate) const TURNS: usize = 4;
@@ -128,7 +128,8 @@ async fn of_app(
     let (counters, containers) = queries::of_app(&server.prometheus, &name, &window).await?;
     let ((traffic, points), usage) = (counters.figures(&window), containers.figures(&name, &releases, query, &window));
     let (step_seconds, releases) = (window.step / 1000, usage::marks(&releases, &window));
-    Ok(Json(AppMetrics { query, step_seconds, traffic, points, usage, releases }))
+    let out_of_memory = kills::marks(&app.status.unwrap_or_default().exits, &window);
+    Ok(Json(AppMetrics { query, step_seconds, traffic, points, usage, releases, out_of_memory }))
 }
 
 async fn of_disks(

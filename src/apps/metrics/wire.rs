@@ -88,6 +88,9 @@ pub struct AppMetrics {
     pub usage: Vec<ProcessUsage>,
     /// The releases that became live in the range, the oldest first.
     pub releases: Vec<ReleaseMark>,
+    /// The out-of-memory kills in the range that the app's status still has, the oldest first.
+    #[serde(default)]
+    pub out_of_memory: Vec<OutOfMemoryMark>,
 }
 
 /// Requests as the edge has answered them.
@@ -162,6 +165,21 @@ pub struct ReleaseMark {
     /// Its number.
     pub number: u32,
     /// When it became live.
+    #[schemars(with = "String")]
+    pub time: Timestamp,
+    /// The index of the point that covers this time.
+    pub point: usize,
+}
+
+/// An out-of-memory kill on the time axis.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
+pub struct OutOfMemoryMark {
+    /// The process type of the instance that was killed.
+    pub process: String,
+    /// The instance's pod.
+    pub instance: String,
+    /// When it was killed.
     #[schemars(with = "String")]
     pub time: Timestamp,
     /// The index of the point that covers this time.

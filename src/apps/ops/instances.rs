@@ -1,6 +1,6 @@
 //! The pods of an app's process types, by the names that people know them by. Shell.
 
-use bko_apps_core::api::{App, AppPhase, label};
+use bko_apps_core::api::{App, AppPhase, InstanceExit, label};
 use bko_apps_core::validate::WEB;
 use bko_apps_core::{claims, disk, launcher};
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
@@ -36,6 +36,8 @@ pub struct Instance {
     pub ready: bool,
     /// How often that was started again.
     pub restarts: i32,
+    /// Why and when its container last exited, if it has.
+    pub last_exit: Option<InstanceExit>,
     /// The pod's name.
     pub pod: String,
     /// When the pod was made.
@@ -63,6 +65,7 @@ pub(super) async fn all(ctx: &Context) -> Outcome<Vec<Instance>> {
             state: state.unwrap_or_else(|| "-".into()),
             ready: first.ready,
             restarts: first.restart_count,
+            last_exit: InstanceExit::last_of(&pod),
             pod: pod.name_any(),
             created_at: pod.creation_timestamp(),
             has_ended: has_ended(&pod),

@@ -64,7 +64,9 @@ pub(crate) async fn set_paused(ctx: &Context, process: &str, is_paused: bool) ->
     write(ctx, &[(&key, value)], &|app| status(app, process).map(drop)).await?;
     let is_done = |found: &ScheduleStatus| found.paused == is_paused;
     let done = until(|| async { Ok(Some(status(&ctx.app().await?, process)?.clone()).filter(is_done)) }).await;
-    done.map_err(|failure| failure.hint("the request is saved; check with `bko-install app schedules` that it took effect"))
+    done.map_err(|failure| {
+        failure.hint("the request is saved; check with `bko-install app schedules` that it took effect")
+    })
 }
 
 fn status<'a>(app: &'a App, process: &str) -> Outcome<&'a ScheduleStatus> {

@@ -1,6 +1,6 @@
 //! An app at a glance. Pure.
 
-use bko_apps_core::api::{Access, AppPhase, Autoscale, Git, Process, ScheduleStatus, VolumePhase};
+use bko_apps_core::api::{Access, AppPhase, Autoscale, Git, InstanceExit, Process, ScheduleStatus, VolumePhase};
 use bko_apps_core::marker::Subject;
 use bko_apps_core::preview;
 use bko_apps_core::settings_file::source::Following;
@@ -59,6 +59,8 @@ pub(in crate::api) struct Overview {
     rollback_to: Option<u32>,
     processes: Vec<ProcessSummary>,
     instances: Vec<Instance>,
+    /// The last unexpected exits of instances, also of earlier releases, the newest first.
+    exits: Vec<InstanceExit>,
     volumes: Vec<VolumeSummary>,
     /// All that are kept, the newest first.
     releases: Vec<ReleaseSummary>,
@@ -140,6 +142,7 @@ impl From<&Snapshot> for Overview {
             rollback_to: rollback_target(now),
             processes: processes(now),
             instances: now.instances.clone(),
+            exits: status.exits.clone(),
             volumes: volumes(now),
             releases: now.releases.iter().map(|release| ReleaseSummary::of(release, now)).collect(),
             builds: now.builds.iter().map(|build| BuildSummary::of(build, now)).collect(),

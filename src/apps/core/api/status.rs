@@ -6,7 +6,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ConnectionStatus, DomainStatus, Image, PreviewsStatus, RehearsalPhase, ScheduleStatus, is_default};
+use super::{
+    ConnectionStatus, DomainStatus, Image, InstanceExit, PreviewsStatus, RehearsalPhase, ScheduleStatus, is_default,
+};
 
 /// The state of an App.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -90,6 +92,10 @@ pub struct AppStatus {
     /// By process type.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub processes: BTreeMap<String, ProcessStatus>,
+    /// The last 20 unexpected exits of its instances, the newest first. Those with the same process type, release and
+    /// cause are limited to five, at least a minute apart.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exits: Vec<InstanceExit>,
     /// What has become of the newest commit of its connected branch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection: Option<ConnectionStatus>,

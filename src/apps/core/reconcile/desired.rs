@@ -15,8 +15,8 @@ use super::context::{Pass, State, Step, hash};
 use super::environment::{self, Environment, Variables};
 use super::images::{self, Answer, Origin};
 use super::{
-    Write, commits, default_env, health_checks, identity, openness, quota, rehearsals, rollout, schedules, sizes, source_file,
-    volumes,
+    Write, commits, default_env, health_checks, identity, openness, quota, rehearsals, rollout, schedules, sizes,
+    source_file, volumes,
 };
 use crate::api::{Basis, Commit, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
 use crate::quantity::seconds;

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::context::{Pass, State, Step, Stop};
 use super::{
-    Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, disk_stop, held_release,
+    Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, disk_stop, exits, held_release,
     new_volumes, openness, rehearsal_request, rehearsals, releases, restored, rollback, rollout, route, scaling,
     schedules, standby, status, support, volumes, workloads,
 };
@@ -133,6 +133,7 @@ fn store_count(pass: &mut Pass<'_>, release: &Release) -> Stop {
 
 fn steps(pass: &mut Pass<'_>) -> Step {
     openness::keep_internal(pass)?;
+    exits::record(pass);
     connection::observe(pass);
     bindings::observe(pass)?;
     let are_releases_current = releases::tell(pass);

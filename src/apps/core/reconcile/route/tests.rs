@@ -7,6 +7,7 @@ mod config_vars;
 mod connection;
 mod declared;
 mod disk_stop;
+mod exits;
 mod health_checks;
 mod hosts;
 mod paused;

@@ -106,9 +106,17 @@ impl Answer {
         let body = response.text().await.with_context(|| request.clone())?;
         let answer = Self { request, status, headers, body };
         // The answers that tell a new credential.
-        let issues = ["/api/tokens", "/api/admin-link", "/api/owner-link", "/api/cli/device/token"]
-            .iter()
-            .any(|path| answer.request.ends_with(path));
+        let issues = [
+            "/api/tokens",
+            "/api/admin-link",
+            "/api/owner-link",
+            "/api/cli/device/token",
+            "/api/me/two-factor",
+            "/api/me/two-factor/setup",
+            "/api/me/two-factor/recovery-codes",
+        ]
+        .iter()
+        .any(|path| answer.request.ends_with(path));
         if !(issues && status == 200 && answer.request.starts_with("POST")) {
             note("answers", &format!("{}: {status} {:?} {}", answer.request, answer.headers, answer.body))?;
         }

@@ -49,6 +49,7 @@ mod self_service;
 mod sign_in;
 mod sockets;
 mod store;
+mod two_factor;
 mod upload;
 
 use std::process::ExitCode;
@@ -65,6 +66,7 @@ fn main() -> ExitCode {
         connection::tests(),
         outages::tests(),
         sign_in::tests(),
+        two_factor::tests(),
         keycloak::tests(),
         apps::tests(),
         data::tests(),

@@ -41,6 +41,7 @@ fn is_of(group: &str, caller: &str) -> bool {
         "manage" => &["admin", "platform-admin", "owner", ADMIN],
         "platform-view" => &["platform-viewer", "platform-admin", "owner", ADMIN],
         "platform" => &["platform-admin", "owner", ADMIN],
+        "owners" => &["owner", ADMIN],
         "admin-token" => &[ADMIN],
         _ => panic!("matrix.txt names the group {group:?}"),
     };

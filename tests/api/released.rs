@@ -37,6 +37,8 @@ async fn the_dump_of_a_release_is_loaded_whole(cluster: Arc<Cluster>) -> Result<
         let setup = Setup::with_database(&cluster, database).await?;
         let database = bko_api_store::Database::of(|key| setup.database.clone().filter(|_| key == "url"))?;
         database.load(recorded(release, "console.dump")?.as_bytes(), false).await?;
+        // A backup may look at the database before a console has migrated it.
+        database.access_hash().await?;
         opens_whole(&setup, release).await.context(release)?;
     }
     Ok(())

@@ -44,7 +44,7 @@ async fn two_stores_migrate_an_empty_database_once(_: Arc<Cluster>) -> Result<()
     let (one, other) = (database.store(), database.store());
     tokio::try_join!(running(&one, works(&one)), running(&other, works(&other)))?;
     assert_eq!(one.workspace().await?, other.workspace().await?);
-    assert_eq!(database.sql("select count(*) from _bko_migrations").await?, "1");
+    assert_eq!(database.sql("select count(*) from _bko_migrations").await?, "2");
     assert_eq!(database.sql("select count(*) from pg_tables where schemaname = 'public'").await?, "0");
     let epoch = database.sql("select epoch from _bko_lock").await?;
     database.connected().await?;
@@ -76,7 +76,7 @@ async fn a_store_names_an_interrupted_migration_and_a_later_version(_: Arc<Clust
     tells(store.connect().await, "migration 1 (people) was interrupted, and may be half done")?;
     tells(store.workspace().await, "DELETE FROM bko_console._bko_migrations")?;
     let later = "update _bko_migrations set state = 'applied';
-        insert into _bko_migrations select epoch, 9, 99, 'later', '', state, statement, by, at, detail from _bko_migrations";
+        insert into _bko_migrations select epoch, 9, 99, 'later', '', state, statement, by, at, detail from _bko_migrations limit 1";
     database.sql(later).await?;
     tells(store.connect().await, "has version 99, which a later release wrote")
 }

@@ -103,6 +103,7 @@ async fn the_link_works_once(world: &World, printed: &str) -> Result<()> {
     ensure!(home.url.path().starts_with("/ui/"), "{home}");
     second.submit(&page, &typed("second@example.org")).await?.is(409)?;
     world.exits(5, "", "bko-install cluster owner-link").await?;
+    world.exits(5, "", &format!("bko-install cluster reset-two-factor {OWNER}")).await?;
     let logs = "for namespace in bko-console bko-apps-edge; do
             kubectl -n $namespace get pods -o name | xargs -n 1 kubectl -n $namespace logs --all-containers
         done";

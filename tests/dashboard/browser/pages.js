@@ -19,6 +19,7 @@ import restorePoint from "./pages/restore-point.js";
 import settings from "./pages/settings.js";
 import sources from "./pages/sources.js";
 import terminal from "./pages/terminal.js";
+import twoFactor from "./pages/two-factor.js";
 
 const APP = "/apps/tour";
 const HIDDEN = "canary-config-var-of-the-tour";
@@ -160,6 +161,7 @@ await tell({
   ...sources(tour),
   ...projects(tour),
   ...account(tour),
+  ...twoFactor(),
   ...forms(tour),
   ...settings(tour),
   ...long(tour),

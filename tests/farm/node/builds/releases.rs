@@ -133,6 +133,7 @@ async fn go_back(user: &User, pages: &[String], data: Option<&Data<'_>>, [first,
     .await?;
     user.builds_from_the_cache("earlier").await?;
     if let Some(data) = data {
+        data.revert_database().await?;
         data.is_whole("earlier").await?;
     }
     if let [package, app] = pages {

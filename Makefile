@@ -60,6 +60,7 @@ help:
 
 tools:
 	@$(call TIMED,tools) tests/tools/install.sh
+	@$(call TIMED,VictoriaLogs) tests/tools/victoria-logs.sh
 	@tests/tools/git.sh
 
 # Static, so that it runs on every Linux and is the whole of its own image.
@@ -93,6 +94,7 @@ compiled-first:
 	@$(MAKE) --jobs=2 tools-first test-programs PROGRAMS='--lib --example runner --test it --test story'
 tools-first:
 	@$(call TIMED,tools) tests/tools/install.sh test
+	@$(call TIMED,VictoriaLogs) tests/tools/victoria-logs.sh
 test-programs:
 	@mkdir -p $(TARGET_DIR)/logs $(BKO_CACHE)/{passed,flaky}
 	@$(call TIMED,compiling) { \

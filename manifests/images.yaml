@@ -6,6 +6,7 @@ traefik: docker.io/library/traefik:v3.7.20
 registry: docker.io/library/registry:3.1.2
 garage: docker.io/dxflrs/garage:v2.2.0
 prometheus: docker.io/prom/prometheus:v3.5.5
+victorialogs: docker.io/victoriametrics/victoria-logs:v1.52.0
 restic: docker.io/restic/restic:0.18.1
 rclone: docker.io/rclone/rclone:1.73.3
 # Its maker has no patch releases, and moves this tag instead.

@@ -40,3 +40,4 @@ rules:
   - {apiGroups: [""], resources: [configmaps], resourceNames: [bko-apps], verbs: [get]}
   - {apiGroups: [""], resources: [services/proxy], resourceNames: ["https:registry:5001"], verbs: [get, update]}
   - {apiGroups: [""], resources: [services/proxy], resourceNames: ["prometheus:9091"], verbs: [get]}
+  - {apiGroups: [""], resources: [services/proxy], resourceNames: ["log-search:8082"], verbs: [get]}

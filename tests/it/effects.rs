@@ -66,6 +66,10 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
         _ if name.starts_with("apps.buckets.") && name != "apps.buckets.enabled" => {
             [apps(name), vec![("apps.buckets.enabled", json!(true))]].concat()
         }
+        "apps.logs.enabled" => [apps(name), vec![("apps.drains.enabled", json!(true))]].concat(),
+        _ if name.starts_with("apps.logs.") => {
+            [context("apps.logs.enabled"), vec![("apps.logs.enabled", json!(true))]].concat()
+        }
         "prometheus.enabled" | "prometheus.url" => apps(name),
         "prometheus.secret" | "prometheus.caBundle" => {
             [apps(name), vec![("prometheus.url", json!("https://prometheus.example.com"))]].concat()

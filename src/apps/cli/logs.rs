@@ -1,21 +1,30 @@
 //! `app logs`. Shell.
 
 use std::io::IsTerminal as _;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use bko_apps_drains::store::wire::MAX_LINES;
 use bko_base::printable::printable;
 use bko_engine::cli::report;
 use bko_engine::cli::screen::TerminalArgs;
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
 use super::session::Cli;
+use crate::api::Backend;
+use crate::api::wire::StoredLogSearch;
 use crate::colour;
 use crate::ops::Outcome;
-use crate::ops::logs::{Entry, Query};
+use crate::ops::logs::{Entry, Query, stored};
+
+/// With `--follow`, lines newer than this come from the instances, since the store may not have them yet.
+const STORE_DELAY: &str = "15s";
 
 #[derive(Args)]
 pub(super) struct LogsArgs {
-    /// Only this process type
+    /// Only this process type or add-on; in a search also router or release
     #[arg(long, short, value_name = "TYPE", conflicts_with = "build")]
     process: Option<String>,
     /// The log of this build
@@ -30,11 +39,23 @@ pub(super) struct LogsArgs {
     /// Begin with the last N lines of all instances together
     #[arg(long, short, value_name = "N", conflicts_with = "tail")]
     num: Option<u32>,
+    /// Search the stored logs from this time on, such as 2h, 3d or 2026-03-02T14:00Z. They include past instances, crashes, releases and failed requests
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["build", "tail"])]
+    since: Option<String>,
+    /// Search the stored logs up to this time
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["build", "tail", "follow"])]
+    until: Option<String>,
+    /// Search the stored logs for lines that contain this literal text, ignoring case
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["build", "tail"], allow_hyphen_values = true)]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    grep: Option<String>,
     #[command(flatten)]
     terminal: TerminalArgs,
 }
 
 pub(super) async fn run(cli: &Cli, args: LogsArgs) -> Outcome {
+    let since = args.since.as_deref().map(|text| stored::parse_time("--since", text)).transpose()?;
+    let until = args.until.as_deref().map(|text| stored::parse_time("--until", text)).transpose()?;
     let app = &cli.open().await?;
     if let Some(number) = args.build {
         let show = |line: String| cli.show(&json!({"build": number, "line": line}), &line);
@@ -48,7 +69,51 @@ pub(super) async fn run(cli: &Cli, args: LogsArgs) -> Outcome {
         let line = if has_colour { colour::coloured(&line) } else { colour::plain(&line) };
         report::print(&format!("{time:.3} {} | {line}", printable(&name)))
     };
+    if since.is_some() || until.is_some() || args.grep.is_some() {
+        return search(cli, app, &args, (since, until), show).await;
+    }
+    if std::io::stdout().is_terminal() && !cli.json {
+        cli.say("Showing the current instances. To search past ones, add --since 2h.");
+    }
     let query =
         Query { process: args.process, follow: args.follow, tail: args.tail, total: args.num, ..Query::default() };
     app.logs(&query, show).await
+}
+
+/// Prints the stored lines that match, and with `--follow` the live ones after them.
+async fn search(
+    cli: &Cli,
+    app: &Backend,
+    args: &LogsArgs,
+    (since, until): (Option<Timestamp>, Option<Timestamp>),
+    show: impl Fn(Entry) -> Outcome,
+) -> Outcome {
+    let live_from = args.follow.then(|| stored::parse_time("--follow", STORE_DELAY)).transpose()?;
+    let live_from = live_from.map(|time| since.map_or(time, |since| since.max(time)));
+    let search = StoredLogSearch {
+        of: args.process.clone(),
+        text: args.grep.clone(),
+        since: since.map(|time| time.to_string()),
+        until: live_from.or(until).map(|time| time.to_string()),
+        limit: Some(args.num.unwrap_or(MAX_LINES)),
+        ..StoredLogSearch::default()
+    };
+    let is_empty = AtomicBool::new(true);
+    let show_stored = |entry| {
+        is_empty.store(false, Ordering::Relaxed);
+        show(entry)
+    };
+    app.stored_logs(&search, show_stored).await?;
+    if live_from.is_none() {
+        if is_empty.into_inner() {
+            cli.say("No stored log line matches. New lines are searchable after a few seconds.");
+        }
+        return Ok(());
+    }
+    let wanted = args.grep.as_deref().unwrap_or_default().to_lowercase();
+    let show_live = |entry: Entry| {
+        if colour::plain(&entry.message).to_lowercase().contains(&wanted) { show(entry) } else { Ok(()) }
+    };
+    let query = Query { process: args.process.clone(), follow: true, since: live_from, ..Query::default() };
+    app.logs(&query, show_live).await
 }

@@ -82,6 +82,7 @@ pub(super) enum Verb {
     /// Print the logs of instances, or of a build
     #[command(examples = [
         "app logs -a shop --follow --process web  # Follow the instances of web",
+        "app logs -a shop --since 12h --grep timeout  # Search the stored logs, also of past instances",
         "app logs -a shop --build 3  # The log of one build",
     ])]
     Logs(logs::LogsArgs),
@@ -167,10 +168,11 @@ pub(super) enum Verb {
         "app run -a shop -- python manage.py migrate  # Run a command with the config vars of the app",
     ])]
     Run(one_off::RunArgs),
-    /// List schedules with their last runs, start a run, or stop one
+    /// List schedules with their last runs, start or stop a run, or pause a cron job
     #[command(examples = [
         "app schedules -a shop  # When each runs next, and how its last run ended",
         "app schedules run report --wait -a shop  # Run one now, and fail if it does",
+        "app schedules pause report -a shop  # Start no scheduled runs until `resume`",
         "app schedules stop report -a shop  # End the run that is under way",
     ])]
     Schedules(schedules::ScheduleArgs),

@@ -13,6 +13,7 @@ use bko_runtime::requests::{Error, Requests};
 use bko_runtime::server::Server;
 use bko_runtime::watches::{Cache, Signal, Source};
 use futures::StreamExt as _;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::{Api, Resource as _, ResourceExt as _};
 use rustls::ClientConfig;
@@ -24,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 use crate::absence::Absence;
 use crate::buffer::Buffer;
 use crate::delivery::Delivery;
+use crate::format::Format;
 use crate::frames::LONGEST_DATA;
 use crate::guard::Guard;
 use crate::ledger::{Ledger, Part, Trouble};
@@ -31,6 +33,7 @@ use crate::metrics::Metrics;
 use crate::position::{Origin, Position, Positions};
 use crate::reader::{Drain, Reader};
 use crate::receiver::Receiver;
+use crate::store::Store;
 use crate::target::{MOST_DRAINS, Target, shown};
 
 const TICK: Duration = Duration::from_secs(1);
@@ -46,6 +49,8 @@ pub(crate) struct Forwarder {
     pub(crate) metrics: Metrics,
     /// The one that this process has ended.
     pub(crate) absence: Option<Absence>,
+    /// The log store, if the installation has one.
+    pub(crate) store: Option<Arc<Store>>,
 }
 
 impl Forwarder {
@@ -83,29 +88,52 @@ impl Forwarder {
 
     /// Returns only if the drain cannot work as it is.
     async fn forward(&self, object: &LogDrain, ledger: &Arc<Mutex<Ledger>>) -> Result<(), Trouble> {
-        let (namespace, client) = (object.namespace().unwrap_or_default(), &self.server.client);
+        let namespace = object.namespace().unwrap_or_default();
         let outside = || Trouble::new("NoProject", "a drain must be in the namespace of a project");
         let project = namespace.strip_prefix("app-").ok_or_else(outside)?;
         let target = Target::of(&object.spec).map_err(|why| Trouble::new("Invalid", why))?;
         let positions = lock(ledger).open()?;
-        let labels = Some(format!("{}={project},{}", label::APP, label::PROCESS));
-        let drain = Arc::new(Drain {
-            project: project.into(),
-            format: target.format,
-            reserved: if target.format.is_syslog() && object.spec.headers_from.is_some() { LONGEST_DATA } else { 0 },
-            since: object.creation_timestamp().map(|time| time.0).unwrap_or_default(),
-            clock: self.server.clock.clone(),
-            api: Api::namespaced(client.clone(), &namespace),
-            pods: Cache::new(Source { labels, ..Source::of::<Pod>() }),
-            changes: tokio::sync::watch::Sender::new(()),
-            buffer: Buffer::new(target.format),
-            ledger: ledger.clone(),
-        });
-        drain.pods.subscribe(&drain, |drain, _, _| drain.changes.send_replace(()));
+        let reserved = if target.format.is_syslog() && object.spec.headers_from.is_some() { LONGEST_DATA } else { 0 };
+        let since = object.creation_timestamp().map(|time| time.0).unwrap_or_default();
+        let drain = self.new_drain(project, target.format, reserved, since, ledger.clone());
         let secrets = self.requests().of::<Secret>(Some(&namespace));
         let secret = object.spec.headers_from.clone().map(|name| (secrets, name));
         let receiver = Receiver::new(target, self.guard.clone(), self.tls.clone(), secret)?;
-        let mut watch = drain.pods.watch(client, Some(&namespace));
+        let sources = self.read_sources(&drain, positions, &object.spec.processes);
+        tokio::join!(sources, Delivery::new(&drain, receiver).run());
+        Ok(())
+    }
+
+    /// What the readers of a project share, for a user's drain or for the log store.
+    pub(crate) fn new_drain(
+        &self,
+        project: &str,
+        format: Format,
+        reserved: usize,
+        since: Timestamp,
+        ledger: Arc<Mutex<Ledger>>,
+    ) -> Arc<Drain> {
+        let labels = Some(format!("{}={project},{}", label::APP, label::PROCESS));
+        let drain = Arc::new(Drain {
+            project: project.into(),
+            format,
+            reserved,
+            since,
+            clock: self.server.clock.clone(),
+            api: Api::namespaced(self.server.client.clone(), &bko_apps_core::project::namespace(project)),
+            pods: Cache::new(Source { labels, ..Source::of::<Pod>() }),
+            changes: tokio::sync::watch::Sender::new(()),
+            buffer: Buffer::new(format),
+            ledger,
+        });
+        drain.pods.subscribe(&drain, |drain, _, _| drain.changes.send_replace(()));
+        drain
+    }
+
+    /// Fills a drain's buffer with the project's lines, from these positions on. Never returns.
+    pub(crate) async fn read_sources(&self, drain: &Arc<Drain>, positions: Positions, processes: &[String]) {
+        let (project, ledger) = (&drain.project, &drain.ledger);
+        let mut watch = drain.pods.watch(&self.server.client, Some(&bko_apps_core::project::namespace(project)));
         while watch.next().await == Some(Signal::Forbidden) {
             let cure = format!("run `bko-install app create {project}`, which changes nothing else");
             let trouble = Trouble::new("NoAccess", format!("the forwarder may not read this project's logs; {cure}"));
@@ -116,9 +144,7 @@ impl Forwarder {
         if let Some(gap) = self.absence.and_then(|absence| absence.gap(drain.since, last_gap)) {
             drain.buffer.add(|batch| drain.announce(batch, &Origin::forwarder(), gap));
         }
-        let readers = follow(&drain, positions, &object.spec.processes);
-        tokio::join!(readers, Delivery::new(&drain, receiver).run(), watch.by_ref().count());
-        Ok(())
+        tokio::join!(follow(drain, positions, processes), watch.by_ref().count());
     }
 
     async fn keep_storing(&self, object: &LogDrain, ledger: &Mutex<Ledger>, stored: &mut DrainStatus) {

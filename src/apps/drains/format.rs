@@ -11,7 +11,7 @@ use crate::position::Origin;
 /// syslog-ng closes the connection at one of more than its `log-msg-size`.
 const LONGEST_FRAME: usize = 8096;
 /// The same of a record of JSON, in which one byte of a line may take six. Loki refuses a line of more than 256 KB.
-const LONGEST_OBJECT: usize = 250_000;
+pub(crate) const LONGEST_OBJECT: usize = 250_000;
 /// The most bytes of a request's body. nginx refuses more than 1 MiB.
 const LONGEST_BODY: usize = 1_000_000;
 /// What Loki wants around its records.

@@ -18,6 +18,7 @@
 //! | `advice` | which of a drain's settings may have caused a failure |
 //! | [`target`], `guard` | what a drain may name, and which addresses may be dialled |
 //! | `ledger`, `position`, `metrics` | what a receiver has taken |
+//! | `store` | the log store, which gets the lines of every app, and its searches |
 
 mod absence;
 mod advice;
@@ -36,6 +37,8 @@ mod position;
 mod reader;
 mod receiver;
 mod server;
+#[doc(hidden)]
+pub mod store;
 mod syslog;
 pub mod target;
 mod verdict;

@@ -66,7 +66,7 @@ async fn term(forwarder: &Forwarder, tasks: &TaskTracker) {
         }
     };
     tracing::info!("forwarder starts");
-    tokio::join!(watch, supervise, relearn);
+    tokio::join!(watch, supervise, relearn, crate::store::feeds::run(forwarder, tasks));
 }
 
 /// The task of a drain. It ends with the value.

@@ -44,6 +44,10 @@ pub(super) const DERIVATIONS: &[Derivation] = &[
     super::builds::ADDRESSES,
     super::disks::STORAGE,
     super::disks::SOCKET,
+    // Only a new installation on one server gets the log store, so an upgrade claims no memory or disk for it.
+    Derivation::new("apps.logs.enabled", &[NODES], |values, _| {
+        (super::is_on(values, "edge.hostPorts") && super::is_on(values, "apps.drains.enabled")).then_some(true.into())
+    }),
     // An upgrade may read it, since running instances get the wait only with their next release.
     Derivation::new("apps.policyWaitSeconds", &[NODES], |values, observed| {
         let can_pull = super::private_images::projects_can_pull(values);

@@ -45,12 +45,13 @@ use k8s_openapi::api::core::v1::{Node, Service};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-static FOLDERS: [Folder; 12] = [
+static FOLDERS: [Folder; 13] = [
     some_of!("../../..", "certs", ["apps-nodes.yaml", "apps-registry.yaml"]),
     some_of!("../../..", "profiles", ["apps.yaml", "local.yaml", "server.yaml"]),
     ("manifests/apps", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps")),
     ("manifests/apps-crd", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-crd")),
     ("manifests/apps-drains", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-drains")),
+    ("manifests/apps-logs", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-logs")),
     ("manifests/apps-nodes", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-nodes")),
     ("manifests/apps-ns", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-ns")),
     ("manifests/apps-registry", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-registry")),

@@ -58,10 +58,19 @@
   template: logs.html
   reads:
     app: getAppOverview
-    log: {operation: searchLogs, query: [of, q], optional: true, once: true}
+    log: {operation: searchLogs, query: [of, q], when: not (query.since or query.until), optional: true, once: true}
+    stored:
+      operation: searchStoredLogs
+      query: [of, q, since, until]
+      when: query.since or query.until
+      optional: true
+      once: true
   live: {every: 5s}
   follows:
-    call: {operation: searchLogs, query: {follow: true, after: last, of: query.of, q: query.q}}
+    call:
+      operation: searchLogs
+      when: not (query.since or query.until)
+      query: {follow: true, after: last, of: query.of, q: query.q}
     template: lines.html
     id: line.line.id
 

@@ -24,9 +24,9 @@ export function localise(root) {
   for (const element of root.querySelectorAll("time")) {
     const time = new Date(element.dateTime);
     if (Number.isNaN(time.getTime())) continue;
-    const { clock, date } = local(time, -time.getTimezoneOffset());
+    const { day, clock, date } = local(time, -time.getTimezoneOffset());
     element.title = date;
-    if (element.dataset.local) element.textContent = element.dataset.local === "clock" ? clock : date;
+    if (element.dataset.local) element.textContent = element.dataset.local === "log" ? `${day} ${clock}` : date;
   }
 }
 

@@ -97,5 +97,5 @@ export function local(time, offset) {
   const [day, clock] = new Date(time.getTime() + offset * 60_000).toISOString().slice(0, 19).split("T");
   const [hours, minutes] = [Math.floor(Math.abs(offset) / 60), Math.abs(offset) % 60];
   const zone = offset ? `${offset < 0 ? "−" : "+"}${hours}${minutes ? `:${minutes}` : ""}` : "";
-  return { clock, date: `${day} ${clock} UTC${zone}` };
+  return { day, clock, date: `${day} ${clock} UTC${zone}` };
 }

@@ -171,7 +171,7 @@ impl World {
         let (busybox, echo) = (node.archive("busybox.tar")?, node.archive("echo.tar")?);
         let (postgres, valkey) = (node.archive("postgres.tar")?, node.archive("valkey.tar")?);
         let (garage, clients) = (node.archive("garage.tar")?, node.archive("clients.tar")?);
-        let prometheus = node.archive("prometheus.tar")?;
+        let (prometheus, logs) = (node.archive("prometheus.tar")?, node.archive("victoria-logs.tar")?);
         let (internet, ..) = tokio::try_join!(
             Internet::start(lifetime),
             // On k3s, `cluster init` loads it.
@@ -183,6 +183,7 @@ impl World {
             node.import(valkey.path()),
             node.import(garage.path()),
             node.import(prometheus.path()),
+            node.import(logs.path()),
             node.push(&echo, ECHO),
             node.push(&clients, CLIENTS),
         )?;

@@ -6,7 +6,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::Backend;
 use super::follower::Follower;
-use crate::api::wire::{BuildLogQuery, Item, LogsQuery};
+use crate::api::wire::{BuildLogQuery, Item, Line, LogsQuery, StoredLogSearch};
 use crate::ops::logs::{Entry, Query};
 use crate::ops::{Event, Outcome, Report, Submitted, failed};
 
@@ -35,6 +35,25 @@ impl Backend {
             match item {
                 Item::Began(time) => position.begin(time),
                 Item::Entry(entry) if position.is_new(&entry.pod, entry.time) => emit(entry)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// The lines of the log store that match a search, oldest first.
+    pub(crate) async fn stored_logs(&self, search: &StoredLogSearch, emit: impl Fn(Entry) -> Outcome) -> Outcome {
+        let mut follower = Follower::new(self, false);
+        // An answer that was cut off is requested again, and repeats the lines up to `shown`.
+        let (mut latest, mut shown) = (None, None);
+        while let Some(item) = follower.next(|| Ok(self.call("searchStoredLogs", &[])?.query(search))).await? {
+            match item {
+                Item::Began(_) => shown = latest,
+                Item::Line(Line { time: Some(time), instance, pod, text, .. }) if Some(time) > shown => {
+                    latest = Some(time);
+                    let (instance, pod) = (instance.unwrap_or_default(), pod.unwrap_or_default());
+                    emit(Entry { time, instance, pod, message: text })?;
+                }
                 _ => {}
             }
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::response::Response;
 use bko_api::{Call, Content, Endpoint, Route, problem};
+use bko_apps_drains::store::wire as store;
 use bko_base::dns;
 use futures::{FutureExt as _, TryFutureExt as _};
 use schemars::SchemaGenerator;
@@ -13,12 +14,14 @@ use super::projects::shown_release;
 use super::{number, read};
 use crate::api::console::{Console, open, signed_in};
 use crate::api::feed::{Feed, KEEP_ALIVE};
-use crate::api::wire::{BuildLinesQuery, BuildLogQuery, Item, Line, LogSearch, LogsQuery};
-use crate::ops::logs::{self, Entry, Query, Search};
-use crate::ops::{Context, Outcome, Request, inspect, usage};
+use crate::api::wire::{BuildLinesQuery, BuildLogQuery, Item, Line, LogSearch, LogsQuery, StoredLogSearch};
+use crate::ops::logs::{self, Entry, Query, Search, stored};
+use crate::ops::{Context, Event, Outcome, Request, inspect, usage};
 
 /// Lines of each instance, for a caller that does not say.
 const TAIL: u32 = 200;
+/// Lines of a search of the log store, for a caller that does not say.
+const STORED_LINES: u32 = 500;
 /// Bytes of the lines that a log begins with, which a console holds to sort them.
 const HISTORY: usize = 2 << 20;
 
@@ -29,10 +32,12 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     let of_instances = read("/api/projects/{project}/logs", "getLogs", "Streams the logs of instances.");
     let of_build = read("/api/projects/{project}/builds/{build}/logs", "getBuildLog", "Streams the log of a build.");
     let lines = read("/api/projects/{project}/builds/{build}/lines", "getBuildLines", numbered);
+    let stored = read("/api/projects/{project}/logs/stored", "searchStoredLogs", "Searches the log store.");
     vec![
         stream(read("/api/projects/{project}/requests/{handle}", "followRequest", follows), request),
         stream(of_instances.with_query::<LogsQuery>(), logs),
         stream(read("/api/projects/{project}/logs/search", "searchLogs", searches).with_query::<LogSearch>(), search),
+        stream(stored.with_query::<StoredLogSearch>(), search_stored),
         stream(of_build.with_query::<BuildLogQuery>(), build_log),
         stream(lines.with_query::<BuildLinesQuery>(), build_lines),
     ]
@@ -111,6 +116,44 @@ async fn search(call: Call) -> Outcome<Response> {
     };
     let work = async move { search.run(&ctx, listing, |entry, id| sink.send(Item::Line(line(entry, id)))).await };
     feed.answer(work, patience(follow)).await
+}
+
+async fn search_stored(call: Call) -> Outcome<Response> {
+    let search = stored_search(call.query()?)?;
+    let feed = Feed::of(&call, true);
+    let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
+    let found = stored::find(&ctx, &search).await?;
+    let work = async move {
+        let warnings = stored::warnings(&found);
+        for store::StoredLine { time, instance, pod, text } in found.lines {
+            let line = Line { id: None, time: Some(time), instance: Some(instance), pod: Some(pod), text };
+            sink.send(Item::Line(line)).await?;
+        }
+        for warning in warnings {
+            sink.send(Item::Event(Event::Warning(warning))).await?;
+        }
+        Ok(())
+    };
+    feed.answer(work, KEEP_ALIVE).await
+}
+
+/// An empty parameter counts as absent, since a form sends its empty fields too.
+fn stored_search(query: StoredLogSearch) -> Outcome<store::Search> {
+    let given = |value: Option<String>| value.filter(|value| !value.is_empty());
+    let time = |name, text| given(text).map(|text| stored::parse_time(name, &text)).transpose();
+    let of = given(query.of);
+    let mut names = of.iter().flat_map(|of| of.splitn(2, '/')).map(str::to_owned);
+    let words = query.q.iter().flat_map(|words| words.split_whitespace()).map(str::to_owned);
+    let search = store::Search {
+        process: names.next(),
+        pod: names.next(),
+        texts: words.chain(given(query.text)).collect(),
+        since: time("since", query.since)?,
+        until: time("until", query.until)?,
+        limit: query.limit.unwrap_or(STORED_LINES),
+    };
+    search.validate().map_err(usage)?;
+    Ok(search)
 }
 
 async fn build_lines(call: Call) -> Outcome<Response> {

@@ -68,6 +68,24 @@ pub(in crate::api) struct LogSearch {
     pub after: Option<String>,
 }
 
+/// Which lines of the log store are wanted.
+#[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StoredLogSearch {
+    /// Only those of a process type or add-on, such as `web`, or of one of its pods, such as `web/shop-web-5d8f7-x2k4p`.
+    pub of: Option<String>,
+    /// Only those with all of these words, in any case.
+    pub q: Option<String>,
+    /// Only those that contain this literal text, in any case. With `q`, it may have 256 characters.
+    pub text: Option<String>,
+    /// Only those from this time on: a duration before now such as `2h`, or a time in RFC 3339.
+    pub since: Option<String>,
+    /// Only those up to this time, in the same forms.
+    pub until: Option<String>,
+    /// How many of the newest matching lines are returned, from 1 to 5000. Default: 500.
+    pub limit: Option<u32>,
+}
+
 /// Which lines of a build a window shows.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

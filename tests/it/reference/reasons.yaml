@@ -101,7 +101,7 @@ sections:
       ReleaseCommandFailed: The release command has failed on the copy.
       ReleaseCommandHangs: The release command ran longer than `rehearsal.timeout`.
       GaveWay: An app needed the quota, or a pod of the rehearsal was evicted or deleted.
-      Preempted: More important pods needed the node. The rehearsal starts again, for up to an hour.
+      Preempted: More important pods needed the node, or it was drained. The rehearsal starts again, for up to an hour.
       NoRoom: A pod found no node for 20 minutes (one without `apps.builds.giveWay`), or no quota for 30 seconds.
       DeadlineExceeded: The backup or the restore took more than two hours.
       NoDatabase, NoPlace: No database is attached to the app, or the installation has no backup location.

@@ -13,7 +13,7 @@ use crate::rehearsal_report::format_millis;
 use crate::{jobs, rehearsal_agent};
 
 const PROGRESS: &str = "the release command runs on the copies";
-const JOB: &str = "command";
+pub(super) const JOB: &str = "command";
 const FAILED: &str = "ReleaseCommandFailed";
 /// The SQLSTATE of a role that does not exist, among other things.
 const UNDEFINED_OBJECT: &str = "42704";

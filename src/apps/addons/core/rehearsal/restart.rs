@@ -9,13 +9,16 @@
 
 use bko_apps_core::api::RehearsalStatus;
 use bko_apps_core::priority::Rank;
-use bko_workload::fields::pod_condition;
+use bko_workload::fields::{MetadataExt as _, pod_condition};
 
+use super::migration;
 use super::planner::{Planner, StepResult, fail};
 use crate::jobs::preemption::was_preempted;
 use crate::jobs::state::ObservedJob;
 
 const PREEMPTED: &str = "Preempted";
+/// The reasons of the pod condition `DisruptionTarget` for a preemption and for a node drain.
+const DISPLACEMENTS: [&str; 2] = ["PreemptionByScheduler", "EvictionByEvictionAPI"];
 /// How long a rehearsal ranks below builds.
 const LOW_RANK_SECONDS: i64 = 180;
 /// An attempt that begins this long after the rehearsal's creation is the last one.
@@ -37,15 +40,36 @@ fn has_waited_for_node(observed: ObservedJob<'_>) -> bool {
     scheduled.is_some_and(|condition| condition.status == "False") && observed.age().as_secs() > LOW_RANK_SECONDS
 }
 
+/// Whether the cluster took away a pod that the rehearsal still needs, whatever its exit code.
+///
+/// Servers and app instances exit with 0 on SIGTERM. Their Job then counts as complete, and only the missing pod shows
+/// what happened. An eviction by the kubelet does not count, because the pod may have filled the disk itself.
+fn was_displaced(planner: &Planner<'_>, observed: ObservedJob<'_>) -> bool {
+    let job = observed.job;
+    let is_ranked = job.spec.as_ref().is_some_and(|spec| spec.pod_failure_policy.is_some());
+    let is_recorded = planner.status.report.migration.is_some() && job.metadata.name() == planner.name(migration::JOB);
+    let was_removed = match observed.pod {
+        Some(pod) => pod_condition(pod, "DisruptionTarget").is_some_and(|target| {
+            target.status == "True" && target.reason.as_deref().is_some_and(|reason| DISPLACEMENTS.contains(&reason))
+        }),
+        None => job.status.as_ref().is_some_and(|status| {
+            let uncounted = status.uncounted_terminated_pods.as_ref().and_then(|pods| pods.succeeded.as_ref());
+            status.succeeded > Some(0) || uncounted.is_some_and(|pods| !pods.is_empty())
+        }),
+    };
+    is_ranked && was_removed && !is_recorded
+}
+
 /// Stops the present attempt if any of its pods was preempted, or may need a higher rank to get a node.
 pub(super) fn check(planner: &Planner<'_>) -> StepResult {
     let (observed, now) = (planner.observed, planner.now);
     let in_project = observed.jobs.iter().filter(|job| planner.owns(&job.metadata));
-    let in_project = in_project.map(|job| ObservedJob::new(job, &observed.pods, now));
+    let mut in_project = in_project.map(|job| ObservedJob::new(job, &observed.pods, now));
     let loads = observed.loads.of(&planner.rehearsal.metadata);
-    let loads = loads.map(|job| ObservedJob::new(job, &observed.loads.pods, now));
+    let mut loads = loads.map(|job| ObservedJob::new(job, &observed.loads.pods, now));
     let is_below_builds = planner.config.priority_classes && rank(planner) == Rank::Rehearsal;
-    if in_project.chain(loads).any(|job| was_preempted(job) || (is_below_builds && has_waited_for_node(job))) {
+    let must_restart = |job: ObservedJob<'_>| was_preempted(job) || (is_below_builds && has_waited_for_node(job));
+    if in_project.any(|job| was_displaced(planner, job) || must_restart(job)) || loads.any(must_restart) {
         return Err(fail(PREEMPTED, "more important pods needed the rehearsal's node", Some("deploy again")));
     }
     Ok(())

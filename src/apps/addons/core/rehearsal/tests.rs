@@ -289,6 +289,45 @@ fn a_preempted_rehearsal_starts_again_on_fresh_copies() {
 }
 
 #[test]
+fn a_displaced_server_that_exits_with_0_starts_the_rehearsal_again() {
+    const SERVER: &str = "r3-postgres-db";
+    let after = |displace: &dyn Fn(&mut World)| {
+        let mut world = World::new();
+        world.config.priority_classes = true;
+        world.restore();
+        displace(&mut world);
+        world.settle();
+        world
+    };
+    let stop = |world: &mut World, reason: &str| {
+        let status = &mut world.get("Pod", SERVER)["status"];
+        status["conditions"] = json!([{"type": "DisruptionTarget", "status": "True", "reason": reason}]);
+        status["containerStatuses"][0]["state"] = json!({"terminated": {"exitCode": 0}});
+    };
+    let remove = |world: &mut World, name: &str| {
+        world.get("Job", name)["status"] = json!({"succeeded": 1});
+        world.made.retain(|one| one["kind"] != "Pod" || one["metadata"]["name"] != name);
+    };
+    for world in [
+        after(&|world| stop(world, "PreemptionByScheduler")),
+        after(&|world| stop(world, "EvictionByEvictionAPI")),
+        after(&|world| remove(world, SERVER)),
+    ] {
+        let status = world.status();
+        assert_eq!((status.step, status.report), (Some(RehearsalStep::Restore), Default::default()));
+    }
+    has_failed(&after(&|world| stop(world, "TerminationByKubelet")), "GaveWay", "was removed");
+
+    // The release command's pod is no longer needed once its result is stored.
+    let world = after(&|world| {
+        world.findings = Some(json!({}));
+        world.end("r3-command", 0);
+        remove(world, "r3-command");
+    });
+    assert_eq!(world.status().step, Some(RehearsalStep::Check));
+}
+
+#[test]
 fn a_rehearsal_without_a_node_takes_the_rank_of_builds_and_is_not_repeated_for_ever() {
     const SERVER: &str = "r3-postgres-db";
     let mut world = World::new();

@@ -425,7 +425,7 @@ spec:
                   description: "When a release is tried on copies of its databases first. A change makes no release."
                   properties:
                     allowDrops:
-                      description: "Whether tables and columns that hold data may be dropped."
+                      description: "Whether views, and tables and columns that hold data, may be dropped."
                       type: "boolean"
                     command:
                       description: "A check that runs in the live release and in the new one, after the release command."
@@ -435,13 +435,18 @@ spec:
                     enabled:
                       description: "Whether every release with a release command and a database is rehearsed, except a rollback."
                       type: "boolean"
+                    maxChangedValues:
+                      description: "How many values of a column may be erased or overwritten. Default: 0."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
                     maxDeletedRows:
                       description: "How many rows a table may lose. Default: 0."
                       format: "int64"
                       minimum: 0
                       type: "integer"
                     maxLock:
-                      description: "How long an existing table may be locked against reads or writes, up to `6h`. Default: `2s`."
+                      description: "How long an existing table or its rows may be locked, up to `6h`. Default: `2s`."
                       pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                       type: "string"
                     timeout:
@@ -3124,7 +3129,7 @@ spec:
                   description: "The App's settings at that time."
                   properties:
                     allowDrops:
-                      description: "Whether tables and columns that hold data may be dropped."
+                      description: "Whether views, and tables and columns that hold data, may be dropped."
                       type: "boolean"
                     command:
                       description: "A check that runs in the live release and in the new one, after the release command."
@@ -3134,13 +3139,18 @@ spec:
                     enabled:
                       description: "Whether every release with a release command and a database is rehearsed, except a rollback."
                       type: "boolean"
+                    maxChangedValues:
+                      description: "How many values of a column may be erased or overwritten. Default: 0."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
                     maxDeletedRows:
                       description: "How many rows a table may lose. Default: 0."
                       format: "int64"
                       minimum: 0
                       type: "integer"
                     maxLock:
-                      description: "How long an existing table may be locked against reads or writes, up to `6h`. Default: `2s`."
+                      description: "How long an existing table or its rows may be locked, up to `6h`. Default: `2s`."
                       pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                       type: "string"
                     timeout:
@@ -3301,17 +3311,43 @@ spec:
                                 items:
                                   description: "What a release command did to a table."
                                   properties:
+                                    bookkeeping:
+                                      description: "Whether a migration tool keeps its state in this table. Changed values and row locks then hold no release."
+                                      type: "boolean"
                                     columns:
-                                      description: "Its columns that are gone, or have another name."
+                                      description: "The columns that were dropped, renamed or converted, or whose values were lost or overwritten."
                                       items:
-                                        description: "A column that is gone, or has another name."
+                                        description: "What a release command did to a column."
                                         properties:
+                                          bookkeeping:
+                                            description: "Whether the column is expected to change, like `updated_at`. Its changed values then hold no release."
+                                            type: "boolean"
+                                          changed:
+                                            description: "How many values were replaced by other values. Filling a NULL or an empty string does not count."
+                                            format: "int64"
+                                            type: "integer"
+                                          kept:
+                                            description: "Whether the column still exists under its old name. Without this and `renamedTo`, it was dropped."
+                                            type: "boolean"
+                                          lost:
+                                            description: "How many values became NULL or empty."
+                                            format: "int64"
+                                            type: "integer"
                                           name:
                                             default: ""
                                             description: "Its name before."
                                             type: "string"
+                                          narrowed:
+                                            description: "Whether the new type cannot hold every value of the previous type."
+                                            type: "boolean"
+                                          newType:
+                                            description: "The new type, if the type was changed."
+                                            type: "string"
+                                          oldType:
+                                            description: "The previous type, if the type was changed."
+                                            type: "string"
                                           renamedTo:
-                                            description: "Its name after. Absent if it is gone."
+                                            description: "The new name, if the column was renamed."
                                             type: "string"
                                           values:
                                             default: 0
@@ -3324,6 +3360,11 @@ spec:
                                       default: ""
                                       description: "Its name before, with its schema unless that is `public`."
                                       type: "string"
+                                    omittedColumns:
+                                      description: "How many more such columns there are."
+                                      format: "int64"
+                                      minimum: 0
+                                      type: "integer"
                                     readsBlockedMillis:
                                       description: "The longest time for which it could not be read."
                                       format: "int64"
@@ -3342,6 +3383,25 @@ spec:
                                       description: "Absent if it is new."
                                       format: "int64"
                                       type: "integer"
+                                    rowsCompared:
+                                      description: "How many rows were compared, if not all. The counts of lost and changed values are then estimates."
+                                      format: "int64"
+                                      type: "integer"
+                                    rowsLocked:
+                                      description: "How many existing rows were updated, deleted or locked."
+                                      format: "int64"
+                                      type: "integer"
+                                    rowsLockedMillis:
+                                      description: "The duration of the longest transaction that wrote or locked rows of the table."
+                                      format: "int64"
+                                      type: "integer"
+                                    rowsMissing:
+                                      description: "How many rows no longer exist under their primary key, if that is more than the row counts show."
+                                      format: "int64"
+                                      type: "integer"
+                                    viewDropped:
+                                      description: "Whether this is a view that was dropped and not created again."
+                                      type: "boolean"
                                     writesBlockedMillis:
                                       description: "The longest time for which it could not be written."
                                       format: "int64"
@@ -3351,6 +3411,9 @@ spec:
                               unfinished:
                                 description: "What a session still did or waited for when it ended."
                                 type: "string"
+                              valuesCompared:
+                                description: "Whether values, column types, views and row locks were checked. Reports of earlier versions lack these checks."
+                                type: "boolean"
                             type: "object"
                           name:
                             description: "The add-on."

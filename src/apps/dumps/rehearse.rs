@@ -8,16 +8,22 @@
 //! | `serve` | the step that hosts the copy of a database, and watches the release command |
 //! | `postgres`, `server_log` | the copy's PostgreSQL process, and the errors in its log |
 //! | `survey`, `locks` | the tables before and after the release command, and their locks meanwhile |
-//! | `findings` | the comparison of those measurements |
+//! | `groups`, `values`, `digests` | a table with its partitions, and which of its values were lost or overwritten |
+//! | `findings`, `types`, `ranking` | the comparison of those measurements, cut down to a size that fits a status |
 //! | `app_pod` | the steps beside the app's code: the isolation check and the sidecar |
 
 mod app_pod;
+mod digests;
 mod findings;
+mod groups;
 mod locks;
 mod postgres;
+mod ranking;
 pub(crate) mod serve;
 mod server_log;
 mod survey;
+mod types;
+mod values;
 
 use std::path::PathBuf;
 

@@ -1,6 +1,7 @@
 //! The program that runs a rehearsal's scratch server and watches a release command, with real PostgreSQL.
 
 mod server;
+mod verdicts;
 
 use std::sync::Arc;
 
@@ -24,6 +25,13 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(scratch::harmless_migrations_block_nothing_for_long_and_lose_nothing).variant(),
         test!(scratch::a_migration_that_hangs_is_ended_and_told).variant(),
         test!(scratch::no_command_runs_unwatched_or_unproved).variant(),
+        test!(scratch::verdicts::erased_values_are_held_and_a_backfill_passes),
+        test!(scratch::verdicts::five_harmful_migrations_are_held_each_alone).variant(),
+        test!(scratch::verdicts::five_harmless_migrations_pass_each_alone).variant(),
+        test!(scratch::verdicts::other_losses_are_held).variant(),
+        test!(scratch::verdicts::other_harmless_changes_pass).variant(),
+        test!(scratch::verdicts::values_are_compared_with_postgresql_18).variant(),
+        test!(scratch::verdicts::a_large_table_is_sampled_and_the_report_says_so).variant(),
     ]
 }
 
@@ -44,6 +52,7 @@ fn table<'a>(findings: &'a DatabaseFindings, name: &str) -> Result<&'a TableFind
 fn changes(findings: &DatabaseFindings) -> Value {
     let change = |table: &TableFindings| {
         let timeless = TableFindings { reads_blocked_millis: 0, writes_blocked_millis: 0, ..table.clone() };
+        let timeless = TableFindings { rows_locked: 0, rows_locked_millis: 0, ..timeless };
         let mut change = json!(timeless);
         change.as_object_mut().unwrap().remove("name");
         let same = json!({"rowsBefore": table.rows_before, "rowsAfter": table.rows_before});
@@ -86,14 +95,15 @@ async fn a_bad_migration(mut copy: Scratch) -> Result<()> {
     }
     let findings = copy.end(sidecar, Signal::TERM).await?;
     let columns = json!([
-        {"name": "phone", "values": 70}, {"name": "fax", "values": 0}, {"name": "nick", "renamedTo": "handle", "values": 1000},
+        {"name": "phone", "values": 70}, {"name": "nick", "renamedTo": "handle", "values": 1000}, {"name": "fax", "values": 0},
     ]);
+    let widened = json!([{"name": "cents", "values": 2000, "kept": true, "oldType": "integer", "newType": "bigint"}]);
     let odd = json!({
         "renamedTo": "Odd \"one\".plain", "rowsBefore": 1, "rowsAfter": 1, "columns": [{"name": "ü'%I", "values": 1}],
     });
     let wanted = json!({
         "users": {"rowsBefore": 1000, "rowsAfter": 1000, "columns": columns},
-        "orders": {"rowsBefore": 2000, "rowsAfter": 2000, "rewritten": true},
+        "orders": {"rowsBefore": 2000, "rowsAfter": 2000, "rewritten": true, "columns": widened},
         "visits": {"rowsBefore": 300, "rowsAfter": 0},
         "guarded": {"rowsBefore": 6, "rowsAfter": 0},
         "events": {"rowsBefore": 50, "rowsAfter": 30},
@@ -138,7 +148,13 @@ async fn harmless_migrations(mut copy: Scratch) -> Result<()> {
     ])
     .await?;
     let findings = copy.end(sidecar, Signal::TERM).await?;
-    assert_eq!(changes(&findings), json!({"fresh": {"rowsAfter": 1}, "visits": {"rowsBefore": 300, "rowsAfter": 301}}));
+    let year = json!({"name": "year", "values": 50, "kept": true, "changed": 20});
+    let wanted = json!({
+        "fresh": {"rowsAfter": 1},
+        "visits": {"rowsBefore": 300, "rowsAfter": 301},
+        "events": {"rowsBefore": 50, "rowsAfter": 50, "columns": [year]},
+    });
+    assert_eq!(changes(&findings), wanted);
     ensure!(
         table(&findings, "fresh")?.writes_blocked_millis == 0 && table(&findings, "tags").is_err(),
         "{findings:#?}"

@@ -92,9 +92,13 @@ sections:
     about: These are reasons of a Rehearsal's condition `Ready`, and of the objections in its report.
     sources: [src/apps/addons/core/rehearsal]
     reasons:
-      Queued, Passed: It waits for its turn, or has found nothing beyond the limits.
+      Queued, Passed: The rehearsal is waiting for a free slot, or found no problem in what it checks.
       LongLock: Held, because a table was locked for longer than `rehearsal.maxLock`.
       RowsDeleted: Held, because a table lost more rows than `rehearsal.maxDeletedRows`.
+      LongRowLock: Held, because rows were locked by a transaction that took longer than `rehearsal.maxLock`.
+      ValuesLost, ValuesChanged: Held, because more values were erased or overwritten than `rehearsal.maxChangedValues`.
+      TypeNarrowed: Held, because a narrower type changed values, or the table was too large to compare all of them.
+      TableRenamed, ColumnRenamed, ViewDropped: Held, because the live release may use the old name, and no `rehearsal.command` tests it.
       TableDropped, ColumnDropped: Held, because data was dropped without `rehearsal.allowDrops`.
       LiveReleaseFails: Held, because the live release fails on the migrated copy, as it would during the rollout.
       NewReleaseFails: The new release fails on the migrated copy.

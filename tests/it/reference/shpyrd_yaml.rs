@@ -49,7 +49,7 @@ const ADDED: [[&str; 4]; 18] = [
     [
         "rehearsal",
         "boolean",
-        "`true` is short for `enabled: true`. Beyond `maxLock`, `maxDeletedRows` or `allowDrops`, a release waits \
+        "`true` is short for `enabled: true`. A release that exceeds one of the limits below waits \
          until a person accepts it. All keys but `enabled` also count for `app deploy --rehearse` and `app rehearse`.",
         "rehearsal: true",
     ],

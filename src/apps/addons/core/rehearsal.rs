@@ -16,7 +16,7 @@
 //! | `servers`, `server_pods` | the scratch servers, which stand in for the add-ons |
 //! | `app_pods`, `isolation` | the pods with the app's code, and their separation from everything real |
 //! | `objects`, `job_state` | creating Jobs and Secrets, and what a Job's state means for the rehearsal |
-//! | `limits`, `log_tail` | objections to locks and lost data, and the redacted log of a failure |
+//! | `limits`, `log_tail` | objections to locks, renames and lost data, and the redacted log of a failure |
 
 mod app_pods;
 mod checks;
@@ -37,6 +37,8 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use self::limits::objections;
 pub use self::planner::{Log, Observed, Plan};
 pub use self::queue::{has_slot, has_slot as has_turn, has_slot_among};
 pub use self::steps::plan;

@@ -6,15 +6,19 @@
 //! The report never includes the app's log. Names of tables and columns come from the app, so they are stripped of line
 //! breaks and control characters.
 
+mod tables;
+mod unchecked;
+
 use std::time::Duration;
 
 use bko_apps_core::api::{
     CheckReport, DatabaseReport, MigrationReport, Rehearsal, RehearsalPhase, RehearsalStatus, ServerError,
-    TableFindings,
 };
 use bko_apps_core::validate::RELEASE;
 use bko_base::table::{self, Cell, Shrink};
 use bko_base::{elapsed, printable, quantity};
+
+pub(crate) use self::tables::estimate;
 
 /// The column headings of [`Outline::tables`].
 const COLUMNS: [&str; 5] = ["TABLE", "ROWS", "READS BLOCKED", "WRITES BLOCKED", "CHANGES"];
@@ -34,12 +38,16 @@ pub struct Outline {
     pub facts: Vec<(&'static str, String)>,
     /// Each table that was locked or changed: its name, its rows, how long reads and writes were blocked, its changes.
     pub tables: Vec<[String; 5]>,
+    /// What the rehearsal did not check. A report ends with this list.
+    #[doc(hidden)]
+    pub not_checked: Vec<String>,
 }
 
 /// The report for a terminal.
 pub fn text(rehearsal: &Rehearsal) -> String {
     let outline = Outline::of(rehearsal);
-    format!("{}\n{}", outline.headline, outline.body()).trim_end().into()
+    let findings = format!("{}\n{}", outline.headline, outline.body());
+    format!("{}\n{}", findings.trim_end(), outline.ending()).trim_end().into()
 }
 
 /// Whether a report of [`text`] says that the rehearsal has passed, or `None` for any other text. The released event
@@ -55,17 +63,24 @@ pub fn markdown(rehearsal: &Rehearsal) -> String {
     let mut anonymous = rehearsal.status.clone().unwrap_or_default();
     anonymous.accepted = None;
     let outline = Outline { facts: facts(rehearsal, &anonymous), ..Outline::of(rehearsal) };
+    let ending = indented(&outline.ending(), LONGEST_COMMENT / 4);
+    let block = indented(outline.body().trim_matches('\n'), LONGEST_COMMENT - ending.len()) + &ending;
+    let headline = format!("**{}**", outline.headline);
+    if block.is_empty() { headline } else { format!("{headline}\n\n```text\n{block}```") }
+}
+
+/// Text as the lines of a code block, cut off at about `max_bytes`.
+fn indented(text: &str, max_bytes: usize) -> String {
     let mut block = String::new();
-    for line in outline.body().trim_matches('\n').replace('`', "'").lines() {
-        if block.len() + line.len() > LONGEST_COMMENT {
+    for line in text.replace('`', "'").lines() {
+        if block.len() + line.len() > max_bytes {
             block += " … bko-install app rehearsals has the rest\n";
             break;
         }
         block += format!(" {line}").trim_end();
         block.push('\n');
     }
-    let headline = format!("**{}**", outline.headline);
-    if block.is_empty() { headline } else { format!("{headline}\n\n```text\n{block}```") }
+    block
 }
 
 /// A rehearsal's number and phase as a phrase, such as `r2 of v5 is held`.
@@ -95,13 +110,19 @@ impl Outline {
         for database in databases {
             let prefix = if databases.len() > 1 { format!("{}: ", database.name) } else { String::new() };
             let changed = database.findings.iter().flat_map(|found| &found.tables);
-            tables.extend(changed.map(|table| table_row(&prefix, table)));
+            tables.extend(changed.map(|table| tables::row(&prefix, table)));
         }
-        let facts = facts(rehearsal, &status);
-        Self { headline: format!("Rehearsal {}.", verdict(rehearsal)), reasons, facts, tables }
+        let (facts, not_checked) = (facts(rehearsal, &status), unchecked::list(rehearsal, &status.report));
+        Self { headline: format!("Rehearsal {}.", verdict(rehearsal)), reasons, facts, tables, not_checked }
     }
 
-    /// Lays out everything below the headline as plain text.
+    /// Lays out what was not checked, after an empty line.
+    fn ending(&self) -> String {
+        let gaps = String::from_iter(self.not_checked.iter().map(|gap| format!("  - {gap}\n")));
+        if gaps.is_empty() { gaps } else { format!("\nNot checked:\n{gaps}") }
+    }
+
+    /// Lays out the findings below the headline as plain text.
     fn body(&self) -> String {
         let reasons = String::from_iter(self.reasons.iter().map(|reason| format!("  - {reason}\n")));
         let facts = String::from_iter(self.facts.iter().map(|(label, text)| format!("{label:10} {text}\n")));
@@ -130,7 +151,8 @@ fn facts(rehearsal: &Rehearsal, status: &RehearsalStatus) -> Vec<(&'static str, 
         if found.omitted > 0 {
             all.push(("Tables", format!("{name}: {} more were locked or changed, and are not listed", found.omitted)));
         } else if found.tables.is_empty() && report.migration.is_some() {
-            all.push(("Tables", format!("{name}: none was rewritten or seen locked, and none lost a row or a column")));
+            let what = if found.values_compared { "a row, a column or a value" } else { "a row or a column" };
+            all.push(("Tables", format!("{name}: no table was seen to be locked or rewritten, or to lose {what}")));
         }
     }
     let (live, new): (Vec<_>, Vec<_>) =
@@ -140,9 +162,8 @@ fn facts(rehearsal: &Rehearsal, status: &RehearsalStatus) -> Vec<(&'static str, 
         all.push(("Live", format!("v{number}: {summary}")));
         // Another verdict may have cut the checks short.
         if matches!(rehearsal.phase(), RehearsalPhase::Passed | RehearsalPhase::Held) {
-            let outlook = rollback_outlook(rehearsal, status);
             let how = match live.iter().all(|check| check.passed) {
-                true => format!("passes its checks, so it should survive the rollout{outlook}"),
+                true => rollback_outlook(rehearsal, status),
                 false => "fails on the migrated data, so it would fail during the rollout and after a rollback".into(),
             };
             all.push(("Rollback", format!("v{number} {how}")));
@@ -159,16 +180,21 @@ pub(crate) fn is_rollback(check: &CheckReport) -> bool {
     check.live && check.process.as_deref() == Some(RELEASE)
 }
 
-/// The end of the sentence about a healthy live release, which says whether a rollback to it would work.
+/// What the checks have shown about a healthy live release, and about a rollback to it.
 fn rollback_outlook(rehearsal: &Rehearsal, status: &RehearsalStatus) -> String {
-    let Some(why) = status.report.checks.iter().find(|check| is_rollback(check)).and_then(|it| it.message.as_ref())
-    else {
-        return " and can be rolled back to".into();
+    let checks = &status.report.checks;
+    let tested = match checks.iter().any(|check| check.live && check.process.is_none()) {
+        true => "passed rehearsal.command on the migrated data",
+        false => "starts on the migrated data",
+    };
+    let Some(rollback) = checks.iter().find(|check| is_rollback(check)) else { return tested.into() };
+    let Some(why) = &rollback.message else {
+        return format!("{tested}, and its release command, which a rollback runs first, succeeded");
     };
     let release = rehearsal.spec.release.map_or("N".into(), |number| format!("v{number}"));
     format!(
-        ", but a plain rollback may fail at its release command ({why}); \
-         `bko-install app rollback --data-before {release}` returns code and data"
+        "{tested}, but a plain rollback may fail at its release command ({why}); \
+         `bko-install app rollback --data-before {release}` restores both code and data"
     )
 }
 
@@ -215,26 +241,9 @@ fn describe_checks(all: &[&CheckReport]) -> Option<String> {
     (!all.is_empty()).then(|| Vec::from_iter(all.iter().map(summary)).join("; "))
 }
 
-/// The report's cells for one table. `prefix` names the database if the app has several.
-fn table_row(prefix: &str, table: &TableFindings) -> [String; 5] {
-    let (rows, change) = match (table.rows_before, table.rows_after) {
-        (Some(before), Some(after)) if before == after => (format_count(before), None),
-        (Some(before), Some(after)) => (format!("{} -> {}", format_count(before), format_count(after)), None),
-        (Some(before), None) => (format!("{} -> 0", format_count(before)), Some("dropped")),
-        (None, Some(after)) => (format_count(after), Some("new")),
-        (None, None) => ("-".into(), None),
-    };
-    let mut changes = Vec::from_iter(change.map(str::to_owned));
-    changes.extend(table.renamed_to.iter().map(|name| format!("renamed to {name}")));
-    changes.extend(table.rewritten.then(|| "rewritten".to_owned()));
-    changes.extend(table.columns.iter().map(|column| match (&column.renamed_to, column.values) {
-        (Some(name), _) => format!("column {} renamed to {name}", column.name),
-        (None, 1) => format!("column {} dropped with 1 value", column.name),
-        (None, values) => format!("column {} dropped with {} values", column.name, format_count(values)),
-    }));
-    let blocked = |millis: i64| if millis > 0 { format_millis(millis) } else { "-".into() };
-    let (reads, writes) = (blocked(table.reads_blocked_millis), blocked(table.writes_blocked_millis));
-    [format!("{prefix}{}", table.name), rows, reads, writes, changes.join(", ")].map(|cell| line(&cell))
+/// A count with its noun, such as `1 row` or `2,000 rows`.
+pub(crate) fn plural(number: i64, what: &str) -> String {
+    format!("{} {what}{}", format_count(number), if number == 1 { "" } else { "s" })
 }
 
 /// Formats a duration, such as `350ms` or `4.2s`.

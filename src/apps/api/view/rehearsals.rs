@@ -54,6 +54,8 @@ pub(in crate::api) struct RehearsalView {
     facts: Vec<Vec<String>>,
     /// Each has a table's name, its rows, how long reads and writes were blocked, and its changes.
     tables: Vec<Vec<String>>,
+    /// What the rehearsal did not check.
+    not_checked: Vec<String>,
     /// The last lines of what has failed.
     log_tail: Option<String>,
     hint: Option<String>,
@@ -61,10 +63,11 @@ pub(in crate::api) struct RehearsalView {
 
 impl RehearsalView {
     pub(in crate::api) fn of(one: &Rehearsal, now: &Snapshot) -> Self {
-        let (Outline { headline, reasons, facts, tables }, cause) = (Outline::of(one), cause(one).unwrap_or_default());
+        let (Outline { headline, reasons, facts, tables, not_checked }, cause) =
+            (Outline::of(one), cause(one).unwrap_or_default());
         let summary = RehearsalSummary::of(one, now);
         let facts = facts.into_iter().map(|(label, text)| vec![label.into(), text]).collect();
         let tables = tables.into_iter().map(Vec::from).collect();
-        Self { summary, headline, reasons, facts, tables, log_tail: cause.tail, hint: cause.hint }
+        Self { summary, headline, reasons, facts, tables, not_checked, log_tail: cause.tail, hint: cause.hint }
     }
 }

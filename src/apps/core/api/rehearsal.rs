@@ -29,14 +29,17 @@ pub struct RehearsalSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(DURATION))]
     pub timeout: Option<String>,
-    /// How long an existing table may be locked against reads or writes, up to `6h`. Default: `2s`.
+    /// How long an existing table or its rows may be locked, up to `6h`. Default: `2s`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(DURATION))]
     pub max_lock: Option<String>,
     /// How many rows a table may lose. Default: 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub max_deleted_rows: u32,
-    /// Whether tables and columns that hold data may be dropped.
+    /// How many values of a column may be erased or overwritten. Default: 0.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub max_changed_values: u32,
+    /// Whether views, and tables and columns that hold data, may be dropped.
     #[serde(default, skip_serializing_if = "is_default")]
     pub allow_drops: bool,
 }

@@ -79,6 +79,9 @@ pub struct DatabaseFindings {
     /// How many more of those there are.
     #[serde(skip_serializing_if = "is_default")]
     pub omitted: u32,
+    /// Whether values, column types, views and row locks were checked. Reports of earlier versions lack these checks.
+    #[serde(skip_serializing_if = "is_default")]
+    pub values_compared: bool,
     /// The last errors that the server gave it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<ServerError>,
@@ -111,22 +114,93 @@ pub struct TableFindings {
     /// Whether all its rows were written anew.
     #[serde(skip_serializing_if = "is_default")]
     pub rewritten: bool,
-    /// Its columns that are gone, or have another name.
+    /// The columns that were dropped, renamed or converted, or whose values were lost or overwritten.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub columns: Vec<ColumnFindings>,
+    /// How many more such columns there are.
+    #[serde(skip_serializing_if = "is_default")]
+    pub omitted_columns: u32,
+    /// Whether this is a view that was dropped and not created again.
+    #[serde(skip_serializing_if = "is_default")]
+    pub view_dropped: bool,
+    /// How many rows no longer exist under their primary key, if that is more than the row counts show.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rows_missing: i64,
+    /// How many existing rows were updated, deleted or locked.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rows_locked: i64,
+    /// The duration of the longest transaction that wrote or locked rows of the table.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rows_locked_millis: i64,
+    /// How many rows were compared, if not all. The counts of lost and changed values are then estimates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rows_compared: Option<i64>,
+    /// Whether a migration tool keeps its state in this table. Changed values and row locks then hold no release.
+    #[serde(skip_serializing_if = "is_default")]
+    pub bookkeeping: bool,
 }
 
-/// A column that is gone, or has another name.
+/// What a release command did to a column.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ColumnFindings {
     /// Its name before.
     pub name: String,
-    /// Its name after. Absent if it is gone.
+    /// The new name, if the column was renamed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub renamed_to: Option<String>,
     /// In how many rows it was not NULL.
     pub values: i64,
+    /// Whether the column still exists under its old name. Without this and `renamedTo`, it was dropped.
+    #[serde(skip_serializing_if = "is_default")]
+    pub kept: bool,
+    /// The previous type, if the type was changed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub old_type: Option<String>,
+    /// The new type, if the type was changed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub new_type: Option<String>,
+    /// Whether the new type cannot hold every value of the previous type.
+    #[serde(skip_serializing_if = "is_default")]
+    pub narrowed: bool,
+    /// How many values became NULL or empty.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lost: i64,
+    /// How many values were replaced by other values. Filling a NULL or an empty string does not count.
+    #[serde(skip_serializing_if = "is_default")]
+    pub changed: i64,
+    /// Whether the column is expected to change, like `updated_at`. Its changed values then hold no release.
+    #[serde(skip_serializing_if = "is_default")]
+    pub bookkeeping: bool,
+}
+
+impl TableFindings {
+    /// How many of the table's rows were deleted, even if other rows were inserted.
+    #[doc(hidden)]
+    pub fn rows_deleted(&self) -> i64 {
+        let fewer = self.rows_before.zip(self.rows_after).map_or(0, |(before, after)| before - after);
+        fewer.max(if self.bookkeeping { 0 } else { self.rows_missing })
+    }
+
+    /// How long the app's own rows were locked, in milliseconds.
+    #[doc(hidden)]
+    pub fn row_lock_millis(&self) -> i64 {
+        if self.bookkeeping { 0 } else { self.rows_locked_millis }
+    }
+}
+
+impl ColumnFindings {
+    /// Whether the column no longer exists.
+    #[doc(hidden)]
+    pub fn is_dropped(&self) -> bool {
+        !self.kept && self.renamed_to.is_none()
+    }
+
+    /// How many values were erased or overwritten, apart from expected changes.
+    #[doc(hidden)]
+    pub fn values_destroyed(&self) -> i64 {
+        self.lost + if self.bookkeeping { 0 } else { self.changed }
+    }
 }
 
 /// An error of PostgreSQL, without its message, which may quote values.

@@ -1,113 +1,136 @@
 //! Works out what a rehearsed release command did to the tables of a database's copy.
 //!
-//! In: surveys of the tables before and after the command, and the locks that it held. Out: the changed or locked
-//! tables, the most severe first. IO: none.
-//!
-//! Partitions count towards their parent table. So rows that move between partitions are not reported as lost, but the
-//! rows of a dropped partition are.
+//! In: surveys of the tables before and after the command, the locks that it held, and the comparison of values. Out:
+//! the changed or locked tables, the most severe first. IO: none.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::{ColumnFindings, DatabaseFindings, TableFindings};
+use bko_base::printable;
 
+use super::groups::{self, TableGroup};
 use super::locks::{Blocks, Locks};
 use super::survey::{Oid, Survey, Table};
+use super::values::Comparison;
+use super::{ranking, types};
 
-/// The maximum number of tables in the findings.
-const MAX_TABLES: usize = 40;
-/// The maximum number of columns that are listed for one table.
-const MAX_COLUMNS: usize = 40;
+/// The maximum length of a type's name, in characters.
+const LONGEST_TYPE: usize = 80;
+/// Tables in which migration tools update their own rows, apart from those with the word `migrations` in their name.
+const TOOL_TABLES: [&str; 5] =
+    ["alembic_version", "ar_internal_metadata", "databasechangelog", "databasechangeloglock", "flyway_schema_history"];
+/// Parts of the names of timestamps that a trigger or an ORM sets in every update, including a harmless backfill.
+const UPDATE_TIMES: [&str; 3] = ["update", "modif", "changed"];
 
-/// The measures of severity: lock time, deleted rows, rows of a dropped table, values of a dropped column, and
-/// rewritten rows. The worst table by each measure is always reported, so truncation hides no exceeded limit.
-const SEVERITIES: [fn(&TableFindings) -> i64; 5] = [
-    |table| table.writes_blocked_millis,
-    |table| table.rows_before.zip(table.rows_after).map_or(0, |(before, after)| before - after),
-    |table| table.rows_before.filter(|_| table.rows_after.is_none()).unwrap_or(0),
-    |table| table.columns.iter().map(lost_values).max().unwrap_or(0),
-    |table| table.rows_before.filter(|_| table.rewritten).unwrap_or(0),
-];
-
-/// A table with its partitions.
-#[derive(Default)]
-struct TableGroup<'a> {
-    before: Vec<&'a Table>,
-    rows_after: i64,
-    is_rewritten: bool,
-}
-
-/// Compares two surveys of a database, and adds how long each table was locked between them.
-pub(super) fn compare(before: &Survey, after: &Survey, locks: &Locks) -> DatabaseFindings {
-    let mut groups = BTreeMap::<Oid, TableGroup<'_>>::new();
-    for table in before.tables.values() {
-        groups.entry(table.root).or_default().before.push(table);
-    }
-    for (oid, table) in &after.tables {
-        // What was attached or detached stays where it was counted before.
-        let old = before.tables.get(oid);
-        let root = old.or_else(|| before.tables.get(&table.root)).map_or(table.root, |known| known.root);
-        let group = groups.entry(root).or_default();
-        group.rows_after += table.rows;
-        group.is_rewritten |= old.is_some_and(|old| old.file != table.file && old.rows > 0 && table.rows > 0);
-    }
-    let tables = groups.iter().filter_map(|(root, group)| {
-        let blocked = [Blocks::Reads, Blocks::Writes].map(|blocks| locks.longest(*root, blocks));
-        diff(before.tables.get(root), after.tables.get(root), group, blocked)
-    });
-    let mut tables = most_severe_first(tables.collect());
-    let omitted = u32::try_from(tables.len().saturating_sub(MAX_TABLES)).unwrap_or(u32::MAX);
-    tables.truncate(MAX_TABLES);
-    DatabaseFindings { bytes: before.bytes, millis: locks.span(), tables, omitted, ..DatabaseFindings::default() }
-}
-
-/// The findings for one table, or `None` if it was neither changed nor locked. `blocked` has the milliseconds for reads
-/// and for writes.
-fn diff(old: Option<&Table>, new: Option<&Table>, group: &TableGroup<'_>, blocked: [i64; 2]) -> Option<TableFindings> {
-    let (table, [reads_blocked_millis, writes_blocked_millis]) = (old.or(new)?, blocked);
-    let name = table.name.clone();
-    let mut found = TableFindings { name, reads_blocked_millis, writes_blocked_millis, ..TableFindings::default() };
-    if !table.is_view {
-        found.renamed_to = new.map(|new| new.name.clone()).filter(|name| *name != table.name);
-        found.rows_before = old.map(|_| group.before.iter().map(|part| part.rows).sum());
-        found.rows_after = new.map(|_| group.rows_after);
-        found.rewritten = group.is_rewritten;
-        found.columns = old.zip(new).map(|(old, new)| changed_columns(old, new, group)).unwrap_or_default();
-    }
-    let is_renamed_or_narrower = found.renamed_to.is_some() || !found.columns.is_empty();
-    let has_other_rows = found.rewritten || found.rows_before != found.rows_after;
-    (is_renamed_or_narrower || has_other_rows || writes_blocked_millis > 0).then_some(found)
-}
-
-/// The dropped and renamed columns of a table, the greatest loss first.
-fn changed_columns(old: &Table, new: &Table, group: &TableGroup<'_>) -> Vec<ColumnFindings> {
-    let changed = old.columns.iter().filter(|(number, name)| new.columns.get(*number) != Some(*name));
-    let mut columns = Vec::from_iter(changed.map(|(number, name)| ColumnFindings {
-        name: name.clone(),
-        renamed_to: new.columns.get(number).cloned(),
-        values: group.before.iter().filter_map(|part| part.values.get(name)).sum(),
-    }));
-    columns.sort_by_key(|column| Reverse(lost_values(column)));
-    columns.truncate(MAX_COLUMNS);
-    columns
-}
-
-/// How many values were dropped with a column. A renamed column loses none.
-fn lost_values(column: &ColumnFindings) -> i64 {
-    if column.renamed_to.is_none() { column.values } else { 0 }
-}
-
-/// Sorts tables by their highest rank in any measure of severity, and then by name.
-fn most_severe_first(tables: Vec<TableFindings>) -> Vec<TableFindings> {
-    let mut ranked = Vec::from_iter(tables.into_iter().map(|table| (usize::MAX, table)));
-    for severity in SEVERITIES {
-        ranked.sort_by_key(|(_, table)| Reverse(severity(table)));
-        for (rank, (best, _)) in ranked.iter_mut().take_while(|(_, table)| severity(table) > 0).enumerate() {
-            *best = rank.min(*best);
+/// Compares two surveys of a database, and adds the locks and the changed values between them.
+pub(super) fn compare(
+    before: &Survey,
+    after: &Survey,
+    locks: &Locks,
+    comparisons: &BTreeMap<Oid, Comparison>,
+) -> DatabaseFindings {
+    let mut tables = Vec::new();
+    for (root, group) in groups::of(before, after) {
+        let Some(table) = group.old.or(group.new) else { continue };
+        let unchanged = TableFindings { name: table.name.clone(), ..TableFindings::default() };
+        let mut found = TableFindings {
+            renamed_to: group.new.map(|new| new.name.clone()).filter(|name| *name != table.name),
+            reads_blocked_millis: locks.longest(root, Blocks::Reads),
+            writes_blocked_millis: locks.longest(root, Blocks::Writes),
+            ..unchanged.clone()
+        };
+        if !table.is_view {
+            add_table_changes(&mut found, &group, comparisons.get(&root));
+            found.rows_locked_millis = if found.rows_locked > 0 { locks.longest(root, Blocks::Rows) } else { 0 };
+        } else if let Some(view) = group.old {
+            add_view_changes(&mut found, view, after);
+        }
+        if found != (TableFindings { rows_before: found.rows_before, rows_after: found.rows_before, ..unchanged }) {
+            tables.push(found);
         }
     }
-    ranked.sort_by(|a, b| (a.0, &a.1.name).cmp(&(b.0, &b.1.name)));
-    ranked.into_iter().map(|(_, table)| table).collect()
+    DatabaseFindings { bytes: before.bytes, millis: locks.span(), values_compared: true, ..ranking::select(tables) }
+}
+
+/// Adds what queries of a view will miss. Migrations often drop a view and create it again, so only its name counts.
+fn add_view_changes(found: &mut TableFindings, view: &Table, after: &Survey) {
+    let Some(successor) = after.tables.values().find(|table| table.name == view.name) else {
+        found.view_dropped = found.renamed_to.is_none();
+        return;
+    };
+    let missing = view.columns.values().filter(|column| successor.column(&column.name).is_none());
+    found.columns = missing.map(|column| ColumnFindings { name: column.name.clone(), ..Default::default() }).collect();
+    found.renamed_to = None;
+}
+
+/// Adds the changes to a table's rows and columns.
+fn add_table_changes(found: &mut TableFindings, group: &TableGroup<'_>, comparison: Option<&Comparison>) {
+    let (rows_before, rows_after) = (group.rows_before(), group.rows_after());
+    (found.rows_before, found.rows_after) = (group.old.map(|_| rows_before), group.new.map(|_| rows_after));
+    let Some((old, new)) = group.old.zip(group.new) else { return };
+    (found.rewritten, found.rows_locked) = (group.is_rewritten(), group.rows_locked());
+    let rows_missing = comparison.map_or(0, |comparison| comparison.rows_missing);
+    found.rows_missing = if rows_missing > rows_before - rows_after { rows_missing } else { 0 };
+    found.columns = changed_columns(old, new, group, comparison);
+    let has_changed_values = found.columns.iter().any(|column| column.lost + column.changed > 0);
+    if group.was_written() || has_changed_values {
+        let rows_compared = comparison.map_or(0, |comparison| comparison.rows_compared);
+        found.rows_compared = Some(rows_compared).filter(|compared| *compared < rows_before && rows_after > 0);
+        found.bookkeeping = is_tool_table(&old.name, rows_before.max(rows_after));
+    }
+    for column in found.columns.iter_mut().filter(|column| column.changed > 0 && column.old_type.is_none()) {
+        column.bookkeeping = found.bookkeeping || is_update_time(old, &column.name);
+    }
+}
+
+/// Whether a migration tool keeps its state in this table. A tool of the app's own typically has a single row.
+fn is_tool_table(name: &str, rows: i64) -> bool {
+    let name = name.rsplit('.').next().unwrap_or(name).to_lowercase();
+    let has_word = |wanted: &[&str]| name.split('_').any(|word| wanted.contains(&word));
+    TOOL_TABLES.contains(&name.as_str())
+        || has_word(&["migrations"])
+        || (rows == 1 && has_word(&["migration", "schema", "version", "meta", "metadata"]))
+}
+
+/// Whether a column records when its row was last updated.
+fn is_update_time(table: &Table, name: &str) -> bool {
+    let is_timestamp = table.column(name).is_some_and(|(_, column)| column.type_name.starts_with("timestamp"));
+    is_timestamp && UPDATE_TIMES.iter().any(|part| name.to_lowercase().contains(part))
+}
+
+/// The columns that were dropped, renamed or converted, or whose values were lost or overwritten.
+fn changed_columns(
+    old: &Table,
+    new: &Table,
+    group: &TableGroup<'_>,
+    comparison: Option<&Comparison>,
+) -> Vec<ColumnFindings> {
+    let is_sampled = comparison.is_some_and(|comparison| comparison.rows_compared < group.rows_before());
+    let written = Some(group.rows_locked()).filter(|rows| is_sampled && *rows > 0 && !group.is_rewritten());
+    let mut columns = Vec::new();
+    for (number, column) in &old.columns {
+        let values = group.values_before(&column.name);
+        let mut found = ColumnFindings { name: column.name.clone(), values, ..ColumnFindings::default() };
+        if let Some(successor) = new.columns.get(number) {
+            found.kept = successor.name == column.name;
+            found.renamed_to = (!found.kept).then(|| successor.name.clone());
+            if successor.type_name != column.type_name {
+                found.old_type = Some(printable::clip(&column.type_name, LONGEST_TYPE));
+                found.new_type = Some(printable::clip(&successor.type_name, LONGEST_TYPE));
+                found.narrowed = types::is_narrower(&column.type_name, &successor.type_name);
+            }
+            if let Some(changes) = comparison.and_then(|comparison| comparison.columns.get(&column.name)) {
+                // An estimate from a sample may exceed what is possible.
+                let possible = values.min(written.unwrap_or(values));
+                found.lost = changes.lost.min(possible);
+                found.changed = changes.changed.min(possible - found.lost);
+            }
+        }
+        if !found.kept || found.old_type.is_some() || found.lost + found.changed > 0 {
+            columns.push(found);
+        }
+    }
+    columns
 }
 
 #[cfg(test)]
@@ -123,7 +146,7 @@ mod tests {
     }
 
     fn rows(before: &Survey, after: &Survey) -> Vec<(String, Option<i64>, Option<i64>)> {
-        let tables = compare(before, after, &Locks::default()).tables;
+        let tables = compare(before, after, &Locks::default(), &BTreeMap::new()).tables;
         tables.into_iter().map(|table| (table.name, table.rows_before, table.rows_after)).collect()
     }
 
@@ -136,11 +159,20 @@ mod tests {
     }
 
     #[test]
+    fn only_the_tables_of_migration_tools_are_bookkeeping() {
+        for name in ["alembic_version", "app.schema_migrations", "knex_migrations_lock", "DATABASECHANGELOGLOCK"] {
+            assert!(is_tool_table(name, 2), "{name}");
+        }
+        assert!(is_tool_table("schema_version", 1) && !is_tool_table("product_version", 2));
+        assert!(!is_tool_table("immigrations", 2) && !is_tool_table("users", 1));
+    }
+
+    #[test]
     fn one_dropped_table_is_reported_among_many_that_shrink() {
         let before = survey((1..=100).map(|oid| (oid, oid, 1000)).chain([(999, 999, 1)]));
         let after = survey((1..=100).map(|oid| (oid, oid, 1000 - i64::from(oid))));
         let reported = rows(&before, &after);
         assert_eq!(reported[..2], [("t100".to_owned(), Some(1000), Some(900)), ("t999".to_owned(), Some(1), None)]);
-        assert_eq!((reported.len(), compare(&before, &after, &Locks::default()).omitted), (MAX_TABLES, 61));
+        assert_eq!((reported.len(), compare(&before, &after, &Locks::default(), &BTreeMap::new()).omitted), (40, 61));
     }
 }

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use super::survey::{Oid, Survey};
 
-/// The query for one sample. Each row is a lock that blocks writes: its relation, its transaction, and whether it
-/// blocks reads too. A lock that is not yet granted counts, since other queries queue behind it. Each session of the
-/// app adds a row with the relation 0.
+/// The query for one sample. Each row is a lock that blocks writes to a table or to some of its rows: its relation, its
+/// transaction and its mode. A lock that is not yet granted counts, since other queries queue behind it. Each session
+/// of the app adds a row with the relation 0.
 pub(super) const QUERY: &str = "
-    SELECT relation, virtualtransaction, mode = 'AccessExclusiveLock' FROM pg_locks
-    WHERE locktype = 'relation' AND mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
-    UNION ALL SELECT 0::oid, '', false FROM pg_stat_get_activity(NULL)
+    SELECT relation, virtualtransaction, mode FROM pg_locks
+    WHERE locktype = 'relation' AND mode NOT IN ('AccessShareLock', 'ShareUpdateExclusiveLock', 'SIReadLock')
+    UNION ALL SELECT 0::oid, '', '' FROM pg_stat_get_activity(NULL)
     WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()";
 
 /// The most time that is added before and after the samples that saw a lock. Within this limit, a lock is assumed to
@@ -26,6 +26,9 @@ const MAX_EXTRAPOLATION: Duration = Duration::from_millis(50);
 pub(super) enum Blocks {
     Reads,
     Writes,
+    /// Writes to single rows. PostgreSQL does not list row locks, but their transaction also has a weak lock on the
+    /// table, and keeps both until it ends.
+    Rows,
 }
 
 /// The lock durations so far. All times count from the start of sampling.
@@ -34,6 +37,9 @@ pub(super) struct Locks {
     /// For each relation that existed before the command: the table that a lock on it blocks, and whether that table is
     /// writable.
     tables: BTreeMap<Oid, (Oid, bool)>,
+    /// The tables and partitions that had rows before the command. `VACUUM` takes the same weak lock as an update, but
+    /// only on indexes.
+    with_rows: BTreeSet<Oid>,
     /// The start of each current lock, by table, access and transaction. Transactions are timed separately, because
     /// waiting queries run between them.
     held: BTreeMap<(Oid, Blocks, String), Duration>,
@@ -52,18 +58,24 @@ impl Locks {
         for (oid, table) in &before.tables {
             tables.extend(table.indexes.iter().chain([oid]).map(|part| (*part, (table.root, !table.is_view))));
         }
-        Self { tables, ..Self::default() }
+        let with_rows = before.tables.iter().filter(|(_, table)| table.rows > 0).map(|(oid, _)| *oid).collect();
+        Self { tables, with_rows, ..Self::default() }
     }
 
     /// Records the rows that [`QUERY`] returned at the time `at`.
-    pub(super) fn add_sample(&mut self, at: Duration, rows: Vec<(Oid, String, bool)>) {
+    pub(super) fn add_sample(&mut self, at: Duration, rows: Vec<(Oid, String, String)>) {
         let unseen = (at.saturating_sub(self.last_sample) / 2).min(MAX_EXTRAPOLATION);
         let mut seen = BTreeSet::new();
-        for (relation, transaction, blocks_reads) in rows {
+        for (relation, transaction, mode) in rows {
             if relation == 0 {
                 self.sessions.get_or_insert((at.saturating_sub(unseen), at)).1 = at + unseen;
             }
             let Some(&(table, is_written)) = self.tables.get(&relation) else { continue };
+            if matches!(mode.as_str(), "RowShareLock" | "RowExclusiveLock") {
+                seen.extend(self.with_rows.contains(&relation).then_some((table, Blocks::Rows, transaction)));
+                continue;
+            }
+            let blocks_reads = mode == "AccessExclusiveLock";
             seen.extend(blocks_reads.then(|| (table, Blocks::Reads, transaction.clone())));
             seen.extend((blocks_reads || is_written).then_some((table, Blocks::Writes, transaction)));
         }
@@ -98,17 +110,21 @@ mod tests {
     use super::super::survey::Table;
     use super::*;
 
-    type Sample<'a> = (u64, &'a [(Oid, &'a str, bool)]);
+    type Sample<'a> = (u64, &'a [(Oid, &'a str, &'a str)]);
+
+    const SHARE: &str = "ShareLock";
+    const EXCLUSIVE: &str = "AccessExclusiveLock";
+    const UPDATE: &str = "RowExclusiveLock";
 
     /// Samples of the table 1 with the index 2, and of the view 3, at these milliseconds.
     fn sampled(samples: &[Sample<'_>]) -> Locks {
-        let table = Table { root: 1, indexes: vec![2], ..Table::default() };
+        let table = Table { root: 1, rows: 1, indexes: vec![2], ..Table::default() };
         let view = Table { root: 3, is_view: true, ..Table::default() };
         let mut locks = Locks::new(&Survey { tables: [(1, table), (3, view)].into(), ..Survey::default() });
         for (at, rows) in samples {
             locks.add_sample(
                 Duration::from_millis(*at),
-                rows.iter().map(|row| (row.0, row.1.to_owned(), row.2)).collect(),
+                rows.iter().map(|row| (row.0, row.1.to_owned(), row.2.to_owned())).collect(),
             );
         }
         locks
@@ -117,20 +133,28 @@ mod tests {
     #[test]
     fn a_lock_lasts_as_long_as_its_transaction_has_it() {
         let locks = sampled(&[
-            (0, &[(0, "", false)]),
-            (10, &[(1, "a", false), (9, "a", true)]),
-            (20, &[(1, "a", false), (2, "a", true), (3, "a", false)]),
-            (30, &[(1, "a", false), (2, "a", true)]),
-            (40, &[(1, "b", true), (0, "", false)]),
+            (0, &[(0, "", "")]),
+            (10, &[(1, "a", SHARE), (9, "a", EXCLUSIVE)]),
+            (20, &[(1, "a", SHARE), (2, "a", EXCLUSIVE), (3, "a", SHARE)]),
+            (30, &[(1, "a", SHARE), (2, "a", EXCLUSIVE)]),
+            (40, &[(1, "b", EXCLUSIVE), (0, "", "")]),
             (50, &[]),
         ]);
         assert_eq!((locks.longest(1, Blocks::Reads), locks.longest(1, Blocks::Writes), locks.span()), (20, 30, 45));
-        assert_eq!(sampled(&[(0, &[]), (10, &[(0, "", false)]), (20, &[])]).span(), 10);
+        assert_eq!(sampled(&[(0, &[]), (10, &[(0, "", "")]), (20, &[])]).span(), 10);
         assert_eq!((locks.longest(3, Blocks::Writes), locks.longest(9, Blocks::Reads)), (0, 0));
     }
 
     #[test]
+    fn row_locks_are_timed_by_transaction_and_block_no_table() {
+        let batches = sampled(&[(0, &[]), (10, &[(1, "a", UPDATE)]), (20, &[(1, "b", UPDATE)]), (30, &[])]);
+        assert_eq!((batches.longest(1, Blocks::Rows), batches.longest(1, Blocks::Writes)), (10, 0));
+        let vacuum = sampled(&[(0, &[]), (10, &[(2, "a", UPDATE)]), (20, &[])]);
+        assert_eq!(vacuum.longest(1, Blocks::Rows), 0);
+    }
+
+    #[test]
     fn a_pause_of_the_watcher_makes_no_long_lock() {
-        assert_eq!(sampled(&[(9000, &[(1, "a", true)]), (18_000, &[])]).longest(1, Blocks::Reads), 100);
+        assert_eq!(sampled(&[(9000, &[(1, "a", EXCLUSIVE)]), (18_000, &[])]).longest(1, Blocks::Reads), 100);
     }
 }

@@ -58,7 +58,8 @@ const GRANTS: &str = "
     WHERE NOT has_schema_privilege('app', extnamespace, 'USAGE')";
 /// The options of our own sessions, which override whatever the app has set for its database.
 const OPTIONS: &str = "-c role=none -c default_transaction_read_only=off -c synchronous_commit=off -c jit=off \
-                       -c statement_timeout=0 -c lock_timeout=0 -c idle_session_timeout=0";
+                       -c statement_timeout=0 -c lock_timeout=0 -c idle_session_timeout=0 \
+                       -c TimeZone=UTC -c DateStyle=ISO -c extra_float_digits=3";
 /// The statement that disables `transaction_timeout`, which exists only in PostgreSQL 17 and later.
 const NO_TRANSACTION_TIMEOUT: &str =
     "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout'";

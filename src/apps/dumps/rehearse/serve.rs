@@ -1,9 +1,9 @@
 //! The agent's step `serve`: a scratch server that holds the copy of a database during a rehearsal.
 //!
 //! 1. An empty PostgreSQL starts, and another Job restores a dump into it.
-//! 2. The release command's sidecar connects. PostgreSQL restarts with the real settings, and the rows are counted.
+//! 2. The release command's sidecar connects. PostgreSQL restarts with the real settings, and the rows are surveyed.
 //! 3. The release command is allowed to start, and its locks are sampled until the sidecar reports its exit.
-//! 4. The rows are counted again, and the server keeps running for the health checks.
+//! 4. The rows are compared with that survey, and the server keeps running for the health checks.
 //!
 //! In: the server's settings. Out: the findings, as one line of JSON on stdout. IO: TCP, SQL and a child process.
 
@@ -26,6 +26,7 @@ use super::findings;
 use super::locks::{self, Locks};
 use super::postgres::{Access, Server, redact};
 use super::survey::Survey;
+use super::values::Baseline;
 
 /// The time between two samples of the locks.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
@@ -75,6 +76,7 @@ pub(super) async fn run(order: &Serve, password: &str, folder: &Path) -> anyhow:
 async fn watch(access: &Access, mut sidecar: TcpStream, mut control: ControlPort) -> anyhow::Result<DatabaseFindings> {
     let client = access.connect_as_watcher().await?;
     let before = Survey::before(&client).await.map_err(redact).context("cannot count the rows of the copy")?;
+    let baseline = Baseline::read(&client, &before).await.map_err(redact).context("cannot read the copy's values")?;
     // The command must not begin without a sidecar, since nothing would report its exit.
     let mut check = loop {
         tokio::select! {
@@ -94,9 +96,11 @@ async fn watch(access: &Access, mut sidecar: TcpStream, mut control: ControlPort
     let unfinished: Option<String> =
         client.query_one(TERMINATE_SESSIONS, &[]).await.and_then(|row| row.try_get(0)).map_err(redact)?;
     let after = Survey::after(&client).await.map_err(redact).context("cannot count the rows of the migrated copy")?;
+    let compared = baseline.compare(&client, &before, &after).await;
+    let comparisons = compared.map_err(redact).context("cannot compare the values of the migrated copy")?;
     let is_known = |name: &str| before.names.contains(name) || after.names.contains(name);
     let errors = access.log.borrow().errors(is_known);
-    Ok(DatabaseFindings { errors, unfinished, ..findings::compare(&before, &after, &locks) })
+    Ok(DatabaseFindings { errors, unfinished, ..findings::compare(&before, &after, &locks, &comparisons) })
 }
 
 /// Samples the locks until the sidecar sends a signal, which is returned, or disconnects.

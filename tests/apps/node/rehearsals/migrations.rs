@@ -113,6 +113,10 @@ impl App<'_> {
         if change == Some(HANG) {
             file["rehearsal"]["timeout"] = json!("20s");
         }
+        if change == Some(ROWS) {
+            // It overwrites 1,000 notes on purpose. The table is sampled, so the count is an estimate.
+            file["rehearsal"]["maxChangedValues"] = json!(2000);
+        }
         if drops && self.is_django {
             file["rehearsal"]["command"] = json!(["python3", "-m", "django", "shell", "-c", "Order.objects.first()"]);
         } else if drops {
@@ -189,7 +193,7 @@ impl App<'_> {
         ensure!(items(&rehearsal["report"]["objections"]).is_empty(), "{rehearsal}");
         ensure!(!printed.to_lowercase().contains("warning"), "{printed}");
         ensure!(passed(&rehearsal, true) == [true] && passed(&rehearsal, false) == [true], "{rehearsal}");
-        mentions(&printed, &["can be rolled back to"])?;
+        mentions(&printed, &["which a rollback runs first, succeeded", "Not checked:"])?;
         ensure!(items(&rehearsal["report"]["checks"]).iter().any(|check| check["process"] == "release"), "{rehearsal}");
         // The migration has run.
         let has_run = match change {

@@ -46,7 +46,7 @@ export default (tour) => ({
     await olga.check();
     await visit(APP, "is held by its rehearsal r1", "See rehearsal r1");
     await visit(`${APP}/releases`, "Rehearsals", "Held");
-    await visit(`${APP}/rehearsals/1`, `${TABLE} was locked too long`, "should survive the rollout");
+    await visit(`${APP}/rehearsals/1`, `${TABLE} was locked too long`, "starts on the migrated data", "Not checked");
     await visit(`${APP}/releases/3`, "Rehearsal r1 of v3 is held.", "4.2s", "rewritten", "Accept");
     assert.deepEqual(await olga.texts("#rehearsal tbody bdi"), [TABLE]);
     await send(`${APP}/rehearsals/1/accept`, "Accept and release v3");

@@ -71,7 +71,11 @@ fn judge_findings(planner: &mut Planner<'_>) {
     if let Some((failure, cause)) = report.objections.first_mut().zip(cause) {
         *failure = objection(&failure.reason, &format!("{}; {cause}", failure.message), true);
     }
-    report.objections.extend(limits::objections(&planner.rehearsal.spec.settings, &report.databases));
+    report.objections.extend(limits::objections(
+        &planner.rehearsal.spec.settings,
+        &report.databases,
+        planner.live.is_some(),
+    ));
 }
 
 /// Records the release command's result once it has exited or timed out, with an objection unless it succeeded.

@@ -136,7 +136,11 @@ fn finish(mut planner: Planner<'_>, progress: Option<String>) -> Plan {
         _ if status.ended_at.is_none() => {
             (RehearsalPhase::Pending, "Queued".into(), "it waits for other rehearsals".into())
         }
-        (_, []) => (RehearsalPhase::Passed, "Passed".into(), "it has found nothing beyond the limits".into()),
+        (_, []) => (
+            RehearsalPhase::Passed,
+            "Passed".into(),
+            "no problem was found, and the report lists what was not checked".into(),
+        ),
         (_, [first, others @ ..]) => {
             let more = if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
             let phase = if first.fatal { RehearsalPhase::Failed } else { RehearsalPhase::Held };

@@ -72,8 +72,8 @@ fn the_command_of_the_live_release_decides_only_what_is_said_of_a_rollback() {
         assert!(order.as_str().unwrap().contains("10.96.0.2:5432"), "the real database must be closed: {order}");
         world.end("r3-live-release", 255);
     });
-    let want = "v1 passes its checks, so it should survive the rollout, but a plain rollback may fail at its release \
-                command (it ended with exit code 255); `bko-install app rollback --data-before v2` returns code and data";
+    let want = "v1 starts on the migrated data, but a plain rollback may fail at its release command (it ended with \
+                exit code 255); `bko-install app rollback --data-before v2` restores both code and data";
     assert_eq!(refused, want);
     let slow = said(&|_| (), &|world| world.wait(61));
     assert!(slow.contains("may fail at its release command (it has no result after 60s)"), "{slow}");
@@ -84,7 +84,29 @@ fn the_command_of_the_live_release_decides_only_what_is_said_of_a_rollback() {
     assert!(lost.contains("may fail at its release command (it has no result: the Job"), "{lost}");
     let same =
         said(&|world| world.observed.releases[0].spec.image = world.rehearsal.spec.candidate.image.clone(), &|_| ());
-    assert!(same.ends_with("can be rolled back to"), "{same}");
+    assert_eq!(same, "v1 starts on the migrated data");
+    assert!(said(&|_| (), &|world| world.end("r3-live-release", 0)).ends_with("a rollback runs first, succeeded"));
+}
+
+#[test]
+fn a_rename_is_held_although_the_live_release_is_healthy_unless_a_command_tests_it() {
+    for (command, phase, reason) in [(vec![], Held, "ColumnRenamed"), (vec!["./check".to_owned()], Passed, "Passed")] {
+        let mut world = World::migrating();
+        world.rehearsal.spec.settings.command = command;
+        let columns = json!([{"name": "note", "renamedTo": "remark"}]);
+        let table = json!({"name": "orders", "rowsBefore": 1, "rowsAfter": 1, "columns": columns});
+        world.findings = Some(json!({"tables": [table]}));
+        world.end("r3-command", 0);
+        if phase == Passed {
+            world.end("r3-check-new", 0);
+            world.end("r3-check-live", 0);
+        }
+        world.run("r3-new-web", true);
+        world.run("r3-live-web", true);
+        world.wait(7);
+        world.end("r3-live-release", 0);
+        assert_eq!((world.verdict().0, world.verdict().1), (phase, reason.to_owned()));
+    }
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn a_held_report_has_age_time_locks_rewrites_losses_and_both_releases() {
     let report = json!({
         "objections": [{"reason": "Lock", "message": "orders was locked"}],
         "migration": {"millis": 12_400, "exitCode": 0},
-        "databases": [database(json!({"bytes": 512 << 20, "tables": tables}))],
+        "databases": [database(json!({"bytes": 512 << 20, "tables": tables, "valuesCompared": true}))],
         "checks": [
             {"process": "web", "passed": true}, {"passed": true},
             {"live": true, "process": "web", "passed": true}, {"live": true, "message": "code 1"},
@@ -58,7 +58,13 @@ orders  1,200,005  4.2s           12s             rewritten, column note dropped
 carts   40 -> 0    -              30ms
 old     7 -> 0     -              -               dropped
 a       1          -              -               renamed to b, column x renamed to y
-tags    3          -              -               new";
+tags    3          -              -               new
+
+Not checked:
+  - Queries of the new release and the live release v4 that neither a health check nor rehearsal.command runs.
+  - Whether new values are correct, and changes to indexes, constraints, defaults, sequences, functions, triggers and \
+the queries of views.
+  - Rows written after the backup, and waits for locks under real traffic.";
     assert_eq!(text(&rehearsal("Held", report)), want);
 }
 
@@ -73,7 +79,42 @@ fn a_failure_gives_the_error_and_promises_no_rollback() {
     assert!(said.contains("\nMigration  ended with code 1 after 80ms\n"), "{said}");
     assert!(said.contains("\nError      db: values are not unique (SQLSTATE 23505): users, users_email\n"), "{said}");
     assert!(!said.contains("Rollback") && !said.contains("canary"), "{said}");
-    assert!(text(&rehearsal("Passed", report)).contains("\nRollback   v4 passes its checks"));
+    assert!(text(&rehearsal("Passed", report)).contains("\nRollback   v4 starts on the migrated data\n"));
+}
+
+#[test]
+fn a_report_shows_values_types_views_and_row_locks_and_admits_a_sample() {
+    let columns = json!([
+        {"name": "a", "kept": true, "lost": 1},
+        {"name": "b", "kept": true, "oldType": "numeric(10,2)", "newType": "integer", "narrowed": true, "changed": 9},
+    ]);
+    let tables = json!([
+        {"name": "prices", "rowsBefore": 9, "rowsAfter": 9, "columns": columns},
+        {"name": "revenue", "viewDropped": true},
+        {"name": "big", "rowsBefore": 90, "rowsAfter": 90, "rowsLocked": 90, "rowsLockedMillis": 12_000, "rowsCompared": 9},
+    ]);
+    let report = json!({"databases": [database(json!({"tables": tables, "valuesCompared": true}))]});
+    let outline = Outline::of(&rehearsal("Held", report));
+    let want = [
+        "column a has 1 value lost, column b narrowed from numeric(10,2) to integer with 9 values changed",
+        "view dropped",
+        "90 rows written or locked (longest transaction 12s)",
+    ];
+    assert_eq!(Vec::from_iter(outline.tables.iter().map(|row| row[4].as_str())), want);
+    let sample = "Values of the table big in db outside a sample of 9 of its 90 rows.".to_owned();
+    assert!(outline.not_checked.contains(&sample), "{outline:?}");
+}
+
+#[test]
+fn a_report_of_an_earlier_version_claims_nothing_about_values_or_queries() {
+    let report = json!({
+        "migration": {"millis": 80, "exitCode": 0}, "databases": [database(json!({"bytes": 1, "millis": 80}))],
+        "checks": [{"live": true, "process": "web", "passed": true}],
+    });
+    let said = text(&rehearsal("Passed", report));
+    assert!(said.contains("\nNot checked:\n  - Values, column types, views and row locks in db, because"), "{said}");
+    assert!(said.contains("the live release v4. A health check may only open a port"), "{said}");
+    assert!(!said.contains("survive") && !said.contains("or a value"), "{said}");
 }
 
 #[test]
@@ -110,7 +151,8 @@ fn a_long_report_fits_a_comment_and_says_what_it_leaves_out() {
     let tables = vec![json!({"name": "t".repeat(120), "rowsBefore": 1}); 300];
     let both = vec![database(json!({"tables": tables, "omitted": 9})); 2];
     let comment = markdown(&rehearsal("Held", json!({"databases": both})));
-    assert!(comment.len() < LONGEST_COMMENT + 200 && comment.ends_with("has the rest\n```"), "{comment}");
+    assert!(comment.len() < LONGEST_COMMENT + 200 && comment.contains("has the rest\n\n Not checked:\n"), "{comment}");
+    assert!(comment.ends_with("under real traffic.\n```"), "{comment}");
     assert!(comment.contains("db: 9 more were locked") && comment.contains("\n db: ttt"), "{comment}");
 }
 

@@ -133,14 +133,16 @@ async fn sign_up(cluster: &Cluster) -> Result<Vec<String>, Failure> {
 /// A refusal says that an owner has come, or that somebody has disabled the admin token.
 fn without_link(failure: &Failure) -> Vec<String> {
     let why = failure.error.iter().filter(|_| failure.code != Code::Refused);
-    why.map(|why| format!("if there is none yet, run `bko-install cluster owner-link`; this run could not: {why}"))
-        .collect()
+    why.map(|why| {
+        format!("if there is no owner yet, run `bko-install cluster owner-link`; creating the link failed: {why}")
+    })
+    .collect()
 }
 
 /// Without a provider, a person who has no password cannot sign in.
 fn first_owner(settings: &Value) -> String {
     let password = if settings["oidc"].is_null() && settings["passwords"] == true { " --password" } else { "" };
-    format!("`bko-install people add EMAIL --role owner{password}` then makes the first person")
+    format!("`bko-install people add EMAIL --role owner{password}` then adds the first owner")
 }
 
 #[cfg(test)]

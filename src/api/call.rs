@@ -43,7 +43,9 @@ impl Call {
     /// # Errors
     /// When it has another type.
     pub fn state<T: Any + Send + Sync>(&self) -> Outcome<Arc<T>> {
-        self.state.clone().downcast().map_err(|_| Problem::new(Reason::Failed, "the endpoint is not of its part"))
+        self.state.clone().downcast().map_err(|_| {
+            Problem::new(Reason::Failed, "internal error: the endpoint was given the state of another component")
+        })
     }
 
     /// The version that a write is based on, from `If-Match`.

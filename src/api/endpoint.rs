@@ -205,25 +205,30 @@ async fn read<T: DeserializeOwned>(body: Body) -> Outcome<T> {
     let whole = async {
         let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
         while let Some(chunk) = chunks.next().await {
-            bytes.extend(chunk.map_err(|_| Problem::new(Reason::Invalid, "the body is cut off"))?);
+            bytes.extend(chunk.map_err(|_| Problem::new(Reason::Invalid, "the request body is incomplete"))?);
             if bytes.len() > LONGEST_BODY {
-                return Err(Problem::new(Reason::TooLarge, format!("the body has more than {LONGEST_BODY} bytes")));
+                return Err(Problem::new(
+                    Reason::TooLarge,
+                    format!("the request body is larger than {LONGEST_BODY} bytes"),
+                ));
             }
         }
         Ok(bytes)
     };
-    let late = |_| Problem::new(Reason::Timeout, format!("the body took more than {} s", BODY_TIMEOUT.as_secs()));
+    let late = |_| {
+        Problem::new(Reason::Timeout, format!("the request body did not arrive within {} s", BODY_TIMEOUT.as_secs()))
+    };
     let bytes = tokio::time::timeout(BODY_TIMEOUT, whole).await.map_err(late)??;
     parse(if bytes.is_empty() { b"{}" } else { &bytes })
 }
 
 fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Outcome<T> {
     let invalid = |what: String| Problem::new(Reason::Invalid, what);
-    let value: serde_json::Value =
-        bko_base::json::from_slice(bytes).map_err(|error| invalid(format!("the body is no JSON: {error}")))?;
+    let value: serde_json::Value = bko_base::json::from_slice(bytes)
+        .map_err(|error| invalid(format!("the request body is not valid JSON: {error}")))?;
     // A struct would also be read from a list of its fields.
     if !value.is_object() {
-        return Err(invalid("the body is no JSON object".into()));
+        return Err(invalid("the request body must be a JSON object".into()));
     }
     typed(value)
 }
@@ -233,7 +238,7 @@ pub(crate) fn typed<T: DeserializeOwned>(value: serde_json::Value) -> Outcome<T>
         let said = error.inner().to_string();
         // Such a message quotes the value, which may be a password.
         let quotes = ["invalid type", "invalid value", "unknown variant"].iter().any(|start| said.starts_with(start));
-        let wanted = said.rsplit_once(", expected ").filter(|_| quotes).map(|(_, wanted)| format!("want {wanted}"));
+        let wanted = said.rsplit_once(", expected ").filter(|_| quotes).map(|(_, wanted)| format!("expected {wanted}"));
         Problem::new(Reason::Invalid, format!("{}: {}", error.path(), wanted.unwrap_or(said)))
     })
 }
@@ -247,6 +252,6 @@ mod tests {
     #[test]
     fn a_wrong_value_is_named_by_its_place_and_not_quoted() {
         let refused = parse::<BTreeMap<String, String>>(br#"{"PIN": 4711}"#).unwrap_err();
-        assert_eq!((refused.reason, &*refused.error), (Reason::Invalid, "PIN: want a string"));
+        assert_eq!((refused.reason, &*refused.error), (Reason::Invalid, "PIN: expected a string"));
     }
 }

@@ -34,7 +34,11 @@ pub fn authorise(need: Need, caller: &Caller, project: Option<&str>) -> Outcome<
     let role = Role::ALL.into_iter().find(fits).unwrap_or(Role::Owner).as_str();
     let place = project.map_or("on the platform".into(), |project| format!("in the project \"{project}\""));
     let is_granted = caller.grants.iter().any(|grant| grant.gives(right, project));
-    let hint = if is_granted { "this token is limited to less; use another" } else { "ask an admin to grant it" };
+    let hint = if is_granted {
+        "this token is limited to a lower role or another project; use another token"
+    } else {
+        "ask an admin to grant you that role"
+    };
     Err(Problem::new(Reason::Forbidden, format!("{} needs at least the role {role} {place}", caller.actor()))
         .hint(hint))
 }

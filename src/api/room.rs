@@ -39,11 +39,12 @@ impl Room {
         let Self { what, most, most_of_one, taken, gauge } = &**self;
         let mut taken = lock(taken);
         if taken.get(caller).copied().unwrap_or_default() >= *most_of_one {
-            let problem = Problem::new(Reason::TooMany, format!("one caller may have {most_of_one} {what} at once"));
-            return Err(problem.hint("end one of yours, or wait for it"));
+            let problem =
+                Problem::new(Reason::TooMany, format!("you have reached the limit of {most_of_one} {what} at once"));
+            return Err(problem.hint("close one of them, or wait until one finishes"));
         }
         if taken.values().sum::<usize>() >= *most {
-            let problem = Problem::new(Reason::TooMany, format!("the server has {most} {what}, which is its limit"));
+            let problem = Problem::new(Reason::TooMany, format!("the server has reached its limit of {most} {what}"));
             return Err(problem.hint("try again in a moment"));
         }
         *taken.entry(caller.into()).or_default() += 1;
@@ -71,9 +72,9 @@ mod tests {
         let room = Room::new("streams", 3, 2, Gauge::default());
         let refusal = |caller| room.take(caller).err().map(|problem| problem.error).unwrap_or_default();
         let (first, _second) = (room.take("ana").unwrap(), room.take("ana").unwrap());
-        assert_eq!(refusal("ana"), "one caller may have 2 streams at once");
+        assert_eq!(refusal("ana"), "you have reached the limit of 2 streams at once");
         let _third = room.take("ben").unwrap();
-        assert_eq!(refusal("ben"), "the server has 3 streams, which is its limit");
+        assert_eq!(refusal("ben"), "the server has reached its limit of 3 streams");
         drop(first);
         assert_eq!(refusal("ana"), "");
     }

@@ -184,7 +184,7 @@ impl Conversation {
     /// When the operation is of another kind.
     pub fn of(response: &Response) -> Outcome<Self> {
         let carried = response.extensions().get::<Carried>().and_then(|carried| lock(&carried.0).take());
-        carried.ok_or_else(|| Problem::new(Reason::Failed, "the operation is no socket"))
+        carried.ok_or_else(|| Problem::new(Reason::Failed, "this operation does not use a WebSocket"))
     }
 }
 
@@ -196,7 +196,7 @@ where
 {
     let start = match from.recv().await {
         Some(Message::Control(Control::Start(start))) => crate::endpoint::typed(start),
-        _ => Err(Problem::new(Reason::Invalid, "want {\"start\": {…}} as the first message")),
+        _ => Err(Problem::new(Reason::Invalid, "expected {\"start\": {…}} as the first message")),
     };
     let ((chunks, input), (events, mut reported)) = (mpsc::channel(1), mpsc::unbounded_channel());
     let ((resized, sizes), closed) = (watch::channel(None), CancellationToken::new());
@@ -214,7 +214,7 @@ where
         let _ended = ended.drop_guard_ref();
         tokio::select! {
             outcome = async { handler(start?, socket).await.map(|end| json!(end)) } => outcome,
-            () = gone => Err(Problem::new(Reason::Timeout, "the operation does not end")),
+            () = gone => Err(Problem::new(Reason::Timeout, "the operation did not finish in time")),
         }
     };
     let report = async {

@@ -72,7 +72,7 @@ fn check_drill(installation: &Installation) -> Result<()> {
     if installation.is_drill() && !installation.text("console.database.secret").is_empty() {
         bail!(hinted(
             "the console's database is outside the cluster, so the drill would write to the real one",
-            "give it its own with --set console.database.secret= --set console.database.enabled=true"
+            "give the drill its own database with --set console.database.secret= --set console.database.enabled=true"
         ));
     }
     Ok(())
@@ -82,7 +82,7 @@ fn check_drill(installation: &Installation) -> Result<()> {
 fn step<'a>(restore: &'a Restore<'a>) -> Option<Step<'a>> {
     let is_held = restore.contents.data().iter().any(|held| held.name == DUMP);
     let line = match restore.conflict {
-        Conflict::Replace => "load the console's database, in place of what it holds",
+        Conflict::Replace => "load the console's database, replacing its contents",
         _ => "load the console's database, unless it has people",
     };
     is_held.then(|| Step { line: line.into(), stage: Stage::Stored, run: Box::pin(load(restore)) })
@@ -100,11 +100,15 @@ async fn warnings(restore: &Restore<'_>) -> Vec<String> {
         warnings = read.await.map(|admitted| admitted.warnings()).unwrap_or_default();
     }
     if !warnings.is_empty() && !restore.is_fresh && restore.conflict != Conflict::Replace {
-        warnings.insert(0, "the following holds only if the console's database has no people, and so is loaded".into());
+        warnings.insert(
+            0,
+            "the following applies only if the console's database has no people, since it is not loaded otherwise"
+                .into(),
+        );
     }
     if restore.is_fresh {
-        let repeat = "repeat a later `bko-install cluster token --rotate` or `--disable`";
-        warnings.push(format!("the console's admin token is that of the archive; {repeat}"));
+        let repeat = "if you ran `bko-install cluster token --rotate` or `--disable` since then, run it again";
+        warnings.push(format!("the console's admin token is restored from the archive; {repeat}"));
     }
     warnings
 }
@@ -113,7 +117,7 @@ async fn load(restore: &Restore<'_>) -> Result<()> {
     let installation = restore.installation;
     if !database::is_given(&installation.rendered) {
         bail!(hinted(
-            "the archive holds the console's database, and the installation has none",
+            "the archive contains the console's database, but this installation has no such database",
             "set console.database.enabled"
         ));
     }
@@ -130,7 +134,7 @@ async fn load(restore: &Restore<'_>) -> Result<()> {
     match loaded {
         // The same database is what an earlier run has loaded, or a managed one that has outlived its cluster.
         Loaded::Kept { people, is_same: false } if restore.conflict == Conflict::Fail => bail!(hinted(
-            format!("the console's database is another than the archive's, and has {people} people"),
+            format!("the console's database is not the one in the archive, and already has {people} people"),
             "replace it with --conflict replace, or keep it with --conflict skip"
         )),
         Loaded::Kept { .. } => {}

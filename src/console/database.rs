@@ -51,10 +51,10 @@ pub(super) fn check(rendered: &Rendered, observed: &Observed) -> Vec<Finding> {
         return vec![VERSION.ok(format!("the console's database stays at PostgreSQL {live}"))];
     }
     vec![VERSION.fail(
-        format!("the console's database is of PostgreSQL {live}, which version {wanted} cannot read"),
+        format!("the console's database was created by PostgreSQL {live}, and version {wanted} cannot read it"),
         format!(
-            "set console.database.image to a version {live}, or dump and restore as in \
-             docs/console/install.md#another-major-version"
+            "set console.database.image to an image of version {live}, or dump and restore as in \
+                 docs/console/install.md#another-major-version"
         ),
     )]
 }

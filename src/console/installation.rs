@@ -47,7 +47,7 @@ type Answer = Outcome<Arc<Inspection>>;
 
 fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let Settings { namespace } = Settings::deserialize(host.settings)?;
-    anyhow::ensure!(bko_core::dns::is_label(&namespace), "namespace: want the name of a namespace");
+    anyhow::ensure!(bko_core::dns::is_label(&namespace), "namespace: expected the name of a namespace");
     let work = Box::pin(super::metrics::export(host.server.client.clone(), namespace.clone(), host.registry));
     Ok(Running { work, ..Running::new(Inspector { server: host.server.clone(), namespace, kept: Arc::default() }) })
 }
@@ -82,7 +82,7 @@ async fn installation(call: Call) -> Answer {
         *kept = Some((Instant::now() + if answer.is_ok() { KEPT } else { FAILURE_KEPT }, answer.clone()));
         answer
     });
-    work.await.map_err(|_| Problem::new(Reason::Failed, "the inspection has broken off"))?
+    work.await.map_err(|_| Problem::new(Reason::Failed, "inspecting the installation was interrupted"))?
 }
 
 impl Inspector {

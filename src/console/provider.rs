@@ -12,7 +12,8 @@ pub(super) async fn check(settings: &str) -> Option<Finding> {
         Ok(()) => PROVIDER.ok(format!("{} answers as an OpenID provider", oidc.issuer)),
         Err(problem) => PROVIDER.warn(
             format!("signing in with {} would fail from here: {}", oidc.issuer, problem.error),
-            "check console.oidc.issuer and console.oidc.caBundle; the dashboard's page Installation asks from the cluster",
+            "check console.oidc.issuer and console.oidc.caBundle; the dashboard's Installation page runs this \
+                 check from inside the cluster",
         ),
     })
 }

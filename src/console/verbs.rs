@@ -18,7 +18,7 @@ use super::tunnel;
 pub(super) enum Verb {
     #[command(flatten)]
     Client(bko_api_client::ClusterVerb),
-    /// Dump or load the console's database, or take back its migration
+    /// Dump or load the console's database, or revert its migration
     Database(DatabaseArgs),
 }
 
@@ -33,20 +33,20 @@ pub(super) struct DatabaseArgs {
 
 #[derive(Subcommand)]
 enum Action {
-    /// Write people, rights and the audit trail to a new file, which is not encrypted
+    /// Write people, roles and the audit trail to a new file, which is not encrypted
     Dump {
         /// The file
         file: PathBuf,
     },
-    /// Replace all that the database holds with a dump
+    /// Replace the database's contents with a dump
     Load {
         /// The file
         file: PathBuf,
-        /// Also if the database has people
+        /// Load the dump even if the database already has people
         #[arg(long)]
         replace: bool,
     },
-    /// After going back to this release, return to the dump that the later one kept before it migrated
+    /// After a rollback to this release, restore the dump that the later release saved before its migration
     Revert,
 }
 
@@ -116,7 +116,9 @@ fn replaced(loaded: Result<Loaded, Problem>) -> Result<Summary, Failure> {
 /// Names the tables that a load has left out.
 pub(super) fn warn_of(foreign: &[String]) {
     for table in foreign {
-        report::complain(&format!("warning: the dump's table {table:?} is none of the console's, and was not loaded"));
+        report::complain(&format!(
+            "warning: the dump's table {table:?} does not belong to the console, and was not loaded"
+        ));
     }
 }
 

@@ -44,7 +44,7 @@ impl OwnCluster {
     }
 
     async fn get(&self, path: &'static str) -> Result<String, FetchError> {
-        let client = self.client.get().ok_or_else(|| failed(path, "this process has no cluster"))?;
+        let client = self.client.get().ok_or_else(|| failed(path, "this process is not connected to a cluster"))?;
         let request = http::Request::get(path).body(Vec::new()).map_err(|error| failed(path, error))?;
         client.request_text(request).await.map_err(|error| match error {
             kube::Error::Api(status) if status.code == 403 => failed(

@@ -46,7 +46,7 @@ pub enum RootsError {
         source: io::Error,
     },
     /// It holds no certificate in PEM, or a broken one.
-    #[error("{path:?} holds no authority: want certificates in PEM")]
+    #[error("{path:?} contains no certificate authority: expected PEM certificates")]
     None {
         /// The file.
         path: PathBuf,
@@ -63,16 +63,16 @@ pub enum FetchError {
     #[error("get {0}")]
     Get(HttpsUrl, #[source] hyper::Error),
     /// The answer has an unexpected status.
-    #[error("get {0}: the answer is {1}{note}", note = if .1.is_redirection() { "; redirects are not followed" } else { "" })]
+    #[error("get {0}: the response is {1}{note}", note = if .1.is_redirection() { "; redirects are not followed" } else { "" })]
     Status(HttpsUrl, StatusCode),
     /// The answer is longer than this, or truncated.
-    #[error("get {0}: the answer is cut, or more than {1} bytes")]
+    #[error("get {0}: the response is incomplete, or larger than {1} bytes")]
     Body(HttpsUrl, usize),
     /// The discovery document is not believed.
     #[error(transparent)]
     Discovery(#[from] DiscoveryError),
     /// No key set.
-    #[error("{0} is no key set")]
+    #[error("{0} is not a key set")]
     Keys(HttpsUrl, #[source] ParseKeys),
     /// The issuer's address.
     #[error("the issuer has no discovery address")]

@@ -93,12 +93,12 @@ async fn the_command_line_ends_sessions(console: &Console) -> Result<()> {
     mentions(&terminal.exits(0, "people show").await?, &[&email("cleo"), "Groups"])?;
     mentions(&terminal.exits(0, "people sessions").await?, &["command line (this one)", "browser"])?;
     mentions(&terminal.exits(2, "people sessions --end shp_1").await?, &["the id of a session"])?;
-    mentions(&terminal.exits(0, "people sessions --end-others").await?, &["Ended 1 other session."])?;
+    mentions(&terminal.exits(0, "people sessions --end-others").await?, &["Signed out 1 other session."])?;
     console.turns(&console.cookie_of(&browser)?, "/api/me", 200, 401).await?;
     let left: Value = serde_json::from_str(&terminal.exits(0, "people sessions --json").await?)?;
     mentions(
         &terminal.exits(0, &format!("people sessions --end {}", text(&left[0]["id"]))).await?,
-        &["It was this one"],
+        &["That was your current session"],
     )?;
     terminal.exits(1, "whoami").await.map(drop)
 }
@@ -108,11 +108,11 @@ async fn the_page_changes_the_password(console: &Console) -> Result<()> {
     let person = console.cookie_of(&browser)?.with("Origin", &console.url);
     let (token, _) = console.token(&person, json!({"name": "laptop"})).await?;
     let account = browser.open(&format!("{}/ui/account", console.url)).await?.is(200)?;
-    mentions(&account.body, &["This one", "laptop", "You have no role yet"])?;
+    mentions(&account.body, &["Current session", "laptop", "You have no role yet"])?;
     let form = browser.click(&account, "account/password").await?.is(200)?;
     for (current, again, status, words) in [
-        (PASSWORD, "canary-mistyped-password", 400, "passwords differ"),
-        (new, new, 403, "not your present password"),
+        (PASSWORD, "canary-mistyped-password", 400, "passwords do not match"),
+        (new, new, 403, "current password is incorrect"),
         (PASSWORD, new, 200, "1 token is revoked"),
     ] {
         let fields = [("current", current), ("password", new), ("again", again), ("revoke", "on")];

@@ -100,8 +100,7 @@ async fn administrators_see_how_backups_stand(cluster: Arc<Cluster>) -> Result<(
     }
     let (status, page) = seen?;
     ensure!(status["lastSuccess"] == good && column(&status["archives"], "name") == ["first.tar.zst.age"], "{status}");
-    for words in ["The last backup has failed", "is &lt;b&gt;full", "first.tar.zst.age", "images of apps", "--project"]
-    {
+    for words in ["The last backup failed", "is &lt;b&gt;full", "first.tar.zst.age", "images of apps", "--project"] {
         ensure!(page.contains(words), "want {words:?} in {page}");
     }
     Ok(())

@@ -122,11 +122,11 @@ async fn sign_up(console: &Console) -> Result<()> {
     };
     let (of_admin, ada) = (link(console).await?, "ada@example.org");
     for (code, email, password, again, status, why) in [
-        (&url[..url.len() - 4], ada, PASSWORD, PASSWORD, 401, "is not whole"),
-        (of_admin.as_str(), ada, PASSWORD, PASSWORD, 401, "is not whole"),
+        (&url[..url.len() - 4], ada, PASSWORD, PASSWORD, 401, "is incomplete"),
+        (of_admin.as_str(), ada, PASSWORD, PASSWORD, 401, "is incomplete"),
         (url.as_str(), "ada", PASSWORD, PASSWORD, 400, "an address such as"),
         (url.as_str(), ada, "short", "short", 400, "12 to 256 characters"),
-        (url.as_str(), ada, PASSWORD, "another password", 400, "passwords differ"),
+        (url.as_str(), ada, PASSWORD, "another password", 400, "passwords do not match"),
     ] {
         mentions(&submit(code, email, password, again).await?.1.is(status)?.body, &[why])?;
     }
@@ -138,7 +138,7 @@ async fn sign_up(console: &Console) -> Result<()> {
         tokio::try_join!(slipped.submit(&page, &mended), submit(url, "grace@example.org", PASSWORD, PASSWORD))?;
     let (owner, email, late) =
         if second.status == 409 { (slipped, ada, second) } else { (other, "grace@example.org", first) };
-    mentions(&late.is(409)?.body, &["an owner already"])?;
+    mentions(&late.is(409)?.body, &["already has an owner"])?;
     let workspace = console.cookie_of(&owner)?.get("/api/workspace").await?;
     ensure!(workspace["owners"] == json!([email]), "{workspace}");
     console.admin.refused("POST /api/owner-link", Value::Null, (409, "Refused")).await?;

@@ -200,7 +200,7 @@ async fn token(console: &Console, role: &str, project: &str) -> Result<String> {
 }
 
 async fn refusals(developer: &Developer) -> Result<()> {
-    developer.is_refused("push wrong main", &["remote: hint: give a token as the password"]).await?;
+    developer.is_refused("push wrong main", &["remote: hint: use a token as the password"]).await?;
     developer.is_refused("push viewer main", &["needs at least the role developer"]).await?;
     developer.is_refused("push absent main", &["there is no app \"absent\"", "app create absent"]).await?;
     developer.is_refused("fetch shpyrd", &["only takes pushes"]).await?;

@@ -74,7 +74,7 @@ async fn the_command_line_signs_in(console: &Console, browser: &Browser) -> Resu
         ("members list", "platform-admin"),
         ("tokens list", "EXPIRES"),
         ("audit", "addMember"),
-        ("audit --verify", "whole"),
+        ("audit --verify", "intact"),
         ("logout", "Signed out"),
     ] {
         told.extend(terminal.exits(0, words).await.and_then(|printed| mentions(&printed, &[part])).err());

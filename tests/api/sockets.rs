@@ -109,7 +109,7 @@ async fn no_pod_is_left(console: &Console) -> Result<()> {
 
 async fn wrong_starts_are_told(client: &Client) -> Result<()> {
     for (path, first, reason, words) in [
-        ("run", json!("cancel"), "Invalid", "want {\"start\""),
+        ("run", json!("cancel"), "Invalid", "expected {\"start\""),
         ("run", json!({"start": {}}), "Invalid", "command: want a program"),
         ("run", json!({"start": {"comand": ["ls"]}}), "Invalid", "unknown field `comand`"),
         ("run", json!({"start": {"command": ["a".repeat(140_000)]}}), "TooLarge", "131072 bytes"),

@@ -175,7 +175,7 @@ async fn a_sign_in_that_is_refused_or_of_a_later_release_says_how_to_go_on() {
     std::fs::write(home.file(), saved.replace(TOKEN, "old-canary")).unwrap();
     home.expect("whoami", &[], 1, &format!("hint: sign in with `bko-install login {}`", mock.url)).await;
     std::fs::write(home.file(), saved.replace("\"version\": 1", "\"version\": 2")).unwrap();
-    home.expect("app list", &[], 1, "its version 2 is of a later release").await;
+    home.expect("app list", &[], 1, "the file has format version 2, which needs a newer bko-install").await;
     home.expect("logout", &[], 0, "Deleted a sign-in").await;
 }
 
@@ -224,7 +224,11 @@ async fn an_authority_is_asked_for_and_then_remembered() {
 async fn an_answer_of_somebody_else_is_explained_and_no_redirect_is_followed() {
     let mock = Mock::start(|_, before| reply([200, 302, 403][before], "text/html", "<b>canary</b>")).await;
     let (home, variables) = (Home::new(), [("SHPYRD_URL", &*mock.url), ("SHPYRD_TOKEN", TOKEN)]);
-    for words in ["200 OK with text/html, which is no answer of the API", "no redirect is followed", "403 Forbidden"] {
+    for words in [
+        "200 OK with text/html, which is not a response of the console's API",
+        "redirects are not followed",
+        "403 Forbidden",
+    ] {
         home.expect("whoami", &variables, 1, words).await;
     }
     assert_eq!(mock.take().len(), 3);

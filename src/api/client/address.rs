@@ -40,7 +40,7 @@ impl Address {
 /// Refuses what would name another object in a path than the one that was meant.
 pub(crate) fn check_segments<'a>(mut segments: impl Iterator<Item = &'a str>) -> Result<(), String> {
     let odd = segments.find(|it| ["", ".", ".."].contains(it) || it.contains(char::is_control));
-    odd.map_or(Ok(()), |odd| Err(format!("{odd:?} is no name")))
+    odd.map_or(Ok(()), |odd| Err(format!("{odd:?} is not a valid name")))
 }
 
 impl FromStr for Address {
@@ -50,18 +50,20 @@ impl FromStr for Address {
     fn from_str(text: &str) -> Result<Self, String> {
         let text = if text.contains("://") { text.to_owned() } else { format!("https://{}", text.trim()) };
         let url = Url::parse(&text).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
-        let url = url.ok_or("want an address such as https://shpyrd.example.com")?;
+        let url = url.ok_or("expected an address such as https://shpyrd.example.com")?;
         if !url.username().is_empty() || url.password().is_some() {
-            return Err("want an address without a user and a password".into());
+            return Err("the address must not contain a user name or a password".into());
         }
         if url.path() != "/" || url.query().is_some() || url.fragment().is_some() {
-            return Err(format!("want an address without a path, such as {}", url.origin().ascii_serialization()));
+            return Err(format!("expected an address without a path, such as {}", url.origin().ascii_serialization()));
         }
         let address = Self(url);
         if address.0.scheme() == "http" && !address.is_loopback() {
-            return Err("want https://, since plain HTTP would show the credential to the network; \
-                        only a port forward on 127.0.0.1 may use http://"
-                .into());
+            return Err(
+                "the address must begin with https://, because plain HTTP would expose your credentials; only a \
+                 port forward on 127.0.0.1 may use http://"
+                    .into(),
+            );
         }
         Ok(address)
     }

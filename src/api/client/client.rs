@@ -62,7 +62,7 @@ impl Client {
     pub fn with_token(self, token: &str) -> Outcome<Self> {
         let token = token.trim();
         if !(1..=LONGEST_TOKEN).contains(&token.len()) || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(usage(format!("the token is not one word of 1 to {LONGEST_TOKEN} ASCII characters")));
+            return Err(usage(format!("the token must be 1 to {LONGEST_TOKEN} ASCII characters without spaces")));
         }
         Ok(Self { token: Some(token.into()), ..self })
     }
@@ -132,7 +132,7 @@ impl Client {
         let mut response = self.exchange(http, Some("application/json")).await?;
         let body = read_bounded(&mut response, LONGEST_ANSWER).await.map_err(|_| cut(&self.address))?;
         if body.len() > LONGEST_ANSWER {
-            return Err(failed(format!("the answer of {} has more than {LONGEST_ANSWER} bytes", self.address)));
+            return Err(failed(format!("the response from {} is larger than {LONGEST_ANSWER} bytes", self.address)));
         }
         bko_base::json::from_slice(&body).map_err(|error| unreadable(&self.address, &error))
     }
@@ -228,7 +228,7 @@ impl Request<'_> {
         }
         timed(http).await.unwrap_or_else(|_| Err(silent(address))).map_err(|failure| match failure.hint {
             None if !self.is_read && reason(&failure).is_none() => {
-                failure.hint("the change may have been made; look before you try again")
+                failure.hint("the change may have been applied; check before you try again")
             }
             _ => failure,
         })

@@ -29,11 +29,11 @@ impl std::error::Error for Away {}
 pub fn failure(problem: Problem) -> Failure {
     let usual = match problem.reason {
         Reason::Forbidden => Some("`bko-install whoami` shows your roles"),
-        Reason::Outdated => Some("somebody else has changed it; look at it, and try again"),
+        Reason::Outdated => Some("somebody else changed it in the meantime; review the current state and try again"),
         Reason::DatabaseUnavailable => {
             Some("try again later, or have an administrator run `bko-install cluster check`")
         }
-        Reason::MethodNotAllowed => Some("use the version of bko-install that the console has"),
+        Reason::MethodNotAllowed => Some("use the same version of bko-install as the console"),
         _ => None,
     };
     let shown = |text: &str| clip(&printable(text), LONGEST_MESSAGE);
@@ -53,23 +53,27 @@ pub fn is_temporary(failure: &Failure) -> bool {
 }
 
 pub(crate) fn cut(address: &impl fmt::Display) -> Failure {
-    Failure::new(Code::Failed, Away(format!("the answer of {address} was cut off"))).hint("try again")
+    Failure::new(Code::Failed, Away(format!("the response from {address} was cut off"))).hint("try again")
 }
 
 pub(crate) fn silent(address: &Address) -> Failure {
-    not_ready(format!("{address} does not answer in time"))
+    not_ready(format!("the request to {address} timed out"))
 }
 
 pub(crate) fn unreached(address: &Address, error: &reqwest::Error) -> Failure {
     let why = causes(error).last().map(ToString::to_string).unwrap_or_default();
     match of_tls(error).map(ToString::to_string) {
-        Some(why) if why.contains("certificate") => failed(format!("{address} is not trusted: {why}")).hint(
-            "if the platform has an authority of its own, name its file by SHPYRD_CA_FILE or `bko-install login --ca-file`",
-        ),
-        Some(why) => failed(format!("no TLS with {address}: {why}")).hint("a port forward has an http:// address"),
+        Some(why) if why.contains("certificate") => {
+            failed(format!("the certificate of {address} is not trusted: {why}")).hint(
+                "if the platform uses its own certificate authority, pass its file in SHPYRD_CA_FILE or to \
+                 `bko-install login --ca-file`",
+            )
+        }
+        Some(why) => failed(format!("the TLS handshake with {address} failed: {why}"))
+            .hint("if this is a port forward, use an http:// address"),
         None if error.is_connect() => Failure::new(Code::Failed, Away(format!("cannot reach {address}: {why}")))
             .hint("check the address, the network and HTTPS_PROXY"),
-        None => Failure::new(Code::Failed, Away(format!("the exchange with {address} broke off: {why}"))),
+        None => Failure::new(Code::Failed, Away(format!("the connection to {address} was interrupted: {why}"))),
     }
 }
 
@@ -77,21 +81,21 @@ pub(crate) fn unreached(address: &Address, error: &reqwest::Error) -> Failure {
 pub(crate) fn foreign(address: &Address, status: StatusCode, content_type: &str) -> Failure {
     let kind = printable::line(content_type.split(';').next().unwrap_or_default(), 60);
     let kind = if kind.is_empty() { kind } else { format!(" with {kind}") };
-    let what = format!("{address} answers {status}{kind}, which is no answer of the API");
+    let what = format!("{address} responded with {status}{kind}, which is not a response of the console's API");
     match status.as_u16() {
-        502..=504 => Failure::new(Code::NotReady, Away(what)).hint("a proxy does not reach the console; try again"),
-        300..400 => failed(what).hint("no redirect is followed; use the console's own address"),
+        502..=504 => Failure::new(Code::NotReady, Away(what)).hint("a proxy cannot reach the console; try again"),
+        300..400 => failed(what).hint("redirects are not followed; use the console's own address"),
         413 => failed(what).hint("a proxy in front of the console limits the size of requests"),
-        _ => failed(what).hint("check that this is the console's address, and that no proxy answers in its place"),
+        _ => failed(what).hint("check that this is the console's address, and that no proxy responds in its place"),
     }
 }
 
 /// JSON of another form. The parser's other messages quote values, which may be secret.
 pub(crate) fn unreadable(address: &impl fmt::Display, error: &serde_json::Error) -> Failure {
     let why = Some(error.to_string()).filter(|why| why.starts_with("missing field"));
-    let why = why.unwrap_or_else(|| format!("it is unexpected at column {}", error.column()));
-    failed(format!("cannot read the answer of {address}: {why}"))
-        .hint("check that this is the console's address, and use the version of bko-install that it has")
+    let why = why.unwrap_or_else(|| format!("unexpected content at column {}", error.column()));
+    failed(format!("cannot read the response from {address}: {why}"))
+        .hint("check that this is the console's address, and use the same version of bko-install as the console")
 }
 
 #[cfg(test)]

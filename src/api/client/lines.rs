@@ -32,7 +32,7 @@ impl<B: AsRef<[u8]>, S: Stream<Item = Outcome<B>> + Unpin> Lines<S> {
         loop {
             let end = self.buffer[searched..].iter().position(|byte| *byte == b'\n').map(|at| searched + at);
             if end.unwrap_or(self.buffer.len()) - self.start > LONGEST_LINE {
-                return Err(failed(format!("{} sends a line of more than {LONGEST_LINE} bytes", self.address)));
+                return Err(failed(format!("{} sent a line longer than {LONGEST_LINE} bytes", self.address)));
             }
             if let Some(end) = end {
                 let line = self.buffer[self.start..end].trim_ascii();

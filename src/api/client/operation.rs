@@ -149,7 +149,7 @@ impl Operation {
         };
         let all: Option<Vec<_>> = route.path.split('/').skip(2).map(segment).collect();
         let all = all.filter(|_| values.next().is_none());
-        let all = all.ok_or_else(|| failed(format!("{} wants the parameters of {}", route.id, route.path)))?;
+        let all = all.ok_or_else(|| failed(format!("{} needs the parameters of {}", route.id, route.path)))?;
         check_segments(all.iter().map(|(_, value)| *value)).map_err(usage)?;
         Ok(all)
     }
@@ -171,7 +171,8 @@ impl Operation {
         let (parameters, mut headers) = (named.collect(), HeaderMap::new());
         let query = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(&self.query).finish();
         if let Some(version) = self.version {
-            headers.insert(IF_MATCH, format!("\"{version}\"").try_into().map_err(|_| usage("that is no version"))?);
+            headers
+                .insert(IF_MATCH, format!("\"{version}\"").try_into().map_err(|_| usage("the version is not valid"))?);
         }
         let body = match self.payload {
             None => Body::empty(),

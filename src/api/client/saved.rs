@@ -41,10 +41,10 @@ pub fn find() -> Outcome<Option<Client>> {
             client.with_hint(hint).with_token(&token).map(Some).map_err(|failure| failure.hint(hint))
         }
         (None, Some(_)) => Err(usage("SHPYRD_TOKEN is set, but SHPYRD_URL is not")
-            .hint("set SHPYRD_URL to the console that the token is of, or unset SHPYRD_TOKEN")),
+            .hint("set SHPYRD_URL to the console that issued the token, or unset SHPYRD_TOKEN")),
         (url, None) => match (SignIn::read()?.filter(|saved| url.as_ref().is_none_or(|url| *url == saved.url)), url) {
             (Some(saved), _) => saved.client().map(Some),
-            (None, Some(url)) => Err(failed(format!("you are not signed in at {url}, which SHPYRD_URL names"))
+            (None, Some(url)) => Err(failed(format!("you are not signed in at {url}, which is set in SHPYRD_URL"))
                 .hint(format!("sign in with `bko-install login {url}`, or set SHPYRD_TOKEN"))),
             (None, None) => Ok(None),
         },
@@ -56,7 +56,8 @@ pub(crate) fn named_url() -> Outcome<Option<Address>> {
 }
 
 pub(crate) fn named_authorities() -> Outcome<Option<String>> {
-    let read = |file: String| authorities(file.as_ref()).map_err(|failure| failure.hint("SHPYRD_CA_FILE names it"));
+    let read =
+        |file: String| authorities(file.as_ref()).map_err(|failure| failure.hint("this file is set in SHPYRD_CA_FILE"));
     variable("SHPYRD_CA_FILE").map(read).transpose()
 }
 
@@ -73,7 +74,7 @@ pub(crate) fn authorities(file: &Path) -> Outcome<String> {
     let pem = String::from_utf8_lossy(&text::pem(bytes)).into_owned();
     let bodies = pem.split(BEGIN).skip(1).filter_map(|rest| rest.split_once(END));
     let found: String = bodies.map(|(body, _)| format!("{BEGIN}{body}{END}\n")).collect();
-    if found.is_empty() { Err(usage(format!("{file:?} holds no certificate in PEM"))) } else { Ok(found) }
+    if found.is_empty() { Err(usage(format!("{file:?} contains no PEM certificate"))) } else { Ok(found) }
 }
 
 fn path() -> Option<PathBuf> {
@@ -92,8 +93,10 @@ impl SignIn {
 
     /// The file is replaced at once, and only its owner can ever read it.
     pub(crate) fn write(&self) -> Outcome {
-        let path =
-            path().ok_or_else(|| failed("there is no folder for the sign-in").hint("set HOME or XDG_CONFIG_HOME"))?;
+        let path = path().ok_or_else(|| {
+            failed("cannot find a configuration folder in which to save the sign-in")
+                .hint("set HOME or XDG_CONFIG_HOME")
+        })?;
         let write = || -> io::Result<()> {
             let folder = path.parent().unwrap_or(&path);
             std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
@@ -128,10 +131,12 @@ impl SignIn {
     /// The parser's messages are left out, since they may quote the token.
     fn parse(bytes: &[u8]) -> Result<Self, String> {
         let text = text::decode(bytes).map_err(|error| error.to_string())?;
-        let value: serde_json::Value = serde_json::from_str(&text).map_err(|_| "it is no JSON")?;
+        let value: serde_json::Value = serde_json::from_str(&text).map_err(|_| "the file is not valid JSON")?;
         match value["version"].as_u64() {
-            Some(version) if version > VERSION.into() => Err(format!("its version {version} is of a later release")),
-            _ => bko_base::json::from_value(&value).map_err(|_| "it is damaged".into()),
+            Some(version) if version > VERSION.into() => {
+                Err(format!("the file has format version {version}, which needs a newer bko-install"))
+            }
+            _ => bko_base::json::from_value(&value).map_err(|_| "the file is damaged".into()),
         }
     }
 }
@@ -150,8 +155,11 @@ mod tests {
     fn a_file_that_cannot_be_used_is_named_without_its_token() {
         let why = |text: &str| SignIn::parse(text.as_bytes()).err();
         assert_eq!(why(r#"{"version":1,"url":"https://example.com","token":"t"}"#), None);
-        assert_eq!(why(r#"{"version":2,"all":[]}"#).unwrap(), "its version 2 is of a later release");
-        assert_eq!(why(r#"{"version":1,"url":"http://example.com","token":"t"}"#).unwrap(), "it is damaged");
-        assert_eq!(why(r#"{"version":"shp_a_b"}"#).unwrap(), "it is damaged");
+        assert_eq!(
+            why(r#"{"version":2,"all":[]}"#).unwrap(),
+            "the file has format version 2, which needs a newer bko-install"
+        );
+        assert_eq!(why(r#"{"version":1,"url":"http://example.com","token":"t"}"#).unwrap(), "the file is damaged");
+        assert_eq!(why(r#"{"version":"shp_a_b"}"#).unwrap(), "the file is damaged");
     }
 }

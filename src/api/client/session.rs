@@ -97,7 +97,7 @@ impl Session {
                 bko_base::json::from_value(&end).map(Received::End).map_err(|error| unreadable(&self.peer, &error))
             }
             Some(Message::Control(Control::Problem(problem))) => Err(failure(problem)),
-            _ => Err(failed(format!("the connection to {} broke off before the end", self.peer))),
+            _ => Err(failed(format!("the connection to {} was closed unexpectedly", self.peer))),
         }
     }
 

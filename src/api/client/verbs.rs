@@ -38,20 +38,20 @@ pub const CLUSTER_VERBS: Verbs = Verbs::of::<cluster::Verb>();
 #[expect(missing_docs, reason = "clap would make it the description of the command above")]
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Sign in at a console, so that no kubeconfig is needed
+    /// Sign in to a console, so that no kubeconfig is needed
     #[command(examples = [
         "login https://console.example.org  # Sign in with a browser",
         "login https://console.example.org --token-stdin  # Sign in with the token on standard input",
     ])]
     Login(login::LoginArgs),
-    /// End the saved sign-in
+    /// Sign out, and delete the saved sign-in
     Logout,
-    /// Show who you are to the console, and your roles
+    /// Show who you are signed in as, and your roles
     Whoami,
     /// Create, list and revoke your tokens
     #[command(subcommand)]
     Tokens(tokens::TokenVerb),
-    /// List, grant and take away roles
+    /// List, grant and revoke roles
     Members(members::MembersArgs),
     /// List, create, change and delete teams
     #[command(subcommand)]
@@ -59,7 +59,7 @@ pub enum Verb {
     /// List, add, disable and remove people, and set their passwords
     #[command(subcommand)]
     People(people::PersonVerb),
-    /// List changes and refusals, or verify that their trail is whole
+    /// List the audit trail, or verify that it has not been altered
     Audit(audit::AuditArgs),
 }
 

@@ -49,7 +49,7 @@ impl PageQuery {
         let Some(sort) = &self.sort else { return Ok(None) };
         let name = sort.strip_prefix('-').unwrap_or(sort);
         let field = fields.iter().find(|field| **field == name).ok_or_else(|| {
-            let error = format!("sort: want one of {}, with - before it to descend", fields.join(", "));
+            let error = format!("sort: expected one of {}, with a leading - for descending order", fields.join(", "));
             Problem::new(Reason::Invalid, error)
         })?;
         Ok(Some((field, name != sort)))
@@ -88,7 +88,7 @@ mod tests {
         let order = |sort: &str| PageQuery { sort: Some(sort.into()), ..PageQuery::default() }.order(&["a", "b"]);
         assert_eq!([order("a").unwrap(), order("-b").unwrap()], [Some(("a", false)), Some(("b", true))]);
         for wrong in ["", "--a", "a; --"] {
-            assert!(order(wrong).unwrap_err().error.starts_with("sort: want one of a, b,"), "{wrong}");
+            assert!(order(wrong).unwrap_err().error.starts_with("sort: expected one of a, b,"), "{wrong}");
         }
     }
 }

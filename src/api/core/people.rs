@@ -241,7 +241,7 @@ impl NewMember {
             let fitting = Role::ALL.into_iter().filter(|role| role.is_of_platform() == project.is_none());
             let place = if project.is_some() { "in a project" } else { "on the whole platform" };
             let names: Vec<_> = fitting.map(Role::as_str).collect();
-            return invalid(format!("role: {place}, want one of {}", names.join(", ")));
+            return invalid(format!("role: {place}, expected one of {}", names.join(", ")));
         }
         project.map_or(Ok(()), |project| valid::label("project", project))?;
         match (&self.email, &self.team) {
@@ -249,7 +249,7 @@ impl NewMember {
             // Whoever manages the team, or the provider's group, could name owners.
             (None, Some(_)) if self.role == Role::Owner => invalid("role: only a person can be an owner".into()),
             (None, Some(team)) => valid::label("team", team).map(|()| self.clone()),
-            _ => invalid("want either email or team".into()),
+            _ => invalid("expected either email or team".into()),
         }
     }
 }
@@ -267,11 +267,11 @@ mod tests {
         assert_eq!(check(Role::User, Some("A@x.org"), None, Some("shop")), Ok(Some("a@x.org".into())));
         assert_eq!(check(Role::PlatformAdmin, None, Some("ops"), None), Ok(None));
         for (refused, start) in [
-            (check(Role::Owner, Some("a@x.org"), None, Some("shop")), "role: in a project, want one of reader,"),
-            (check(Role::Admin, Some("a@x.org"), None, None), "role: on the whole platform, want one of platform-"),
+            (check(Role::Owner, Some("a@x.org"), None, Some("shop")), "role: in a project, expected one of reader,"),
+            (check(Role::Admin, Some("a@x.org"), None, None), "role: on the whole platform, expected one of platform-"),
             (check(Role::Owner, None, Some("ops"), None), "role: only a person"),
-            (check(Role::User, Some("a@x.org"), Some("ops"), Some("shop")), "want either"),
-            (check(Role::User, None, None, Some("shop")), "want either"),
+            (check(Role::User, Some("a@x.org"), Some("ops"), Some("shop")), "expected either"),
+            (check(Role::User, None, None, Some("shop")), "expected either"),
         ] {
             assert!(refused.as_ref().unwrap_err().starts_with(start), "{refused:?}");
         }

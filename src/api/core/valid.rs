@@ -33,7 +33,7 @@ impl fmt::Debug for Secret {
 }
 
 fn want(field: &str, what: impl Display) -> Problem {
-    Problem::new(Reason::Invalid, format!("{field}: want {what}"))
+    Problem::new(Reason::Invalid, format!("{field}: expected {what}"))
 }
 
 /// An email address, in lower case. It is ASCII, so it fits into a header and no other letters look like it.
@@ -120,7 +120,7 @@ mod tests {
     fn a_line_has_nothing_that_a_terminal_obeys() {
         assert_eq!(line("name", "Zoë <b>", 7), Ok(()));
         for bad in ["a\0", "a\n", "a\t", "\u{1b}[31m", "\u{202e}a", "12345678"] {
-            assert!(line("name", bad, 7).unwrap_err().error.starts_with("name: want at most 7"), "{bad:?}");
+            assert!(line("name", bad, 7).unwrap_err().error.starts_with("name: expected at most 7"), "{bad:?}");
         }
         assert!(line("name", " ", 7).is_ok() && filled("name", " ", 7).is_err());
     }

@@ -61,7 +61,7 @@ impl AdminSessions {
         let refusal =
             |why| Problem::new(Reason::Unauthenticated, why).hint("run `bko-install cluster dashboard` for a new one");
         let link = self.keys.open::<Link>(code, self.now()).filter(|link| token.mark().as_ref() == Some(&link.token));
-        let link = link.ok_or_else(|| refusal("this link has expired, or is not whole"))?;
+        let link = link.ok_or_else(|| refusal("this link has expired or is incomplete"))?;
         if !self.spent.spend(&link.id, LINK_SECONDS).await? {
             return Err(refusal("this link has been used already"));
         }

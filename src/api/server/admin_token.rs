@@ -53,7 +53,7 @@ impl AdminToken {
         let bytes = data.remove("token").unwrap_or_default().0;
         let token = bytes.trim_ascii();
         if (1..SHORTEST).contains(&token.len()) {
-            tracing::error!("the admin token is not accepted: want at least {SHORTEST} characters");
+            tracing::error!("the admin token is not accepted: it must have at least {SHORTEST} characters");
         }
         *lock(&self.hash) = (token.len() >= SHORTEST).then(|| Sha256::digest(token).into());
     }

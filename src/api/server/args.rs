@@ -35,10 +35,10 @@ pub struct Flags {
     /// The key from which the signing keys are derived
     #[arg(long, value_name = "FILE")]
     key_file: PathBuf,
-    /// A file with the URL of the control-plane database. Without it only the admin token signs in
+    /// A file with the URL of the control-plane database. Without it, only the admin token can sign in
     #[arg(long, value_name = "FILE")]
     database_url_file: Option<PathBuf>,
-    /// Address that the edge calls with its own questions
+    /// Address at which the edge checks the visitors of apps
     #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(8080))]
     listen: ListenAddress,
     /// Address of the API and of the pages that sign people in
@@ -47,7 +47,7 @@ pub struct Flags {
     /// Address of /metrics, /healthz and /readyz
     #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(8081))]
     metrics_addr: ListenAddress,
-    /// How long it accepts connections after SIGTERM. Open requests then take up to 28 seconds more
+    /// How long the console accepts connections after SIGTERM. Open requests then take up to 28 seconds more
     #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(..=300))]
     shutdown_delay_seconds: u64,
     #[command(flatten)]

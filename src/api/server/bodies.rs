@@ -21,7 +21,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 const LINGER: Duration = Duration::from_secs(2);
 
 fn too_large(most: usize) -> Problem {
-    Problem::new(Reason::TooLarge, format!("the body has more than {most} bytes"))
+    Problem::new(Reason::TooLarge, format!("the request body is larger than {most} bytes"))
 }
 
 /// Refuses a body by the length that it announces.
@@ -41,7 +41,10 @@ pub(crate) async fn bounded(endpoint: &Endpoint, body: Body) -> Outcome<Body> {
         (Content::Json(_), Need::Nothing) => {
             match timeout(ANONYMOUS_TIMEOUT, to_bytes(body, LONGEST_ANONYMOUS)).await {
                 Ok(read) => read.map(Body::from).map_err(|_| too_large(LONGEST_ANONYMOUS)),
-                Err(_) => Err(Problem::new(Reason::Timeout, format!("the body took more than {ANONYMOUS_TIMEOUT:?}"))),
+                Err(_) => Err(Problem::new(
+                    Reason::Timeout,
+                    format!("the request body did not arrive within {ANONYMOUS_TIMEOUT:?}"),
+                )),
             }
         }
         _ => Ok(body),
@@ -73,7 +76,8 @@ impl Drop for Unread {
 
 fn without_pauses(body: Body) -> Body {
     let chunks = stream::unfold(Unread(body.into_data_stream().fuse().boxed()), |mut chunks| async move {
-        let paused = |_| Some(Err(axum::Error::new(io::Error::other(format!("nothing came for {LONGEST_PAUSE:?}")))));
+        let paused =
+            |_| Some(Err(axum::Error::new(io::Error::other(format!("no data arrived for {LONGEST_PAUSE:?}")))));
         let chunk = timeout(LONGEST_PAUSE, chunks.0.next()).await.unwrap_or_else(paused)?;
         Some((chunk, chunks))
     });
@@ -107,7 +111,7 @@ pub(crate) fn until(response: Response, cut: impl Future<Output: Send> + Send + 
         }
     });
     let end = stream::once(is_whole).filter_map(|is_whole| {
-        let broken = Err(axum::Error::new(io::Error::other("the stream is broken off")));
+        let broken = Err(axum::Error::new(io::Error::other("the stream was interrupted")));
         future::ready((!is_whole.unwrap_or(false)).then_some(broken))
     });
     Response::from_parts(head, Body::from_stream(stream::poll_fn(move |cx| receiver.poll_recv(cx)).chain(end)))
@@ -137,7 +141,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_upload_that_pauses_fails() {
         let body = without_pauses(Body::from_stream(stream::pending::<io::Result<String>>()));
-        assert!(to_bytes(body, 100).await.unwrap_err().to_string().contains("nothing came for 60s"));
+        assert!(to_bytes(body, 100).await.unwrap_err().to_string().contains("no data arrived for 60s"));
     }
 
     #[tokio::test(start_paused = true)]

@@ -80,7 +80,7 @@ impl Callers {
     /// The caller of a request to the console's own host.
     pub(crate) async fn of_request(&self, headers: &HeaderMap, method: &Method, source: &str) -> Outcome<Caller> {
         let Some((secret, via)) = self.shown(headers) else {
-            let problem = Problem::new(Reason::Unauthenticated, "the request has no credential");
+            let problem = Problem::new(Reason::Unauthenticated, "the request has no token and no session");
             return Err(problem.hint("run `bko-install login`, or send a token as `Authorization: Bearer`"));
         };
         let caller = match self.admin_session(headers)? {
@@ -115,7 +115,10 @@ impl Callers {
 
     fn check_origin(&self, via: &Via, headers: &HeaderMap, method: &Method) -> Outcome<()> {
         if *via == Via::Cookie && !method.is_safe() && !is_same_origin(headers, &self.url) {
-            let problem = Problem::new(Reason::Forbidden, "a change by cookie must come from the console's own pages");
+            let problem = Problem::new(
+                Reason::Forbidden,
+                "a change that is authenticated by a cookie must come from the console's own pages",
+            );
             return Err(problem.hint("send a token as `Authorization: Bearer`"));
         }
         Ok(())
@@ -131,8 +134,9 @@ impl Callers {
             self.failures.check(source, self.clock.now())?;
             self.failures.add(source, self.clock.now());
         }
-        let problem = Problem::new(Reason::Unauthenticated, "the credential is wrong, has expired or was revoked");
-        Err(problem.hint("run `bko-install login`, or make a new token"))
+        let problem =
+            Problem::new(Reason::Unauthenticated, "the token or session is invalid, has expired or was revoked");
+        Err(problem.hint("run `bko-install login`, or create a new token"))
     }
 
     /// The caller of a request that was let in, as it is now.

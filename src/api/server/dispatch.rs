@@ -53,7 +53,7 @@ pub(crate) struct Dispatcher {
 }
 
 pub(crate) fn panicked() -> Problem {
-    Problem::new(Reason::Failed, "the console has met a fault of its own").hint("its log says where")
+    Problem::new(Reason::Failed, "an internal error occurred in the console").hint("see the console's log for details")
 }
 
 impl Dispatcher {
@@ -230,7 +230,7 @@ impl Dispatcher {
             loop {
                 sleep(RECHECK).await;
                 let Ok(Some(caller)) = timeout(RECHECK_TIMEOUT, console.callers.again(&headers)).await else {
-                    return Problem::new(Reason::Unauthenticated, "the credential can no longer be confirmed");
+                    return Problem::new(Reason::Unauthenticated, "your token or session can no longer be verified");
                 };
                 let caller = console.within(caller, project.as_deref());
                 if let Err(problem) =
@@ -240,7 +240,8 @@ impl Dispatcher {
                 }
             }
         };
-        let ending = || Problem::new(Reason::Unavailable, "this replica of the console is ending").hint("try again");
+        let ending =
+            || Problem::new(Reason::Unavailable, "this replica of the console is shutting down").hint("try again");
         closing.run_until_cancelled_owned(lost).map(move |lost| lost.unwrap_or_else(ending))
     }
 }

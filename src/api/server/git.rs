@@ -65,11 +65,12 @@ fn refusal(mut problem: Problem) -> Response {
     let status = StatusCode::from_u16(problem.reason.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut headers = HeaderMap::new();
     if problem.reason == Reason::Unauthenticated {
-        problem = problem.hint("give a token as the password, with any user name; the dashboard makes one");
+        problem = problem.hint("use a token as the password, with any user name; you can create one in the dashboard");
         headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"shpyrd\""));
     }
     // Who has no role is not told whether the app exists.
-    let absent = (problem.reason == Reason::Forbidden).then_some("a push makes no app, so create a new one first");
+    let absent = (problem.reason == Reason::Forbidden)
+        .then_some("a push does not create an app; if the app is new, create it first");
     let hint =
         String::from_iter(problem.hint.as_deref().into_iter().chain(absent).map(|hint| format!("hint: {hint}\n")));
     (status, headers, printable(&format!("error: {}\n{hint}", problem.error))).into_response()
@@ -99,7 +100,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_password_is_the_token_and_a_refusal_is_text() {
-        let want = "error: shop a:b\nhint: ask\nhint: a push makes no app, so create a new one first\n";
+        let want =
+            "error: shop a:b\nhint: ask\nhint: a push does not create an app; if the app is new, create it first\n";
         assert_eq!(answered(Some("ana:a:b"), "").await, (403, want.into()));
     }
 

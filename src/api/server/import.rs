@@ -142,6 +142,6 @@ mod tests {
         let ben = NewMember { role: Role::Admin, email: Some("ben@x.org".into()), team: None };
         let ops = NewMember { role: Role::PlatformAdmin, email: None, team: Some("ops".into()) };
         assert_eq!(import.grants, [(None, ops), (Some("shop".to_owned()), ben)]);
-        assert!(matches!(&import.skipped[..], [only] if only.starts_with("ProjectMember b: role: want one of")));
+        assert!(matches!(&import.skipped[..], [only] if only.starts_with("ProjectMember b: role: expected one of")));
     }
 }

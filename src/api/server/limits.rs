@@ -26,7 +26,10 @@ impl Failures {
     pub(crate) fn check(&self, source: &str, now: Timestamp) -> Outcome<()> {
         match lock(&self.counts).get(&network(source)) {
             Some((since, count)) if *count >= self.most && is_recent(*since, now) => {
-                let error = format!("{} wrong credentials have come from your address within a minute", self.most);
+                let error = format!(
+                    "{} requests with invalid credentials came from your IP address within a minute",
+                    self.most
+                );
                 Err(Problem::new(Reason::TooMany, error).hint("wait a minute"))
             }
             _ => Ok(()),

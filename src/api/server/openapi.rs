@@ -17,17 +17,21 @@ const BYTES: &str = "application/octet-stream";
 
 /// The answers that are no success: status, name, and when.
 const ERRORS: [(u16, &str, &str); 11] = [
-    (400, "Invalid", "The request cannot be read, or a value breaks a rule that the answer names."),
-    (401, "Unauthenticated", "The request has no credential that is valid."),
-    (403, "Forbidden", "The caller lacks a right, or a change by cookie comes from another origin."),
-    (404, "NotFound", "There is no such thing, or its family is not installed."),
+    (400, "Invalid", "The request cannot be read, or a value is invalid."),
+    (401, "Unauthenticated", "The request has no valid token or session."),
+    (
+        403,
+        "Forbidden",
+        "The caller does not have the required role, or a change with a cookie comes from another origin.",
+    ),
+    (404, "NotFound", "The resource does not exist, or its family is not installed."),
     (408, "Timeout", "The body did not arrive in time."),
-    (409, "Refused", "The present state does not allow it."),
+    (409, "Refused", "The current state does not allow the request."),
     (412, "Outdated", "The write is based on an old version."),
-    (413, "TooLarge", "The body is beyond its limit."),
+    (413, "TooLarge", "The request body is too large."),
     (429, "TooMany", "There are too many streams, uploads, changes or wrong credentials."),
-    (500, "Failed", "The console has failed."),
-    (503, "Unavailable", "The control-plane database or the cluster does not answer."),
+    (500, "Failed", "An internal error occurred in the console."),
+    (503, "Unavailable", "The control-plane database or the cluster is unavailable."),
 ];
 
 /// Each endpoint comes with its tag.
@@ -86,7 +90,7 @@ fn operation(tag: &str, Endpoint { route, request, response, .. }: &Endpoint, sc
     if let Some(content) = content(*request, schemas) {
         operation["requestBody"] = json!({"required": !may_be_empty(&content, schemas), "content": content});
     }
-    operation["responses"] = json!({"200": {"description": "It has succeeded."}});
+    operation["responses"] = json!({"200": {"description": "The request succeeded."}});
     if let Some(content) = content(*response, schemas) {
         operation["responses"]["200"]["content"] = content;
     }

@@ -27,12 +27,15 @@ pub(crate) fn authorise(creators: &Creators, route: &Route, caller: &Caller, pro
         return Err(refusal);
     }
     if !creators.everybody && !creators.teams.iter().any(|team| caller.teams.contains(team)) {
-        let hint = format!("ask one to create it, or to add you to a team that may: {}", creators.teams.join(", "));
+        let hint = format!(
+            "ask a platform-admin to create the project, or to add you to a team that may create projects: {}",
+            creators.teams.join(", ")
+        );
         return Err(if creators.teams.is_empty() { refusal } else { refusal.hint(hint) });
     }
     // A token that is limited must not win its owner a role, nor use up the owner's projects.
     if caller.ceiling.as_ref().is_some_and(|most| !most.gives(Right::ManagePlatform, None)) {
-        let problem = Problem::new(Reason::Forbidden, "a token that is limited to a role creates no project");
+        let problem = Problem::new(Reason::Forbidden, "a token that is limited to a role cannot create projects");
         return Err(problem.hint("sign in, or use a token without a limit"));
     }
     Ok(())
@@ -60,7 +63,7 @@ async fn begin(console: &Console, endpoint: &Endpoint, call: Call, body: Body) -
     let response = (endpoint.handler)(call, body.into()).await?;
     let admin = NewMember { role: Role::Admin, email: caller.email.clone(), team: None };
     console.store.grant(&caller, Some(&project), &admin).await.map_err(|problem| {
-        let error = format!("the project \"{project}\" is created, but you have no role in it: {problem}");
+        let error = format!("the project \"{project}\" was created, but granting you a role in it failed: {problem}");
         let command = format!("bko-install members set {} admin -a {project}", caller.actor());
         Problem::new(problem.reason, error).hint(format!("ask a platform-admin to run `{command}`"))
     })?;
@@ -72,11 +75,15 @@ async fn begin(console: &Console, endpoint: &Endpoint, call: Call, body: Body) -
 
 /// The `name` in a body, and that body.
 async fn named(body: Body) -> Outcome<(String, Bytes)> {
-    let late = |_| Problem::new(Reason::Timeout, format!("the body took more than {} s", BODY_TIMEOUT.as_secs()));
-    let long = |_| Problem::new(Reason::TooLarge, format!("the body is cut off, or has over {LONGEST_BODY} bytes"));
+    let late = |_| {
+        Problem::new(Reason::Timeout, format!("the request body did not arrive within {} s", BODY_TIMEOUT.as_secs()))
+    };
+    let long = |_| {
+        Problem::new(Reason::TooLarge, format!("the request body is incomplete, or larger than {LONGEST_BODY} bytes"))
+    };
     let bytes = timeout(BODY_TIMEOUT, to_bytes(body, LONGEST_BODY)).await.map_err(late)?.map_err(long)?;
     let fields: Value = bko_base::json::from_slice(&bytes)
-        .map_err(|error| Problem::new(Reason::Invalid, format!("the body is no JSON: {error}")))?;
+        .map_err(|error| Problem::new(Reason::Invalid, format!("the request body is not valid JSON: {error}")))?;
     let name = fields["name"].as_str().unwrap_or_default();
     valid::label("name", name)?;
     Ok((name.into(), bytes))
@@ -87,7 +94,7 @@ async fn end(console: &Console, endpoint: &Endpoint, call: Call, body: Body, pro
     console.store.workspace().await?;
     let response = (endpoint.handler)(call, body).await?;
     console.store.end_project(project).await.map_err(|problem| {
-        let error = format!("the project \"{project}\" is destroyed, but its grants are left: {problem}");
+        let error = format!("the project \"{project}\" was destroyed, but revoking its roles failed: {problem}");
         Problem::new(problem.reason, error).hint("remove them with `bko-install members`")
     })?;
     console.callers.forget();

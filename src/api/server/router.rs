@@ -68,7 +68,9 @@ async fn choose(
         let allowed = Vec::from_iter(methods.iter().map(|served| served.endpoint.route.method.as_str()));
         return ([(header::ALLOW, allowed.join(", "))], wrong_method()).into_response();
     };
-    let Ok(parameters) = parameters else { return refusal(&Problem::new(Reason::Invalid, "the path is no UTF-8")) };
+    let Ok(parameters) = parameters else {
+        return refusal(&Problem::new(Reason::Invalid, "the path is not valid UTF-8"));
+    };
     let parameters = parameters.iter().map(|(name, value)| (name.into(), value.into())).collect();
     let (is_of_git, served) = (git::is_path(served.endpoint.route.path), Arc::clone(served));
     let dispatch = move |parameters, request| dispatcher.answer(served, parameters, request);
@@ -76,9 +78,13 @@ async fn choose(
 }
 
 fn wrong_method() -> Response {
-    refusal(&Problem::new(Reason::MethodNotAllowed, "this path has no such method").hint("see the header Allow"))
+    refusal(
+        &Problem::new(Reason::MethodNotAllowed, "this path does not support this HTTP method")
+            .hint("the Allow header lists the supported methods"),
+    )
 }
 
+/// Commands recognise these words as a sign that the console is older than they are.
 fn not_found() -> Response {
     refusal(&Problem::new(Reason::NotFound, "there is no such path").hint("/api/openapi.json lists all paths"))
 }

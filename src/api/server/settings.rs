@@ -122,7 +122,10 @@ impl Settings {
         if !settings.url.is_empty() {
             settings.url = origin(&settings.url).context("url")?;
         }
-        ensure!(settings.oidc.is_none() || !settings.url.is_empty(), "oidc: want a url to which the provider returns");
+        ensure!(
+            settings.oidc.is_none() || !settings.url.is_empty(),
+            "oidc: needs the setting url, to which the provider redirects"
+        );
         Ok(settings)
     }
 }
@@ -136,7 +139,7 @@ fn origin(text: &str) -> anyhow::Result<String> {
     let url = Url::parse(text)?;
     let origin = url.origin().ascii_serialization();
     let is_plain = matches!(url.scheme(), "http" | "https") && url.as_str() == format!("{origin}/");
-    ensure!(is_plain, "want https://HOST or https://HOST:PORT, without a path");
+    ensure!(is_plain, "expected https://HOST or https://HOST:PORT, without a path");
     Ok(origin)
 }
 

@@ -47,8 +47,11 @@ impl Handshake {
         let is_asked = is(header::UPGRADE, "websocket") && is(header::SEC_WEBSOCKET_VERSION, "13");
         match (head.headers.get(header::SEC_WEBSOCKET_KEY).filter(|_| is_asked), head.extensions.remove()) {
             (Some(key), Some(upgrade)) => Ok(Self { upgrade, accept: derive_accept_key(key.as_bytes()) }),
-            _ => Err(Problem::new(Reason::Invalid, "this operation is a WebSocket, and the request asks for none")
-                .hint("a proxy in front of the console must pass on the headers Upgrade and Connection")),
+            _ => Err(Problem::new(
+                Reason::Invalid,
+                "this operation needs a WebSocket, but the request did not ask for one",
+            )
+            .hint("a proxy in front of the console must pass on the headers Upgrade and Connection")),
         }
     }
 
@@ -80,7 +83,7 @@ async fn receive(from: &mut SplitStream<Wire>) -> Outcome<Option<Message>> {
             Some(Ok(frame)) if !frame.is_close() => frame,
             Some(Err(Error::Capacity(_))) => {
                 let most = wire::LONGEST_MESSAGE;
-                return Err(Problem::new(Reason::TooLarge, format!("a message has more than {most} bytes")));
+                return Err(Problem::new(Reason::TooLarge, format!("a message is larger than {most} bytes")));
             }
             _ => return Ok(None),
         };
@@ -95,7 +98,7 @@ impl Client {
     pub(crate) async fn start(&mut self) -> Outcome<Value> {
         match timeout(START_TIMEOUT, receive(&mut self.from)).await.unwrap_or(Ok(None))? {
             Some(Message::Control(Control::Start(start))) => Ok(start),
-            _ => Err(Problem::new(Reason::Invalid, format!("want {{\"start\": {{…}}}} within {START_TIMEOUT:?}"))),
+            _ => Err(Problem::new(Reason::Invalid, format!("expected {{\"start\": {{…}}}} within {START_TIMEOUT:?}"))),
         }
     }
 
@@ -136,8 +139,8 @@ impl Client {
                 return Ok(());
             },
             () = unused => {
-                let error = format!("nothing was sent or received for {} seconds", idle.as_secs());
-                return Err(Problem::new(Reason::Timeout, error).hint("begin again"));
+                let error = format!("the connection was closed because it was idle for {} seconds", idle.as_secs());
+                return Err(Problem::new(Reason::Timeout, error).hint("connect again"));
             }
         }
         drop(timeout(LINGER, inward).await);

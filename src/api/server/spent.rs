@@ -112,7 +112,7 @@ fn drop_old(entries: &mut Entries, now: i64) {
 
 fn unavailable(why: impl std::fmt::Display) -> Problem {
     Problem::new(Reason::Unavailable, format!("cannot use the ConfigMap {NAMESPACE}/{NAME}: {why}"))
-        .hint("try again; `bko-install cluster init` makes it if it is missing")
+        .hint("try again; `bko-install cluster init` creates the ConfigMap if it is missing")
 }
 
 #[cfg(test)]

@@ -132,7 +132,7 @@ impl Trail {
                 Ok(()) => self.done(batch.len()),
                 Err(error) => {
                     if self.queue.send_if_modified(|queue| !std::mem::replace(&mut queue.is_away, true)) {
-                        tracing::warn!(%error, "audit entries wait for the database");
+                        tracing::warn!(%error, "audit entries are queued until the database is available");
                     }
                     sleep(RETRY_PAUSE).await;
                 }

@@ -40,7 +40,7 @@ pub fn decode(frame: Frame) -> Outcome<Option<Message>> {
             _ => return Err(invalid("a binary message must begin with the number of its stream")),
         },
         Frame::Text(text) => {
-            Message::Control(serde_json::from_str(&text).map_err(|_| invalid("a text message is of no known form"))?)
+            Message::Control(serde_json::from_str(&text).map_err(|_| invalid("a text message has an unknown format"))?)
         }
         _ => return Ok(None),
     }))

@@ -56,7 +56,10 @@ impl Store {
         let (db, id) = (self.begin_alone().await?, Some(id).filter(|id| valid::is_uuid(id)));
         let (current, one) = (db.current(own).await?, format!("{OPEN} AND id = $3::uuid"));
         let found: Option<OpenSession> = db.first(&one, &[&current.person, &current.id, &id]).await?;
-        let absent = || Problem::new(Reason::NotFound, "you have no such session").hint("it may have ended already");
+        let absent = || {
+            Problem::new(Reason::NotFound, "you have no session with this id")
+                .hint("it may have expired or been signed out already")
+        };
         let session = found.ok_or_else(absent)?;
         db.run("DELETE FROM sessions WHERE id = $1::uuid", &[&session.id]).await?;
         db.commit(session).await
@@ -83,6 +86,8 @@ impl Transaction {
     pub(crate) async fn current(&self, own: &Hash) -> Outcome<Current> {
         let found =
             self.first("SELECT id, person FROM sessions WHERE hash = $1 AND expires_at > now()", &[&own.0]).await?;
-        found.ok_or_else(|| Problem::new(Reason::Unauthenticated, "the session has ended").hint("sign in again"))
+        found.ok_or_else(|| {
+            Problem::new(Reason::Unauthenticated, "your session has expired or was signed out").hint("sign in again")
+        })
     }
 }

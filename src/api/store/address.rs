@@ -35,8 +35,8 @@ pub(crate) struct Settings {
 }
 
 fn wrong(what: &str) -> Problem {
-    unavailable(format!("has a wrong URL: {what}"))
-        .hint("want postgresql://USER:PASSWORD@HOST:5432/DATABASE?sslmode=MODE, with the password percent-encoded")
+    unavailable(format!("has an invalid URL: {what}"))
+        .hint("expected postgresql://USER:PASSWORD@HOST:5432/DATABASE?sslmode=MODE, with the password percent-encoded")
 }
 
 impl Address {
@@ -59,7 +59,8 @@ impl Address {
         let mut address = Self { url: url.trim().to_owned(), authorities: None };
         if let Some(name) = address.authorities_file() {
             let name = name.rsplit('/').next().unwrap_or(name);
-            address.authorities = Some(key(name).ok_or_else(|| wrong("sslrootcert is no key of its Secret"))?);
+            address.authorities =
+                Some(key(name).ok_or_else(|| wrong("sslrootcert is not a key of the database's Secret"))?);
         }
         Ok(address)
     }
@@ -94,7 +95,7 @@ impl Address {
         config.application_name("bko-install console").target_session_attrs(TargetSessionAttrs::ReadWrite);
         config.connect_timeout(DIAL).keepalives_idle(Duration::from_secs(60));
         let tls = bko_sql::tls::config(self.authorities.as_deref(), mode == "verify-full");
-        let tls = tls.map_err(|_| wrong("sslrootcert holds no PEM certificate"))?;
+        let tls = tls.map_err(|_| wrong("sslrootcert contains no PEM certificate"))?;
         Ok(Settings { addresses: addresses(&config)?, config, tls })
     }
 
@@ -111,15 +112,15 @@ impl Address {
         let others: Vec<_> =
             pairs.filter(|pair| !pair.starts_with("sslmode=") && !pair.starts_with("sslrootcert=")).collect();
         let config = format!("{start}?{}", others.join("&")).parse::<Config>();
-        let config = config.map_err(|_| wrong("it has a port or a parameter that is not understood"))?;
-        if config.get_user().is_none_or(str::is_empty) { Err(wrong("it names no user")) } else { Ok(config) }
+        let config = config.map_err(|_| wrong("it has an invalid port or an unknown parameter"))?;
+        if config.get_user().is_none_or(str::is_empty) { Err(wrong("it has no user name")) } else { Ok(config) }
     }
 }
 
 fn addresses(config: &Config) -> Outcome<Vec<(String, u16)>> {
     let (hosts, ports) = (config.get_hosts(), config.get_ports());
     if hosts.is_empty() || ports.len() != hosts.len() || !config.get_hostaddrs().is_empty() {
-        return Err(wrong("its hosts and ports must stand before the database"));
+        return Err(wrong("hosts and ports must come before the database name"));
     }
     let is_host = |name: &str| {
         name.parse::<std::net::IpAddr>().is_ok() || dns::is_name(name.to_ascii_lowercase().trim_end_matches('.'))
@@ -171,7 +172,8 @@ impl Settings {
         let connected = tokio::time::timeout(4 * PATIENCE, connecting).await;
         let (client, connection) = connected.map_err(|_| unavailable("does not answer"))?.map_err(|error| {
             let cause = std::error::Error::source(&error).map_or_else(|| error.to_string(), ToString::to_string);
-            let refusal = error.as_db_error().map(|it| format!("it refuses the login (SQLSTATE {})", it.code().code()));
+            let refusal =
+                error.as_db_error().map(|it| format!("the login was rejected (SQLSTATE {})", it.code().code()));
             unavailable(format!("cannot be reached: {}", refusal.unwrap_or(cause)))
         })?;
         tokio::spawn(connection);
@@ -183,7 +185,7 @@ impl Settings {
         Pool::builder(manager)
             .max_size(CONNECTIONS)
             .build()
-            .map_err(|error| unavailable(format!("has no pool: {error}")))
+            .map_err(|error| unavailable(format!("cannot be used: creating the connection pool failed: {error}")))
     }
 }
 
@@ -209,8 +211,8 @@ mod tests {
         for (url, why) in [
             ("host=h password=hunter2", "does not begin"),
             ("postgres://u:a@hunter2/x@h/d", "more than one @"),
-            ("postgres://u:hunter2/d", "a port or a parameter"),
-            ("postgres://u:hunter2@h/d?hunter2=1", "a port or a parameter"),
+            ("postgres://u:hunter2/d", "an invalid port or an unknown parameter"),
+            ("postgres://u:hunter2@h/d?hunter2=1", "an invalid port or an unknown parameter"),
             ("postgres://u:hunter2@h/d?sslmode=hunter2", "sslmode must be"),
             ("postgres://u:hunter2@h/d?sslmode=verify-ca", "needs sslrootcert"),
             ("postgres://u:hunter2@h/d?sslmode=require&sslrootcert=system", "needs verify-full"),

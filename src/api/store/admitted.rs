@@ -96,8 +96,8 @@ impl Admitted {
         }
         if self.sessions > 0 {
             lines.push(format!(
-                "sessions that were signed out since then are open again ({} in all); `bko-install people disable EMAIL` \
-                 ends those of a person",
+                "sessions that were signed out since then are valid again ({} in total); `bko-install people \
+                     disable EMAIL` signs a person out",
                 self.sessions
             ));
         }

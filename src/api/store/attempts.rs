@@ -56,7 +56,7 @@ impl Transaction {
         if self.run(COUNT, &[&hash.0, &MOST_IN_AN_HOUR, &HOUR_MILLISECONDS]).await? {
             return Ok(());
         }
-        let error = format!("a person may make {MOST_IN_AN_HOUR} {what} in an hour");
+        let error = format!("you have reached the limit of {MOST_IN_AN_HOUR} new {what} per hour");
         Err(Problem::new(Reason::TooMany, error).hint("try again later"))
     }
 }

@@ -90,7 +90,8 @@ impl Store {
             valid::line(field, text.as_deref().unwrap_or_default(), LONGEST_FIELD)?;
         }
         let before = after.as_deref().map_or(Ok(i64::MAX), str::parse);
-        let before = before.map_err(|_| Problem::new(Reason::Invalid, "after: want the `next` of the page before"))?;
+        let before = before
+            .map_err(|_| Problem::new(Reason::Invalid, "after: expected the `next` value of the previous page"))?;
         let (size, since) = (page::size(*limit)?, since.map(|since| since.max(Timestamp::UNIX_EPOCH).to_string()));
         let (actor, most) = (actor.as_deref().map(str::to_ascii_lowercase), i64::from(size) + 1);
         let db = self.begin().await?;

@@ -79,7 +79,8 @@ impl Store {
 #[expect(clippy::disallowed_methods, reason = "secrets are random")]
 pub(crate) fn random<const N: usize>() -> Outcome<[u8; N]> {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(|error| Problem::new(Reason::Failed, format!("no randomness: {error}")))?;
+    getrandom::fill(&mut bytes)
+        .map_err(|error| Problem::new(Reason::Failed, format!("cannot generate random bytes: {error}")))?;
     Ok(bytes)
 }
 

@@ -58,7 +58,9 @@ impl Store {
         let _turn = self.strangers_turn().await?;
         let db = self.begin().await?;
         if !db.run(START, &[&hash.0, &user_code, &start.name, &source, &seconds, &MOST_OF_SOURCE, &MOST]).await? {
-            let error = format!("too many codes are open: at most {MOST_OF_SOURCE} of one address, and {MOST} in all");
+            let error = format!(
+                "too many sign-in codes are pending: the limit is {MOST_OF_SOURCE} per IP address, and {MOST} in total"
+            );
             return Err(Problem::new(Reason::TooMany, error).hint("try again in a few minutes"));
         }
         let (verification_uri, expires_in, interval) = (verification_uri.to_owned(), CODE_SECONDS, POLL_SECONDS);

@@ -79,7 +79,7 @@ pub(crate) struct Header {
 /// The server's detail is left out: it quotes rows.
 pub(crate) fn failure(error: tokio_postgres::Error) -> Problem {
     unavailable(error.as_db_error().map_or("has closed the connection".into(), |error| {
-        format!("has refused a statement (SQLSTATE {}): {}", error.code().code(), error.message())
+        format!("rejected a statement (SQLSTATE {}): {}", error.code().code(), error.message())
     }))
 }
 
@@ -90,7 +90,7 @@ pub(crate) async fn ask<T: DeserializeOwned>(client: &Client, sql: &str) -> Outc
         _ => None,
     };
     let messages = client.simple_query(sql).await.map_err(failure)?;
-    messages.iter().find_map(read).ok_or_else(|| unavailable("lacks a row that it must have"))
+    messages.iter().find_map(read).ok_or_else(|| unavailable("is missing a required row"))
 }
 
 pub(crate) async fn run(client: &Client, sql: &str) -> Outcome<()> {
@@ -119,7 +119,8 @@ pub(crate) async fn version(client: &Client) -> Outcome<usize> {
 async fn begin(client: &Client) -> Outcome<Header> {
     let locked = tables(client).await?;
     if locked.is_empty() {
-        return Err(unavailable("has no tables yet").hint("the console makes them; see `bko-install cluster check`"));
+        return Err(unavailable("has no tables yet")
+            .hint("the console creates them when it starts; see `bko-install cluster check`"));
     }
     let lock = format!("LOCK TABLE {} IN ACCESS SHARE MODE", names(&locked));
     run(client, &format!("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; {SETTINGS}; {lock}")).await?;

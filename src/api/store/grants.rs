@@ -76,7 +76,7 @@ impl Store {
     pub async fn revoke(&self, by: &Caller, project: Option<&str>, id: &str) -> Outcome<Member> {
         let (db, id) = (self.begin_alone().await?, Some(id).filter(|id| valid::is_uuid(id)));
         let found: Option<Member> = db.first(&format!("{MEMBERS} AND g.id = $2::uuid"), &[&project, &id]).await?;
-        let member = found.ok_or_else(|| Problem::new(Reason::NotFound, "there is no such grant"))?;
+        let member = found.ok_or_else(|| Problem::new(Reason::NotFound, "this role assignment does not exist"))?;
         may_touch(by, Some(member.role))?;
         let before = match &member.email {
             Some(email) => Some(db.person(email).await?),

@@ -26,7 +26,8 @@ impl Store {
         }
         for team in teams {
             let (members, others): (Vec<_>, _) = team.members.iter().cloned().partition(|it| valid::email(it).is_ok());
-            left_out.extend(others.iter().map(|it| format!("member {it:?} of team {:?}: no email address", team.name)));
+            left_out
+                .extend(others.iter().map(|it| format!("member {it:?} of team {:?}: not an email address", team.name)));
             let added = db.add_team(&NewTeam { members, ..team.clone() }).await;
             left_out.extend(refusal(added)?.map(|why| format!("team {:?}: {why}", team.name)));
         }
@@ -46,10 +47,10 @@ impl Transaction {
     async fn import_grant(&self, project: Option<&str>, member: &NewMember) -> Outcome<()> {
         let member = member.checked(project)?;
         if member.role == Role::Owner {
-            return Err(Problem::new(Reason::Refused, "only an owner names owners"));
+            return Err(Problem::new(Reason::Refused, "only an owner can grant the role owner"));
         }
         if self.has_role(project, &member).await? {
-            return Err(Problem::new(Reason::Refused, "there is a role already"));
+            return Err(Problem::new(Reason::Refused, "a role is already granted there"));
         }
         self.grant(project, &member).await.map(drop)
     }

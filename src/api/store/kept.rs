@@ -23,7 +23,7 @@ const BEGIN: &str = "
   DELETE FROM _bko_dumps WHERE taken_at < now() - interval '30 days'";
 
 fn broken(error: std::io::Error) -> Problem {
-    Problem::new(Reason::Failed, format!("the dump has broken off: {error}"))
+    Problem::new(Reason::Failed, format!("the dump was interrupted: {error}"))
 }
 
 /// Brings the database to the version of these files. One that has tables is dumped first, or else not migrated.
@@ -32,8 +32,8 @@ pub(crate) async fn migrate(settings: &Settings, files: &[schema::File]) -> Outc
     let snapshot = engine.read().await.map_err(|problem| unavailable(format!("cannot be migrated: {problem}")))?;
     if snapshot.ledger.highest().is_some_and(|found| found < files.len() as u64) {
         keep(settings, files.len()).await.map_err(|problem| {
-            unavailable(format!("is not migrated, since it cannot be dumped first: {problem}"))
-                .hint("mend the cause, such as a full disk; the console tries again by itself")
+            unavailable(format!("was not migrated, because it cannot be dumped first: {problem}"))
+                .hint("fix the cause, such as a full disk; the console retries automatically")
         })?;
     }
     schema::migrate(&mut *engine, files).await
@@ -89,8 +89,8 @@ pub(crate) async fn revert(settings: &Settings, files: &[schema::File]) -> Outco
     let refused = |what: String| Problem::new(Reason::Refused, format!("the control-plane database {what}"));
     let found = dump::version(&client).await?;
     if found <= known {
-        return Err(refused(format!("has version {found}, which this release can use"))
-            .hint("to go back, install the earlier release, and run this with its executable"));
+        return Err(refused(format!("has version {found}, which this release can use, so there is nothing to revert"))
+            .hint("to roll back, install the earlier release, and run this command with its executable"));
     }
     let mut version = None;
     if ask(&client, "SELECT to_json(to_regclass('bko_console._bko_dumps') IS NOT NULL)").await? {

@@ -96,8 +96,9 @@ impl Store {
     pub fn new(url_file: Option<PathBuf>) -> Self {
         let problem = match url_file {
             Some(_) => unavailable("is not connected yet"),
-            None => unavailable("is not configured")
-                .hint("set console.database.enabled, or name a managed database in console.database.secret"),
+            None => unavailable("is not configured").hint(
+                "set console.database.enabled, or set console.database.secret to the Secret of a managed database",
+            ),
         };
         let strangers = Arc::new(Semaphore::new(OF_STRANGERS));
         let (migrations, state) = (schema::FILES.to_vec(), watch::Sender::new(Err(problem)));

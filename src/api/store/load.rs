@@ -74,7 +74,11 @@ impl<R: AsyncRead + Unpin> Lines<R> {
         let mut line = Vec::new();
         (&mut self.from).take(LONGEST_LINE).read_until(b'\n', &mut line).await.map_err(damaged)?;
         self.hash.update(&line);
-        if line.ends_with(b"\n") { Ok(line) } else { Err(damaged("it is cut short, or has a line of over 16 MiB")) }
+        if line.ends_with(b"\n") {
+            Ok(line)
+        } else {
+            Err(damaged("the file is truncated, or has a line longer than 16 MiB"))
+        }
     }
 
     pub(crate) async fn row(&mut self) -> Outcome<Option<Vec<u8>>> {
@@ -85,24 +89,26 @@ impl<R: AsyncRead + Unpin> Lines<R> {
         let wanted = format!("{}\n", hex::encode(self.hash.clone().finalize()));
         let is_whole =
             self.next().await? == wanted.as_bytes() && self.from.fill_buf().await.map_err(damaged)?.is_empty();
-        if is_whole { Ok(()) } else { Err(damaged("it does not match its checksum")) }
+        if is_whole { Ok(()) } else { Err(damaged("the file does not match its checksum")) }
     }
 }
 
 pub(crate) fn header(line: &[u8], known: usize) -> Outcome<Header> {
-    let later = |what: String| damaged(what).hint("use the release that made the dump, or a later one");
-    let foreign = || damaged("it is no dump of the console's database");
+    let later = |what: String| damaged(what).hint("use the release that created the dump, or a later one");
+    let foreign = || damaged("the file is not a dump of the console's database");
     if line.len() > LONGEST_HEADER {
         return Err(foreign());
     }
     let first: Value = bko_base::json::from_slice(line).map_err(|_| foreign())?;
     if let Some(format) = first["format"].as_u64().filter(|format| *format > FORMAT.into()) {
-        return Err(later(format!("it has format {format}, and this release knows format {FORMAT}")));
+        return Err(later(format!("the dump has format {format}, but this release supports only format {FORMAT}")));
     }
     let header: Header = bko_base::json::from_value(&first).map_err(|_| foreign())?;
     match header.summary.version {
         0 => Err(foreign()),
-        found if found > known => Err(later(format!("it has version {found}, and this release knows version {known}"))),
+        found if found > known => {
+            Err(later(format!("the dump has version {found}, but this release supports only up to version {known}")))
+        }
         _ => Ok(header),
     }
 }
@@ -136,7 +142,7 @@ pub(crate) async fn read(
 async fn make_tables(client: &Client, files: &[schema::File]) -> Outcome<()> {
     let (found, wanted) = (dump::version(client).await?, files.len());
     if found < wanted {
-        let why = format!("it has version {wanted}, and the database has version {found}");
+        let why = format!("the dump has version {wanted}, but the database has version {found}");
         return Err(damaged(why).hint("upgrade the installation first, with `bko-install cluster init`"));
     }
     run(client, &format!("{EMPTY}; DELETE FROM _bko_migrations WHERE \"order\" > {wanted}")).await?;
@@ -150,7 +156,7 @@ async fn make_tables(client: &Client, files: &[schema::File]) -> Outcome<()> {
 async fn fill(client: &Client, header: &Header, lines: &mut Lines<impl AsyncRead + Unpin>) -> Outcome<Vec<String>> {
     let (tables, mut foreign) = (dump::tables(client).await?, Vec::new());
     if let Some((table, _)) = tables.iter().find(|(table, columns)| header.tables.get(*table) != Some(columns)) {
-        return Err(damaged(format!("its table {table} does not have the columns of its version")));
+        return Err(damaged(format!("the dump's table {table} does not have the expected columns")));
     }
     let [loosen, tighten]: [String; 2] = ask(client, FOREIGN_KEYS).await?;
     run(client, &format!("{loosen}; TRUNCATE {}", dump::names(&tables))).await?;
@@ -166,7 +172,7 @@ async fn fill(client: &Client, header: &Header, lines: &mut Lines<impl AsyncRead
             sink.feed(row.into()).await.map_err(failure)?;
         }
         sink.finish().await.map_err(|error| match error.code() {
-            Some(code) => damaged(format!("a row of its table {table} is refused (SQLSTATE {})", code.code())),
+            Some(code) => damaged(format!("a row of the dump's table {table} was rejected (SQLSTATE {})", code.code())),
             None => failure(error),
         })?;
     }
@@ -197,7 +203,7 @@ mod tests {
         assert_eq!([first(1, 1), first(1, 2)], [Ok(1), Ok(2)]);
         assert!(first(2, 1).unwrap_err().contains("format 2"));
         assert!(first(1, 3).unwrap_err().contains("version 3"));
-        assert!(first(1, 0).unwrap_err().contains("no dump"));
+        assert!(first(1, 0).unwrap_err().contains("not a dump"));
         assert!(header(b"-- PostgreSQL database dump\n", 1).is_err());
     }
 }

@@ -86,7 +86,7 @@ impl Store {
             db.lacks_owner().await?;
         }
         if !db.run(ADD, &[&email, &new.name, &password_hash]).await? {
-            return Err(Problem::new(Reason::Refused, format!("person {email:?} exists already")));
+            return Err(Problem::new(Reason::Refused, format!("person {email:?} already exists")));
         }
         if let Some(member) = &member {
             db.grant(None, member).await?;
@@ -156,7 +156,7 @@ impl Transaction {
         let found = self.first(&format!("{PEOPLE} WHERE id = $1::uuid OR email = $2"), &[&id, &email]).await?;
         found.ok_or_else(|| {
             let error =
-                email.map_or_else(|| "there is no such person".into(), |it| format!("there is no person {it:?}"));
+                email.map_or_else(|| "this person does not exist".into(), |it| format!("person {it:?} does not exist"));
             Problem::new(Reason::NotFound, error)
         })
     }
@@ -165,7 +165,8 @@ impl Transaction {
         if !self.run("SELECT FROM owners LIMIT 1", &[]).await? {
             return Ok(());
         }
-        Err(Problem::new(Reason::Refused, "there is an owner already").hint("sign in, or ask that owner to add you"))
+        Err(Problem::new(Reason::Refused, "the platform already has an owner")
+            .hint("sign in, or ask that owner to add you"))
     }
 
     /// Makes a person of each address that is unknown.
@@ -188,8 +189,12 @@ impl Transaction {
         if !self.run("SELECT FROM people WHERE id = $1::uuid AND password_is_lent", &[id]).await? {
             return Ok(());
         }
-        let error = format!("somebody who is no owner has set a password of {email:?}, and would become an owner too");
-        let hint = "first set a new one with `bko-install people password EMAIL`, which ends that person's tokens";
+        let error = format!(
+            "{email:?} cannot become an owner yet, because somebody who is not an owner set their password and \
+             could sign in as them"
+        );
+        let hint = "first set a new password with `bko-install people password EMAIL`, which also revokes that person's \
+             tokens";
         Err(Problem::new(Reason::Refused, error).hint(hint))
     }
 
@@ -198,7 +203,7 @@ impl Transaction {
         if before.role != Some(Role::Owner) || before.disabled || self.run("SELECT FROM owners LIMIT 1", &[]).await? {
             return Ok(());
         }
-        let error = format!("{:?} is the last owner who is not disabled", before.email);
+        let error = format!("{:?} is the last active owner", before.email);
         Err(Problem::new(Reason::Refused, error).hint("make somebody else an owner first"))
     }
 }
@@ -206,7 +211,7 @@ impl Transaction {
 /// Refuses a caller who may not grant this role, or change somebody who has it.
 pub(crate) fn may_touch(by: &Caller, role: Option<Role>) -> Outcome<()> {
     if role == Some(Role::Owner) && !by.may(Right::ManageOwners, None) {
-        return Err(Problem::new(Reason::Forbidden, "only an owner may name or change owners"));
+        return Err(Problem::new(Reason::Forbidden, "only an owner can add or change owners"));
     }
     Ok(())
 }

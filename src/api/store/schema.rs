@@ -42,9 +42,12 @@ pub(crate) async fn migrate(engine: &mut dyn Engine, files: &[File]) -> Outcome<
 fn obstacle(wanted: &[Migration], report: &Report) -> Option<Problem> {
     let known = wanted.len() as u64;
     if let Some(found) = report.ledger.highest().filter(|found| *found > known) {
-        let error = format!("has version {found}, which a later release wrote; this one knows version {known}");
+        let error = format!(
+            "has version {found}, which a later release wrote; this release supports only up to version {known}"
+        );
         return Some(unavailable(error).hint(
-            "install that release again, or return to the dump from before it with `bko-install cluster database revert`",
+            "install that release again, or restore the dump from before the upgrade with `bko-install cluster \
+                 database revert`",
         ));
     }
     let (Migration { order, name, .. }, why) =
@@ -55,11 +58,11 @@ fn obstacle(wanted: &[Migration], report: &Report) -> Option<Problem> {
             format!("restore a dump, or undo it and run: DELETE FROM {NAME}._bko_migrations WHERE \"order\" = {order}"),
         )
     } else if why.reason == "LockHeld" {
-        unavailable(format!("waits for migration {order} ({name}), which is running or was interrupted: {why}"))
-            .hint("wait: an interrupted migration has changed nothing, and is run again when its lock has ended")
+        unavailable(format!("is waiting for migration {order} ({name}), which is running or was interrupted: {why}"))
+            .hint("wait: an interrupted migration has changed nothing, and runs again when its lock expires")
     } else {
-        unavailable(format!("lacks migration {order} ({name}): {why}"))
-            .hint("mend the cause; the console tries again by itself")
+        unavailable(format!("is missing migration {order} ({name}): {why}"))
+            .hint("fix the cause; the console retries automatically")
     })
 }
 

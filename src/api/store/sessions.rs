@@ -197,7 +197,8 @@ impl Transaction {
         // By the prefix, the edge knows it for ours and keeps it from apps.
         let (secret, hash) = credentials::secret(PREFIX)?;
         let session: Option<Session> = self.first(START, &[&hash.0, &person, &kind, &hours]).await?;
-        let disabled = || Problem::new(Reason::Forbidden, "this person is disabled").hint("ask an administrator");
+        let disabled =
+            || Problem::new(Reason::Forbidden, "this account is disabled").hint("ask an administrator to enable it");
         let session = session.ok_or_else(disabled)?;
         self.pace(&format!("{kind} sessions"), &session.email).await?;
         self.run("UPDATE people SET signed_in_at = now() WHERE id = $1::uuid", &[&person]).await?;
@@ -209,7 +210,7 @@ impl Transaction {
         if self.run("SELECT FROM sessions WHERE person = $1::uuid LIMIT 1", &[&person]).await? {
             return Ok(());
         }
-        Err(Problem::new(Reason::Unauthenticated, "the session has ended").hint("sign in again"))
+        Err(Problem::new(Reason::Unauthenticated, "your session has expired or was signed out").hint("sign in again"))
     }
 
     /// Also those that are confirmed and not yet fetched.
@@ -230,13 +231,14 @@ fn choose<'a>(candidates: &'a [Candidate], email: &str) -> Outcome<Option<&'a st
         [] => Ok(None),
         [one] if one.is_account || !one.is_linked => Ok(Some(&one.id)),
         [_] => refused(
-            format!("{email:?} belongs to another account of the provider"),
-            "an administrator can unlink that person",
+            format!("{email:?} is linked to another account at the identity provider"),
+            "an administrator can run `bko-install people unlink EMAIL`",
         ),
         both => {
             let old = both.iter().find(|it| it.is_account).map_or("", |it| &it.email);
-            let error = format!("this account is known as {old:?}, and its new address {email:?} is another person's");
-            refused(error, "an administrator can remove one of the two")
+            let error =
+                format!("this account is known as {old:?}, but its new address {email:?} belongs to another person");
+            refused(error, "an administrator can remove one of the two people")
         }
     }
 }

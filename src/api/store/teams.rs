@@ -68,9 +68,9 @@ impl Store {
 impl Transaction {
     pub(crate) async fn team(&self, name: &str) -> Outcome<Team> {
         let missing = |error: &str| Problem::new(Reason::NotFound, error);
-        valid::label("team", name).map_err(|_| missing("there is no such team"))?;
+        valid::label("team", name).map_err(|_| missing("this team does not exist"))?;
         let found = self.first(&format!("{TEAMS} WHERE name = $1"), &[&name]).await?;
-        found.ok_or_else(|| missing(&format!("there is no team {name:?}")))
+        found.ok_or_else(|| missing(&format!("team {name:?} does not exist")))
     }
 
     /// It writes nothing before it refuses.
@@ -80,7 +80,7 @@ impl Transaction {
         let change = TeamChange { description: Some(description), groups: Some(groups), add: members, remove: vec![] };
         let change = checked(&change, "members")?;
         if !self.run("INSERT INTO teams (name) VALUES ($1) ON CONFLICT DO NOTHING RETURNING id", &[&name]).await? {
-            return Err(Problem::new(Reason::Refused, format!("team {name:?} exists already")));
+            return Err(Problem::new(Reason::Refused, format!("team {name:?} already exists")));
         }
         self.change_team(&name, &change).await
     }
@@ -89,10 +89,10 @@ impl Transaction {
         let Team { id, members, .. } = self.team(name).await?;
         // Whoever removes somebody must be able to rely on it.
         if let Some(email) = change.remove.iter().find(|email| !members.contains(email)) {
-            let error = format!("{email:?} was not added to team {name:?} by hand");
-            return Err(
-                Problem::new(Reason::NotFound, error).hint("who belongs to it by a group leaves at the provider")
-            );
+            let error = format!("{email:?} is not a direct member of team {name:?}");
+            return Err(Problem::new(Reason::NotFound, error).hint(
+                "somebody who is a member through a group must be removed from that group at the identity provider",
+            ));
         }
         self.run(CHANGE, &[&id, &change.description, &change.groups]).await?;
         self.know(change.add.clone()).await?;
@@ -101,7 +101,9 @@ impl Transaction {
         let team = self.team(name).await?;
         if team.members.len() > MOST_MEMBERS {
             let error = format!("team {name:?} would have more than {MOST_MEMBERS} members");
-            return Err(Problem::new(Reason::Refused, error).hint("let it follow a group of the provider"));
+            return Err(
+                Problem::new(Reason::Refused, error).hint("add a group of the identity provider to the team instead")
+            );
         }
         Ok(team)
     }
@@ -112,20 +114,20 @@ fn checked(change: &TeamChange, add: &str) -> Outcome<TeamChange> {
     let invalid = |error: String| Problem::new(Reason::Invalid, error);
     let groups = change.groups.as_deref().unwrap_or_default();
     if groups.len() > MOST_GROUPS {
-        return Err(invalid(format!("groups: want at most {MOST_GROUPS}")));
+        return Err(invalid(format!("groups: expected at most {MOST_GROUPS}")));
     }
     groups.iter().try_for_each(|group| valid::filled("groups", group, LONGEST_LINE))?;
     valid::line("description", change.description.as_deref().unwrap_or_default(), LONGEST_LINE)?;
     let emails = |field: &str, all: &[String]| -> Outcome<Vec<String>> {
         if all.len() > MOST_MEMBERS {
-            return Err(invalid(format!("{field}: want at most {MOST_MEMBERS}")));
+            return Err(invalid(format!("{field}: expected at most {MOST_MEMBERS}")));
         }
         let one = |(at, text): (_, &String)| valid::email(text).map_err(|why| invalid(format!("{field}[{at}]: {why}")));
         all.iter().enumerate().map(one).collect()
     };
     let (add, remove) = (emails(add, &change.add)?, emails("remove", &change.remove)?);
     if let Some(email) = add.iter().find(|email| remove.contains(email)) {
-        return Err(invalid(format!("{email:?} is both added and removed")));
+        return Err(invalid(format!("{email:?} cannot be both added and removed")));
     }
     Ok(TeamChange { add, remove, ..change.clone() })
 }

@@ -58,7 +58,8 @@ impl Store {
             id: String,
         }
         let Some(person) = by.id.as_deref().filter(|_| by.credential == Credential::Session) else {
-            return Err(Problem::new(Reason::Forbidden, "a token cannot make tokens").hint("sign in as a person"));
+            return Err(Problem::new(Reason::Forbidden, "a token cannot create tokens")
+                .hint("sign in with `bko-install login`"));
         };
         valid::filled("name", &new.name, LONGEST_NAME)?;
         let days = i64::from(valid::number("days", new.days.unwrap_or(USUAL_DAYS), MOST_DAYS)?);
@@ -67,8 +68,8 @@ impl Store {
         db.still_signed_in(person).await?;
         db.pace("tokens", by.actor()).await?;
         let Some(Room { id }) = db.first(ROOM, &[&person, &i64::from(MOST_TOKENS)]).await? else {
-            let error = format!("a person has at most {MOST_TOKENS} tokens");
-            return Err(Problem::new(Reason::Refused, error).hint("revoke one"));
+            let error = format!("you have reached the limit of {MOST_TOKENS} tokens");
+            return Err(Problem::new(Reason::Refused, error).hint("revoke a token that you no longer need"));
         };
         let (token, hash) = credentials::secret(&format!("{PREFIX}{id}_"))?;
         db.run(ADD, &[&id, &hash.0, &person, &new.name, &ceiling, &days]).await?;
@@ -95,7 +96,9 @@ impl Store {
             (Right::ManagePlatform, "revoking another person's token needs at least the role platform-admin")
         };
         if !is_own && !by.may(right, None) {
-            return Err(Problem::new(Reason::Forbidden, error).hint("ask the token's person, or an owner"));
+            return Err(
+                Problem::new(Reason::Forbidden, error).hint("ask the person who created the token, or an owner")
+            );
         }
         db.revoke(token).await
     }
@@ -123,7 +126,7 @@ impl Transaction {
 }
 
 fn no_token() -> Problem {
-    Problem::new(Reason::NotFound, "there is no such token")
+    Problem::new(Reason::NotFound, "this token does not exist")
 }
 
 /// As it is stored.
@@ -131,7 +134,8 @@ fn ceiling(Grant { role, project }: &Grant) -> Outcome<String> {
     if let Some(project) = project {
         valid::label("ceiling.project", project)?;
         if role.is_of_platform() {
-            let error = format!("ceiling: the role {} holds in all projects, so it takes none", role.as_str());
+            let error =
+                format!("ceiling: the role {} applies to all projects, so it cannot be limited to one", role.as_str());
             return Err(Problem::new(Reason::Invalid, error));
         }
     }

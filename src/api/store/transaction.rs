@@ -77,7 +77,10 @@ impl Transaction {
         let rows =
             self.query(&format!("WITH result AS ({sql}) SELECT to_json(result)::text FROM result"), parameters).await?;
         let read = |row: &Row| serde_json::from_str(row.try_get(0).ok()?).ok();
-        rows.iter().map(read).collect::<Option<_>>().ok_or_else(|| self.failure("holds a row that is not understood"))
+        rows.iter()
+            .map(read)
+            .collect::<Option<_>>()
+            .ok_or_else(|| self.failure("returned a row that the console cannot read"))
     }
 
     pub(crate) async fn first<T: DeserializeOwned>(
@@ -90,7 +93,7 @@ impl Transaction {
 
     /// The row of a statement that always has one.
     pub(crate) async fn one<T: DeserializeOwned>(&self, sql: &str, parameters: &[&dyn Parameter]) -> Outcome<T> {
-        self.first(sql, parameters).await?.ok_or_else(|| self.failure("lacks a row that it must have"))
+        self.first(sql, parameters).await?.ok_or_else(|| self.failure("is missing a required row"))
     }
 
     async fn query(&self, sql: &str, parameters: &[&dyn Parameter]) -> Outcome<Vec<Row>> {
@@ -109,8 +112,8 @@ impl Transaction {
             Some(error) => {
                 // The detail is left out: it quotes rows.
                 let (code, said) = (error.code().code(), error.message());
-                tracing::warn!(code, said, "the control-plane database has refused a statement");
-                self.failure(&format!("has refused a statement (SQLSTATE {code})")).hint("see the console's log")
+                tracing::warn!(code, said, "the control-plane database rejected a statement");
+                self.failure(&format!("rejected a statement (SQLSTATE {code})")).hint("see the console's log")
             }
         })
     }

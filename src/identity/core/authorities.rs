@@ -6,7 +6,7 @@ use rustls::pki_types::pem::PemObject;
 
 /// Why a text gives no authorities.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("want certificates in PEM, at least one, that can be used")]
+#[error("expected at least one usable PEM certificate")]
 pub struct NoAuthority;
 
 /// Adds all certificates of a PEM text.

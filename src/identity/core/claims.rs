@@ -42,7 +42,7 @@ impl Claims {
     pub fn need_text(&self, name: &str) -> Result<&str, TokenRefusal> {
         match self.text(name) {
             Some(text) if !text.trim().is_empty() => Ok(text),
-            _ => Err(TokenRefusal::Claim(format!("{name} is missing, blank or no text"))),
+            _ => Err(TokenRefusal::Claim(format!("{name} is missing, blank or not a string"))),
         }
     }
 
@@ -57,7 +57,7 @@ impl Claims {
             #[expect(clippy::cast_possible_truncation, reason = "within bounds; fractions of a second do not matter")]
             Some(fraction as i64)
         });
-        whole.map(Some).ok_or_else(|| TokenRefusal::Claim(format!("{name} is no number of seconds")))
+        whole.map(Some).ok_or_else(|| TokenRefusal::Claim(format!("{name} is not a number of seconds")))
     }
 }
 

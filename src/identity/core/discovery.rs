@@ -8,10 +8,10 @@ use crate::url::{HttpsUrl, Issuer, ParseUrl};
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {
     /// It is no discovery document.
-    #[error("{0} is no discovery document: want a JSON object with \"issuer\" and \"jwks_uri\"")]
+    #[error("{0} is not a discovery document: expected a JSON object with \"issuer\" and \"jwks_uri\"")]
     Shape(HttpsUrl),
     /// It names another issuer.
-    #[error("{0} is of the issuer {1:?}, which is another; configure exactly the issuer that it names")]
+    #[error("{0} belongs to a different issuer, {1:?}; configure exactly that issuer")]
     OtherIssuer(HttpsUrl, String),
     /// The address of the keys is not a valid HTTPS URL.
     #[error("jwks_uri of {0}")]

@@ -36,7 +36,7 @@ pub enum ParseKeys {
     #[error("not a JSON object with a list \"keys\"")]
     Shape,
     /// It has more keys than any rotation needs.
-    #[error("{0} keys, want at most 100")]
+    #[error("{0} keys, but the limit is 100")]
     TooMany(usize),
 }
 

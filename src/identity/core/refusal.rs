@@ -11,13 +11,13 @@ pub enum TokenRefusal {
     #[error("the token's issuer is not configured")]
     UnknownIssuer,
     /// The issuer's keys have none that fits.
-    #[error("no key of the issuer fits the token's key id and algorithm")]
+    #[error("no key of the issuer matches the token's key id and algorithm")]
     UnknownKey,
     /// Not signed by that key.
-    #[error("the token's signature is wrong")]
+    #[error("the token's signature is invalid")]
     Signature,
     /// It is meant for another audience.
-    #[error("the token's audience is another")]
+    #[error("the token was issued for another audience")]
     Audience,
     /// It has expired.
     #[error("the token has expired")]

@@ -40,11 +40,12 @@ impl<'a> Token<'a> {
         else {
             return Err(TokenRefusal::Malformed("not three parts"));
         };
-        let header = object(header).ok_or(TokenRefusal::Malformed("its header is no JSON object of distinct names"))?;
+        let header =
+            object(header).ok_or(TokenRefusal::Malformed("its header is not a JSON object with unique keys"))?;
         let claims =
-            object(claims).ok_or(TokenRefusal::Malformed("its claims are no JSON object of distinct names"))?;
+            object(claims).ok_or(TokenRefusal::Malformed("its claims are not a JSON object with unique keys"))?;
         if signature.is_empty() || URL_SAFE_NO_PAD.decode(signature).is_err() {
-            return Err(TokenRefusal::Malformed("its signature is no base64url"));
+            return Err(TokenRefusal::Malformed("its signature is not base64url"));
         }
         // `jku`, `jwk`, `x5u` and `x5c` bring keys along: they are not looked at.
         if header.get("crit").is_some() || header.get("b64").is_some() {
@@ -54,10 +55,11 @@ impl<'a> Token<'a> {
         if !kind.is_none_or(|kind| kind.eq_ignore_ascii_case("JWT")) {
             return Err(TokenRefusal::Malformed("its type is not JWT"));
         }
-        let algorithm = header.text("alg").ok_or(TokenRefusal::Malformed("it names no algorithm"))?.to_owned();
+        let algorithm =
+            header.text("alg").ok_or(TokenRefusal::Malformed("it does not specify an algorithm"))?.to_owned();
         let key_id = match header.get("kid") {
             None => None,
-            Some(id) => Some(id.as_str().ok_or(TokenRefusal::Malformed("its key id is no text"))?.to_owned()),
+            Some(id) => Some(id.as_str().ok_or(TokenRefusal::Malformed("its key id is not a string"))?.to_owned()),
         };
         Ok(Self { text, algorithm, key_id, claims })
     }

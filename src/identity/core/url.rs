@@ -14,7 +14,7 @@ pub struct HttpsUrl {
 
 /// Why a text is no such URL.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("want an https URL in ASCII with a lower-case host and without user, query or fragment, found {0:?}")]
+#[error("expected an https URL in ASCII with a lower-case host and without user, query or fragment, found {0:?}")]
 pub struct ParseUrl(String);
 
 impl FromStr for HttpsUrl {

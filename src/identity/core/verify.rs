@@ -43,7 +43,7 @@ fn refusal(error: &jsonwebtoken::errors::Error) -> TokenRefusal {
         ErrorKind::InvalidIssuer | ErrorKind::MissingRequiredClaim(_) => TokenRefusal::UnknownIssuer,
         ErrorKind::InvalidSignature => TokenRefusal::Signature,
         ErrorKind::InvalidAlgorithm | ErrorKind::InvalidAlgorithmName => TokenRefusal::UnknownKey,
-        _ => TokenRefusal::Malformed("its parts are not what a token's are"),
+        _ => TokenRefusal::Malformed("its parts are not those of a JWT"),
     }
 }
 

@@ -79,7 +79,7 @@ async fn a_dump_is_loaded_whole_or_not_at_all(_: Arc<Cluster>) -> Result<()> {
     assert_eq!(to.load(&dump[..], false).await?, Loaded::Kept { people: 1, is_same: false });
     let edited = String::from_utf8(dump.clone())?.replacen("ada@", "eve@", 1);
     for (damaged, why) in
-        [(&dump[..dump.len() - 65], "cut short"), (edited.as_bytes(), "checksum"), (&b""[..], "cut short")]
+        [(&dump[..dump.len() - 65], "truncated"), (edited.as_bytes(), "checksum"), (&b""[..], "truncated")]
     {
         let error = to.load(damaged, true).await.unwrap_err().error;
         ensure!(error.contains(why), "want {why:?}: {error}");
@@ -140,7 +140,7 @@ async fn a_migration_is_preceded_by_a_dump_to_go_back_to(_: Arc<Cluster>) -> Res
     let mut dump = Vec::new();
     earlier.dump(&mut dump).await?;
     ensure!(String::from_utf8_lossy(&dump).contains(r#""sequences":{"notes_id_seq":1}"#));
-    ensure!(earlier.load(&dump[..], true).await.unwrap_err().error.contains("it has version 3"));
+    ensure!(earlier.load(&dump[..], true).await.unwrap_err().error.contains("the dump has version 3"));
 
     ensure!(matches!(earlier.revert().await?, Loaded::Replaced { summary, .. } if summary.version == 2));
     store.connect().await?;

@@ -148,7 +148,8 @@ async fn a_store_imports_once_and_tells_what_it_left_out(_: Arc<Cluster>) -> Res
     let (first, second) = tokio::try_join!(one.import(&teams, &given), other.import(&teams, &given))?;
     assert_ne!(first.is_some(), second.is_some());
     let left_out = first.or(second).unwrap();
-    let named = ["\"carl\"", "\"No Label\"", "admin of \"bob@x.org\"", "viewer of \"ops\"", "no team \"gone\""];
+    let named =
+        ["\"carl\"", "\"No Label\"", "admin of \"bob@x.org\"", "viewer of \"ops\"", "team \"gone\" does not exist"];
     assert!(left_out.len() == 5 && left_out.iter().zip(named).all(|(said, it)| said.contains(it)), "{left_out:?}");
     assert_eq!(grants(&one).await?, ["shop:bob@x.org:reader", "shop:ops:admin"]);
     assert_eq!(one.team("ops").await?.members, ["ada@x.org"]);

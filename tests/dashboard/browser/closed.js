@@ -34,7 +34,7 @@ await tell({
     // The certificates are of the test's own authority.
     visitor = await Visitor.of(given.url, { ignoreHTTPSErrors: true }, [given.appUrl]);
     await signIn(given.stranger);
-    mentions(await visitor.text(), `You may not open this app as ${given.stranger}`);
+    mentions(await visitor.text(), `You do not have access to this app as ${given.stranger}`);
     await visitor.check();
     await visitor.follow("Sign out");
     mentions(await visitor.text(), "You are not signed in");

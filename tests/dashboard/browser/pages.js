@@ -190,7 +190,7 @@ await tell({
     for (const path of [await link("/revoke"), ...below]) await visit(path, "What will happen");
     await visit("/teams", "crew");
 
-    await send("/tokens/new", "Make the token", { name: "laptop" });
+    await send("/tokens/new", "Create the token", { name: "laptop" });
     await olga.check();
     await visit("/tokens/all", "laptop");
     await visit("/tokens", "laptop");

@@ -13,10 +13,10 @@ use crate::{Client, Outcome};
 
 #[derive(Args)]
 pub struct SessionsArgs {
-    /// End the session with this id
+    /// Sign out the session with this id
     #[arg(long, value_name = "ID")]
     end: Option<String>,
-    /// End all but the one of this command line
+    /// Sign out all sessions except the one of this command line
     #[arg(long, conflicts_with = "end")]
     end_others: bool,
 }
@@ -44,17 +44,24 @@ pub(super) async fn sessions(cli: &Invocation<'_>, console: &Client, args: Sessi
     match args.end {
         // A secret that was pasted here must not travel in a path, which proxies log.
         Some(id) if !is_uuid(&id) => {
-            Err(usage("--end: want the id of a session").hint("`bko-install people sessions` prints it"))
+            Err(usage("--end: expected the id of a session").hint("`bko-install people sessions` lists the ids"))
         }
         Some(id) => {
             let ended: OpenSession = console.delete(&["me", "sessions", &id]).send().await?;
-            let own = if ended.is_current { " It was this one, so sign in with `bko-install login`." } else { "" };
-            cli.show(&ended, &format!("Ended the session of a {}.{own}", kind(&ended)))
+            let own = if ended.is_current {
+                " That was your current session, so sign in again with `bko-install login`."
+            } else {
+                ""
+            };
+            cli.show(&ended, &format!("Signed out a {} session.{own}", kind(&ended)))
         }
         None if args.end_others => {
             let ended: EndedSessions = console.delete(&["me", "sessions"]).send().await?;
             let (count, tokens) = (ended.ended_sessions, "Tokens stay valid; `bko-install tokens list` shows them.");
-            cli.show(&ended, &format!("Ended {count} other session{}. {tokens}", if count == 1 { "" } else { "s" }))
+            cli.show(
+                &ended,
+                &format!("Signed out {count} other session{}. {tokens}", if count == 1 { "" } else { "s" }),
+            )
         }
         None => {
             let open: Vec<OpenSession> = all(console, &["me", "sessions"]).await?;

@@ -23,13 +23,13 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Args)]
 pub struct TokenArgs {
-    /// Replace it, and print the new one
+    /// Replace the admin token, and print the new one
     #[arg(long, conflicts_with_all = ["disable", "enable"])]
     rotate: bool,
-    /// End it, and accept none until --enable
+    /// Revoke the admin token, and accept none until --enable
     #[arg(long, conflicts_with = "enable")]
     disable: bool,
-    /// Accept one again, and print it
+    /// Enable the admin token again, and print it
     #[arg(long)]
     enable: bool,
     #[command(flatten)]
@@ -49,7 +49,7 @@ pub(super) async fn run(args: &TokenArgs, global: &Global) -> Outcome {
         (Output::Json, token) => report::print_json(&json!({"enabled": token.is_some(), "token": token})),
         (Output::Text, Some(token)) => report::print(&token),
         (Output::Text, None) => {
-            report::message(global, "The admin token is disabled, until `bko-install cluster token --enable`.");
+            report::message(global, "The admin token is disabled until you run `bko-install cluster token --enable`.");
             Ok(())
         }
     }
@@ -58,7 +58,7 @@ pub(super) async fn run(args: &TokenArgs, global: &Global) -> Outcome {
 pub(super) async fn read(cluster: &kube::Client) -> Outcome<Secret> {
     let secrets = Api::<Secret>::namespaced(cluster.clone(), NAMESPACE);
     let secret = ask(&format!("read Secret {NAMESPACE}/{SECRET}"), secrets.get_opt(SECRET)).await?;
-    secret.ok_or_else(|| no_console(format!("there is no Secret {NAMESPACE}/{SECRET}")))
+    secret.ok_or_else(|| no_console(format!("Secret {NAMESPACE}/{SECRET} does not exist")))
 }
 
 pub(super) fn no_console(error: String) -> Failure {
@@ -82,7 +82,7 @@ fn change(args: &TokenArgs, is_enabled: bool, new: &str) -> Outcome<Option<Value
     }
     if !is_enabled && !args.enable {
         let failure =
-            failed("the admin token is disabled").hint("`bko-install cluster token --enable` makes a new one");
+            failed("the admin token is disabled").hint("create a new one with `bko-install cluster token --enable`");
         return Err(Failure { code: Code::Refused, ..failure });
     }
     Ok((args.rotate || !is_enabled).then(|| json!({"token": bytes(new), "disabled": null})))

@@ -31,7 +31,7 @@ const REASONS: [Reason; 13] = [
 
 #[derive(Args)]
 pub struct AuditArgs {
-    /// Only what this email address, or "admin token", has done
+    /// Only entries by this email address, or by "admin token"
     #[arg(long, value_name = "WHO")]
     actor: Option<String>,
     /// Only this action, such as deploy
@@ -40,10 +40,10 @@ pub struct AuditArgs {
     /// Only this outcome: ok, or a reason such as Forbidden
     #[arg(long, value_parser = outcome)]
     outcome: Option<String>,
-    /// Only entries of the last 24h, say, or since 2027-01-31T08:00:00Z
+    /// Only entries newer than a duration such as 24h, or a time such as 2027-01-31T08:00:00Z
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// The most entries. The newest come first
+    /// Maximum number of entries, newest first
     #[arg(long, short = 'n', value_name = "N", default_value_t = 100, value_parser = value_parser!(u32).range(1..=1_000_000))]
     limit: u32,
     /// Check the hashes of the whole trail, and print the last one
@@ -71,7 +71,7 @@ pub(super) async fn run(cli: &Invocation<'_>, args: AuditArgs) -> Outcome {
         }
     }
     if query.after.is_some() {
-        cli.say("There are older entries, which a higher --limit shows.");
+        cli.say("There are older entries. Raise --limit to see them.");
     }
     let head = ["ENTRY", "TIME", "ACTOR", "ACTION", "PROJECT", "OBJECT", "SOURCE", "OUTCOME"];
     cli.show(&entries, &table::plain(head, entries.iter().map(row)))
@@ -84,10 +84,10 @@ async fn verify(cli: &Invocation<'_>) -> Outcome {
     let check: AuditCheck = console()?.get(&["audit", "verify"]).send().await?;
     let Some(at) = check.broken_at else {
         let last = cell(Some(&check.hash));
-        return cli.show(&check, &format!("The trail is whole. Entry {} has the hash {last}.", check.entries));
+        return cli.show(&check, &format!("The audit trail is intact. Entry {} has the hash {last}.", check.entries));
     };
     // A reader that has gone must not turn the failure into a success.
-    drop(cli.show(&check, &format!("The trail is broken: entry {at} was changed or deleted.")));
+    drop(cli.show(&check, &format!("The audit trail is broken: entry {at} was changed or deleted.")));
     Err(Failure::silent(Code::Failed))
 }
 
@@ -95,7 +95,7 @@ async fn verify(cli: &Invocation<'_>) -> Outcome {
 fn outcome(text: &str) -> Result<String, String> {
     let known = Vec::from_iter(std::iter::once(OK.to_owned()).chain(REASONS.map(|reason| format!("{reason:?}"))));
     let found = known.iter().find(|name| name.eq_ignore_ascii_case(text));
-    found.cloned().ok_or_else(|| format!("want one of {}", known.join(", ")))
+    found.cloned().ok_or_else(|| format!("expected one of {}", known.join(", ")))
 }
 
 fn since(text: &str, now: Timestamp) -> Result<Timestamp, String> {
@@ -114,7 +114,9 @@ mod tests {
     #[test]
     fn an_outcome_is_read_in_any_case_and_an_unknown_one_is_refused_with_the_list() {
         assert_eq!(["OK", "forbidden", "NotFound"].map(|text| outcome(text).unwrap()), ["ok", "Forbidden", "NotFound"]);
-        assert!(outcome("forbiden").unwrap_err().starts_with("want one of ok, Invalid, Unauthenticated, Forbidden"));
+        assert!(
+            outcome("forbiden").unwrap_err().starts_with("expected one of ok, Invalid, Unauthenticated, Forbidden")
+        );
     }
 
     #[test]

@@ -29,7 +29,7 @@ pub struct DashboardArgs {
     /// Only print the link
     #[arg(long)]
     no_open: bool,
-    /// Forward this port of 127.0.0.1 until Ctrl-C, also if the public address works. 0 is any free one
+    /// Forward this port of 127.0.0.1 until Ctrl-C, even if the public address works. 0 picks a free port
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
     #[command(flatten)]
@@ -47,7 +47,8 @@ pub(super) async fn run(args: &DashboardArgs, global: &Global) -> Outcome {
     let cluster = connect::connect(global).await?;
     let secret = admin_token::read(&cluster).await?;
     let token = admin_token::token(&secret).ok_or_else(|| {
-        let hint = "sign in as a person, or make a new one with `bko-install cluster token --enable`";
+        let hint =
+            "sign in with your own account, or create a new admin token with `bko-install cluster token --enable`";
         Failure { code: Code::Refused, ..failed("the admin token is disabled").hint(hint) }
     })?;
     if let Some(url) = public_url(&cluster).await?.filter(|_| args.port.is_none()) {
@@ -88,7 +89,7 @@ pub(super) async fn reach(url: &str, instance: &str) -> Outcome<Client> {
     let console = Client::new(address, named_authorities()?.unwrap_or_default().as_bytes())?;
     let config: Value = console.get(&["config"]).timeout(PATIENCE).send().await?;
     if config["instance"] != instance {
-        return Err(failed(format!("{} does not answer as the console of this cluster", console.address())));
+        return Err(failed(format!("{} is not the console of this cluster", console.address())));
     }
     Ok(console)
 }
@@ -114,7 +115,7 @@ async fn open(args: &DashboardArgs, global: &Global, console: Client, is_forward
 /// The path comes from a server, and a program of this machine gets it.
 pub(super) fn url(console: &Address, path: &str) -> Outcome<String> {
     if !path.starts_with('/') || !path.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(failed(format!("{console} has answered with no link")));
+        return Err(failed(format!("{console} did not return a valid link")));
     }
     Ok(format!("{console}{path}"))
 }

@@ -37,7 +37,7 @@ impl Forward {
         let open = || async { tunnel(&self.pods).await.ok() };
         tokio::select! {
             ended = work => ended,
-            () = port_forward::serve(&self.listener, open) => Err(failed("the port forward has ended")),
+            () = port_forward::serve(&self.listener, open) => Err(failed("the port forward was closed")),
         }
     }
 

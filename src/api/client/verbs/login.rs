@@ -24,16 +24,17 @@ use crate::{Address, Client, Outcome, is_temporary, reason};
 
 #[derive(Args)]
 pub struct LoginArgs {
-    /// The console, such as shpyrd.example.com [default: $SHPYRD_URL, then that of the saved sign-in]
+    /// The console's address, such as shpyrd.example.com [default: $SHPYRD_URL, then that of the saved sign-in]
     #[arg(value_name = "URL")]
     url: Option<String>,
     /// Read a token from standard input, instead of confirming a code in a browser
     #[arg(long)]
     token_stdin: bool,
-    /// Also trust these authorities in PEM. They are saved with the sign-in [default: $SHPYRD_CA_FILE]
+    /// Also trust the certificate authorities in this PEM file. They are saved with the sign-in [default:
+    /// $SHPYRD_CA_FILE]
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
-    /// Only print the address at which the code is confirmed
+    /// Do not open a browser; only print the address at which to confirm the code
     #[arg(long, conflicts_with = "token_stdin")]
     no_browser: bool,
 }
@@ -45,7 +46,7 @@ pub(super) async fn login(cli: &Invocation<'_>, args: LoginArgs) -> Outcome {
         Some(url) => Some(url.parse().map_err(usage)?),
         None => saved::named_url()?.or_else(|| Some(earlier.as_ref()?.url.clone())),
     };
-    let url: Address = url.ok_or_else(|| usage("no console is named").hint("run `bko-install login URL`"))?;
+    let url: Address = url.ok_or_else(|| usage("no console address was given").hint("run `bko-install login URL`"))?;
     let named = args.ca_file.map_or_else(saved::named_authorities, |file| saved::authorities(&file).map(Some))?;
     let authorities = named.or_else(|| Some(earlier.filter(|it| it.url == url)?.authorities)).unwrap_or_default();
     let client = Client::new(url.clone(), authorities.as_bytes())?;
@@ -54,16 +55,16 @@ pub(super) async fn login(cli: &Invocation<'_>, args: LoginArgs) -> Outcome {
     } else {
         by_code(&client, !args.no_browser && !cli.json && std::io::stderr().is_terminal()).await?
     };
-    let client = client.with_token(&token)?.with_hint("nothing was saved; check that the token is of this console");
+    let client = client.with_token(&token)?.with_hint("nothing was saved; check that this console issued the token");
     let caller: Caller = client.get(&["me"]).send().await?;
     SignIn::new(url.clone(), token, authorities).write()?;
     if saved::variable("SHPYRD_TOKEN").is_some() || !saved::named_url().is_ok_and(|it| it.is_none_or(|it| it == url)) {
-        cli.say("warning: SHPYRD_URL and SHPYRD_TOKEN come before the saved sign-in; unset them to use it");
+        cli.say("warning: SHPYRD_URL and SHPYRD_TOKEN take precedence over the saved sign-in; unset them to use it");
     }
     if caller.must_set_up_two_factor {
         cli.say(&two_factor_notice(&url));
     } else if caller.grants.is_empty() {
-        cli.say("You have no role yet. An administrator grants one with `bko-install members set`.");
+        cli.say("You have no role yet. An administrator can grant one with `bko-install members set`.");
     }
     cli.show(&describe(&url, &caller), &format!("Signed in at {url} as {}.", caller.actor()))
 }
@@ -74,8 +75,9 @@ async fn by_code(client: &Client, opens_browser: bool) -> Outcome<String> {
     let who = saved::variable("USER").map_or(machine.clone(), |user| format!("{user}@{machine}"));
     let request = DeviceStart { name: printable::line(&who, LONGEST_NAME) };
     let code: DeviceCode = client.post(&["cli", "device"]).json(&request).send().await?;
-    let mut page = page(client.address(), &code.verification_uri)
-        .ok_or_else(|| failed(format!("{} names no https:// address to confirm the code at", client.address())))?;
+    let mut page = page(client.address(), &code.verification_uri).ok_or_else(|| {
+        failed(format!("{} did not return an https:// address at which to confirm the code", client.address()))
+    })?;
     page.query_pairs_mut().append_pair("code", &code.user_code);
     // Without this nobody can sign in, so it is said in spite of --quiet.
     complain(&format!("Confirm the code {} at\n  {page}", printable::line(&code.user_code, 20)));
@@ -133,7 +135,7 @@ pub(super) async fn logout(cli: &Invocation<'_>) -> Outcome {
     let has_ended = match ended.map_err(|failure| (reason(&failure), failure.error)) {
         Ok(_) | Err((Some(Reason::Unauthenticated), _)) => true,
         Err((Some(Reason::Refused), _)) => {
-            cli.say("The token is forgotten on this machine, and stays valid.");
+            cli.say("The token was removed from this machine, but stays valid.");
             false
         }
         Err((_, why)) => {

@@ -14,7 +14,7 @@ use crate::error::{failed, failure, reason, usage};
 
 #[derive(Args)]
 pub struct MembersArgs {
-    /// The roles that hold on the whole platform, instead of those in a project
+    /// Manage roles on the whole platform, instead of those in a project
     #[arg(long, global = true)]
     platform: bool,
     #[command(subcommand)]
@@ -25,7 +25,7 @@ pub struct MembersArgs {
 enum MemberVerb {
     /// List who has which role. Without a project, all roles are listed
     List,
-    /// Grant a role, instead of the one that the person or the team has there
+    /// Grant a role to a person or a team, replacing their current role there
     Set {
         /// A person's email address, or a team's name
         #[arg(value_name = "EMAIL|TEAM")]
@@ -34,7 +34,7 @@ enum MemberVerb {
         #[arg(value_parser = role(|_| true))]
         role: Role,
     },
-    /// Take a role away
+    /// Revoke a role
     Remove {
         /// A person's email address, or a team's name
         #[arg(value_name = "EMAIL|TEAM")]
@@ -54,13 +54,13 @@ struct Granted {
 
 pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
     let project = match (args.platform, &cli.project) {
-        (true, Some(_)) => return Err(usage("--platform and --app exclude each other")),
+        (true, Some(_)) => return Err(usage("--platform and --app cannot be used together")),
         (true, None) => None,
         (false, _) => cli.project_or_folder()?,
     };
     let is_placed = args.platform || project.is_some();
     if !is_placed && !matches!(args.verb, MemberVerb::List) {
-        return Err(usage("no project is named").hint("pass --app NAME, or --platform"));
+        return Err(usage("no project was given").hint("pass --app NAME, or --platform"));
     }
     let (path, place) = match &project {
         Some(project) => (vec!["projects", project, "members"], format!("in {project}")),
@@ -84,8 +84,8 @@ pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
                 let (who, flag) =
                     (name(&member), project.as_ref().map_or("--platform".into(), |it| format!("-a {it}")));
                 cli.say(&format!(
-                    "warning: nobody had the address {who}, so it is a new person; if it is mistyped, run \
-                     `bko-install members remove {who} {flag}`"
+                    "warning: {who} was not known, and was added as a new person; if the address is mistyped, \
+                         run `bko-install members remove {who} {flag}`"
                 ));
             }
             if let Some(project) = &project
@@ -97,7 +97,7 @@ pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
         }
         MemberVerb::Remove { who } => {
             let member = members().await?.into_iter().find(|member| name(member).eq_ignore_ascii_case(&who));
-            let hint = "a person may have one through a team; see `bko-install members list`";
+            let hint = "the role may come from a team; see `bko-install members list`";
             let member = member.ok_or_else(|| failed(format!("\"{who}\" was granted no role {place}")).hint(hint))?;
             let member: Member = console.delete(&[&path[..], &[&member.id]].concat()).send().await?;
             cli.show(&member, &format!("{} is no longer {} {place}.", name(&member), member.role.as_str()))
@@ -108,7 +108,7 @@ pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
 /// Says so if the console knows no such project. Any other failure tells nothing of that.
 fn absence(project: &str, answer: &Outcome<IgnoredAny>) -> Option<String> {
     let is_absent = answer.as_ref().err().and_then(reason) == Some(Reason::NotFound);
-    is_absent.then(|| format!("there is no project \"{project}\"; the role will hold once one of that name is made"))
+    is_absent.then(|| format!("the project \"{project}\" does not exist; the role will apply once it is created"))
 }
 
 fn name(member: &Member) -> String {
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn only_a_project_that_is_not_found_is_warned_of() {
         let after = |reason| absence("shpo", &Err(failure(Problem::new(reason, ""))));
-        assert!(after(Reason::NotFound).unwrap().starts_with("there is no project \"shpo\""));
+        assert!(after(Reason::NotFound).unwrap().starts_with("the project \"shpo\" does not exist"));
         assert_eq!([after(Reason::Unavailable), absence("shop", &Ok(IgnoredAny))], [None, None]);
     }
 }

@@ -32,7 +32,10 @@ pub(super) async fn run(args: &OutputArgs, global: &Global) -> Outcome {
         return report::print_json(&json!({"url": url, "expiresInSeconds": seconds}));
     }
     let minutes = seconds / 60;
-    report::message(global, &format!("The first owner signs up on this link. It works once, for {minutes} minutes:"));
+    report::message(
+        global,
+        &format!("Open this link to sign up as the first owner. It works once, for {minutes} minutes:"),
+    );
     report::print(&url)
 }
 
@@ -69,7 +72,7 @@ pub async fn has_owner(cluster: kube::Client) -> Outcome<bool> {
 /// A client with the admin token, which works while the port forward runs.
 pub(super) async fn reach(cluster: kube::Client) -> Outcome<(Forward, Client)> {
     let token = admin_token::token(&admin_token::read(&cluster).await?).ok_or_else(|| {
-        refused("the admin token is disabled").hint("make a new one with `bko-install cluster token --enable`")
+        refused("the admin token is disabled").hint("create a new one with `bko-install cluster token --enable`")
     })?;
     let forward = Forward::open(cluster, Some(0)).await?;
     let console = Client::new(forward.url()?.parse().map_err(failed)?, &[])?.with_token(&token)?;

@@ -16,13 +16,13 @@ use crate::{Client, Outcome};
 pub enum PersonVerb {
     /// List people
     List,
-    /// Show a person, with the groups that the provider has sent
+    /// Show a person, including their groups at the identity provider
     Show {
         /// The person's email address [default: your own]
         #[arg(value_parser = email)]
         email: Option<String>,
     },
-    /// List where you are signed in, or end such sessions
+    /// List your sessions, or sign them out
     Sessions(account::SessionsArgs),
     /// Add a person
     Add {
@@ -34,13 +34,15 @@ pub enum PersonVerb {
         /// A role on the whole platform
         #[arg(long, value_parser = role(Role::is_of_platform))]
         role: Option<Role>,
-        /// Ask for a password, or read it from standard input. Without one, the person signs in with the provider
+        /// Ask for a password, or read it from standard input. Without one, the person signs in with the identity
+        /// provider
         #[arg(long)]
         password: bool,
     },
     /// Set a password, which is asked for or read from standard input
     Password {
-        /// The person's email address, whose tokens are then revoked [default: your own, whose present password comes first]
+        /// The person's email address; their tokens are revoked [default: your own, which first asks for your current
+        /// password]
         #[arg(value_parser = email)]
         email: Option<String>,
         /// Revoke your tokens when you change your own password
@@ -55,13 +57,14 @@ pub enum PersonVerb {
     },
     /// Reset another person's two-factor authentication, and sign them out (owners only)
     ResetTwoFactor(Who),
-    /// Refuse a person's sign-ins and tokens, and end the sessions
+    /// Block a person's sign-ins and tokens, and sign them out
     Disable(Who),
-    /// Take that back
+    /// Let a disabled person sign in and use their tokens again
     Enable(Who),
-    /// Forget a person's account at the provider and revoke the tokens, so that another with that address can sign in
+    /// Unlink a person's account at the identity provider and revoke their tokens, so that another account with that
+    /// address can sign in
     Unlink(Who),
-    /// Delete a person, with the roles, tokens and sessions
+    /// Delete a person with their roles, tokens and sessions
     Remove(Who),
 }
 
@@ -95,7 +98,7 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: PersonVerb) -> Outcome {
         }
         PersonVerb::Remove(Who { email }) => {
             let person: Person = console.delete(&["workspace", "people", &email]).send().await?;
-            return cli.show(&person, &format!("Removed {email}, with the roles, tokens and sessions."));
+            return cli.show(&person, &format!("Removed {email} with their roles, tokens and sessions."));
         }
         PersonVerb::Password { email: None, revoke_tokens } => return own_password(cli, &console, revoke_tokens).await,
         PersonVerb::Password { email: Some(email), .. } => {
@@ -104,14 +107,20 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: PersonVerb) -> Outcome {
         }
         PersonVerb::Disable(who) => (who.email, PersonChange { disabled: Some(true), ..same }, "is disabled"),
         PersonVerb::Enable(who) => (who.email, PersonChange { disabled: Some(false), ..same }, "is enabled"),
-        PersonVerb::Unlink(who) => (who.email, PersonChange { unlink: true, ..same }, "is linked to no account"),
+        PersonVerb::Unlink(who) => (
+            who.email,
+            PersonChange { unlink: true, ..same },
+            "is no longer linked to an account at the identity provider",
+        ),
     };
     let request = console.request(Method::PATCH, &["workspace", "people", &email]).json(&change);
     let changed: ChangedPerson = request.send().await?;
     let mut text = format!("{email} {done}.{}", fate(changed.tokens, changed.person.disabled));
     if change.password.is_some() && changed.person.issuer.is_some() {
-        text +=
-            &format!("\nThe account at the provider still signs in; `bko-install people disable {email}` stops that.");
+        text += &format!(
+            "\nThey can still sign in through the identity provider; `bko-install people disable {email}` stops \
+                 that."
+        );
     }
     cli.show(&changed, &text)
 }
@@ -121,7 +130,7 @@ fn fate(TokenCounts { revoked_tokens, remaining_tokens }: TokenCounts, is_disabl
     let tokens = |count: u32| format!("{count} token{}", if count == 1 { "" } else { "s" });
     match (revoked_tokens, remaining_tokens) {
         (0, 0) => String::new(),
-        (0, left) if is_disabled => format!("\nRefused until the person is enabled: {}.", tokens(left)),
+        (0, left) if is_disabled => format!("\nBlocked until the person is enabled again: {}.", tokens(left)),
         (0, left) => format!("\nStill valid: {}. `bko-install tokens revoke ID` revokes one.", tokens(left)),
         (revoked, _) => format!("\nRevoked {}, and stopped all open streams.", tokens(revoked)),
     }
@@ -137,10 +146,10 @@ async fn add(cli: &Invocation<'_>, console: &Client, wanted: NewPerson) -> Outco
 }
 
 async fn own_password(cli: &Invocation<'_>, console: &Client, revoke_tokens: bool) -> Outcome {
-    let current = Secret(prompt::secret("present password").await?);
+    let current = Secret(prompt::secret("current password").await?);
     let change = PasswordChange { current, password: prompt::new_password().await?, revoke_tokens };
     let answer: TokenCounts = console.put(&["me", "password"]).json(&change).send().await?;
-    let done = "Your password is changed, and your sessions have ended. Sign in with `bko-install login`.";
+    let done = "Your password was changed, and you are signed out everywhere. Sign in with `bko-install login`.";
     cli.show(&answer, &format!("{done}{}", fate(answer, false)))
 }
 

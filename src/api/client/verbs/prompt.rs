@@ -19,7 +19,7 @@ pub async fn secret(what: &str) -> Outcome<String> {
     let line = if io::stdin().is_terminal() { unseen(what).await? } else { line() };
     let line = line.map_err(|error| usage(format!("cannot read the {what}: {error}")))?;
     let line = line.trim_start_matches(bko_base::text::MARK).trim_end_matches(['\r', '\n']);
-    if line.is_empty() { Err(usage(format!("standard input has no {what}"))) } else { Ok(line.into()) }
+    if line.is_empty() { Err(usage(format!("no {what} was given on standard input"))) } else { Ok(line.into()) }
 }
 
 impl Invocation<'_> {
@@ -34,7 +34,7 @@ pub(super) async fn new_password() -> Outcome<Secret> {
     let password = Secret(secret("new password").await?);
     valid::password(&password).map_err(failure)?;
     if io::stdin().is_terminal() && secret("new password again").await? != password.0 {
-        return Err(usage("the two passwords differ; nothing was changed"));
+        return Err(usage("the passwords do not match; nothing was changed"));
     }
     Ok(password)
 }

@@ -32,8 +32,8 @@ impl Invocation<'_> {
         if self.global.kubeconfig.is_none() && self.global.context.is_none() {
             return Ok(());
         }
-        Err(usage("this command asks the console, so --kubeconfig and --context do not apply")
-            .hint("choose the console by `bko-install login URL`, or by SHPYRD_URL and SHPYRD_TOKEN"))
+        Err(usage("this command talks to the console, so --kubeconfig and --context do not apply")
+            .hint("choose the console with `bko-install login URL`, or with SHPYRD_URL and SHPYRD_TOKEN"))
     }
 
     pub(super) fn project_or_folder(&self) -> Outcome<Option<String>> {
@@ -64,7 +64,9 @@ pub(super) async fn all<T: DeserializeOwned>(console: &Client, path: &[&str]) ->
         items.extend(page.items);
         match page.next {
             None => return Ok(items),
-            next if next == query.after => return Err(failed(format!("{} repeats a page", console.address()))),
+            next if next == query.after => {
+                return Err(failed(format!("{} returned the same page of the list twice", console.address())));
+            }
             next => query.after = next,
         }
     }

@@ -14,20 +14,20 @@ use crate::{Client, Outcome};
 pub enum TeamVerb {
     /// List teams
     List,
-    /// Make a team
+    /// Create a team
     Create {
         #[command(flatten)]
         team: Named,
-        /// What it is for
+        /// A description of the team
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
     },
     /// Delete a team, and its roles
     Delete {
-        /// Its name
+        /// The team's name
         name: String,
     },
-    /// Add people to a team, or let it follow groups
+    /// Add people or groups of the identity provider to a team
     Add(Named),
     /// Remove people or groups from a team
     Remove(Named),
@@ -40,7 +40,7 @@ pub struct Named {
     /// People, by their email addresses
     #[arg(value_name = "EMAIL")]
     emails: Vec<String>,
-    /// A group of the OpenID provider, whose people belong to the team; may be repeated
+    /// A group at the OpenID provider whose members belong to the team; may be repeated
     #[arg(long = "group", value_name = "GROUP")]
     groups: Vec<String>,
 }
@@ -68,7 +68,7 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: TeamVerb) -> Outcome {
 
 async fn change(console: &Client, named: &Named, how: fn(&Team, &Named) -> Outcome<TeamChange>) -> Outcome<Team> {
     if named.emails.is_empty() && named.groups.is_empty() {
-        return Err(usage("nobody is named").hint("name email addresses, or pass --group GROUP"));
+        return Err(usage("no person or group was given").hint("pass email addresses, or --group GROUP"));
     }
     let path = ["teams", &named.name];
     let change = how(&console.get(&path).send().await?, named)?;
@@ -84,11 +84,12 @@ fn added(team: &Team, named: &Named) -> Outcome<TeamChange> {
 /// After a typo, somebody must not believe that the rights are gone.
 fn removed(team: &Team, named: &Named) -> Outcome<TeamChange> {
     if let Some(email) = named.emails.iter().find(|email| !team.members.contains(&email.to_ascii_lowercase())) {
-        let hint = "who belongs to it by a group leaves it at the provider; see `bko-install people list`";
-        return Err(failed(format!("\"{email}\" was not added to the team {}", team.name)).hint(hint));
+        let hint = "somebody who is a member through a group must be removed from that group at the identity provider; see \
+             `bko-install people list`";
+        return Err(failed(format!("\"{email}\" is not a direct member of the team {}", team.name)).hint(hint));
     }
     if let Some(group) = named.groups.iter().find(|group| !team.groups.contains(group)) {
-        return Err(failed(format!("the team {} follows no group \"{group}\"", team.name)));
+        return Err(failed(format!("the team {} does not include the group \"{group}\"", team.name)));
     }
     let kept = team.groups.iter().filter(|group| !named.groups.contains(group));
     let groups = (!named.groups.is_empty()).then(|| kept.cloned().collect());

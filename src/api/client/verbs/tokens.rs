@@ -12,27 +12,27 @@ use crate::error::usage;
 
 #[derive(Subcommand)]
 pub enum TokenVerb {
-    /// Make a token, and print it this once
+    /// Create a token. It is printed only once
     Create {
-        /// What it is for
+        /// A name that says what the token is for
         name: String,
-        /// How many days it lasts
+        /// Days until the token expires
         #[arg(long, value_name = "N", default_value_t = USUAL_DAYS)]
         #[arg(value_parser = value_parser!(u32).range(1..=i64::from(MOST_DAYS)))]
         days: u32,
-        /// The most that it may do, in the project of --app or else in all [default: all that you may]
+        /// Limit the token to this role, in the project of --app or else in all projects [default: all of your rights]
         #[arg(long, value_parser = role(|_| true))]
         role: Option<Role>,
     },
     /// List tokens, without their secrets
     List {
-        /// Everybody's, and not only yours. It needs an administrator
+        /// List everybody's tokens (administrators only)
         #[arg(long = "all")]
         everybody: bool,
     },
-    /// End a token. A platform-admin can end other people's, but not an owner's
+    /// Revoke a token. A platform-admin can revoke other people's tokens, except those of owners
     Revoke {
-        /// Its id, as `tokens list` prints it
+        /// The token's id, as `tokens list` prints it
         id: String,
     },
 }
@@ -48,7 +48,7 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: TokenVerb) -> Outcome {
             let console = console()?;
             let issued: IssuedToken = console.post(&["tokens"]).json(&wanted).send().await?;
             let (most, end) = (reach(wanted.ceiling.as_ref()), day(Some(issued.about.expires_at)));
-            cli.say(&format!("This token lasts until {end}, and is not shown again. It may act as {most}."));
+            cli.say(&format!("This token expires on {end}, and will not be shown again. It can act as {most}."));
             cli.show(&issued, &issued.token.0)?;
             // The token is made, so a failure here is none of the command.
             if let Some(ceiling) = &wanted.ceiling
@@ -69,7 +69,7 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: TokenVerb) -> Outcome {
         }
         // A token that was pasted here must not travel in a path, which proxies log.
         TokenVerb::Revoke { id } if !is_uuid(&id) => {
-            Err(usage("want the id of a token").hint("`bko-install tokens list` prints it"))
+            Err(usage("expected the id of a token").hint("`bko-install tokens list` shows the ids"))
         }
         TokenVerb::Revoke { id } => {
             let token: Token = console()?.delete(&["tokens", &id]).send().await?;

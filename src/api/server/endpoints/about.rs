@@ -13,9 +13,9 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     let get = |path, id, need, summary| Route::new(Method::GET, path, id, need, summary);
     let (anybody, viewer) = (Need::Nothing, Need::Platform(Right::ViewPlatform));
     vec![
-        get("/api/healthz", "getHealth", anybody, "Says that the console answers.").gives(health),
-        get("/api/config", "getConfig", anybody, "Says how one can sign in.").gives(config),
-        get("/api/openapi.json", "getOpenApi", anybody, "Gives this document.").with(
+        get("/api/healthz", "getHealth", anybody, "Reports that the console is running.").gives(health),
+        get("/api/config", "getConfig", anybody, "Lists the available ways to sign in.").gives(config),
+        get("/api/openapi.json", "getOpenApi", anybody, "Returns this document.").with(
             Content::Nothing,
             Content::Json(|_| json_schema!({"type": "object"})),
             |call, _| {
@@ -23,9 +23,14 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
                 future::ready(call.state::<Console>().map(|it| (kind, it.document.clone()).into_response())).boxed()
             },
         ),
-        get("/api/me", "getMe", Need::SignIn, "Names the caller, with its teams and grants.").gives(me),
-        get("/api/cluster", "getCluster", viewer, "Names the version, the families and the state of the database.")
-            .gives(cluster),
+        get("/api/me", "getMe", Need::SignIn, "Shows the caller, with its teams and roles.").gives(me),
+        get(
+            "/api/cluster",
+            "getCluster",
+            viewer,
+            "Shows the version, the installed families and the state of the database.",
+        )
+        .gives(cluster),
     ]
 }
 

@@ -13,16 +13,21 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     let own = |method, path, id, summary| Route::new(method, path, id, Need::SignIn, summary);
     let (all, one) = ("/api/me/sessions", "/api/me/sessions/{session}");
     vec![
-        own(Method::GET, "/api/me/account", "getAccount", "Shows the caller as a person. Only a session may.")
+        own(Method::GET, "/api/me/account", "getAccount", "Shows the caller's account. Needs a session, not a token.")
             .gives(show),
-        own(Method::GET, all, "listSessions", "Lists the caller's sessions, the newest first. Only a session may.")
-            .with_query::<PageQuery>()
-            .gives(list),
-        own(Method::DELETE, all, "endOtherSessions", "Ends all of the caller's sessions but the one that calls.")
-            .audited_as("End one's other sessions")
+        own(
+            Method::GET,
+            all,
+            "listSessions",
+            "Lists the caller's sessions, newest first. Needs a session, not a token.",
+        )
+        .with_query::<PageQuery>()
+        .gives(list),
+        own(Method::DELETE, all, "endOtherSessions", "Signs out all of the caller's sessions except the current one.")
+            .audited_as("Sign out other sessions")
             .gives(end_others),
-        own(Method::DELETE, one, "endSession", "Ends one of the caller's sessions. Only a session may.")
-            .audited_as("End one of one's sessions")
+        own(Method::DELETE, one, "endSession", "Signs out one of the caller's sessions. Needs a session, not a token.")
+            .audited_as("Sign out a session")
             .gives(end),
     ]
 }
@@ -31,8 +36,8 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 fn current(console: &Console, call: &Call) -> Outcome<Hash> {
     let shown = console.callers.shown(&call.headers).filter(|_| call.caller.credential == Credential::Session);
     shown.map(|(secret, _)| Hash::of(secret)).ok_or_else(|| {
-        Problem::new(Reason::Forbidden, "a token has no account and no sessions")
-            .hint("sign in as a person, with `bko-install login`")
+        Problem::new(Reason::Forbidden, "a token cannot view or manage an account or its sessions")
+            .hint("sign in with `bko-install login`")
     })
 }
 

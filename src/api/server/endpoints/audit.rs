@@ -11,7 +11,8 @@ use crate::console::Console;
 pub(super) fn endpoints() -> Vec<Endpoint> {
     let get = |path, id, need, summary| Route::new(Method::GET, path, id, need, summary);
     let (manager, admin) = (Need::Platform(Right::ManagePlatform), Need::Project(Right::Manage));
-    let of_project = "Lists a project's entries since its creation, the newest first. A platform-admin gets all.";
+    let of_project =
+        "Lists a project's audit entries since its creation, newest first. A platform-admin gets earlier ones too.";
     vec![
         get("/api/audit", "listAudit", manager, "Lists the audit trail, the newest first.")
             .with_query::<AuditQuery>()
@@ -28,7 +29,7 @@ async fn list(call: Call) -> Outcome<Page<AuditEntry>> {
     if let Some(project) = call.parameters.get("project")
         && query.project.get_or_insert_with(|| project.clone()).as_str() != project.as_str()
     {
-        return Err(Problem::new(Reason::Invalid, "project: want that of the path, or none"));
+        return Err(Problem::new(Reason::Invalid, "project: must be the project in the path, or be left out"));
     }
     let console = call.state::<Console>()?;
     if let (Some(project), Some(projects)) = (call.parameters.get("project"), &console.projects)

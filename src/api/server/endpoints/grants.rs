@@ -20,15 +20,21 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         Route::new(Method::GET, grants, "listGrants", viewer, "Lists the grants of the platform and of all projects.")
             .with_query::<PageQuery>()
             .gives(list),
-        Route::new(Method::POST, grants, "addGrant", manager, "Grants a role of the platform.")
+        Route::new(Method::POST, grants, "addGrant", manager, "Grants a role on the platform.")
             .audited_as("Grant a platform role")
             .takes(grant),
-        Route::new(Method::DELETE, one_grant, "removeGrant", manager, "Takes any grant back.")
-            .audited_as("Take back a role")
+        Route::new(Method::DELETE, one_grant, "removeGrant", manager, "Revokes any role.")
+            .audited_as("Revoke a role")
             .gives(revoke),
-        Route::new(Method::GET, persons, "listPersonGrants", viewer, "Lists a person's grants, with those by teams.")
-            .with_query::<PageQuery>()
-            .gives(of_person),
+        Route::new(
+            Method::GET,
+            persons,
+            "listPersonGrants",
+            viewer,
+            "Lists a person's grants, including those through teams.",
+        )
+        .with_query::<PageQuery>()
+        .gives(of_person),
         Route::new(Method::GET, teams, "listTeamGrants", viewer, "Lists a team's grants.")
             .with_query::<PageQuery>()
             .gives(of_team),
@@ -36,10 +42,10 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
             .with_query::<PageQuery>()
             .gives(list),
         Route::new(Method::POST, members, "addMember", admin, "Grants a role in a project.")
-            .audited_as("Grant a project's role")
+            .audited_as("Grant a project role")
             .takes(grant),
-        Route::new(Method::DELETE, member, "removeMember", admin, "Takes a grant of a project back.")
-            .audited_as("Take back a project's role")
+        Route::new(Method::DELETE, member, "removeMember", admin, "Revokes a role in a project.")
+            .audited_as("Revoke a project role")
             .gives(revoke),
     ]
 }
@@ -78,14 +84,14 @@ async fn grant(call: Call, member: NewMember) -> Outcome<GrantedMember> {
     let console = call.state::<Console>()?;
     // Such a role would hold nowhere now, and later in the next project of this name.
     if let Some(parent) = console.parent(project(&call)) {
-        let problem = Problem::new(Reason::Refused, format!("this project has the members of \"{parent}\""));
-        return Err(problem.hint("grant the role there"));
+        let problem = Problem::new(Reason::Refused, format!("this project inherits its members from \"{parent}\""));
+        return Err(problem.hint("grant the role in that project"));
     }
     if let Some(project) = project(&call)
         && lifetimes::clear_name(&console, project).await?
         && !call.caller.may(Right::ManagePlatform, None)
     {
-        let problem = Problem::new(Reason::Forbidden, format!("your role ended when \"{project}\" was deleted"));
+        let problem = Problem::new(Reason::Forbidden, format!("your role was revoked when \"{project}\" was deleted"));
         return Err(problem.hint("ask a platform-admin to grant it again"));
     }
     let store = &console.store;

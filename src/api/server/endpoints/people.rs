@@ -61,7 +61,7 @@ async fn hash(console: &Console, by: &Caller, password: Option<&Secret>) -> Outc
     let Some(password) = password else { return Ok(None) };
     may_set_passwords(by)?;
     if !console.settings.passwords {
-        let problem = Problem::new(Reason::Refused, "local passwords are switched off");
+        let problem = Problem::new(Reason::Refused, "local passwords are disabled");
         return Err(problem.hint("leave the password out, or set the value console.passwords"));
     }
     console.sign_in.hasher.hash(password).await.map(Some)

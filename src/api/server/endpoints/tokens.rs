@@ -13,11 +13,11 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     let manager = Need::Platform(Right::ManagePlatform);
     let revokes = "Revokes a token. A platform-admin may revoke other people's, and only an owner an owner's.";
     vec![
-        own(Method::GET, "/api/tokens", "listTokens", "Lists the caller's tokens, and for the admin token all.")
+        own(Method::GET, "/api/tokens", "listTokens", "Lists the caller's tokens. The admin token gets everybody's.")
             .with_query::<PageQuery>()
             .gives(list),
-        own(Method::POST, "/api/tokens", "createToken", "Makes a token. Only a session may.")
-            .audited_as("Make a token")
+        own(Method::POST, "/api/tokens", "createToken", "Creates a token. Needs a session, not a token.")
+            .audited_as("Create a token")
             .takes(create),
         own(Method::DELETE, "/api/tokens/{token}", "revokeToken", revokes).audited_as("Revoke a token").gives(revoke),
         Route::new(Method::GET, "/api/workspace/tokens", "listAllTokens", manager, "Lists everybody's tokens.")

@@ -11,7 +11,7 @@
   reads: {account: *account, config: getConfig}
   action:
     requires:
-      the two new passwords differ, so nothing was changed: form.password == form.again
+      the new passwords do not match, so nothing was changed: form.password == form.again
     call:
       operation: changePassword
       body: {current: form.current, password: form.password, revokeTokens: form.revoke is defined}

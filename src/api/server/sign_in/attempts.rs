@@ -73,7 +73,7 @@ pub(super) async fn count(store: &Store, counters: &[Counter]) -> Result<(), Ref
     for counter in counters {
         if let Some(wait) = store.count_attempt(&counter.key, counter.most, counter.window).await? {
             let hint = format!("try again in {} seconds", wait.as_secs());
-            let problem = Problem::new(Reason::TooMany, "there have been too many attempts").hint(hint);
+            let problem = Problem::new(Reason::TooMany, "too many failed attempts").hint(hint);
             return Err(Refusal { problem, wait: Some(wait) });
         }
     }

@@ -16,12 +16,12 @@ use crate::enrolment;
 const PATH: &str = "/auth/device";
 
 pub(super) fn start_endpoint() -> Endpoint {
-    let summary = "Begins a sign-in of the command line, which a person confirms in a browser.";
+    let summary = "Starts a command-line sign-in, which a person confirms in a browser.";
     Route::new(Method::POST, "/api/cli/device", "startDeviceSignIn", Need::Nothing, summary).takes(start)
 }
 
 pub(super) fn poll_endpoint() -> Endpoint {
-    let summary = "Tells whether a sign-in of the command line is confirmed, and then gives its session once.";
+    let summary = "Reports whether a command-line sign-in was confirmed, and then returns its session once.";
     Route::new(Method::POST, "/api/cli/device/token", "pollDeviceSignIn", Need::Nothing, summary).takes(poll)
 }
 
@@ -47,7 +47,7 @@ pub(super) async fn show(visit: Visit) -> Outcome<Response> {
         Ok(Device { user_code: code, name: client, source, .. }) => {
             let values =
                 context! { email => person.actor(), code, client, source, own_source => network(&visit.source) };
-            Page::new("Confirm a command line", pages::CONFIRM, values)
+            Page::new("Confirm a command-line sign-in", pages::CONFIRM, values)
         }
         Err(Refusal { problem, wait }) => form().with(&problem).retry_after(wait),
     };
@@ -59,7 +59,7 @@ pub(super) async fn decide(visit: Visit) -> Outcome<Response> {
     enrolment::check(&person)?;
     let (approver, action, title, text) = match visit.fields.get("decision") {
         "approve" => (person.id.as_deref(), "confirmDevice", "Confirmed", "You can go back to your terminal."),
-        "deny" => (None, "refuseDevice", "Refused", "That command line is not signed in."),
+        "deny" => (None, "refuseDevice", "Denied", "The command line was not signed in."),
         _ => return Err(Problem::new(Reason::Invalid, "the decision must be \"approve\" or \"deny\"")),
     };
     let device = find(&visit, &person).await?;
@@ -85,10 +85,10 @@ fn sign_in(visit: &Visit) -> Response {
 }
 
 fn form() -> Page {
-    Page::new("Sign in a command line", pages::CODE, context! {})
+    Page::new("Sign in on the command line", pages::CODE, context! {})
 }
 
 fn unknown() -> Problem {
-    Problem::new(Reason::NotFound, "this code is wrong, used or too old")
-        .hint("check it, or run bko-install login again")
+    Problem::new(Reason::NotFound, "this code is incorrect, already used or expired")
+        .hint("check the code, or run bko-install login again")
 }

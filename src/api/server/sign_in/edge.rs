@@ -56,7 +56,10 @@ pub(super) async fn check(
 }
 
 fn app(visit: &Visit) -> Outcome<App> {
-    let unknown = || Problem::new(Reason::Unavailable, "no app has this address").hint("if it is new, try again");
+    let unknown = || {
+        Problem::new(Reason::Unavailable, "no app is served at this address")
+            .hint("if the app is new, try again in a moment")
+    };
     let authority: Authority = text(&visit.headers, "x-forwarded-host").parse().map_err(|_| unknown())?;
     let host = authority.host().trim_end_matches('.').to_ascii_lowercase();
     let site = visit.console.sites.as_ref().ok_or_else(unknown)?.site(&host)?.ok_or_else(unknown)?;
@@ -82,13 +85,14 @@ async fn authenticate(visit: &Visit, app: &App, uri: &str) -> Outcome<Response> 
         if browser::is_browser(&visit.headers) && text(&visit.headers, "x-forwarded-method") == "GET" {
             return handover::begin(visit, app, uri);
         }
-        let problem = Problem::new(Reason::Unauthenticated, "this app is only for people who are signed in");
-        return Err(problem.hint("sign in with a browser, or send a person's token as a bearer token"));
+        let problem = Problem::new(Reason::Unauthenticated, "you must sign in to open this app");
+        return Err(problem.hint("sign in with a browser, or send a personal token as a bearer token"));
     };
     if !person.may(Right::Open, Some(&app.project)) {
         let granting = visit.console.parent(Some(&app.project)).unwrap_or_else(|| app.project.clone());
-        let problem = Problem::new(Reason::Forbidden, format!("you may not open this app as {}", person.actor()))
-            .hint(format!("ask an admin of the project {granting:?} for the role \"user\""));
+        let problem =
+            Problem::new(Reason::Forbidden, format!("you do not have access to this app as {}", person.actor()))
+                .hint(format!("ask an admin of the project {granting:?} for the role \"user\""));
         let event = AuditEvent { project: app.project.clone(), ..event_by("openApp", &person, &app.host) };
         visit.audit(event, Some(&problem)).await;
         return Err(problem);

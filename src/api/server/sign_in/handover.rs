@@ -77,7 +77,7 @@ pub(super) fn begin(visit: &Visit, app: &App, path: &str) -> Outcome<Response> {
 /// At the console: sends the browser back with a code, once it is signed in.
 pub(super) async fn issue_code(visit: Visit) -> Outcome<Response> {
     let sealed = visit.fields.get("request");
-    let old = || Problem::new(Reason::Invalid, "this link to an app is too old").hint("open the app again");
+    let old = || Problem::new(Reason::Invalid, "this link to an app has expired").hint("open the app again");
     let Request { app, state, path } = visit.open(sealed).ok_or_else(old)?;
     if visit.person().await?.is_some_and(|person| person.must_set_up_two_factor) {
         return Ok(enrol_first("/auth/app", &[("request", sealed)]));
@@ -109,8 +109,11 @@ async fn redeem_code(visit: &Visit, app: &App) -> Outcome<Response> {
         None => None,
     };
     let started = started.ok_or_else(|| {
-        Problem::new(Reason::Unauthenticated, "this sign-in is used, too old or of another browser")
-            .hint("allow cookies for this site, and sign in again")
+        Problem::new(
+            Reason::Unauthenticated,
+            "this sign-in was already used, has expired or was started in another browser",
+        )
+        .hint("allow cookies for this site, and sign in again")
     })?;
     let event = AuditEvent { project: app.project.clone(), ..event("signInToApp", &started.email, &app.host) };
     visit.audit(event, None).await;
@@ -133,5 +136,5 @@ async fn logout(visit: &Visit, app: &App) -> Outcome<Response> {
 
 fn console(visit: &Visit) -> Outcome<&str> {
     let url = Some(visit.console.settings.url.as_str()).filter(|url| !url.is_empty());
-    url.ok_or_else(|| Problem::new(Reason::Unavailable, "the console has no address").hint("set console.url"))
+    url.ok_or_else(|| Problem::new(Reason::Unavailable, "the console has no public address").hint("set console.url"))
 }

@@ -47,7 +47,8 @@ impl Hasher {
     }
 
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Outcome<T> {
-        let busy = || Problem::new(Reason::TooMany, "too many passwords are being checked").hint("try again shortly");
+        let busy =
+            || Problem::new(Reason::TooMany, "the console is busy checking other passwords").hint("try again shortly");
         let _place = self.places.try_acquire().map_err(|_| busy())?;
         let turn = self.running.clone().acquire_owned().await.map_err(|_| busy())?;
         // The turn goes with the work, which runs on when its client hangs up.

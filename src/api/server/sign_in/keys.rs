@@ -85,7 +85,7 @@ pub(super) fn digest(text: &str) -> String {
 }
 
 fn failed(error: impl std::fmt::Display) -> Problem {
-    Problem::new(Reason::Failed, format!("cannot make a secret: {error}"))
+    Problem::new(Reason::Failed, format!("cannot generate a secret: {error}"))
 }
 
 #[cfg(test)]

@@ -36,9 +36,9 @@ struct AdminLink {
 }
 
 pub(super) fn endpoint() -> Endpoint {
-    let summary = "Makes a one-time link that signs a browser in with the admin token.";
+    let summary = "Creates a one-time link that signs a browser in with the admin token.";
     Route::new(Method::POST, "/api/admin-link", "createAdminLink", Need::Platform(Right::ManageOwners), summary)
-        .audited_as("Make a sign-in link")
+        .audited_as("Create a sign-in link")
         .gives(create)
 }
 
@@ -46,7 +46,7 @@ pub(super) fn endpoint() -> Endpoint {
 async fn create(call: Call) -> Outcome<AdminLink> {
     let Console { callers, .. } = &*call.state::<Console>()?;
     if !bearer(&call.headers).is_some_and(|token| callers.is_admin_token(token)) {
-        let problem = Problem::new(Reason::Forbidden, "only the admin token itself makes such a link");
+        let problem = Problem::new(Reason::Forbidden, "only the admin token can create this link");
         return Err(problem.hint("run `bko-install cluster dashboard`"));
     }
     let code = callers.admin_sessions.link(&callers.admin_token)?;

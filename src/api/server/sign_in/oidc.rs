@@ -47,7 +47,7 @@ pub(super) async fn finish(visit: Visit) -> Outcome<Response> {
     let cookie = cookie_of(visit.fields.get("state"));
     let flow = visit.cookie(&cookie).and_then(|text| visit.open::<Flow>(text));
     let Some(flow) = flow.filter(|flow| flow.state == visit.fields.get("state")) else {
-        let problem = Problem::new(Reason::Invalid, "this sign-in is too old, or was begun in another browser");
+        let problem = Problem::new(Reason::Invalid, "this sign-in has expired, or was started in another browser");
         return Ok(failure(problem.into(), "/"));
     };
     let (email, started) = match identify(&visit, &flow).await {
@@ -70,7 +70,9 @@ async fn identify(visit: &Visit, flow: &Flow) -> Result<Identity, Refusal> {
     let (provider, store, error) = (provider(visit)?, &visit.console.store, visit.fields.get("error"));
     if !error.is_empty() {
         let said = line(&format!("{error} {}", visit.fields.get("error_description")), 300);
-        return Err(Problem::new(Reason::Forbidden, format!("the provider has not signed you in: {said}")).into());
+        return Err(
+            Problem::new(Reason::Forbidden, format!("the identity provider did not sign you in: {said}")).into()
+        );
     }
     // Each code costs a request to the provider, which would blame the console for a flood of wrong ones.
     let counters = [Counter::of_source("provider", &visit.source, 50)];
@@ -83,7 +85,7 @@ async fn identify(visit: &Visit, flow: &Flow) -> Result<Identity, Refusal> {
 
 fn provider(visit: &Visit) -> Outcome<&Provider> {
     let provider = visit.console.sign_in.provider.as_ref();
-    provider.ok_or_else(|| Problem::new(Reason::NotFound, "no provider is set in console.oidc"))
+    provider.ok_or_else(|| Problem::new(Reason::NotFound, "no identity provider is configured in console.oidc"))
 }
 
 fn failure(Refusal { problem, wait }: Refusal, next: &str) -> Response {

@@ -58,12 +58,12 @@ fn sizes(request: &Request) -> (usize, usize) {
 
 fn excess(cookies: usize, rest: usize) -> Option<Problem> {
     if cookies > COOKIES {
-        let what = format!("the cookies of this request have more than {} KiB", COOKIES >> 10);
-        let fix = "delete this site's cookies in your browser's settings, and load the page again; if they come back, \
-                   an app sets them for the whole domain, so tell its team";
+        let what = format!("the cookies of this request are larger than {} KiB", COOKIES >> 10);
+        let fix = "delete this site's cookies in your browser's settings, and reload the page; if they come back, an app \
+             sets them for the whole domain, so contact its team";
         return Some(Problem::new(Reason::TooLarge, what).hint(fix));
     }
-    let what = format!("the address and the headers of this request have more than {} KiB", REST >> 10);
+    let what = format!("the URL and the headers of this request are larger than {} KiB", REST >> 10);
     (rest > REST).then(|| Problem::new(Reason::TooLarge, what).hint("shorten them; cookies do not count"))
 }
 
@@ -90,6 +90,6 @@ mod tests {
         let (status, page) = answer("cookie", COOKIES + 1, "text/html").await;
         assert!(status == 431 && page.contains("<style>") && page.contains("cookies in your browser"), "{page}");
         let (status, json) = answer("user-agent", REST, "*/*").await;
-        assert!(status == 431 && json.starts_with('{') && json.contains("more than 16 KiB"), "{json}");
+        assert!(status == 431 && json.starts_with('{') && json.contains("larger than 16 KiB"), "{json}");
     }
 }

@@ -44,9 +44,9 @@ struct OwnerLink {
 }
 
 pub(super) fn endpoint() -> Endpoint {
-    let summary = "Makes a one-time link on which the first owner signs up, while there is none.";
+    let summary = "Creates a one-time link on which the first owner signs up, if there is no owner yet.";
     Route::new(Method::POST, "/api/owner-link", "createOwnerLink", Need::Platform(Right::ManageOwners), summary)
-        .audited_as("Make a link for the first owner")
+        .audited_as("Create a link for the first owner")
         .gives(create)
 }
 
@@ -54,7 +54,7 @@ async fn create(call: Call) -> Outcome<OwnerLink> {
     let console = call.state::<Console>()?;
     let is_admin = bearer(&call.headers).is_some_and(|token| console.callers.is_admin_token(token));
     let Some(token) = console.callers.admin_token.mark().filter(|_| is_admin) else {
-        return Err(Problem::new(Reason::Forbidden, "only the admin token itself makes such a link").hint(ANOTHER));
+        return Err(Problem::new(Reason::Forbidden, "only the admin token can create this link").hint(ANOTHER));
     };
     is_open(&console).await?;
     let code = console.sign_in.keys.seal(&Invitation { token }, console.clock.now().as_second())?;
@@ -64,7 +64,7 @@ async fn create(call: Call) -> Outcome<OwnerLink> {
 async fn is_open(console: &Console) -> Outcome<()> {
     console.store.lacks_owner().await?;
     if !console.settings.passwords {
-        let problem = Problem::new(Reason::Refused, "signing up needs passwords, which console.passwords switches off");
+        let problem = Problem::new(Reason::Refused, "signing up needs a password, but console.passwords is false");
         return Err(problem.hint("run `bko-install people add EMAIL --role owner` with the admin token"));
     }
     Ok(())
@@ -98,12 +98,12 @@ async fn start(visit: &Visit, email: &str) -> Outcome<Session> {
     let (console, password) = (&visit.console, visit.fields.get("password"));
     let token = console.callers.admin_token.mark();
     if visit.open::<Invitation>(link::code(visit)).is_none_or(|link| Some(link.token) != token) {
-        return Err(Problem::new(Reason::Unauthenticated, "this link has expired, or is not whole").hint(ANOTHER));
+        return Err(Problem::new(Reason::Unauthenticated, "this link has expired or is incomplete").hint(ANOTHER));
     }
     is_open(console).await?;
     valid::email(email)?;
     if password != visit.fields.get("again") {
-        return Err(Problem::new(Reason::Invalid, "the two passwords differ"));
+        return Err(Problem::new(Reason::Invalid, "the passwords do not match"));
     }
     let hash = console.sign_in.hasher.hash(&Secret(password.into())).await?;
     console.store.start_session(&console.store.add_first_owner(email, &hash).await?).await

@@ -68,8 +68,8 @@ impl Page {
             Reason::Forbidden => "Not allowed",
             Reason::NotFound => "Not found",
             Reason::TooMany => "Too many attempts",
-            Reason::Unavailable | Reason::DatabaseUnavailable => "Signing in is not possible now",
-            _ => "That did not work",
+            Reason::Unavailable | Reason::DatabaseUnavailable => "Sign-in is unavailable",
+            _ => "The request failed",
         };
         Self::message(title, "", link).with(problem)
     }
@@ -123,8 +123,8 @@ pub(super) fn for_visitors(problem: &Problem) -> Problem {
     if problem.reason != Reason::DatabaseUnavailable {
         return problem.clone();
     }
-    Problem::new(problem.reason, "the service that signs people in is out of order")
-        .hint("try again in a few minutes; if it lasts, tell whoever runs this site")
+    Problem::new(problem.reason, "the sign-in service is unavailable")
+        .hint("try again in a few minutes; if the problem persists, contact this site's administrator")
 }
 
 /// Sends the browser on, and sets these cookies.

@@ -62,7 +62,7 @@ async fn start(visit: &Visit, email: &str) -> Result<Accepted, Refusal> {
     let known = visit.cookie(KNOWN).and_then(|text| visit.open::<Known>(text)).filter(|it| it.email == email);
     let counters = Counter::of_password(email, &visit.source, known.as_ref().map(|known| known.id.as_str()));
     let Some(login) = check(&visit.console, email, visit.fields.get("password"), &counters).await? else {
-        return Err(Problem::new(Reason::Unauthenticated, "the email address or the password is wrong").into());
+        return Err(Problem::new(Reason::Unauthenticated, "the email address or password is incorrect").into());
     };
     if visit.console.store.totp_key(&login).await?.is_some() {
         return Ok(Accepted::NeedsCode(login));
@@ -78,7 +78,7 @@ pub(super) async fn check(
     counters: &[Counter],
 ) -> Result<Option<Login>, Refusal> {
     if !console.settings.passwords {
-        return Err(Problem::new(Reason::Refused, "passwords are switched off by console.passwords").into());
+        return Err(Problem::new(Reason::Refused, "signing in with a password is disabled by console.passwords").into());
     }
     attempts::count(&console.store, counters).await?;
     let login = console.store.password_of(email).await?;
@@ -91,9 +91,9 @@ pub(super) async fn check(
 
 pub(super) fn endpoint() -> Endpoint {
     let summary =
-        "Changes the caller's own password, and ends all of that person's sessions, and on request the tokens.";
+        "Changes the caller's password, signs out all of their sessions, and optionally revokes their tokens.";
     Route::new(Method::PUT, "/api/me/password", "changePassword", Need::SignIn, summary)
-        .audited_as("Change one's password")
+        .audited_as("Change own password")
         .takes(change)
 }
 
@@ -101,11 +101,13 @@ async fn change(call: Call, change: PasswordChange) -> Outcome<TokenCounts> {
     let PasswordChange { current, password, revoke_tokens } = change;
     let console = call.state::<Console>()?;
     let Some(email) = call.caller.email.as_deref().filter(|_| call.caller.credential == Credential::Session) else {
-        return Err(Problem::new(Reason::Refused, "a token cannot change a password").hint("sign in with login"));
+        return Err(
+            Problem::new(Reason::Refused, "a token cannot change a password").hint("sign in with `bko-install login`")
+        );
     };
     valid::password(&password)?;
     let login = check(&console, email, &current.0, &[Counter::new("change", email, 5)]).await?;
-    let login = login.ok_or_else(|| Problem::new(Reason::Forbidden, "current: this is not your present password"))?;
+    let login = login.ok_or_else(|| Problem::new(Reason::Forbidden, "the current password is incorrect"))?;
     let hash = console.sign_in.hasher.hash(&password).await?;
     console.store.change_password_counting(&login, &hash, revoke_tokens).await
 }

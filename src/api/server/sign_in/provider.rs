@@ -121,11 +121,11 @@ impl Provider {
         // Sign-ins are rare, so the keys are read for each, and a new key is never missed.
         let keys = self.keys(&discovery).await?;
         let refused = |why: String| Problem::new(Reason::Forbidden, why);
-        let invalid = |why| refused(format!("the provider's ID token is refused: {why}"));
+        let invalid = |why| refused(format!("the identity provider's ID token was rejected: {why}"));
         let token = Token::parse(&tokens.id_token).map_err(invalid)?;
         let token = verify(&token, &self.issuer, client_id, &keys, now).map_err(invalid)?;
         if !claims::is_for(token, client_id, &flow.nonce) {
-            return Err(refused("the provider's ID token is of another sign-in".into()));
+            return Err(refused("the identity provider's ID token belongs to another sign-in".into()));
         }
         let userinfo = match (&discovery.userinfo_endpoint, &tokens.access_token) {
             (Some(url), Some(access)) if claims::is_incomplete(token, groups_claim) => {
@@ -149,7 +149,7 @@ impl Provider {
 
     async fn userinfo(&self, url: &str, access_token: &str) -> Outcome<Claims> {
         let body = fetch("userinfo", self.http.get(https(url)?).bearer_auth(access_token)).await?;
-        Claims::parse(&body).ok_or_else(|| unusable("userinfo", "want a JSON object"))
+        Claims::parse(&body).ok_or_else(|| unusable("userinfo", "expected a JSON object"))
     }
 
     async fn redeem(&self, discovery: &Discovery, flow: &Flow, code: &str) -> Outcome<Tokens> {
@@ -173,15 +173,16 @@ impl Provider {
             None => form.push(("client_id", client)),
         }
         let request = request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(encode(&form));
-        bko_base::json::from_slice(&fetch("tokens", request).await?).map_err(|_| unusable("tokens", "want an id_token"))
+        bko_base::json::from_slice(&fetch("tokens", request).await?)
+            .map_err(|_| unusable("tokens", "the response has no id_token"))
     }
 
     /// It is read each time, so a new one needs no restart.
     async fn client_secret(&self) -> Outcome<Option<String>> {
         let Some(path) = &self.settings.client_secret_file else { return Ok(None) };
         let text = tokio::fs::read_to_string(path).await.map_err(|error| {
-            Problem::new(Reason::Unavailable, format!("cannot read the client's secret: {error}"))
-                .hint("check the Secret that console.oidc.clientSecret names")
+            Problem::new(Reason::Unavailable, format!("cannot read the OpenID client secret: {error}"))
+                .hint("check the Secret that is set in console.oidc.clientSecret")
         })?;
         Ok(Some(text.trim().to_owned()))
     }
@@ -203,8 +204,8 @@ impl Provider {
 fn discovery(issuer: &Issuer, body: &[u8]) -> Outcome<Discovery> {
     let found: Discovery = bko_base::json::from_slice(body).map_err(|error| unusable("discovery document", error))?;
     if !issuer.is(&found.issuer) {
-        let other = unusable("discovery document", format!("it is of the issuer {:?}", found.issuer));
-        return Err(other.hint("set console.oidc.issuer to exactly that"));
+        let other = unusable("discovery document", format!("it belongs to the issuer {:?}", found.issuer));
+        return Err(other.hint("set console.oidc.issuer to exactly that value"));
     }
     Ok(found)
 }
@@ -225,13 +226,13 @@ fn scope(configured: &[String]) -> String {
 
 fn https(endpoint: &str) -> Outcome<Url> {
     let url = Url::parse(endpoint).ok().filter(|url| url.scheme() == "https");
-    url.ok_or_else(|| unusable("discovery document", format!("{endpoint:?} is no https URL")))
+    url.ok_or_else(|| unusable("discovery document", format!("{endpoint:?} is not an https URL")))
 }
 
 async fn fetch(what: &str, request: RequestBuilder) -> Outcome<Vec<u8>> {
     let away = |error: reqwest::Error| {
         let cause = causes(&error).last().map(ToString::to_string).unwrap_or_default();
-        Problem::new(Reason::Unavailable, format!("the sign-in provider does not answer: {}", line(&cause, 200)))
+        Problem::new(Reason::Unavailable, format!("the identity provider does not respond: {}", line(&cause, 200)))
             .hint("try again later")
     };
     let mut answer = request.header(header::ACCEPT, "application/json").send().await.map_err(away)?;
@@ -239,10 +240,10 @@ async fn fetch(what: &str, request: RequestBuilder) -> Outcome<Vec<u8>> {
     if !answer.status().is_success() {
         // The description may quote a code or a secret.
         let error = Claims::parse(&body).and_then(|said| Some(format!(" ({})", said.text("error")?)));
-        return Err(unusable(what, format!("it answers {}{}", answer.status(), error.unwrap_or_default())));
+        return Err(unusable(what, format!("it responded with {}{}", answer.status(), error.unwrap_or_default())));
     }
     if body.len() > LONGEST {
-        return Err(unusable(what, format!("the answer has more than {LONGEST} bytes")));
+        return Err(unusable(what, format!("the response is larger than {LONGEST} bytes")));
     }
     Ok(body)
 }
@@ -262,7 +263,7 @@ mod tests {
         let found = discovery(&"https://id.test".parse().unwrap(), body).unwrap();
         assert!(https(&found.authorization_endpoint).is_ok() && https(&found.token_endpoint).is_err());
         let other = discovery(&"https://id.test/realm".parse().unwrap(), body).unwrap_err();
-        assert!(other.error.ends_with(r#"it is of the issuer "https://id.test/""#), "{other}");
+        assert!(other.error.ends_with(r#"it belongs to the issuer "https://id.test/""#), "{other}");
     }
 
     #[test]

@@ -84,8 +84,8 @@ pub(super) async fn sign_out(visit: Visit) -> Outcome<Response> {
         let ended = callers.admin_sessions.end(&id).await;
         visit.audit(event_by("signOut", &Caller::admin(), ""), ended.as_ref().err()).await;
         if let Err(problem) = ended {
-            let text = "This browser has forgotten the session. A copy of its cookie holds until it expires, or \
-                        until bko-install cluster token --rotate.";
+            let text = "This browser is signed out, but the session could not be revoked. A copy of its cookie stays valid \
+                 until it expires, or until you run bko-install cluster token --rotate.";
             let forget = [(header::SET_COOKIE, visit.set_cookie(SESSION_COOKIE, "", 0))];
             return Ok((forget, Page::message("Signed out", text, ("", "")).with(&problem)).into_response());
         }
@@ -104,8 +104,8 @@ pub(super) async fn end(console: &Console, session: &str) -> Outcome<()> {
 }
 
 pub(super) fn endpoint() -> Endpoint {
-    Route::new(Method::POST, "/api/logout", "logout", Need::SignIn, "Ends the caller's session.")
-        .audited_as("End a session")
+    Route::new(Method::POST, "/api/logout", "logout", Need::SignIn, "Signs out the caller's session.")
+        .audited_as("Sign out the current session")
         .gives(logout)
 }
 
@@ -116,7 +116,7 @@ async fn logout(call: Call) -> Outcome<Done> {
     }
     let secret = bearer(&call.headers).or_else(|| credential::session(&call.headers, &console.settings.url));
     let Some(session) = secret.filter(|_| call.caller.credential == Credential::Session) else {
-        return Err(Problem::new(Reason::Refused, "a token is no session").hint("revoke the token instead"));
+        return Err(Problem::new(Reason::Refused, "a token cannot be signed out").hint("revoke the token instead"));
     };
     end(&console, session).await?;
     Ok(Done {})

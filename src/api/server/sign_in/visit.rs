@@ -60,7 +60,10 @@ impl Visit {
             return Ok(visit);
         }
         let Ok(Ok(form)) = tokio::time::timeout(FORM_TIMEOUT, to_bytes(body, LONGEST_FORM)).await else {
-            return Err(Problem::new(Reason::Invalid, format!("the form is cut off, or beyond {LONGEST_FORM} bytes")));
+            return Err(Problem::new(
+                Reason::Invalid,
+                format!("the form is incomplete, or larger than {LONGEST_FORM} bytes"),
+            ));
         };
         // The browser would drop the session's cookie without a word.
         if !is_plain && browser::text(&visit.headers, "origin").starts_with("http://") {

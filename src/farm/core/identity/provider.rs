@@ -519,7 +519,7 @@ mod tests {
             ("{type: github, host: a/b}", "host: want a host such as git.example.org, found \"a/b\""),
             (
                 "{type: github, issuer: http://a.b}",
-                "issuer: want an https URL in ASCII with a lower-case host and without user, query or fragment, \
+                "issuer: expected an https URL in ASCII with a lower-case host and without user, query or fragment, \
                  found \"http://a.b\"",
             ),
             (

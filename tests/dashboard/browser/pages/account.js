@@ -16,20 +16,20 @@ export default (tour) => ({
     mentions(await uma.visit("/apps/-/open"), "tour", "1 app");
 
     await uma.open("/tokens/new");
-    await uma.submit("Make the token", { name: "the nightly export of everything to the warehouse" });
-    mentions(await uma.visit("/account"), email("uma"), "This one", "the nightly export");
+    await uma.submit("Create the token", { name: "the nightly export of everything to the warehouse" });
+    mentions(await uma.visit("/account"), email("uma"), "Current session", "the nightly export");
     mentions(await uma.visit("/account/sessions/end-others"), "What will happen");
     await uma.open("/account");
     await uma.navigates(() => uma.page.locator('main a[href$="/end"]').click());
     await uma.check();
-    await uma.submit("End the session");
+    await uma.submit("Sign out the session");
     assert.equal((await elsewhere.fetch("/api/me")).status, 401);
-    lacks("the account", await uma.text(), "End all others");
+    lacks("the account", await uma.text(), "Sign out all others");
 
     await uma.visit("/account/password");
     const password = `${given.password}-new`;
     await uma.submit("Change the password", { current: given.password, password, again: password });
-    mentions(await uma.text(), "Your password is changed", "1 token is still valid");
+    mentions(await uma.text(), "Your password was changed", "1 token is still valid");
     await uma.follow("Sign in again");
     await uma.submit("Sign in", { email: email("uma"), password });
     assert.equal(uma.address.pathname, "/ui/account");

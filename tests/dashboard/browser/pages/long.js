@@ -48,7 +48,7 @@ export default (tour) => {
       await visit("/?all=unsaved", `${NAME} · ${ADDON}`);
       await visit("/apps/-/open?q=warehouse", NAME);
       await person.open("/tokens/new");
-      await person.submit("Make the token", { name: "the-nightly-export-of-everything-to-the-warehouse" });
+      await person.submit("Create the token", { name: "the-nightly-export-of-everything-to-the-warehouse" });
       await visit("/account", email(PERSON), NAME);
     },
 

@@ -75,7 +75,7 @@ async fn the_edge_comes_and_goes(farm: &Farm) -> anyhow::Result<()> {
     secrets.patch("shpyrd-admin-token", &PatchParams::default(), &disabled).await?;
     let stored = what_the_console_stores(farm).await?;
     let newer = run(farm, "init", &[NO_WAIT, "--set=console.database.image=registry.example/postgres:99.1"]).await?;
-    anyhow::ensure!(newer.err.contains("which version 99 cannot read"), "{}", newer.err);
+    anyhow::ensure!(newer.err.contains("and version 99 cannot read it"), "{}", newer.err);
 
     run(farm, "init", &[NO_WAIT, "--unset=apps.routing.mode", "--confirm-prune"]).await?.expect(0);
     let edge = Api::<Namespace>::all(farm.client()).get_opt(EDGE).await?;

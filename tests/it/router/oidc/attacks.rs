@@ -11,14 +11,14 @@ use crate::router::{SHOP, call};
 /// A name, a token, and what its sender is told.
 type Attack = (&'static str, String, &'static str);
 
-const KEY: &str = "no key of the issuer fits the token's key id and algorithm";
-const SIGNATURE: &str = "the token's signature is wrong";
+const KEY: &str = "no key of the issuer matches the token's key id and algorithm";
+const SIGNATURE: &str = "the token's signature is invalid";
 const ISSUER: &str = "the token's issuer is not configured";
-const AUDIENCE: &str = "the token's audience is another";
+const AUDIENCE: &str = "the token was issued for another audience";
 const EARLY: &str = "the token is not valid yet";
 const EXPIRED: &str = "the token has expired";
-const HEADER: &str = "malformed token: its header is no JSON object of distinct names";
-const CLAIMS: &str = "malformed token: its claims are no JSON object of distinct names";
+const HEADER: &str = "malformed token: its header is not a JSON object with unique keys";
+const CLAIMS: &str = "malformed token: its claims are not a JSON object with unique keys";
 const EXTENSIONS: &str = "malformed token: it needs extensions that are not supported";
 const TYPE: &str = "malformed token: its type is not JWT";
 
@@ -90,7 +90,7 @@ impl Field {
         vec![
             ("alg none", none("none"), KEY),
             ("alg None", none("None"), KEY),
-            ("alg none without signature", format!("{message}."), "malformed token: its signature is no base64url"),
+            ("alg none without signature", format!("{message}."), "malformed token: its signature is not base64url"),
             ("HMAC with the public key as JSON", hmac(public.as_bytes(), "k1"), KEY),
             ("HMAC with the modulus", hmac(modulus.as_bytes(), "k1"), KEY),
             ("HMAC with a symmetric key of the set", hmac(b"a shared secret", "oct"), KEY),
@@ -100,7 +100,7 @@ impl Field {
             ("ES256 named for an RSA key", self.headed(&json!({"alg": "ES256", "kid": "k1"})), KEY),
             ("RS256 named for a curve's key", self.headed(&json!({"alg": "RS256", "kid": "c1"})), KEY),
             ("an algorithm nobody knows", self.headed(&json!({"alg": "XS1", "kid": "k1"})), KEY),
-            ("no algorithm", self.headed(&json!({"kid": "k1"})), "malformed token: it names no algorithm"),
+            ("no algorithm", self.headed(&json!({"kid": "k1"})), "malformed token: it does not specify an algorithm"),
             ("a forged key", self.forged.token(&self.claims(&json!({}))), SIGNATURE),
             ("claims exchanged", format!("{header}.{other_claims}.{signature}"), SIGNATURE),
             (
@@ -134,9 +134,13 @@ impl Field {
             (
                 "kid as a number",
                 self.headed(&json!({"alg": "RS256", "kid": 1})),
-                "malformed token: its key id is no text",
+                "malformed token: its key id is not a string",
             ),
-            ("kid null", self.headed(&json!({"alg": "RS256", "kid": null})), "malformed token: its key id is no text"),
+            (
+                "kid null",
+                self.headed(&json!({"alg": "RS256", "kid": null})),
+                "malformed token: its key id is not a string",
+            ),
             ("kid empty", self.headed(&json!({"alg": "RS256", "kid": ""})), KEY),
             ("no kid, forged", self.forged.token_with(&json!({"alg": "RS256"}), &self.claims(&json!({}))), SIGNATURE),
             ("kid of another issuer", of_other(&self.others), KEY),
@@ -170,20 +174,20 @@ impl Field {
             ("expired long ago", with(json!({"exp": 0})), EXPIRED),
             ("negative exp", with(json!({"exp": -1})), EXPIRED),
             ("no exp", with(json!({"exp": null})), "the token's claim exp is missing"),
-            ("exp as text", with(json!({"exp": "9999999999"})), "the token's claim exp is no number of seconds"),
-            ("exp beyond all time", with(json!({"exp": 1e300})), "the token's claim exp is no number of seconds"),
+            ("exp as text", with(json!({"exp": "9999999999"})), "the token's claim exp is not a number of seconds"),
+            ("exp beyond all time", with(json!({"exp": 1e300})), "the token's claim exp is not a number of seconds"),
             ("nbf in the future", with(json!({"nbf": now() + 120})), EARLY),
             ("iat in the future", with(json!({"iat": now() + 120})), EARLY),
-            ("iat as text", with(json!({"iat": "now"})), "the token's claim iat is no number of seconds"),
+            ("iat as text", with(json!({"iat": "now"})), "the token's claim iat is not a number of seconds"),
             (
                 "no repository",
                 with(json!({"repository": null})),
-                "the token's claim repository is missing, blank or no text",
+                "the token's claim repository is missing, blank or not a string",
             ),
             (
                 "repository as a list",
                 with(json!({"repository": ["acme/shop"]})),
-                "the token's claim repository is missing, blank or no text",
+                "the token's claim repository is missing, blank or not a string",
             ),
             (
                 "repository with a NUL",
@@ -261,7 +265,7 @@ impl Field {
             (
                 "base64 of the other alphabet",
                 format!("{}.{}.+/+/", part(0), part(1)),
-                "malformed token: its signature is no base64url",
+                "malformed token: its signature is not base64url",
             ),
             ("three empty parts", "..".to_owned(), HEADER),
             ("no JWT, with two dots", "a.b.c".to_owned(), HEADER),

@@ -39,7 +39,7 @@ async fn a_new_key_is_picked_up_at_its_first_use_and_an_old_one_is_dropped() {
     let answer = api.route(&token(&old)).await;
     assert_eq!(
         (answer.status.as_u16(), why(&answer)),
-        (401, "no key of the issuer fits the token's key id and algorithm")
+        (401, "no key of the issuer matches the token's key id and algorithm")
     );
     assert_eq!(api.route(&token(&new)).await.status, 200);
 }
@@ -143,16 +143,21 @@ async fn what_an_issuer_must_not_answer_is_not_believed() {
         ("a redirect of the discovery", DISCOVERY, (302, other_discovery.clone(), own()), "redirects are not followed"),
         ("a permanent one", DISCOVERY, (308, other_discovery, own()), "redirects are not followed"),
         ("a redirect of the keys", KEYS, (307, other_keys.clone(), own()), "redirects are not followed"),
-        ("another issuer", DISCOVERY, (200, own(), body(&elsewhere.url, &other_keys)), "which is another"),
-        ("a look-alike", DISCOVERY, (200, own(), body(&format!("{url}//"), &keys)), "which is another"),
-        ("keys without TLS", DISCOVERY, (200, own(), body(&url, &keys.replace("https", "http"))), "want an https URL"),
-        ("keys in a file", DISCOVERY, (200, own(), body(&url, "file:///etc/passwd")), "want an https URL"),
-        ("no document", DISCOVERY, (200, own(), "<html>".to_owned()), "is no discovery document"),
-        ("no issuer", DISCOVERY, (200, own(), json!({"jwks_uri": keys}).to_string()), "is no discovery document"),
-        ("an error", DISCOVERY, (500, own(), own()), "the answer is 500"),
-        ("a huge document", DISCOVERY, (200, own(), " ".repeat(70_000)), "more than 65536 bytes"),
-        ("a huge key set", KEYS, (200, own(), " ".repeat(300_000)), "more than 262144 bytes"),
-        ("no key set", KEYS, (200, own(), "[]".to_owned()), "is no key set"),
+        ("another issuer", DISCOVERY, (200, own(), body(&elsewhere.url, &other_keys)), "belongs to a different issuer"),
+        ("a look-alike", DISCOVERY, (200, own(), body(&format!("{url}//"), &keys)), "belongs to a different issuer"),
+        (
+            "keys without TLS",
+            DISCOVERY,
+            (200, own(), body(&url, &keys.replace("https", "http"))),
+            "expected an https URL",
+        ),
+        ("keys in a file", DISCOVERY, (200, own(), body(&url, "file:///etc/passwd")), "expected an https URL"),
+        ("no document", DISCOVERY, (200, own(), "<html>".to_owned()), "is not a discovery document"),
+        ("no issuer", DISCOVERY, (200, own(), json!({"jwks_uri": keys}).to_string()), "is not a discovery document"),
+        ("an error", DISCOVERY, (500, own(), own()), "the response is 500"),
+        ("a huge document", DISCOVERY, (200, own(), " ".repeat(70_000)), "larger than 65536 bytes"),
+        ("a huge key set", KEYS, (200, own(), " ".repeat(300_000)), "larger than 262144 bytes"),
+        ("no key set", KEYS, (200, own(), "[]".to_owned()), "is not a key set"),
         ("too many keys", KEYS, (200, own(), json!({"keys": vec![json!({}); 101]}).to_string()), "101 keys"),
     ];
     for (name, path, answer, want) in table {

@@ -22,8 +22,8 @@ pub(super) fn without_userinfo(problem: Problem, token: &Claims, groups_claim: &
         return problem;
     }
     problem.hint(format!(
-        "it is asked only for the claim {groups_claim:?}; if no team follows a group, an administrator can set \
-         console.oidc.groupsClaim=\"\" to do without it"
+        "the console needs it only for the claim {groups_claim:?}; if no team uses groups, an administrator can \
+             set console.oidc.groupsClaim=\"\" to do without it"
     ))
 }
 
@@ -32,14 +32,14 @@ pub(super) fn identity(token: &Claims, userinfo: Option<&Claims>, groups_claim: 
     let refused = |why: &str| Problem::new(Reason::Forbidden, why);
     let subject = token.need_text("sub").map_err(|refusal| refused(&refusal.to_string()))?;
     if userinfo.is_some_and(|info| info.text("sub") != Some(subject)) {
-        return Err(refused("the provider's userinfo is about somebody else"));
+        return Err(refused("the identity provider's userinfo describes another user"));
     }
     let sources = || [token].into_iter().chain(userinfo);
     let email = match sources().find_map(email) {
         Some((email, true)) => email.to_owned(),
         Some((_, false)) => {
-            let hint = "verify it there, or tell an administrator: some providers, such as Authentik, send \
-                        \"email_verified\" as false for everybody until they are set up for it";
+            let hint = "verify the address at the provider, or contact an administrator: some providers, such as \
+                 Authentik, send \"email_verified\" as false for everybody until they are configured for it";
             return Err(refused("the provider has not verified your email address").hint(hint));
         }
         None => {
@@ -54,7 +54,7 @@ pub(super) fn identity(token: &Claims, userinfo: Option<&Claims>, groups_claim: 
         // Zitadel's roles are keys, each with the organisations that grant it.
         Some(Value::Object(roles)) if roles.values().all(Value::is_object) => roles.keys().cloned().collect(),
         Some(list) => bko_base::json::from_value(list).map_err(|_| {
-            refused(&format!("the provider's claim {groups_claim:?} is no list of names"))
+            refused(&format!("the identity provider's claim {groups_claim:?} is not a list of names"))
                 .hint("an administrator must correct console.oidc.groupsClaim")
         })?,
     };
@@ -110,8 +110,8 @@ mod tests {
         assert!(is_incomplete(&token, "") && is_incomplete(&info("1"), "groups") && !is_incomplete(&info("1"), ""));
         let Identity { email, name, groups, .. } = identity(&token, Some(&info("1")), "realm.roles").unwrap();
         assert_eq!((&*email, &*name, groups), ("ana@example.com", "ana", vec!["ops".to_owned()]));
-        assert!(identity(&token, Some(&info("2")), "").err().unwrap().error.contains("somebody else"));
-        assert!(identity(&token, Some(&info("1")), "realm").err().unwrap().error.contains("no list"));
+        assert!(identity(&token, Some(&info("2")), "").err().unwrap().error.contains("another user"));
+        assert!(identity(&token, Some(&info("1")), "realm").err().unwrap().error.contains("not a list"));
     }
 
     #[test]

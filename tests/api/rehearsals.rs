@@ -101,15 +101,15 @@ async fn it_is_accepted(console: &Console, project: &Project) -> Result<()> {
     console.grant("vera", "viewer", "rehearsed").await?;
     ensure!(vera.get(&format!("{ALL}/r2/report")).await?["canAccept"] == true);
     vera.refused(&format!("POST {ALL}/2/accept"), Value::Null, (403, "Forbidden")).await?;
-    mentions(&run(5, "rehearsals accept r1").await?, &["no release waits for it"])?;
+    mentions(&run(5, "rehearsals accept r1").await?, &["no release is waiting for it"])?;
     mentions(&run(1, "rehearsals accept r9").await?, &["there is no rehearsal r9"])?;
     mentions(&run(2, "rehearsals accept v4").await?, &["such as 2 or r2"])?;
     project.reaches("WaitingForAcceptance").await?;
 
-    mentions(&run(0, "rehearsals accept r2").await?, &["r2 is accepted", "Starting v4"])?;
+    mentions(&run(0, "rehearsals accept r2").await?, &["Accepted rehearsal r2.", "Starting v4"])?;
     project.live(4).await?;
-    mentions(&run(0, "rehearsals r2").await?, &["and is accepted", &format!("by {} at", email("dana"))])?;
-    mentions(&run(5, "rehearsals accept r2").await?, &["accepted already"])?;
+    mentions(&run(0, "rehearsals r2").await?, &["and then accepted", &format!("by {} at", email("dana"))])?;
+    mentions(&run(5, "rehearsals accept r2").await?, &["nothing more to accept"])?;
     let trail = console.admin.get("/api/audit?action=acceptRehearsal&outcome=ok").await?;
     ensure!(column(&trail, "object").len() == 1, "{trail}");
     mentions(&trail.to_string(), &["rehearsals/2/accept", &email("dana")])

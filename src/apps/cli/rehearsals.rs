@@ -12,7 +12,7 @@ use crate::ops::{Outcome, Submitted, instant, rehearsals, usage};
 
 #[derive(Args)]
 pub(super) struct RehearsalArgs {
-    /// The rehearsal whose report is shown, such as 2 or r2
+    /// Show the report of this rehearsal, such as 2 or r2
     #[arg(value_name = "N", value_parser = rehearsal_number)]
     number: Option<u32>,
     #[command(subcommand)]
@@ -21,19 +21,19 @@ pub(super) struct RehearsalArgs {
 
 #[derive(Subcommand)]
 enum RehearsalVerb {
-    /// Let the release go on that a held rehearsal stops, and follow it
+    /// Accept a held rehearsal, and follow its release as it continues
     Accept {
-        /// The rehearsal whose report you have read, such as 2 or r2
+        /// The rehearsal to accept, such as 2 or r2
         #[arg(value_name = "N", value_parser = rehearsal_number)]
         number: u32,
-        /// Return once the request is written
+        /// Return as soon as the request is submitted
         #[arg(long)]
         no_wait: bool,
     },
 }
 
 fn rehearsal_number(text: &str) -> Result<u32, &'static str> {
-    text.strip_prefix('r').unwrap_or(text).parse().map_err(|_| "want a rehearsal, such as 2 or r2")
+    text.strip_prefix('r').unwrap_or(text).parse().map_err(|_| "expected a rehearsal number, such as 2 or r2")
 }
 
 pub(super) async fn run(cli: &Cli, args: RehearsalArgs) -> Outcome {
@@ -43,10 +43,12 @@ pub(super) async fn run(cli: &Cli, args: RehearsalArgs) -> Outcome {
         (None, Some(RehearsalVerb::Accept { number, no_wait })) => {
             let app = &cli.open().await?;
             let write = app.reported::<Submitted>(app.call("acceptRehearsal", &[&number.to_string()])?);
-            let written = format!("Rehearsal r{number} is accepted.");
+            let written = format!("Accepted rehearsal r{number}.");
             ChangeArgs::without_note(no_wait).carry_out(cli, app, Box::pin(write), instant(), Some(&written)).await
         }
-        (Some(_), Some(_)) => Err(usage("two rehearsals are named").hint("name only the one after `accept`")),
+        (Some(_), Some(_)) => {
+            Err(usage("two rehearsal numbers were given").hint("give only the number after `accept`"))
+        }
     }
 }
 

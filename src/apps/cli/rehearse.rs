@@ -36,7 +36,7 @@ const LOG_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct RehearseArgs {
     #[command(flatten)]
     source: SourceArgs,
-    /// Return once the request is written
+    /// Return as soon as the request is submitted
     #[arg(long)]
     no_wait: bool,
 }
@@ -82,7 +82,7 @@ struct FailureOutput {
 pub(super) async fn run(cli: &Cli, args: RehearseArgs) -> Outcome {
     let (app, deploy) = deploy::prepare(cli, &args.source, Some(true), true).await?;
     let (request, name) = (app.rehearse(&deploy).await?, app.name());
-    let advice = format!("`bko-install app rehearsals -a {name}` lists it once it is built");
+    let advice = format!("`bko-install app rehearsals -a {name}` lists the rehearsal once its image is built");
     let receipt = Receipt { app: name, request: &request };
     if args.no_wait {
         return cli.show(&json::to_value(&receipt), &format!("Requested. {advice}."));
@@ -97,8 +97,8 @@ pub(super) async fn run(cli: &Cli, args: RehearseArgs) -> Outcome {
         tokio::select! {
             verdict = follower.follow() => verdict,
             _ = stops.next() => {
-                let failure = failed("interrupted; the rehearsal goes on in the cluster");
-                let hint = format!("{advice}, and `bko-install app cancel -a {name}` ends it");
+                let failure = failed("interrupted; the rehearsal continues in the cluster");
+                let hint = format!("{advice}, and `bko-install app cancel -a {name}` cancels it");
                 Err(Failure { code: Code::Interrupted, ..failure.hint(hint) })
             }
         }
@@ -192,9 +192,12 @@ impl Follower<'_> {
     fn unanswered(&self) -> Failure {
         if self.last_step.is_empty() {
             let why = format!("the controller has not answered this request in {} s", ANSWER_TIMEOUT.as_secs());
-            failed(why).hint("a later `app rehearse` may have taken its place; else see `bko-install cluster check`")
+            failed(why).hint(
+                "a newer `app rehearse` may have replaced this request; otherwise run `bko-install cluster check`",
+            )
         } else {
-            failed("a later `app rehearse` has taken the place of this one").hint("run it again when that is built")
+            failed("a newer `app rehearse` replaced this request")
+                .hint("run the command again when the newer build has finished")
         }
     }
 

@@ -36,29 +36,29 @@ use tokio::signal::unix::{SignalKind, signal};
 /// Carry out one step of a rehearsal
 #[derive(Debug, clap::Args)]
 pub struct RehearseArgs {
-    /// The step
+    /// The step to run
     step: Step,
-    /// What to do, as JSON
+    /// The step's arguments, as JSON
     #[arg(long, env = ORDER, value_name = "JSON", hide_env_values = true)]
     order: String,
-    /// The password of the scratch server
+    /// The password of the temporary server
     #[arg(long, env = PASSWORD, hide = true, hide_env_values = true)]
     password: Option<String>,
-    /// Folder for the scratch server
+    /// Folder for the temporary server
     #[arg(long, hide = true, default_value = FOLDER)]
     scratch_dir: PathBuf,
-    /// Where an error goes
+    /// File to which an error is written
     #[arg(long, hide = true, default_value = "/dev/termination-log")]
     report_file: PathBuf,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum Step {
-    /// Run a scratch server, and print what a release command does to it
+    /// Run a temporary server, and print what a release command does to it
     Serve,
-    /// Tell scratch servers when this pod ends
+    /// Notify the temporary servers when this pod stops
     Hold,
-    /// Prove that this pod reaches only its scratch servers
+    /// Verify that this pod can reach only its temporary servers
     Prove,
 }
 
@@ -96,7 +96,7 @@ impl RehearseArgs {
                 let order = self.order()?;
                 tokio::select! {
                     outcome = app_pod::verify_isolation(&order) => outcome,
-                    () = stopped => Err(anyhow::anyhow!("its pod was stopped before the app's code began")),
+                    () = stopped => Err(anyhow::anyhow!("the pod was stopped before the app's code started")),
                 }
             }
         }
@@ -104,6 +104,6 @@ impl RehearseArgs {
 
     /// Decodes the step's arguments.
     fn order<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
-        serde_json::from_str(&self.order).context("the order cannot be read")
+        serde_json::from_str(&self.order).context("cannot parse the step's arguments")
     }
 }

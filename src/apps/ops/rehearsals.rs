@@ -27,7 +27,8 @@ pub(crate) async fn get(ctx: &Context, number: u32) -> Outcome<Rehearsal> {
 }
 
 pub(crate) fn no_rehearsal(number: u32) -> Failure {
-    because(Reason::NotFound, format!("there is no rehearsal r{number}")).hint("see `bko-install app rehearsals`")
+    because(Reason::NotFound, format!("there is no rehearsal r{number}"))
+        .hint("list the rehearsals with `bko-install app rehearsals`")
 }
 
 /// Why it is held or has failed, if so.
@@ -61,19 +62,23 @@ pub(crate) fn acceptable(rehearsal: &Rehearsal, release: Option<&Release>, app: 
         |release: &Release| release.phase().is_under_way() && app.latest_release == Some(release.spec.number);
     let is_accepted = rehearsal.status.as_ref().is_some_and(|status| status.accepted.is_some());
     match rehearsal.phase() {
-        RehearsalPhase::Pending | RehearsalPhase::Running => {
-            not(", so it has no report yet", "wait for its end; `bko-install app rehearsals` shows how far it is")
-        }
+        RehearsalPhase::Pending | RehearsalPhase::Running => not(
+            ", so it has no report yet",
+            "wait for the rehearsal to finish; `bko-install app rehearsals` shows its progress",
+        ),
         RehearsalPhase::Passed => not(", so there is nothing to accept", "see `bko-install app info`"),
         RehearsalPhase::Failed => not(
-            ", and a failure cannot be accepted",
-            "mend what its report says, or skip the rehearsal once with `bko-install app deploy --rehearse=false`",
+            ", and a failed rehearsal cannot be accepted",
+            "fix the problem in the report, or skip the rehearsal once with `bko-install app deploy --rehearse=false`",
         ),
-        RehearsalPhase::Held if is_accepted => not(" already", "see `bko-install app info`"),
+        RehearsalPhase::Held if is_accepted => {
+            not(", so there is nothing more to accept", "see `bko-install app info`")
+        }
         RehearsalPhase::Held if release.is_some_and(is_awaited) => Ok(()),
         RehearsalPhase::Held => not(
-            ", but no release waits for it",
-            "deploy with `--rehearse`, and accept the rehearsal of that release; `bko-install app info` names one that waits",
+            ", but no release is waiting for it",
+            "deploy with `--rehearse`, and accept the rehearsal of that release; `bko-install app info` shows \
+                 whether a release is waiting",
         ),
     }
 }
@@ -102,13 +107,13 @@ mod tests {
     fn only_a_held_rehearsal_whose_release_waits_is_accepted() {
         let is = |phase: &str| json!({"phase": phase});
         assert_eq!(answer(is("Held"), Some("Pending"), 5), "yes");
-        let late = "rehearsal r2 of v5 is held, but no release waits for it";
+        let late = "rehearsal r2 of v5 is held, but no release is waiting for it";
         assert_eq!([answer(is("Held"), Some("Failed"), 5), answer(is("Held"), Some("Pending"), 6)], [late; 2]);
-        assert_eq!(answer(is("Held"), None, 5), "rehearsal r2 is held, but no release waits for it");
-        assert!(answer(is("Failed"), Some("Pending"), 5).ends_with("a failure cannot be accepted"));
+        assert_eq!(answer(is("Held"), None, 5), "rehearsal r2 is held, but no release is waiting for it");
+        assert!(answer(is("Failed"), Some("Pending"), 5).ends_with("a failed rehearsal cannot be accepted"));
         assert!(answer(is("Running"), Some("Pending"), 5).ends_with("has no report yet"));
         assert!(answer(is("Passed"), Some("Pending"), 5).ends_with("nothing to accept"));
         let accepted = json!({"phase": "Held", "accepted": {"by": "ana", "at": "2026-03-01T10:00:00Z"}});
-        assert!(answer(accepted, Some("Pending"), 5).ends_with("is accepted already"));
+        assert!(answer(accepted, Some("Pending"), 5).ends_with("nothing more to accept"));
     }
 }

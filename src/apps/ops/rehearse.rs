@@ -27,7 +27,7 @@ pub(crate) struct RehearsalRequest {
 /// Fails as the deploy would. It makes no add-on that the settings bind.
 pub(crate) async fn submit(ctx: &Context, deploy: Deploy, note: Option<String>) -> Outcome<RehearsalRequest> {
     if deploy.rehearse == Some(false) {
-        return Err(usage("rehearse: only a deploy can go without a rehearsal"));
+        return Err(usage("rehearse: false is only valid for a deploy"));
     }
     let (ctx, deploy) = (&ctx.acting_as_caller().await, Deploy { rehearse: Some(true), ..deploy });
     let (config, request) = (ctx.config().await.ok(), uuid()?);
@@ -49,7 +49,10 @@ pub(crate) async fn submit(ctx: &Context, deploy: Deploy, note: Option<String>) 
         deploy.apply(&mut deployed, config.as_ref())?;
         rehearsal_request::RehearsalRequest::new(request.clone(), deployed).write(app);
         if app.annotations().get(annotation::DRY_RUN).is_some_and(|written| written.len() > LARGEST) {
-            let failure = usage(format!("the app's settings have more than {} KiB", LARGEST >> 10));
+            let failure = usage(format!(
+                "the app's settings are larger than {} KiB, which is too large for `app rehearse`",
+                LARGEST >> 10
+            ));
             return Err(failure.hint("keep long values in config vars, or run `bko-install app deploy --rehearse`"));
         }
         Ok(())
@@ -70,7 +73,7 @@ pub(super) async fn require(ctx: &Context, what: &str) -> Outcome {
     let kinds = ask("list the kinds of apps", unless(404, ctx.client.list_api_group_resources(API_VERSION))).await?;
     let has = |kind: &str| kinds.iter().flat_map(|all| &all.resources).any(|one| one.kind == kind);
     if has("App") && !has("Rehearsal") {
-        let failure = refused(format!("this cluster runs an earlier release of the platform, which cannot {what}"));
+        let failure = refused(format!("this cluster runs an older version of the platform, which cannot {what}"));
         return Err(failure.hint("upgrade the cluster with `bko-install cluster init`"));
     }
     Ok(())

@@ -190,10 +190,10 @@ async fn a_migration_that_hangs_is_ended_and_told(cluster: Arc<Cluster>) -> Resu
 async fn no_command_runs_unwatched_or_unproved(cluster: Arc<Cluster>) -> Result<()> {
     let order = Serve { extensions: vec!["absent".into()], ..Serve::default() };
     let said = Scratch::start(cluster.tools(), 15, order).await.err().context("it has started")?.to_string();
-    ensure!(said.starts_with("the scratch server cannot make the extension absent"), "{said}");
+    ensure!(said.starts_with("the temporary server cannot create the extension absent"), "{said}");
     let order = Serve { settings: vec![("absent".into(), "1".into())], ..Serve::default() };
     let said = Scratch::start(cluster.tools(), 15, order).await.err().context("it has started")?.to_string();
-    assert_eq!(said, "the scratch server has ended: unrecognized configuration parameter \"absent\"");
+    assert_eq!(said, "the temporary server exited: unrecognized configuration parameter \"absent\"");
 
     let mut copy = shop(&cluster, 15).await?;
     let said = copy.prove(copy.address(2)?).await.err().context("it has passed")?.to_string();

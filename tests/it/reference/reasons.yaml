@@ -109,7 +109,7 @@ sections:
       NoRoom: A pod found no node for 20 minutes (one without `apps.builds.giveWay`), or no quota for 30 seconds.
       DeadlineExceeded: The backup or the restore took more than two hours.
       NoDatabase, NoPlace: No database is attached to the app, or the installation has no backup location.
-      NoCopy, ServerFailed: The database has no verified dump, the dump did not load, or a scratch server exited.
+      NoCopy, ServerFailed: The database has no verified dump, the dump did not load, or a temporary server exited.
       NotIsolated: Its pods could reach something real, because the cluster does not enforce network policies.
       CannotStart, JobLost: A pod of the rehearsal cannot start, or its Job is gone.
       Cancelled: Somebody ran `app cancel`, or a newer release replaced this one.

@@ -74,7 +74,7 @@ fn indented(text: &str, max_bytes: usize) -> String {
     let mut block = String::new();
     for line in text.replace('`', "'").lines() {
         if block.len() + line.len() > max_bytes {
-            block += " … bko-install app rehearsals has the rest\n";
+            block += " … run bko-install app rehearsals for the full report\n";
             break;
         }
         block += format!(" {line}").trim_end();
@@ -87,10 +87,10 @@ fn indented(text: &str, max_bytes: usize) -> String {
 pub fn verdict(rehearsal: &Rehearsal) -> String {
     let is_accepted = rehearsal.status.as_ref().is_some_and(|status| status.accepted.is_some());
     let how = match rehearsal.phase() {
-        RehearsalPhase::Pending => "waits for its turn",
-        RehearsalPhase::Running => "runs",
+        RehearsalPhase::Pending => "is queued",
+        RehearsalPhase::Running => "is running",
         RehearsalPhase::Passed => "has passed",
-        RehearsalPhase::Held if is_accepted => "was held, and is accepted",
+        RehearsalPhase::Held if is_accepted => "was held and then accepted",
         RehearsalPhase::Held => "is held",
         RehearsalPhase::Failed => "has failed",
     };
@@ -149,7 +149,10 @@ fn facts(rehearsal: &Rehearsal, status: &RehearsalStatus) -> Vec<(&'static str, 
         all.extend(found.errors.iter().map(|one| ("Error", format!("{name}: {}", describe_error(one)))));
         all.extend(found.unfinished.iter().map(|what| ("Unfinished", format!("{name}: {what}"))));
         if found.omitted > 0 {
-            all.push(("Tables", format!("{name}: {} more were locked or changed, and are not listed", found.omitted)));
+            all.push((
+                "Tables",
+                format!("{name}: {} more tables were locked or changed, and are not listed", found.omitted),
+            ));
         } else if found.tables.is_empty() && report.migration.is_some() {
             let what = if found.values_compared { "a row, a column or a value" } else { "a row or a column" };
             all.push(("Tables", format!("{name}: no table was seen to be locked or rewritten, or to lose {what}")));
@@ -217,7 +220,7 @@ fn describe_migration(run: &MigrationReport) -> String {
     let took = if run.millis == 0 { "less than 2s".into() } else { format_millis(run.millis) };
     match run.exit_code {
         Some(0) => format!("took {took}"),
-        Some(code) => format!("ended with code {code} after {took}"),
+        Some(code) => format!("exited with code {code} after {took}"),
         None => format!("was stopped after {took}"),
     }
 }
@@ -231,11 +234,12 @@ fn describe_error(error: &ServerError) -> String {
 /// The results of one release's checks in one sentence, or `None` if there were no checks.
 fn describe_checks(all: &[&CheckReport]) -> Option<String> {
     let summary = |check: &&CheckReport| {
-        let (name, good) = check.process.as_deref().map_or(("the check", "has passed"), |name| (name, "is healthy"));
+        let (name, good) =
+            check.process.as_deref().map_or(("rehearsal.command", "passed"), |name| (name, "is healthy"));
         match (check.passed, &check.message) {
             (true, _) => format!("{name} {good}"),
-            (false, Some(message)) => format!("{name} has failed ({message})"),
-            (false, None) => format!("{name} has failed"),
+            (false, Some(message)) => format!("{name} failed ({message})"),
+            (false, None) => format!("{name} failed"),
         }
     };
     (!all.is_empty()).then(|| Vec::from_iter(all.iter().map(summary)).join("; "))

@@ -14,11 +14,11 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const ONE: &str = "/api/projects/{project}/rehearsals/{rehearsal}";
     const REPORT: &str = "/api/projects/{project}/rehearsals/{rehearsal}/report";
     const ACCEPT: &str = "/api/projects/{project}/rehearsals/{rehearsal}/accept";
-    let accepts = "Lets the release go on that a held rehearsal stops.";
+    let accepts = "Accepts a held rehearsal, so that its release continues.";
     vec![
-        read(ALL, "listRehearsals", "Lists the rehearsals that are kept, the newest first.").gives(answers!(list)),
-        read(ONE, "getRehearsal", "Gives one rehearsal, with its findings.").gives(answers!(get)),
-        read(REPORT, "getRehearsalReport", "Gives a rehearsal's report in words.").gives(answers!(report)),
+        read(ALL, "listRehearsals", "Lists the stored rehearsals, newest first.").gives(answers!(list)),
+        read(ONE, "getRehearsal", "Returns one rehearsal with its findings.").gives(answers!(get)),
+        read(REPORT, "getRehearsalReport", "Returns a rehearsal's report as text.").gives(answers!(report)),
         change(Method::POST, ACCEPT, "acceptRehearsal", "Accept a held rehearsal", accepts)
             .versioned()
             .gives(answers!(accept)),

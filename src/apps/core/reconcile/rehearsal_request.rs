@@ -127,7 +127,9 @@ fn find_image(pass: &mut Pass<'_>, deploy: &RehearsalRequest, build: Option<&Bui
             Err(images::under_way(number, BuildPhase::Queued, ""))
         }
         (None, Some(reference), _) => pinned_image(pass, reference)?.map_err(State::from),
-        (None, None, _) => Err(Problem::new("NoSource", "the request names neither a source nor an image").into()),
+        (None, None, _) => {
+            Err(Problem::new("NoSource", "the rehearsal request has neither a source nor an image").into())
+        }
     })
 }
 
@@ -156,7 +158,7 @@ fn pinned_image(pass: &Pass<'_>, reference: &str) -> Step<Result<Origin, Problem
 /// Creates the Secret with the candidate's variables, and the Rehearsal.
 fn create_rehearsal(pass: &mut Pass<'_>, deploy: &RehearsalRequest, origin: Origin) -> Step<State> {
     if !has_database(&pass.app.spec) {
-        let hint = Some(format!("attach one with `bko-install app attach NAME -a {}`", pass.name));
+        let hint = Some(format!("attach a database with `bko-install app attach NAME -a {}`", pass.name));
         return Ok(State { hint, ..Problem::new("NoDatabase", "the app has no database to rehearse on").into() });
     }
     if pass.observed.answers.addons.is_none() {
@@ -182,7 +184,7 @@ fn create_rehearsal(pass: &mut Pass<'_>, deploy: &RehearsalRequest, origin: Orig
     pass.write(Write::create(&secret));
     let settings = pass.app.spec.rehearsal.clone();
     rehearsals::create(pass, spec, None, Some(deploy.request.clone()), settings)?;
-    Ok(State::new(AppPhase::Building, REHEARSING, "the rehearsal is about to begin"))
+    Ok(State::new(AppPhase::Building, REHEARSING, "starting the rehearsal"))
 }
 
 /// The release that the deploy would make. Its volumes need not exist, since a rehearsal mounts none.
@@ -196,7 +198,8 @@ fn candidate(pass: &mut Pass<'_>, deploy: &RehearsalRequest, origin: Origin) -> 
     let bound = bindings::resolve(pass, &app.spec.bindings)?;
     let basis = Basis { bindings: bound.basis.clone(), ..desired::basis(pass, &config, deploy.basis()) };
     let spec = desired::composed(pass, basis, Some(origin), &wanted, &bound)?;
-    let spec = spec.ok_or_else(|| Problem::new("InvalidSpec", "the request asks for nothing new"))?;
+    let spec =
+        spec.ok_or_else(|| Problem::new("InvalidSpec", "the rehearsal request contains no change to rehearse"))?;
     let annotated = |name: &str| app.annotations().get(name).map(|text| printable::line(text, 200));
     let spec = ReleaseSpec {
         app: pass.name.into(),

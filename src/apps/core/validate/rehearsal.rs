@@ -13,7 +13,7 @@ const LONGEST_LOCK: u64 = 6 * 3600;
 /// Returns the key that is wrong, and what is wanted.
 pub(super) fn check(settings: &RehearsalSettings) -> Result<(), String> {
     if settings.command.first().is_some_and(|program| program.trim().is_empty()) {
-        return Err("command: its first word is empty; name a program".into());
+        return Err("command: the first word is empty; it must name a program".into());
     }
     // A command that needs longer would pass here, and be cut off on the real database.
     let timeout = ("timeout", &settings.timeout, 1, u64::from(RELEASE_SECONDS));
@@ -22,7 +22,7 @@ pub(super) fn check(settings: &RehearsalSettings) -> Result<(), String> {
         let Some(text) = text else { continue };
         if !humantime::parse_duration(text).is_ok_and(|time| (Duration::from_secs(least)..=most).contains(&time)) {
             let (most, found) = (humantime::format_duration(most), printable::line(text, 40));
-            return Err(format!("{key}: want a time from {least}s to {most}, found \"{found}\""));
+            return Err(format!("{key}: expected a duration from {least}s to {most}, found \"{found}\""));
         }
     }
     Ok(())
@@ -60,10 +60,10 @@ mod tests {
             assert!(said.contains(want), "{said}");
         }
         for (text, want) in [
-            ("{timeout: 0s}", "timeout: want a time from 1s to 30m, found \"0s\""),
-            ("{timeout: 30m1s}", "timeout: want a time from 1s to 30m, found \"30m1s\""),
-            ("{maxLock: 7h}", "maxLock: want a time from 0s to 6h, found \"7h\""),
-            ("{command: ['', a]}", "command: its first word is empty; name a program"),
+            ("{timeout: 0s}", "timeout: expected a duration from 1s to 30m, found \"0s\""),
+            ("{timeout: 30m1s}", "timeout: expected a duration from 1s to 30m, found \"30m1s\""),
+            ("{maxLock: 7h}", "maxLock: expected a duration from 0s to 6h, found \"7h\""),
+            ("{command: ['', a]}", "command: the first word is empty; it must name a program"),
         ] {
             assert_eq!(check(&read(text)), Err(want.into()));
         }

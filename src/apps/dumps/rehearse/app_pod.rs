@@ -61,7 +61,10 @@ async fn dial(address: SocketAddr, limit: Duration) -> Option<TcpStream> {
 
 /// Verifies that the pod is isolated, and then waits until the servers in `order.begin` are watching locks.
 pub(super) async fn verify_isolation(order: &Prove) -> anyhow::Result<()> {
-    ensure!(!order.open.is_empty() && !order.closed.is_empty(), "a proof needs an open address and a closed one");
+    ensure!(
+        !order.open.is_empty() && !order.closed.is_empty(),
+        "the isolation check needs an open address and a closed one"
+    );
     let start = Instant::now();
     while let Err(error) = check_once(order).await {
         if start.elapsed() >= Duration::from_secs(order.patience_seconds.into()) {
@@ -70,7 +73,7 @@ pub(super) async fn verify_isolation(order: &Prove) -> anyhow::Result<()> {
         sleep(RETRY_INTERVAL).await;
     }
     let begin = async |server: SocketAddr| send(server, BEGIN).await.read_u8().await;
-    try_join_all(order.begin.iter().copied().map(begin)).await.context("the scratch server has ended").map(drop)
+    try_join_all(order.begin.iter().copied().map(begin)).await.context("the temporary server exited").map(drop)
 }
 
 /// Checks that no closed address answers. The open addresses must answer before and afterwards, and a slow network gets
@@ -92,7 +95,7 @@ async fn check_once(order: &Prove) -> anyhow::Result<()> {
 async fn ensure_reachable(addresses: &[SocketAddr]) -> anyhow::Result<()> {
     let answers = join_all(addresses.iter().map(|address| dial(*address, OPEN_TIMEOUT))).await;
     match addresses.iter().zip(answers).find(|(_, answer)| answer.is_none()) {
-        Some((address, _)) => bail!("its pod does not reach the scratch server at {address}"),
+        Some((address, _)) => bail!("the pod cannot reach the temporary server at {address}"),
         None => Ok(()),
     }
 }
@@ -127,9 +130,9 @@ mod tests {
         assert_eq!(error_of(order(open, open, 0)).await, format!("{NOT_ISOLATED}: it reaches the witness"));
         assert_eq!(
             error_of(order(closed, closed, 0)).await,
-            format!("its pod does not reach the scratch server at {closed}")
+            format!("the pod cannot reach the temporary server at {closed}")
         );
-        assert!(error_of(Prove::default()).await.starts_with("a proof needs"));
+        assert!(error_of(Prove::default()).await.starts_with("the isolation check needs"));
     }
 
     #[tokio::test]

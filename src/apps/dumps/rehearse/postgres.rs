@@ -85,7 +85,7 @@ impl<'a> Server<'a> {
     /// Creates an empty server that is tuned for restoring a dump. Its TCP port opens only after the roles and
     /// extensions exist.
     pub(super) async fn create(order: &'a Serve, password: &str, folder: &Path) -> anyhow::Result<Self> {
-        initialise(folder).context("cannot make the scratch server")?;
+        initialise(folder).context("cannot create the temporary server")?;
         let mut server = Self::start(order, folder, &["--listen_addresses=", "--fsync=off"]).await?;
         let access = server.access.clone();
         server.supervise(access.create_database(password, &order.extensions)).await?;
@@ -120,7 +120,7 @@ impl<'a> Server<'a> {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut child = command.spawn().context("cannot start postgres")?;
         let (log_sender, log) = watch::channel(ServerLog::default());
-        tokio::spawn(read_log(child.stderr.take().context("no pipe")?, log_sender));
+        tokio::spawn(read_log(child.stderr.take().context("cannot read the output of postgres")?, log_sender));
         let access = Access { folder: folder.into(), port: order.port, log };
         let mut server = Self { order, child, access: access.clone() };
         let answers = async {
@@ -151,8 +151,8 @@ impl<'a> Server<'a> {
         // Nothing is ever true, so this waits for the end of the log.
         let _ = timeout(Duration::from_secs(1), self.access.log.wait_for(|_| false)).await;
         match &self.access.log.borrow().crash_cause {
-            Some(cause) => anyhow!("the scratch server has ended: {cause}"),
-            None => anyhow!("the scratch server has ended"),
+            Some(cause) => anyhow!("the temporary server exited: {cause}"),
+            None => anyhow!("the temporary server exited"),
         }
     }
 }
@@ -172,14 +172,14 @@ impl Access {
         let app = format!("CREATE ROLE app LOGIN PASSWORD '{password}'");
         let reader = format!("CREATE ROLE bko_dump LOGIN BYPASSRLS PASSWORD '{password}' IN ROLE app");
         for statement in [app.as_str(), reader.as_str(), CREATE_WATCHER, "CREATE DATABASE app OWNER app"] {
-            admin.batch_execute(statement).await.context("cannot make the scratch database")?;
+            admin.batch_execute(statement).await.context("cannot create the temporary database")?;
         }
         let admin = self.connect("postgres", "app").await?;
-        admin.batch_execute(roles::MAKER).await.context("cannot make the scratch database")?;
+        admin.batch_execute(roles::MAKER).await.context("cannot create the temporary database")?;
         for name in extensions {
             let statement = format!("CREATE EXTENSION IF NOT EXISTS \"{}\" CASCADE", name.replace('"', "\"\""));
             let made = admin.batch_execute(&statement).await;
-            made.with_context(|| format!("the scratch server cannot make the extension {name}"))?;
+            made.with_context(|| format!("the temporary server cannot create the extension {name}"))?;
         }
         for grant in admin.query(GRANTS, &[]).await? {
             admin.batch_execute(grant.try_get(0)?).await?;
@@ -189,7 +189,8 @@ impl Access {
 
     /// Opens a session that sees every row and every other session.
     pub(super) async fn connect_as_watcher(&self) -> anyhow::Result<Client> {
-        let client = self.connect("bko_watch", "app").await.map_err(redact).context("cannot connect to the copy")?;
+        let client =
+            self.connect("bko_watch", "app").await.map_err(redact).context("cannot connect to the database copy")?;
         client.batch_execute(NO_TRANSACTION_TIMEOUT).await.map_err(redact)?;
         Ok(client)
     }

@@ -32,7 +32,7 @@ use super::values::Baseline;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a new connection to the control port may take to identify itself.
 const FIRST_SIGNAL_TIMEOUT: Duration = Duration::from_secs(30);
-const CLOSED: &str = "the control port has closed";
+const CLOSED: &str = "the temporary server's control port was closed";
 
 /// The query that terminates the app's sessions, and describes the most serious work that was left unfinished.
 const TERMINATE_SESSIONS: &str = "
@@ -75,7 +75,7 @@ pub(super) async fn run(order: &Serve, password: &str, folder: &Path) -> anyhow:
 /// Lets the release command start, and returns what it did to the copy.
 async fn watch(access: &Access, mut sidecar: TcpStream, mut control: ControlPort) -> anyhow::Result<DatabaseFindings> {
     let client = access.connect_as_watcher().await?;
-    let before = Survey::before(&client).await.map_err(redact).context("cannot count the rows of the copy")?;
+    let before = Survey::before(&client).await.map_err(redact).context("cannot count the rows of the database copy")?;
     let baseline = Baseline::read(&client, &before).await.map_err(redact).context("cannot read the copy's values")?;
     // The command must not begin without a sidecar, since nothing would report its exit.
     let mut check = loop {
@@ -87,8 +87,10 @@ async fn watch(access: &Access, mut sidecar: TcpStream, mut control: ControlPort
     };
     let _ = check.write_u8(BEGIN).await;
     let mut locks = Locks::new(&before);
-    let last_signal =
-        sample(&client, &mut locks, &mut sidecar).await.map_err(redact).context("cannot watch the locks")?;
+    let last_signal = sample(&client, &mut locks, &mut sidecar)
+        .await
+        .map_err(redact)
+        .context("cannot monitor the locks of the database copy")?;
     // The command may have outlived its sidecar, and must not go on unwatched.
     if last_signal != Some(END) {
         access.lock_out().await?;

@@ -19,39 +19,39 @@ const ABORTED: &str = "25P02";
 
 /// Explanations by SQLSTATE or by its two-character class. The first match wins.
 const MEANINGS: &[(&str, &str)] = &[
-    ("23502", "a column that must not be NULL would be"),
-    ("23503", "rows break a foreign key"),
-    ("23505", "rows break a unique index, since they have the same key"),
-    ("23514", "rows break a check constraint"),
-    ("23", "rows break a constraint"),
+    ("23502", "a NULL value violates a NOT NULL constraint"),
+    ("23503", "rows violate a foreign key"),
+    ("23505", "duplicate values violate a unique index"),
+    ("23514", "rows violate a check constraint"),
+    ("23", "rows violate a constraint"),
     ("22001", "a value is too long for its type"),
-    ("22003", "a number is out of its type's range"),
-    ("22012", "a number is divided by zero"),
+    ("22003", "a number is out of range for its type"),
+    ("22012", "division by zero"),
     ("22", "a value does not fit its type or function"),
-    ("21", "a query returns more rows than its place takes"),
+    ("21", "a subquery or statement matched more rows than allowed"),
     ("25001", "the statement cannot run inside a transaction"),
-    ("25", "the statement cannot run in this state of its transaction"),
-    ("2B", "other objects depend on what is dropped"),
+    ("25", "the statement is not allowed in the current transaction state"),
+    ("2B", "cannot drop an object that other objects depend on"),
     ("3F", "a schema does not exist"),
-    ("40P01", "two sessions wait for each other's locks"),
+    ("40P01", "deadlock between two sessions"),
     ("40", "the transaction was rolled back"),
-    ("42501", "the database's user may not do that"),
+    ("42501", "permission denied for the database user"),
     ("42601", "a statement has a syntax error"),
-    ("42701", "a column exists already"),
+    ("42701", "a column already exists"),
     ("42703", "a column does not exist"),
     ("42704", "a role, a type or another object does not exist"),
-    ("42804", "a column or value has another type than is needed"),
+    ("42804", "a column or value has the wrong type"),
     ("42883", "a function or operator does not exist"),
     ("42P01", "a table does not exist"),
-    ("42P07", "a table or index exists already"),
-    ("42", "a statement does not fit the schema"),
-    ("53", "the server has too little disk space, memory or connections"),
-    ("54", "a limit of PostgreSQL is exceeded"),
-    ("55P03", "a lock was not to be had in time"),
+    ("42P07", "a table or index already exists"),
+    ("42", "a statement does not match the schema"),
+    ("53", "the server ran out of disk space, memory or connections"),
+    ("54", "a PostgreSQL limit was exceeded"),
+    ("55P03", "a lock could not be acquired in time"),
     ("55", "an object is not in the state that the statement needs"),
-    ("57014", "a statement was cancelled, or has met its timeout"),
-    ("0A", "PostgreSQL does not support that"),
-    ("P0", "a function has raised an error"),
+    ("57014", "a statement was cancelled or timed out"),
+    ("0A", "PostgreSQL does not support a feature that the statement uses"),
+    ("P0", "a function raised an error"),
 ];
 
 /// The parts of a server's log that the report needs.
@@ -111,7 +111,7 @@ fn parse_entry(line: &str) -> Option<(&str, &str, &str, &str)> {
 /// Explains an SQLSTATE in words that quote no data.
 pub(super) fn meaning(code: &str) -> &'static str {
     let known = MEANINGS.iter().find(|(start, _)| code.starts_with(start));
-    known.map_or("the server has refused a statement", |(_, meaning)| meaning)
+    known.map_or("PostgreSQL rejected a statement", |(_, meaning)| meaning)
 }
 
 #[cfg(test)]

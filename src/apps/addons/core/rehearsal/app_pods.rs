@@ -31,7 +31,10 @@ pub(super) fn start(
 ) -> StepResult {
     let servers = servers::all(planner)?;
     if !detach(&mut pod, which.release, planner.config) {
-        return Err(isolation::failure("the platform's image, which proves that, lacks the architecture of the app's"));
+        return Err(isolation::failure(
+            "the platform's image, which verifies the isolation, is not available for the CPU architecture of the \
+             app's image",
+        ));
     }
     pod.active_deadline_seconds = None;
     pod.containers.iter_mut().for_each(|container| container.lifecycle = None);

@@ -16,9 +16,9 @@ use super::{app_pods, log_tail, rollback, servers};
 use crate::rehearsal_report::{format_millis, is_rollback};
 
 /// The status message while the checks run.
-pub(super) const PROGRESS: &str = "the releases are started on the copies";
+pub(super) const PROGRESS: &str = "running health checks on the database copies";
 /// The message of a check that was started, and has not been judged.
-const PENDING: &str = "it has no result yet";
+const PENDING: &str = "no result yet";
 /// The time that a live instance gets to become healthy, in addition to twice the slowest new instance's start.
 const LIVE_GRACE_SECONDS: i64 = 30;
 
@@ -118,7 +118,7 @@ pub(super) fn follow(planner: &mut Planner<'_>) -> StepResult<StepState> {
             CheckState::Passed(_) => None,
             CheckState::Failed(how, pod) => {
                 record_failure(planner, &check, &how, pod)?;
-                Some(format!("it {how}"))
+                Some(how)
             }
         };
         let (live, process) = (check.which.is_live, check.process.map(Into::into));
@@ -134,10 +134,11 @@ fn record_failure(planner: &mut Planner<'_>, check: &Check<'_>, how: &str, pod: 
     }
     let what = format!("on the migrated copy, {} {how}", check.describe());
     planner.status.report.objections.push(if check.which.is_live {
-        let message = format!("{what}, so it would fail during the rollout, and after a rollback");
+        let message = format!("{what}, so it would fail during the rollout and after a rollback");
         objection("LiveReleaseFails", &message, false)
     } else {
-        let hint = "fix the release or its migration; if it only lacks the network, let it look for SHPYRD_REHEARSAL";
+        let hint = "fix the release or its migration; a rehearsal has no network access, so skip steps that need it when \
+             SHPYRD_REHEARSAL is set";
         planner.status.hint = Some(hint.into());
         objection("NewReleaseFails", &what, true)
     });
@@ -153,9 +154,10 @@ fn judge<'a>(planner: &Planner<'a>, check: &Check<'_>, timeout: i64) -> StepResu
     Ok(match (job_state::read(planner, &check.job_part(), &check.describe())?, watch) {
         (Run::Exited { exit, .. }, None) if exit.exit_code == 0 => CheckState::Passed(0),
         (Run::Exited { pod, exit }, _) => unhealthy(pod, job_state::describe_exit(exit)),
-        (Run::Running { pod, running_for, .. }, None) if running_for > planner.command_timeout() => {
-            CheckState::Failed(format!("did not end within {}", format_millis(1000 * planner.command_timeout())), pod)
-        }
+        (Run::Running { pod, running_for, .. }, None) if running_for > planner.command_timeout() => CheckState::Failed(
+            format!("did not finish within {}", format_millis(1000 * planner.command_timeout())),
+            pod,
+        ),
         (Run::Running { running_for, ready_for: Some(ready_for), .. }, Some(watch)) if ready_for >= watch => {
             CheckState::Passed((running_for - ready_for).max(0))
         }
@@ -171,5 +173,5 @@ fn probe_status(planner: &Planner<'_>, pod: &Pod) -> Option<String> {
     let own = planner.observed.warnings.iter().filter(|event| event.involved_object.uid == pod.metadata.uid);
     let mut codes = own.filter_map(|event| event.message.as_ref()?.split_once("HTTP probe failed with statuscode: "));
     let code = codes.find_map(|(_, rest)| rest.get(..3)?.parse::<u16>().ok())?;
-    Some(format!(" (its health check got the status {code})"))
+    Some(format!(" (the health check returned HTTP {code})"))
 }

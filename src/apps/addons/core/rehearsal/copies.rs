@@ -22,8 +22,12 @@ use crate::postgres::Load;
 /// app's database uses the dumps of that database.
 pub(super) fn back_up(planner: &mut Planner<'_>) -> StepResult<StepState> {
     if planner.config.backup.url.is_empty() {
-        let message = "there is no backup to copy, since the installation has no backup location";
-        return Err(fail("NoPlace", message, Some("an administrator sets the value backup.url")));
+        let message = "a rehearsal needs a database backup, but no backup location is configured";
+        return Err(fail(
+            "NoPlace",
+            message,
+            Some("ask an administrator to set the value backup.url with `bko-install cluster init`"),
+        ));
     } else if planner.databases().is_empty() {
         return Err(fail("NoDatabase", "no database is attached to the app", None));
     }
@@ -31,7 +35,7 @@ pub(super) fn back_up(planner: &mut Planner<'_>) -> StepResult<StepState> {
     for name in planner.databases() {
         let (to_copy, _) = planner.database_to_copy(name)?;
         if to_copy.source.is_none() && !ensure_dump(planner, name, to_copy.database)? {
-            progress = Some(format!("the database {name} is backed up first"));
+            progress = Some(format!("backing up the database {name} first"));
         }
     }
     Ok(progress.map_or(StepState::Done, StepState::Waiting))
@@ -79,7 +83,7 @@ fn ensure_dump(planner: &mut Planner<'_>, name: &str, database: &Postgres) -> St
         Some(answer) if answer.phase == PROVED => return Ok(true),
         Some(answer) if answer.ended_at.is_none() => return Ok(false),
         Some(answer) => format!("the backup {} is {}", answer.name, answer.phase.to_lowercase()),
-        None if status.addon.phase.as_deref() != Some("Ready") => "it is not ready".into(),
+        None if status.addon.phase.as_deref() != Some("Ready") => "the database is not ready".into(),
         None => {
             // Somebody else's pending request must not be overwritten, and a running backup may be enough.
             let asked = database.metadata.annotations.as_ref().and_then(|all| all.get(annotation::BACKUP_AT));
@@ -90,8 +94,8 @@ fn ensure_dump(planner: &mut Planner<'_>, name: &str, database: &Postgres) -> St
             return Ok(false);
         }
     };
-    let message = format!("the database {name} has no proved backup to copy: {why}");
-    let hint = format!("`bko-install app pg backups {name}` says more");
+    let message = format!("the database {name} has no verified backup to copy: {why}");
+    let hint = format!("run `bko-install app pg backups {name}` for details");
     newest.map(|_| true).ok_or_else(|| fail("NoCopy", &message, Some(&hint)))
 }
 
@@ -125,8 +129,10 @@ fn restore_dump<'a>(planner: &mut Planner<'a>, server: &Server<'a>) -> StepResul
         }
     }
     match outcome {
-        Load::Running(Progress::Waiting(why)) => Ok(Some(format!("the backup of {name} is restored: {why}"))),
-        Load::Running(_) => Ok(Some(format!("the backup of {name} is restored"))),
+        Load::Running(Progress::Waiting(why)) => {
+            Ok(Some(format!("restoring the backup of {name} into a temporary server: {why}")))
+        }
+        Load::Running(_) => Ok(Some(format!("restoring the backup of {name} into a temporary server"))),
         Load::Done(backup) => {
             let taken_at = dump::begun(&backup).map(Time);
             let copy = DatabaseReport { name: name.into(), taken_at, backup: Some(backup), findings: None };

@@ -24,15 +24,16 @@ pub(super) const NOT_ISOLATED: &str = "NotIsolated";
 
 /// Fails the rehearsal because the cluster cannot isolate its pods.
 pub(super) fn failure(why: &str) -> Stop {
-    let hint = "a rehearsal needs a cluster that enforces network policies; `--rehearse=false` deploys without one";
-    fail(NOT_ISOLATED, &format!("it cannot be isolated: {why}"), Some(hint))
+    let hint = "a rehearsal needs a cluster that enforces network policies; use `--rehearse=false` to deploy without a \
+         rehearsal";
+    fail(NOT_ISOLATED, &format!("the rehearsal cannot be isolated from the network: {why}"), Some(hint))
 }
 
 /// Fails the rehearsal unless our own egress policy exists, and no other policy allows its pods any egress.
 pub(super) fn check(planner: &Planner<'_>) -> StepResult {
     let (own, labels) = (policy(&planner.rehearsal.spec.app), planner.labels());
     if !planner.config.network_policy {
-        return Err(failure("the installation has no network policies (networkPolicy.enabled)"));
+        return Err(failure("network policies are disabled in this installation (networkPolicy.enabled)"));
     } else if planner.observed.policies.iter().all(|one| one.metadata.name() != own) {
         return Err(failure(&format!("the NetworkPolicy \"{own}\" is missing")));
     }
@@ -42,7 +43,10 @@ pub(super) fn check(planner: &Planner<'_>) -> StepResult {
             && spec.policy_types.as_ref().is_none_or(|types| types.iter().any(|one| one == "Egress"));
         if opens && spec.pod_selector.as_ref().is_none_or(|selector| may_select(selector, &labels)) {
             let name = other.metadata.name();
-            let message = format!("it cannot be isolated: the NetworkPolicy \"{name}\" opens a way out of its pods");
+            let message = format!(
+                "the rehearsal cannot be isolated from the network: the NetworkPolicy \"{name}\" allows outgoing \
+                 traffic from its pods"
+            );
             let hint = "exclude the pods with the label shpyrd.io/rehearsal from that policy";
             return Err(fail(NOT_ISOLATED, &message, Some(hint)));
         }
@@ -79,7 +83,10 @@ pub(super) fn closed(planner: &Planner<'_>, servers: &[Server<'_>]) -> Vec<(Stri
     for &Server { kind, name, ip, .. } in servers {
         let real = match kind {
             AddonKind::Postgres => {
-                all.push((format!("a closed port of the copy of {name}"), SocketAddr::new(ip, WITNESS_PORT)));
+                all.push((
+                    format!("a test port on the copy of {name} that should be blocked"),
+                    SocketAddr::new(ip, WITNESS_PORT),
+                ));
                 address(named(planner.namespace(), &names::postgres_service(name)), port(kind))
             }
             AddonKind::Redis => address(named(planner.namespace(), &kind.server(name)), port(kind)),

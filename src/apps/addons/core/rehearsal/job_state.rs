@@ -25,7 +25,8 @@ const REFUSAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 /// The timeouts of a rehearsal's Jobs. A pod that is stuck for any other reason gets as long as a backup's.
 const TIMEOUTS: Timeouts =
     Timeouts { unschedulable: OBSTACLE_TIMEOUT, fatal: Some(OBSTACLE_TIMEOUT), ..Timeouts::DEFAULT };
-const CAPACITY_HINT: &str = "try again when there is more capacity, or skip the rehearsal with `--rehearse=false`";
+const CAPACITY_HINT: &str = "try again when the cluster and the project's quota have free capacity, or skip the rehearsal with \
+     `--rehearse=false`";
 
 /// The state of a Job's main container.
 pub(super) enum Run<'a> {
@@ -39,7 +40,8 @@ pub(super) enum Run<'a> {
 
 /// Reads the state of the rehearsal's Job called `part`. `what` names it in messages, such as `the release command`.
 pub(super) fn read<'a>(planner: &Planner<'a>, part: &str, what: &str) -> StepResult<Run<'a>> {
-    let job = planner.job(part).ok_or_else(|| fail("JobLost", &format!("the Job of {what} is gone"), None))?;
+    let job =
+        planner.job(part).ok_or_else(|| fail("JobLost", &format!("the Kubernetes Job of {what} was deleted"), None))?;
     let observed = ObservedJob::new(job, &planner.observed.pods, planner.now);
     let refusal = refusals(planner).find(|(event, _)| event.involved_object.uid == job.metadata.uid);
     let refusal = refusal.filter(|_| observed.age() > REFUSAL_TIMEOUT);
@@ -48,7 +50,7 @@ pub(super) fn read<'a>(planner: &Planner<'a>, part: &str, what: &str) -> StepRes
         (State::Starting(_) | State::Failed(Failure { reason: Reason::NoPod, .. }), None, Some((_, why))) => {
             let hint = why.contains("quota").then_some(CAPACITY_HINT);
             let reason = if hint.is_some() { "NoRoom" } else { "CannotStart" };
-            Err(fail(reason, &format!("{what} gets no pod: {why}"), hint))
+            Err(fail(reason, &format!("cannot create a pod for {what}: {why}"), hint))
         }
         (State::Failed(failure), pod, _) => Err(platform_failure(&failure, pod, what)),
         (State::Exited(exit), Some(pod), _) => Ok(Run::Exited { pod, exit }),
@@ -57,8 +59,10 @@ pub(super) fn read<'a>(planner: &Planner<'a>, part: &str, what: &str) -> StepRes
             let ready_for = ready.map(|ready| planner.age(ready.last_transition_time.as_ref()));
             Ok(Run::Running { pod, running_for: step.elapsed.as_secs(), ready_for })
         }
-        (State::Starting(Some(obstacle)), ..) => Ok(Run::Starting(format!("{what} waits: {}", obstacle.describe()))),
-        _ => Ok(Run::Starting(format!("{what} starts"))),
+        (State::Starting(Some(obstacle)), ..) => {
+            Ok(Run::Starting(format!("{what} is waiting to start: {}", obstacle.describe())))
+        }
+        _ => Ok(Run::Starting(format!("starting {what}"))),
     }
 }
 
@@ -66,12 +70,12 @@ pub(super) fn read<'a>(planner: &Planner<'a>, part: &str, what: &str) -> StepRes
 fn platform_failure(failure: &Failure, pod: Option<&Pod>, what: &str) -> Stop {
     let why = &failure.message;
     match failure.reason {
-        Reason::NotIsolated => isolation::failure(&format!("{what} was not started, since {why}")),
+        Reason::NotIsolated => isolation::failure(&format!("{what} was not started, because {why}")),
         Reason::DeadlineExceeded => fail("DeadlineExceeded", &format!("{what} was stopped: {why}"), None),
-        Reason::Unschedulable => fail("NoRoom", &format!("no node can take {what}: {why}"), Some(CAPACITY_HINT)),
+        Reason::Unschedulable => fail("NoRoom", &format!("no node can run {what}: {why}"), Some(CAPACITY_HINT)),
         Reason::Evicted | Reason::Disrupted => {
             let detail = pod.and_then(disruption_message).map(|message| format!(": {message}")).unwrap_or_default();
-            gave_way(&format!("the pod of {what} was removed{detail}"))
+            stopped_for_capacity(&format!("the pod of {what} was removed{detail}"))
         }
         _ => fail("CannotStart", &format!("{what} cannot start: {why}"), failure.hint.as_deref()),
     }
@@ -88,12 +92,12 @@ pub(super) fn check_quota(planner: &Planner<'_>) -> StepResult {
     });
     let Some((event, _)) = starved else { return Ok(()) };
     let name = event.involved_object.name.as_deref().unwrap_or_default();
-    Err(gave_way(&format!("the project's quota has no room for a pod of {name} beside it")))
+    Err(stopped_for_capacity(&format!("{name} needs the part of the project's quota that the rehearsal was using")))
 }
 
 /// Fails the rehearsal because its capacity was needed elsewhere.
-fn gave_way(why: &str) -> Stop {
-    fail("GaveWay", &format!("it gave way: {why}"), Some(CAPACITY_HINT))
+fn stopped_for_capacity(why: &str) -> Stop {
+    fail("GaveWay", &format!("the rehearsal was stopped: {why}"), Some(CAPACITY_HINT))
 }
 
 /// The Events about pods that the API server refused to create, each with the API server's message.
@@ -111,7 +115,7 @@ pub(super) fn lacked_memory(exit: &ContainerStateTerminated) -> bool {
 pub(super) fn describe_exit(exit: &ContainerStateTerminated) -> String {
     match pod::start_error(exit) {
         _ if lacked_memory(exit) => "ran out of memory".into(),
-        Some(_) => "could not be started; its image may lack the program".into(),
-        None => format!("ended with exit code {}", exit.exit_code),
+        Some(_) => "could not be started; the program may be missing from the image".into(),
+        None => format!("exited with code {}", exit.exit_code),
     }
 }

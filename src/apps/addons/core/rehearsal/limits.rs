@@ -26,7 +26,7 @@ pub(super) fn failure_cause(found: &DatabaseFindings, has_hung: bool) -> Option<
     }
     let error = found.errors.last()?;
     let names = String::from_iter(error.names.iter().map(|name| format!(", {}", quoted(name))));
-    Some(format!("the server's last error was: {} (SQLSTATE {}{names})", error.meaning, error.code))
+    Some(format!("the last PostgreSQL error was: {} (SQLSTATE {}{names})", error.meaning, error.code))
 }
 
 /// The reason and the message of an objection.

@@ -12,16 +12,16 @@ use super::{app_pods, limits, log_tail, servers};
 use crate::rehearsal_report::format_millis;
 use crate::{jobs, rehearsal_agent};
 
-const PROGRESS: &str = "the release command runs on the copies";
+const PROGRESS: &str = "running the release command on the database copies";
 pub(super) const JOB: &str = "command";
 const FAILED: &str = "ReleaseCommandFailed";
 /// The SQLSTATE of a role that does not exist, among other things.
 const UNDEFINED_OBJECT: &str = "42704";
-const FAILED_HINT: &str = "fix the command, and try again; the real database is unchanged";
+const FAILED_HINT: &str = "fix the release command and try again; the real database is unchanged";
 const TIMEOUT_HINT: &str =
-    "if it needs longer, raise rehearsal.timeout, up to the 30m that a real one has; the real database is unchanged";
-const ROLES_HINT: &str = "a copy has only those roles that its policies name, so if the command needs another, let it \
-                          check pg_roles first, or deploy with `--rehearse=false`; the real database is unchanged";
+    "if the command needs more time, raise rehearsal.timeout (at most 30m); the real database is unchanged";
+const ROLES_HINT: &str = "the database copy only has the roles that row security policies name; if the command needs another role, make \
+     it check pg_roles first, or deploy with `--rehearse=false`; the real database is unchanged";
 
 /// Creates the release command's Job. Returns false if the release has no such command.
 pub(super) fn start(planner: &mut Planner<'_>) -> StepResult<bool> {
@@ -50,7 +50,7 @@ pub(super) fn follow(planner: &mut Planner<'_>) -> StepResult<StepState> {
         }
     }
     if planner.status.report.databases.iter().any(|copy| copy.findings.is_none()) {
-        return Ok(StepState::Waiting("the copies are compared with what they were".into()));
+        return Ok(StepState::Waiting("comparing the data before and after the release command".into()));
     }
     judge_findings(planner);
     Ok(StepState::Done)
@@ -94,7 +94,7 @@ fn record_exit(planner: &mut Planner<'_>) -> StepResult<StepState> {
         Some(exit) if exit.exit_code == 0 => None,
         Some(exit) => Some((FAILED, job_state::describe_exit(exit), FAILED_HINT)),
         None => {
-            let how = format!("did not end within {}", format_millis(1000 * planner.command_timeout()));
+            let how = format!("did not finish within {}", format_millis(1000 * planner.command_timeout()));
             Some(("ReleaseCommandHangs", how, TIMEOUT_HINT))
         }
     };

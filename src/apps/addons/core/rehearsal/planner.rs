@@ -216,7 +216,7 @@ impl<'a> Planner<'a> {
     /// Looks up the database to copy. The returned [`Pass`] collects the writes for its restore Job.
     pub(super) fn database_to_copy(&self, name: &'a str) -> StepResult<(DatabaseToCopy<'a>, Pass<'a>)> {
         let found = self.observed.databases.iter().find(|one| one.metadata.name() == name);
-        let database = found.ok_or_else(|| no_copy(name, "it does not exist", None))?;
+        let database = found.ok_or_else(|| no_copy(name, "the database does not exist", None))?;
         let source =
             self.observed.sources.get(name).map(Result::as_ref).transpose().map_err(|why| no_copy(name, why, None))?;
         let pass = Pass {

@@ -70,7 +70,11 @@ pub(super) fn check(planner: &Planner<'_>) -> StepResult {
     let is_below_builds = planner.config.priority_classes && rank(planner) == Rank::Rehearsal;
     let must_restart = |job: ObservedJob<'_>| was_preempted(job) || (is_below_builds && has_waited_for_node(job));
     if in_project.any(|job| was_displaced(planner, job) || must_restart(job)) || loads.any(must_restart) {
-        return Err(fail(PREEMPTED, "more important pods needed the rehearsal's node", Some("deploy again")));
+        return Err(fail(
+            PREEMPTED,
+            "the rehearsal was stopped, because its node was drained or pods with a higher priority needed it",
+            Some("deploy again"),
+        ));
     }
     Ok(())
 }

@@ -17,9 +17,9 @@ use super::planner::{Planner, RehearsedRelease, StepResult, StepState, Stop};
 use super::{app_pods, copies, servers};
 use crate::rehearsal_report::is_rollback;
 
-const PROGRESS: &str = "the release command of the live release runs on the copies, as in a rollback";
+const PROGRESS: &str = "testing a rollback: running the live release's release command on the database copies";
 /// The start of the message for a command that has neither succeeded nor failed.
-const NO_RESULT: &str = "it has no result";
+const NO_RESULT: &str = "no result";
 const JOB: &str = "live-release";
 /// How long the check waits after creating its Job. A command that has nothing to migrate is quick.
 const TIMEOUT_SECONDS: i64 = 60;
@@ -40,8 +40,8 @@ pub(super) fn start(planner: &mut Planner<'_>) -> StepResult<StepState> {
 /// Records the command's result once there is one. Only a lack of isolation fails the rehearsal here.
 pub(super) fn follow(planner: &mut Planner<'_>) -> StepResult<StepState> {
     let age = planner.age(planner.job(JOB).and_then(|job| job.metadata.creation_timestamp.as_ref()));
-    let message = match servers::all(planner).and_then(|_| job_state::read(planner, JOB, "the command")) {
-        Ok(Run::Exited { exit, .. }) => (exit.exit_code != 0).then(|| format!("it {}", job_state::describe_exit(exit))),
+    let message = match servers::all(planner).and_then(|_| job_state::read(planner, JOB, "the release command")) {
+        Ok(Run::Exited { exit, .. }) => (exit.exit_code != 0).then(|| job_state::describe_exit(exit)),
         Ok(_) if age <= TIMEOUT_SECONDS => return Ok(StepState::Waiting(PROGRESS.into())),
         Ok(_) => Some(format!("{NO_RESULT} after {TIMEOUT_SECONDS}s")),
         Err(Stop::Fail(why, _)) if why.reason != NOT_ISOLATED => Some(format!("{NO_RESULT}: {}", why.message)),

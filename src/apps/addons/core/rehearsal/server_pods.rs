@@ -77,9 +77,9 @@ fn postgres_pod<'a>(planner: &Planner<'a>, name: &'a str) -> StepResult<PodSpec>
 
 /// A Valkey or Redis with the image and modules of the real store, which saves nothing.
 fn redis_pod(planner: &Planner<'_>, name: &str) -> StepResult<PodSpec> {
-    let refuse = |why: &str| fail("ServerFailed", &format!("there can be no scratch server of {name}: {why}"), None);
+    let refuse = |why: &str| fail("ServerFailed", &format!("cannot start a temporary server for {name}: {why}"), None);
     let store = planner.observed.stores.iter().find(|store| store.metadata.name.as_deref() == Some(name));
-    let spec = &store.ok_or_else(|| refuse("it does not exist"))?.spec;
+    let spec = &store.ok_or_else(|| refuse("the add-on does not exist"))?.spec;
     let image = redis::image(spec, planner.config).map_err(|state| refuse(&state.message))?;
     let script = format!("{}; exec \"$@\"", redis::ADD_MODULES);
     let mut command = if redis::has_modules(spec) { strings(&["sh", "-c", &script, "sh"]) } else { Vec::new() };

@@ -88,19 +88,22 @@ impl Server<'_> {
 
 /// Looks up the scratch server of one add-on. Fails the rehearsal if the server has exited.
 pub(super) fn find<'a>(planner: &Planner<'a>, kind: AddonKind, name: &'a str) -> StepResult<Readiness<'a>> {
-    let what = format!("the scratch server of {name}");
+    let what = format!("the temporary server for {name}");
     match job_state::read(planner, &job_part(kind, name), &what)? {
         Run::Starting(progress) => Ok(Readiness::Starting(progress)),
         Run::Running { pod, ready_for, .. } => {
             let ip = pod.status.as_ref().and_then(|status| status.pod_ip.as_ref()?.parse().ok());
             let server = ip.filter(|_| ready_for.is_some()).map(|ip| Server { kind, name, ip, pod });
-            Ok(server.map_or_else(|| Readiness::Starting(format!("{what} starts")), Readiness::Ready))
+            Ok(server.map_or_else(|| Readiness::Starting(format!("starting {what}")), Readiness::Ready))
         }
         Run::Exited { exit, .. } => {
             let reported = exit.message.as_deref().map(Failure::decode);
             let message = reported.map(|failure| format!(": {}", failure.message)).unwrap_or_default();
             let is_small = is_database(kind) && job_state::lacked_memory(exit);
-            let hint = is_small.then_some("it has the size of the database, which may need a larger one");
+            let hint = is_small.then_some(
+                "the temporary server has the same size as the real database, so resize the database to give both \
+                 more memory",
+            );
             Err(fail("ServerFailed", &format!("{what} {}{message}", job_state::describe_exit(exit)), hint))
         }
     }
@@ -108,7 +111,7 @@ pub(super) fn find<'a>(planner: &Planner<'a>, kind: AddonKind, name: &'a str) ->
 
 /// The scratch servers of all add-ons, for the steps after the restore. Fails the rehearsal unless all are ready.
 pub(super) fn all<'a>(planner: &Planner<'a>) -> StepResult<Vec<Server<'a>>> {
-    let lost = |name: &str| fail("ServerFailed", &format!("the scratch server of {name} no longer answers"), None);
+    let lost = |name: &str| fail("ServerFailed", &format!("the temporary server for {name} stopped responding"), None);
     let ready = |(kind, name): (AddonKind, &'a str)| match find(planner, kind, name)? {
         Readiness::Ready(server) => Ok(server),
         Readiness::Starting(_) => Err(lost(name)),

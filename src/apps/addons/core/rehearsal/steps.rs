@@ -52,9 +52,10 @@ fn advance(planner: &mut Planner<'_>) -> StepResult<Option<String>> {
         clear(planner);
         return Ok(None);
     } else if planner.rehearsal.is_cancelled() {
-        return Err(fail("Cancelled", "it was cancelled", None));
+        return Err(fail("Cancelled", "the rehearsal was cancelled", None));
     } else if let Some(refusal) = &planner.observed.refusal {
-        let hint = "`bko-install cluster init` and `bko-install app create` restore the controller's rights";
+        let hint =
+            "run `bko-install cluster init` and `bko-install app create` again to restore the controller's permissions";
         return Err(fail("WriteRefused", refusal, Some(hint)));
     }
     let step = match planner.status.step {
@@ -71,7 +72,7 @@ fn advance(planner: &mut Planner<'_>) -> StepResult<Option<String>> {
     job_state::check_quota(planner)?;
     if planner.age(planner.status.step_since.as_ref()) > planner.step_timeout(step) {
         let limit = elapsed::two_units(Duration::from_secs(planner.step_timeout(step).unsigned_abs()));
-        let message = format!("one step has taken more than {limit}: {}", planner.rehearsal.message());
+        let message = format!("the rehearsal timed out after {limit} in this step: {}", planner.rehearsal.message());
         return Err(fail("DeadlineExceeded", &message, None));
     }
     let state = match step {
@@ -134,7 +135,7 @@ fn finish(mut planner: Planner<'_>, progress: Option<String>) -> Plan {
     let (phase, reason, message) = match (status.step, status.report.objections.as_slice()) {
         (Some(step), _) => (RehearsalPhase::Running, format!("{step:?}"), progress.unwrap_or_else(|| describe(step))),
         _ if status.ended_at.is_none() => {
-            (RehearsalPhase::Pending, "Queued".into(), "it waits for other rehearsals".into())
+            (RehearsalPhase::Pending, "Queued".into(), "waiting for other rehearsals to finish".into())
         }
         (_, []) => (
             RehearsalPhase::Passed,
@@ -162,10 +163,10 @@ fn finish(mut planner: Planner<'_>, progress: Option<String>) -> Plan {
 /// The status message of a step that has reported no progress of its own.
 fn describe(step: RehearsalStep) -> String {
     String::from(match step {
-        RehearsalStep::Backup => "the databases are backed up",
-        RehearsalStep::Restore => "the scratch servers start",
-        RehearsalStep::Migrate => "the release command starts",
+        RehearsalStep::Backup => "backing up the databases",
+        RehearsalStep::Restore => "starting the temporary servers",
+        RehearsalStep::Migrate => "starting the release command",
         RehearsalStep::Check => checks::PROGRESS,
-        RehearsalStep::Clear => "the copies are deleted",
+        RehearsalStep::Clear => "deleting the database copies",
     })
 }

@@ -72,16 +72,16 @@ fn the_command_of_the_live_release_decides_only_what_is_said_of_a_rollback() {
         assert!(order.as_str().unwrap().contains("10.96.0.2:5432"), "the real database must be closed: {order}");
         world.end("r3-live-release", 255);
     });
-    let want = "v1 starts on the migrated data, but a plain rollback may fail at its release command (it ended with \
-                exit code 255); `bko-install app rollback --data-before v2` restores both code and data";
+    let want = "v1 starts on the migrated data, but a plain rollback may fail at its release command (exited with \
+                code 255); `bko-install app rollback --data-before v2` restores both code and data";
     assert_eq!(refused, want);
     let slow = said(&|_| (), &|world| world.wait(61));
-    assert!(slow.contains("may fail at its release command (it has no result after 60s)"), "{slow}");
+    assert!(slow.contains("may fail at its release command (no result after 60s)"), "{slow}");
     let lost = said(&|_| (), &|world| {
         world.made.retain(|one| one["metadata"]["name"] != "r3-live-release");
         world.settle();
     });
-    assert!(lost.contains("may fail at its release command (it has no result: the Job"), "{lost}");
+    assert!(lost.contains("may fail at its release command (no result: the Kubernetes Job"), "{lost}");
     let same =
         said(&|world| world.observed.releases[0].spec.image = world.rehearsal.spec.candidate.image.clone(), &|_| ());
     assert_eq!(same, "v1 starts on the migrated data");
@@ -115,7 +115,7 @@ fn a_command_that_may_lack_a_role_is_told_which_roles_a_copy_has() {
     world.findings = Some(json!({"errors": [{"code": "42704", "meaning": "no such role"}]}));
     world.end("r3-command", 1);
     has_failed(&world, "ReleaseCommandFailed", "SQLSTATE 42704");
-    assert!(world.status().hint.unwrap().starts_with("a copy has only those roles"));
+    assert!(world.status().hint.unwrap().starts_with("the database copy only has the roles"));
 }
 
 #[test]
@@ -148,11 +148,11 @@ fn what_it_says_of_its_progress_never_goes_back() {
     let mut world = World::new();
     world.settle();
     world.run("r3-postgres-db", true);
-    assert_eq!(world.rehearsal.message(), "the backup of db is restored");
+    assert_eq!(world.rehearsal.message(), "restoring the backup of db into a temporary server");
     world.run("rehearsal-", false);
-    assert_eq!(world.rehearsal.message(), "the backup of db is restored");
+    assert_eq!(world.rehearsal.message(), "restoring the backup of db into a temporary server");
     world.restore();
-    assert_eq!(world.rehearsal.message(), "the release command starts");
+    assert_eq!(world.rehearsal.message(), "starting the release command");
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn a_command_that_fails_is_explained_without_a_row() {
     assert_eq!(world.rehearsal.phase(), Running);
     world.findings = Some(json!({"errors": [{"code": "23505", "meaning": "a duplicate", "names": ["users"]}]}));
     world.settle();
-    let words = "ended with exit code 1; the server's last error was: a duplicate (SQLSTATE 23505, \"users\")";
+    let words = "exited with code 1; the last PostgreSQL error was: a duplicate (SQLSTATE 23505, \"users\")";
     has_failed(&world, "ReleaseCommandFailed", words);
     assert_eq!(world.status().log_tail.unwrap(), "could not create unique index\nDETAIL […]");
 }
@@ -211,7 +211,11 @@ fn a_command_that_hangs_is_stopped_and_its_locks_are_reported() {
     let table = json!({"name": "users", "rowsBefore": 1, "rowsAfter": 1, "readsBlockedMillis": 600_000});
     world.findings = Some(json!({"unfinished": "a statement was still running", "tables": [table]}));
     world.settle();
-    has_failed(&world, "ReleaseCommandHangs", "did not end within 10m00s; a statement was still running (and 1 more)");
+    has_failed(
+        &world,
+        "ReleaseCommandHangs",
+        "did not finish within 10m00s; a statement was still running (and 1 more)",
+    );
 }
 
 #[test]
@@ -222,13 +226,13 @@ fn a_live_release_that_does_not_survive_holds_and_a_new_one_fails() {
     let said = "Startup probe failed: HTTP probe failed with statuscode: 500";
     world.observed.warnings = vec![read(&json!({"involvedObject": {"uid": "r3-live-web"}, "message": said}))];
     world.wait(31);
-    let want = "on the migrated copy, web of the live release v1 did not pass its health check within 30s (its health \
-                check got the status 500), so it would fail during the rollout, and after a rollback";
+    let want = "on the migrated copy, web of the live release v1 did not pass its health check within 30s (the health \
+                check returned HTTP 500), so it would fail during the rollout and after a rollback";
     assert_eq!(world.verdict(), (Held, "LiveReleaseFails".into(), want));
 
     let mut world = World::checking();
     world.end("r3-new-web", 0);
-    has_failed(&world, "NewReleaseFails", "web of the new release ended with exit code 0");
+    has_failed(&world, "NewReleaseFails", "web of the new release exited with code 0");
 }
 
 #[test]
@@ -244,7 +248,7 @@ fn the_check_of_the_app_runs_in_both_releases_also_without_a_release_command() {
     world.end("r3-check-live", 2);
     world.wait(7);
     let (phase, _, message) = world.verdict();
-    assert!(phase == Held && message.contains("rehearsal.command of the live release v1 ended with exit code 2"));
+    assert!(phase == Held && message.contains("rehearsal.command of the live release v1 exited with code 2"));
 }
 
 #[test]
@@ -261,7 +265,10 @@ fn it_refuses_where_it_cannot_be_isolated() {
     refused(&|world| world.config.network_policy = false, "networkPolicy.enabled");
     refused(&|world| world.observed.policies.clear(), "\"shop-rehearsal\" is missing");
     for selector in [json!({}), having("job-name", "Exists"), having("shpyrd.io/app", "DoesNotExist")] {
-        refused(&|world| world.observed.policies.push(read(&policy(selector.clone()))), "\"all\" opens a way out");
+        refused(
+            &|world| world.observed.policies.push(read(&policy(selector.clone()))),
+            "\"all\" allows outgoing traffic",
+        );
     }
     let typed = Failure::new(Reason::NotIsolated, "it reaches the real database db").encode();
     for message in [typed.as_str(), "its pod is not isolated: it reaches the real database db"] {
@@ -368,7 +375,7 @@ fn a_rehearsal_without_a_node_takes_the_rank_of_builds_and_is_not_repeated_for_e
         world.wait(seconds);
         assert_eq!(world.rehearsal.phase(), phase);
     }
-    has_failed(&world, "Preempted", "more important pods");
+    has_failed(&world, "Preempted", "pods with a higher priority");
 }
 
 #[test]
@@ -377,7 +384,7 @@ fn it_gives_way_and_does_not_blame_the_app() {
     let preempted = json!({"type": "DisruptionTarget", "status": "True", "message": "preempting"});
     world.get("Pod", "r3-postgres-db")["status"]["conditions"] = json!([preempted]);
     world.end("r3-new-web", 1);
-    has_failed(&world, "GaveWay", "the pod of the scratch server of db was removed: preempting");
+    has_failed(&world, "GaveWay", "the pod of the temporary server for db was removed: preempting");
 
     let mut world = World::migrating();
     let refusal = |uid: &str| {
@@ -391,7 +398,7 @@ fn it_gives_way_and_does_not_blame_the_app() {
     assert_eq!(world.rehearsal.phase(), Running);
     world.observed.warnings = vec![refusal("shop-web-1")];
     world.settle();
-    has_failed(&world, "GaveWay", "no room for a pod of shop-web-1");
+    has_failed(&world, "GaveWay", "shop-web-1 needs the part of the project's quota");
 }
 
 #[test]
@@ -404,7 +411,7 @@ fn a_lost_command_is_not_run_twice_and_a_cancelled_rehearsal_clears_up() {
     let mut world = World::migrating();
     world.rehearsal.metadata.annotations = Some([(annotation::CANCEL.into(), "true".into())].into());
     world.settle();
-    has_failed(&world, "Cancelled", "it was cancelled");
+    has_failed(&world, "Cancelled", "the rehearsal was cancelled");
 }
 
 #[test]
@@ -427,5 +434,5 @@ fn it_waits_for_its_turn_and_for_a_dump_that_has_the_last_migration() {
     for world in [with(None, "Proved"), with(old, "Proved"), with(old, "Failed")] {
         assert_eq!(world.status().step, Some(RehearsalStep::Restore));
     }
-    has_failed(&with(None, "Unproved"), "NoCopy", "db has no proved backup to copy: the backup b is unproved");
+    has_failed(&with(None, "Unproved"), "NoCopy", "db has no verified backup to copy: the backup b is unproved");
 }

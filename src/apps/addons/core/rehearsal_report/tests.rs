@@ -48,8 +48,8 @@ Rehearsal r2 of v5 is held.
 
 Data       db: 512.0 MiB, from the backup night, 7h old
 Migration  took 12s
-New        web is healthy; the check has passed
-Live       v4: web is healthy; the check has failed (code 1)
+New        web is healthy; rehearsal.command passed
+Live       v4: web is healthy; rehearsal.command failed (code 1)
 Rollback   v4 fails on the migrated data, so it would fail during the rollout and after a rollback
 Took       1m30s
 
@@ -76,7 +76,7 @@ fn a_failure_gives_the_error_and_promises_no_rollback() {
         "checks": [{"live": true, "process": "web", "passed": true}],
     });
     let said = text(&rehearsal("Failed", report.clone()));
-    assert!(said.contains("\nMigration  ended with code 1 after 80ms\n"), "{said}");
+    assert!(said.contains("\nMigration  exited with code 1 after 80ms\n"), "{said}");
     assert!(said.contains("\nError      db: values are not unique (SQLSTATE 23505): users, users_email\n"), "{said}");
     assert!(!said.contains("Rollback") && !said.contains("canary"), "{said}");
     assert!(text(&rehearsal("Passed", report)).contains("\nRollback   v4 starts on the migrated data\n"));
@@ -125,8 +125,8 @@ fn a_time_that_was_too_short_to_measure_is_not_given_as_zero() {
 #[test]
 fn without_findings_it_says_what_goes_on() {
     assert_eq!(Outline::of(&rehearsal("Running", json!({}))).reasons, ["it restores db"]);
-    assert_eq!(text(&Rehearsal::default()), "Rehearsal r0 waits for its turn.");
-    assert_eq!(markdown(&Rehearsal::default()), "**Rehearsal r0 waits for its turn.**");
+    assert_eq!(text(&Rehearsal::default()), "Rehearsal r0 is queued.");
+    assert_eq!(markdown(&Rehearsal::default()), "**Rehearsal r0 is queued.**");
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn a_name_stays_text_and_a_forge_learns_of_no_person() {
     let (plain, comment) = (text(&held), markdown(&held));
     assert!(plain.contains("\nAccepted   by ana@example.org at 2026-03-01T10:00:00Z\n"), "{plain}");
     assert!(!plain.contains('\u{1b}') && plain.contains("  - /merge ``` @all"), "{plain}");
-    let block = comment.strip_prefix("**Rehearsal r2 of v5 was held, and is accepted.**\n\n```text\n").unwrap();
+    let block = comment.strip_prefix("**Rehearsal r2 of v5 was held and then accepted.**\n\n```text\n").unwrap();
     let block = block.strip_suffix("\n```").unwrap();
     assert!(block.lines().all(|line| line.is_empty() || line.starts_with(' ')), "{block}");
     assert!(["`", "\u{1b}", "ana@", "canary"].iter().all(|part| !block.contains(part)), "{block}");
@@ -151,9 +151,12 @@ fn a_long_report_fits_a_comment_and_says_what_it_leaves_out() {
     let tables = vec![json!({"name": "t".repeat(120), "rowsBefore": 1}); 300];
     let both = vec![database(json!({"tables": tables, "omitted": 9})); 2];
     let comment = markdown(&rehearsal("Held", json!({"databases": both})));
-    assert!(comment.len() < LONGEST_COMMENT + 200 && comment.contains("has the rest\n\n Not checked:\n"), "{comment}");
+    assert!(
+        comment.len() < LONGEST_COMMENT + 200 && comment.contains("for the full report\n\n Not checked:\n"),
+        "{comment}"
+    );
     assert!(comment.ends_with("under real traffic.\n```"), "{comment}");
-    assert!(comment.contains("db: 9 more were locked") && comment.contains("\n db: ttt"), "{comment}");
+    assert!(comment.contains("db: 9 more tables were locked") && comment.contains("\n db: ttt"), "{comment}");
 }
 
 #[test]

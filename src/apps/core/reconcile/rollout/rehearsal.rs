@@ -26,8 +26,8 @@ pub(super) fn awaited(pass: &mut Pass<'_>, release: &Release) -> Step<Option<Sta
         return Ok(None);
     }
     if !release.spec.bindings.iter().any(rehearsals::is_database) {
-        let message = "it cannot be rehearsed, since no database is attached".into();
-        let hint = Some(format!("attach one, or do without a rehearsal: {SKIP}"));
+        let message = "the release cannot be rehearsed, because no database is attached".into();
+        let hint = Some(format!("attach a database, or skip the rehearsal with {SKIP}"));
         let reason = REHEARSAL_FAILED.into();
         return fail(pass, RolloutFailure { release: number, reason, message, hint, ..RolloutFailure::default() });
     }
@@ -60,12 +60,13 @@ fn fail<T>(pass: &mut Pass<'_>, failure: RolloutFailure) -> Step<T> {
 fn failure(rehearsal: &Rehearsal, release: u32) -> RolloutFailure {
     let (own, status) = (rehearsal.spec.number, rehearsal.status.clone().unwrap_or_default());
     let (reason, message) = if rehearsal.is_cancelled() {
-        (CANCELLED, format!("its rehearsal r{own} was cancelled"))
+        (CANCELLED, format!("rehearsal r{own} was cancelled"))
     } else {
         let why = rehearsal.message();
-        (REHEARSAL_FAILED, format!("its rehearsal r{own} has failed, and production is unchanged: {why}"))
+        (REHEARSAL_FAILED, format!("rehearsal r{own} failed, and production is unchanged: {why}"))
     };
-    let hint = status.hint.unwrap_or_else(|| format!("mend it and deploy again, or do without a rehearsal: {SKIP}"));
+    let hint =
+        status.hint.unwrap_or_else(|| format!("fix the problem and deploy again, or skip the rehearsal with {SKIP}"));
     let (reason, log_tail, hint) = (reason.into(), status.log_tail, Some(hint));
     RolloutFailure { release, reason, message, log_tail, hint, ..RolloutFailure::default() }
 }
@@ -74,13 +75,15 @@ fn failure(rehearsal: &Rehearsal, release: u32) -> RolloutFailure {
 fn hold(pass: &mut Pass<'_>, rehearsal: &Rehearsal, release: u32) -> State {
     let own = rehearsal.spec.number;
     let Some(who) = pass.annotation(annotation::ACCEPT).strip_prefix(&rehearsal.acceptance_by("")) else {
-        let back = pass.status.live_release.map(|live| format!(", and `bko-install app rollback {live}` drops it"));
-        let hint = format!("`bko-install app rehearsals accept r{own}` lets it go on{}", back.unwrap_or_default());
+        let back =
+            pass.status.live_release.map(|live| format!(", or discard it with `bko-install app rollback {live}`"));
+        let hint =
+            format!("continue the release with `bko-install app rehearsals accept r{own}`{}", back.unwrap_or_default());
         let message = format!("v{release} is held by its rehearsal r{own}: {}", rehearsal.message());
         return State { hint: Some(hint), ..State::new(AppPhase::Pending, WAITING_FOR_ACCEPTANCE, message) };
     };
     let by = if who.is_empty() { "somebody".to_owned() } else { printable::line(who, 200) };
-    let message = format!("{by} has accepted r{own}, so v{release} goes on");
+    let message = format!("{by} accepted rehearsal r{own}, so v{release} continues");
     let mut accepted = rehearsal.clone();
     accepted.status.get_or_insert_default().accepted = Some(Acceptance { by, at: Time(pass.now) });
     pass.write(Write::status(&accepted));

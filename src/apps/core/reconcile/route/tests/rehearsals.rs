@@ -94,7 +94,7 @@ fn a_failed_rehearsal_fails_the_release() {
     assert_eq!((state(&world), world.observed.jobs.len()), (("RehearsalFailed", 1), 0));
     let status = world.observed.releases[1].status.clone().unwrap();
     assert_eq!((status.phase, status.log_tail.as_deref()), (Some(ReleasePhase::Failed), Some("last words")));
-    assert_eq!(status.cause.unwrap(), "its rehearsal r1 has failed, and production is unchanged: orders is locked");
+    assert_eq!(status.cause.unwrap(), "rehearsal r1 failed, and production is unchanged: orders is locked");
     let accepted = rehearsal(&world, 1).acceptance_by("dana");
     annotate(&mut world, annotation::ACCEPT, &accepted);
     assert_eq!(state(&world), ("RehearsalFailed", 1));

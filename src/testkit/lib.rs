@@ -40,6 +40,7 @@ mod layout;
 pub mod lineage;
 pub mod load_balancer;
 mod local_volumes;
+pub mod log_store;
 pub mod machine;
 pub mod namespaces;
 pub mod network;

@@ -2,6 +2,7 @@
 
 mod cuts;
 mod hosted;
+mod store;
 mod syslog_ng;
 mod world;
 
@@ -23,6 +24,7 @@ use crate::fixture::path;
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(every_format_gets_each_line_as_one_message),
+        test!(store::stored_logs_are_searched_as_text_within_one_app),
         test!(a_receiver_that_hangs_delays_no_other_and_loses_nothing).variant(),
         test!(restarts_and_streams_that_end_or_stall_make_no_gap).variant(),
         test!(a_refused_line_is_announced_and_blocks_no_other).variant(),

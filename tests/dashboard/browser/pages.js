@@ -123,6 +123,11 @@ await tell({
     await visit(`${APP}/builds`, "Failed");
   },
 
+  async "a time range without a log store"() {
+    await visit(`${APP}/logs?since=2h`, "no log store", "apps.logs.enabled=true");
+    await visit(`${APP}/logs?since=noon`, "is not a valid time");
+  },
+
   async "metrics that are switched off"() {
     for (const path of [`${APP}/metrics`, "/capacity"]) await visit(path, "switched off", "prometheus.enabled=true");
   },

@@ -28,7 +28,7 @@ pub(super) struct World {
     pub(super) platform: &'static Platform,
     pub(super) forwarder: Process,
     pub(super) rsyslog: Rsyslog,
-    node: ScriptedNode,
+    pub(super) node: ScriptedNode,
 }
 
 impl World {

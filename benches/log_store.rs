@@ -37,8 +37,9 @@ const LINES_PER_REQUEST: u64 = 50_000;
 const RARE_EVERY: u64 = 50_000;
 const SHOWN: u64 = 500;
 const MEMORY_AIM: f64 = 80.0;
-/// Longer than the forwarder needs to start its feeds, and the store to write its last lines to disk.
-const SETTLE: Duration = Duration::from_secs(7);
+/// Longer than the forwarder needs to start its feeds, and than the ten seconds for which the store may keep new lines
+/// in memory only.
+const SETTLE: Duration = Duration::from_secs(13);
 const STORE: process::Process = process::Process("-storageDataPath");
 const FORWARDER: process::Process = process::Process("app-agent");
 
@@ -83,12 +84,18 @@ async fn fill(uid: &str, lines: u64) -> Result<()> {
         let mut body = String::new();
         for seq in first..lines.min(first + LINES_PER_REQUEST) {
             let time = now - SignedDuration::from_millis(50 * (lines - seq) as i64);
-            let (id, outcome) = (seq.wrapping_mul(0x9e37_79b9_7f4a_7c15), if seq % RARE_EVERY == 0 { "Deadlock" } else { "ok" });
+            let (id, outcome) =
+                (seq.wrapping_mul(0x9e37_79b9_7f4a_7c15), if seq % RARE_EVERY == 0 { "Deadlock" } else { "ok" });
             let (item, millis) = (id % 99_991, id % 997);
-            let text = format!("level=info method=GET path=/items/{item} duration={millis}ms request={id:016x} outcome={outcome}");
+            let text = format!(
+                "level=info method=GET path=/items/{item} duration={millis}ms request={id:016x} outcome={outcome}"
+            );
             let origin = r#""project":"shop","process":"web","instance":"web.1","pod":"shop-web-a""#;
             let stream = r#""version":"1","kind":"line""#;
-            writeln!(body, r#"{{{stream},"app_uid":"{uid}",{origin},"seq":"{seq}","_time":"{time}","_msg":"{text}"}}"#)?;
+            writeln!(
+                body,
+                r#"{{{stream},"app_uid":"{uid}",{origin},"seq":"{seq}","_time":"{time}","_msg":"{text}"}}"#
+            )?;
         }
         std::fs::write(&file, body)?;
         let mut command = curl("/insert/jsonline?_stream_fields=app_uid,kind");

@@ -46,7 +46,7 @@ pub(super) async fn stored_logs_are_searched_as_text_within_one_app(cluster: Arc
     for (text, want) in [("imeout OF äpi", &printed[..1]), (HOSTILE, &printed[2..3]), ("a.c", &printed[3..4])] {
         finds(&shop, &["--grep", text], want).await?;
     }
-    for flags in [["--grep", "noise"], ["--grep", ".*"], ["--until", "1h"]] {
+    for flags in [["--grep", "noise"], ["--grep", "^a.*"], ["--until", "1h"]] {
         finds(&shop, &flags, &[]).await?;
     }
     finds(&shop, &["--since", "1h", "--process", "worker"], &[]).await?;
@@ -56,7 +56,10 @@ pub(super) async fn stored_logs_are_searched_as_text_within_one_app(cluster: Arc
 
     web.delete().await?;
     finds(&shop, &["--grep", "during the outage"], &["during the outage"]).await?;
-    shop.world.platform.send("DELETE", &format!("{}/{}", path("App", &shop.namespace), shop.name), &Value::Null).await?;
+    shop.world
+        .platform
+        .send("DELETE", &format!("{}/{}", path("App", &shop.namespace), shop.name), &Value::Null)
+        .await?;
     create_app(&shop).await?;
     let successor = shop.pod("web-b", "web").await?;
     successor.print(["of the new app"]);
@@ -137,7 +140,7 @@ async fn account(platform: &Platform) -> Result<String> {
     let metadata = json!({"name": ACCOUNT, "namespace": NAMESPACE});
     platform.put(&json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata})).await?;
     let (group, version) = ("rbac.authorization.k8s.io", "rbac.authorization.k8s.io/v1");
-    let resources = ["apps", "logdrains", "nodes", "servicecidrs", "leases"];
+    let resources = ["apps", "releases", "logdrains", "nodes", "servicecidrs", "leases"];
     let rules = json!([{"apiGroups": ["*"], "resources": resources, "verbs": ["get", "list", "watch"]}]);
     let metadata = json!({"name": ACCOUNT});
     platform.put(&json!({"apiVersion": version, "kind": "ClusterRole", "metadata": metadata, "rules": rules})).await?;

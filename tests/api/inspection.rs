@@ -119,8 +119,8 @@ async fn pages_say_that_statuses_are_stale_while_the_lease_is_old(cluster: Arc<C
             platform.send("PATCH", &lease, &json!({"spec": {"renewTime": time}})).await?;
             for line in ["GET /ui/", "GET /ui/apps"] {
                 let page = console.admin.call(line, Value::Null).await?.body;
-                ensure!(page.contains("These statuses are stale") == is_stale, "{line}: {page}");
-                ensure!(!(is_stale && page.contains("Nothing needs you")), "{line}: {page}");
+                ensure!(page.contains("These statuses are out of date") == is_stale, "{line}: {page}");
+                ensure!(!(is_stale && page.contains("Nothing needs attention")), "{line}: {page}");
             }
             anyhow::Ok(())
         };

@@ -92,7 +92,7 @@ function run(screen) {
     session = undefined;
     showForm();
     if (exitCode === undefined) showOutcome(problem ? "Not connected." : "Stopped.");
-    else showOutcome(`Ended with exit code ${exitCode}.`, exitCode === 0 ? "good" : "bad");
+    else showOutcome(`Exited with code ${exitCode}.`, exitCode === 0 ? "good" : "bad");
     if (!problem) return;
     write(find("#problem b", HTMLElement), problem.error);
     write(find("#problem p", HTMLElement), problem.hint ?? "");

@@ -61,7 +61,7 @@ await tell({
     process.kill(farm.daemon(await farm.key("blog")), "SIGKILL");
     await cut.ends("failure");
     await reaches(owner, "lost");
-    mentions(await owner.text(), "The daemon ended while this build ran", "last words");
+    mentions(await owner.text(), "The BuildKit daemon exited during this build", "last words");
     await owner.check();
     // This daemon was asked for after the pages were read, so a wake by them would have come first.
     assert.equal(starts(), 1, farm.said);

@@ -60,19 +60,19 @@ await tell({
     const { build } = JSON.parse(await get(`/api/farm/builds/${id}`));
     assert.ok(build.row.steps > 1 && build.row.stepsDone === build.row.steps, JSON.stringify(build.row));
     mentions(await get(`/ui/projects/${build.row.key}`), id);
-    lacks("the overview", await get("/ui/farm"), "Without the history");
+    lacks("the overview", await get("/ui/farm"), "The build history is unavailable");
   },
 
   async "without insight a build goes on, and the pages say what they lack"() {
     earlier = (await ofTheTool()).length;
     await kubectl(given.operator, `scale ${INSIGHT} --replicas=0`).ends();
     try {
-      await eventually("the pages say so", async () => (await get("/ui/farm")).includes("Without the history"));
+      await eventually("the pages say so", async () => (await get("/ui/farm")).includes("The build history is unavailable"));
       const { spec } = await object(given.operator, "service/buildkit-operator-gateway");
       const build = start("bash", ["-ec", `${BUILD} --no-cache`, spec.clusterIP]);
       await build.ends();
       mentions(build.printed, "watch this build at https://");
-      mentions(await get("/ui/projects"), "Without the history", "acme/tool");
+      mentions(await get("/ui/projects"), "The build history is unavailable", "acme/tool");
     } finally {
       await kubectl(given.operator, `scale ${INSIGHT} --replicas=1`).ends();
     }

@@ -28,7 +28,7 @@ async function tab(name) {
  * @param {number} release
  */
 async function goesLive(release) {
-  const ended = page.locator("main").getByText(/v\d+ is live|It has failed|no release was needed|a later change/);
+  const ended = page.locator("main").getByText(/v\d+ is live|The change failed|no release was needed|A newer change/);
   const isOver = () => eventually(`the change to v${release} ends`, () => ended.count());
   // A build and a rollout may take longer than one wait.
   await isOver().catch(isOver);
@@ -58,7 +58,7 @@ async function shows(pattern) {
 
 async function endsWell() {
   await page.locator("#start").waitFor();
-  assert.equal(await nina.text("#outcome"), "Ended with exit code 0.", await nina.text("#terminal"));
+  assert.equal(await nina.text("#outcome"), "Exited with code 0.", await nina.text("#terminal"));
 }
 
 /** @param {string} line */
@@ -97,9 +97,9 @@ await tell({
     await nina.follow("Deploy");
     await nina.follow("A Git revision");
     await nina.follow("Add a token");
-    await nina.submit("Try it", { address: given.repository, token: "canary-wrong" });
+    await nina.submit("Test and save", { address: given.repository, token: "canary-wrong" });
     mentions(await nina.text("[role=alert]"), "refuses this token");
-    await nina.submit("Try it", { token: given.token });
+    await nina.submit("Test and save", { token: given.token });
     mentions(await nina.text(), `There is a token for ${new URL(given.repository).host}`);
     lacks("the page Deploy", await page.content(), given.token);
   },
@@ -129,14 +129,14 @@ await tell({
     mentions(await nina.text("h1"), "Postgres db");
     await nina.check();
     await nina.follow("Attach");
-    await nina.submit("Attach it");
+    await nina.submit("Attach the add-on");
     await goesLive(2);
   },
 
   async "she pastes variables, which make one release"() {
     await tab("Config vars");
     await nina.follow("Paste a .env");
-    await nina.submit("Set them", { dotenv: VARIABLES });
+    await nina.submit("Set config vars", { dotenv: VARIABLES });
     await goesLive(3);
     await serves("greeting: hello, world", "note: none");
     await tab("Config vars");

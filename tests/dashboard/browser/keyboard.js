@@ -109,7 +109,7 @@ await tell({
     mentions(await dana.text(".effects"), "the image of v3, which did not go live", "discard that change");
     await dana.check();
     await press("discard that change");
-    mentions(await dana.text(), "Discard the last change of keys", "is dropped");
+    mentions(await dana.text(), "Discard the last change of keys", "is discarded");
   },
 
   async "roll back"() {

@@ -58,7 +58,7 @@ await tell({
     app = await console.app("tour");
     await send("/apps/-/new", "Create the app", { name: "tour-empty" });
     await visit("/apps/tour-empty", "bko-install app deploy -a tour-empty");
-    await send(`${APP}/config/set`, "Set it", { name: "API_KEY", value: HIDDEN });
+    await send(`${APP}/config/set`, "Set config var", { name: "API_KEY", value: HIDDEN });
     await olga.sees("v2 is live");
     await olga.check();
     await send(`${APP}/scale?process=web`, "Review", { count: "2" });
@@ -115,8 +115,8 @@ await tell({
     await console.admin(`PUT /api/sources/tour/${sha256}`, archive);
     await console.admin("POST /api/projects/tour/deploy", { blob: { sha256 } });
     await eventually("the build's pod runs", async () => (await olga.get(`${APP}/builds/1`)).includes("played instance"));
-    await visit(`${APP}/cancel`, "What will happen", "its release goes on");
-    await visit(`${APP}/builds/1`, "played instance", "Watch its steps");
+    await visit(`${APP}/cancel`, "What will happen", "its release continues");
+    await visit(`${APP}/builds/1`, "played instance", "Watch the build steps");
     const message = JSON.stringify({ failure: { reason: "BuildFailed", cause: "exit code 2", step: "RUN make", line: 7 } });
     await app.play("job-name=tour-b1", "Failed", { state: { terminated: { exitCode: 1, message } } });
     await olga.sees("Failed", "#head .state");
@@ -129,7 +129,7 @@ await tell({
   },
 
   async "metrics that are switched off"() {
-    for (const path of [`${APP}/metrics`, "/capacity"]) await visit(path, "switched off", "prometheus.enabled=true");
+    for (const path of [`${APP}/metrics`, "/capacity"]) await visit(path, "Metrics are disabled", "prometheus.enabled=true");
   },
 
   async "a drain"() {
@@ -155,7 +155,7 @@ await tell({
     await olga.sees("Redis cache");
     const url = `postgres://app:${HIDDEN}@db.example/tour`;
     await console.admin("POST /api/projects/tour-empty/resources", { kind: "Postgres", name: "db", url });
-    await send(`${db}/attach`, "Attach it", { prefix: "SHOP" });
+    await send(`${db}/attach`, "Attach the add-on", { prefix: "SHOP" });
     await visit(db, "SHOP_URL", "Backups");
     lacks(db, await olga.get(db), HIDDEN);
     for (const step of ["backup", "restore", "detach"]) await visit(`${db}/${step}`, "What will happen");
@@ -237,7 +237,7 @@ await tell({
   },
 
   async "the farm's pages say that they have no history"() {
-    for (const path of ["/farm", "/projects"]) await visit(path, "Without the history");
+    for (const path of ["/farm", "/projects"]) await visit(path, "The build history is unavailable");
   },
 
   async "destroy an app"() {
@@ -245,7 +245,7 @@ await tell({
     await olga.submit("Destroy", { name: "tour" });
     await olga.sees("nothing was deleted", "[role=alert]");
     await olga.submit("Destroy", { name: "tour-empty" });
-    await olga.sees("is destroyed, and its data is kept");
+    await olga.sees("was destroyed, and its data was kept");
     await eventually("it is kept", async () => (await olga.get("/apps")).includes("kept/tour-empty/delete"));
     await visit("/apps", "Kept projects", email("olga"));
   },
@@ -253,7 +253,7 @@ await tell({
   async "restore and delete a kept project"() {
     await visit("/apps/-/new?name=tour-empty", "tour-empty would inherit", "Postgres db");
     await olga.submit("Create the app");
-    await olga.sees("It inherits");
+    await olga.sees("Inherited from the destroyed app");
     await olga.check();
     await console.admin("DELETE /api/projects/tour-empty");
     await olga.open("/apps/-/new");

@@ -104,7 +104,7 @@ await tell({
     await page.keyboard.press("Control+C");
     await shows(/\$\s*$/);
     await enter("exit 7");
-    await says("Ended with exit code 7.");
+    await says("Exited with code 7.");
   },
 
   async "the clients of add-ons"() {
@@ -113,7 +113,7 @@ await tell({
     await enter("SELECT 6 * 7 AS answer;");
     await shows(/answer\s+-+\s+42/);
     await enter("\\q");
-    await says("Ended with exit code 0.");
+    await says("Exited with code 0.");
     await start("valkey-cli in cache");
     await shows(/6379> /);
     await enter("INCRBY visits 42");
@@ -127,7 +127,7 @@ await tell({
     await shows(/^migrate\? /m);
     await enter("yes");
     await shows(/^yes, in run/m);
-    await says("Ended with exit code 3.");
+    await says("Exited with code 3.");
     await check();
   },
 

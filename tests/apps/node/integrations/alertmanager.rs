@@ -124,7 +124,7 @@ async fn shows_its_entry(world: &World, alert: &Value) -> Result<()> {
     ensure!(!page.body.contains("RegistryNearlyFull"), "{page}");
     let other = browser.open(&format!("{URL}/ui/alerts/DrainFailing")).await?.is(200)?;
     mentions(&other.body, &["the reason (see ../apps/drains.md"])?;
-    mentions(&browser.open(&format!("{URL}/ui/alerts/Drain")).await?.body, &["no alert of that name"])
+    mentions(&browser.open(&format!("{URL}/ui/alerts/Drain")).await?.body, &["no alert with that name"])
 }
 
 /// Through the port-forward of the manual. Debian's build has no pages in the image, so the link's query is asked.

@@ -59,7 +59,7 @@ function chromium() {
 
 /** Notes what a server's log says of faults in templates. */
 export function checkLog(log) {
-  const complaint = /a page prints a value that is not there|a page cannot be made/;
+  const complaint = /a page prints a value that is not there|cannot render a page/;
   for (const line of log.split("\n").filter((line) => complaint.test(line))) faults.add(line.slice(line.search(complaint)));
 }
 

@@ -13,18 +13,18 @@ export default (tour) => ({
     const { console, olga, visit, send } = tour();
     const page = `${APP}/data/Volume/uploads`;
     await console.admin("POST /api/projects", { name: "keeper" });
-    await visit(`${APP}/volumes/new`, "It will not be backed up", "backup.url");
+    await visit(`${APP}/volumes/new`, "This data will not be backed up", "backup.url");
     await olga.submit("Create the volume", { name: "uploads", size: "1Mi" });
     await olga.open("/data");
     await olga.sees("keeper · uploads");
-    await visit("/data", "Not safe", "The cluster", "Not backed up");
-    await visit(page, "Not backed up", "It has no backup");
+    await visit("/data", "At risk", "The cluster", "Not backed up");
+    await visit(page, "Not backed up", "There are no backups");
     await visit(`${page}/backup`, "What will happen");
     await visit(`${page}/restore`, "What will happen");
-    await olga.submit("Restore it");
+    await olga.submit("Restore the backup");
     await olga.sees("has no such backup", "[role=alert]");
-    await send(`${page}/settings`, "Change them", { taken: "request", retention: "30d" });
-    await olga.sees("Left out");
+    await send(`${page}/settings`, "Save the settings", { taken: "request", retention: "30d" });
+    await olga.sees("Excluded");
     assert.deepEqual((await kubernetes("GET", `${VOLUMES}/uploads`)).spec.backups, { enabled: false, retention: "30d" });
   },
 
@@ -35,7 +35,7 @@ export default (tour) => ({
     await olga.open(`${APP}/data/Volume/lost`);
     await olga.sees("Data is missing");
     await olga.check();
-    await send(`${APP}/data/Volume/lost/accept-empty`, "Accept it empty", { name: "lost" });
+    await send(`${APP}/data/Volume/lost/accept-empty`, "Continue without the data", { name: "lost" });
     await eventually("it waits no longer", async () => !(await kubernetes("GET", `${VOLUMES}/lost`)).spec.recovery);
   },
 });

@@ -21,9 +21,9 @@ export default (tour) => ({
     const { console, olga, HIDDEN, visit } = tour();
     await console.app("forms");
     await visit(`${APP}/config/paste`, "One new release");
-    await refused(olga, "Set them", { dotenv: `A=1\nB="${HIDDEN}` }, "never closed");
+    await refused(olga, "Set config vars", { dotenv: `A=1\nB="${HIDDEN}` }, "never closed");
     lacks("the refusal", await olga.page.content(), HIDDEN);
-    await olga.submit("Set them", { dotenv: `# mine\nexport A=${HIDDEN}\nPORT=1\nKEY="one\ntwo"\n` });
+    await olga.submit("Set config vars", { dotenv: `# mine\nexport A=${HIDDEN}\nPORT=1\nKEY="one\ntwo"\n` });
     mentions(await olga.text(), "2 config vars are set", "PORT is left out");
     await olga.check();
     await olga.follow("Follow the release");
@@ -70,7 +70,7 @@ export default (tour) => ({
     await send(`${APP}/schedules/report/resume`, "Resume the schedule");
 
     await send(`${APP}/volumes/new`, "Create the volume", { name: "files", size: "2Mi" });
-    await visit(`${APP}/volumes/files/grow`, "It has 2Mi now");
+    await visit(`${APP}/volumes/files/grow`, "Currently 2Mi");
     await refused(olga, "Grow", { size: "1Mi" }, "cannot shrink");
     await olga.submit("Grow", { size: "3Mi" });
     assert.equal((await kubernetes("GET", `${OBJECTS}/volumes/files`)).spec.size, "3Mi");
@@ -84,8 +84,8 @@ export default (tour) => ({
     lacks("an image's settings", await olga.get(`${APP}/settings`), "owns");
     const annotations = { "shpyrd.io/settings-of": "0".repeat(64) };
     await kubernetes("PATCH", `${OBJECTS}/apps/forms`, { metadata: { annotations } });
-    await visit(`${APP}/processes/report`, "shpyrd.yaml owns these settings");
-    await visit(`${APP}/settings`, "shpyrd.yaml owns", "shared-m", "/healthz", "0 6 * * *", "/data");
+    await visit(`${APP}/processes/report`, "shpyrd.yaml controls these settings");
+    await visit(`${APP}/settings`, "shpyrd.yaml controls", "shared-m", "/healthz", "0 6 * * *", "/data");
     const phone = await olga.twin({ viewport: { width: 320, height: 640 } });
     await phone.open(`${APP}/settings`);
     await phone.follow("Domains");
@@ -99,7 +99,7 @@ export default (tour) => ({
     const { console, olga, send } = tour();
     await send(`${APP}/processes/report/volumes/files/unmount`, "Unmount");
     await olga.sees("v6 is live");
-    await send(`${APP}/processes/report/reset`, "Reset or remove it");
+    await send(`${APP}/processes/report/reset`, "Reset or remove the process type");
     await olga.sees("v7 is live");
     assert.deepEqual(Object.keys(await processes("releases/forms-v7")), ["web"]);
     const volumes = () => console.admin("GET /api/projects/forms/volumes");

@@ -18,7 +18,7 @@ export default (tour) => {
       await console.add("hana", "developer", NAME);
       hana = await console.visitor("hana");
       assert.equal(hana.address.pathname, "/ui/");
-      await hana.sees("Nothing needs you");
+      await hana.sees("Nothing needs attention");
       const home = await hana.visit("/");
       mentions(home, NAME, "v1");
       lacks("a developer's home page", home, "tour", "daemon");
@@ -37,7 +37,7 @@ export default (tour) => {
       await hana.visit(APP);
       mentions(await hana.text("#addons"), "orders", "sessions");
       await olga.open("/apps/tour-empty/resources/Postgres/db");
-      await olga.sees("It runs elsewhere");
+      await olga.sees("This add-on is hosted externally");
       lacks("a database without a backup location", await olga.text(), "Back up now", "app tunnel");
     },
 

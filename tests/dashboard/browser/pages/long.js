@@ -28,12 +28,12 @@ export default (tour) => {
       person = await console.visitor(PERSON);
       await console.admin(`POST ${API}/resources`, { kind: "Postgres", name: ADDON });
       await person.open(`${APP}/config/paste`);
-      await person.submit("Set them", { dotenv: `${VARIABLE}=1\n${VARIABLE}=2\nA=3` });
+      await person.submit("Set config vars", { dotenv: `${VARIABLE}=1\n${VARIABLE}=2\nA=3` });
       await person.check();
       await person.follow("Follow the release");
       await person.sees("v2 is live");
       await person.open(`${APP}/env/set`);
-      await person.submit("Set it", { name: `${VARIABLE}_URL`, value: `https://${HOST}/hooks/${"0123456789".repeat(9)}` });
+      await person.submit("Set config var", { name: `${VARIABLE}_URL`, value: `https://${HOST}/hooks/${"0123456789".repeat(9)}` });
       await person.sees("v3 is live");
       const build = { dockerfile: `services/${NAME}/containers/production.Dockerfile`, secrets: [VARIABLE] };
       await console.admin(`PATCH ${API}/settings`, { build, allow: [NAME, "tour"] });
@@ -44,7 +44,7 @@ export default (tour) => {
       await visit(`${APP}/env/set?name=${VARIABLE}_URL`, VARIABLE);
       await visit(`${APP}/config`, VARIABLE);
       await visit(`${APP}/resources/Postgres/${ADDON}`, `app tunnel ${ADDON}`);
-      await visit(`${APP}/terminal`, "Nothing runs yet");
+      await visit(`${APP}/terminal`, "Nothing is running yet");
       await visit("/?all=unsaved", `${NAME} · ${ADDON}`);
       await visit("/apps/-/open?q=warehouse", NAME);
       await person.open("/tokens/new");

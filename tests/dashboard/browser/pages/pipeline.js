@@ -37,11 +37,11 @@ export default (tour) => ({
     await olga.follow("Connect a repository");
     await olga.page.locator("[name=deploy]").uncheck();
     await olga.page.locator("summary", { hasText: "Monorepos" }).click();
-    await olga.submit("Connect it", { url, forge: "gitea", token: "canary-wrong", checks: "unit tests\n\n lint " });
+    await olga.submit("Connect the repository", { url, forge: "gitea", token: "canary-wrong", checks: "unit tests\n\n lint " });
     await olga.sees("token", "[role=alert]");
     lacks("the refused form", await olga.page.content(), "canary");
     await olga.check();
-    await olga.submit("Connect it", { token: TOKEN });
+    await olga.submit("Connect the repository", { token: TOKEN });
     assert.deepEqual(await olga.texts("[role=alert]"), []);
     await olga.check();
     await visit(`${OWN}/pipeline`, "acme/shop.git", "trunk", "Previews are off");
@@ -52,18 +52,18 @@ export default (tour) => ({
   async "its previews"() {
     const { console, olga, send, visit, link, HIDDEN } = tour();
     await send(`${OWN}/previews/settings`, "Save the settings", { max: "3" });
-    await send(`${OWN}/previews/set`, "Set it", { name: "PREVIEW_KEY", value: HIDDEN });
+    await send(`${OWN}/previews/set`, "Set config var", { name: "PREVIEW_KEY", value: HIDDEN });
     mentions(await olga.text(), "Up to 3", "PREVIEW_KEY");
     lacks("the pipeline", await olga.page.content(), HIDDEN);
-    await send(await link("name=PREVIEW_KEY"), "Unset it");
-    await olga.sees("None is set");
+    await send(await link("name=PREVIEW_KEY"), "Unset config var");
+    await olga.sees("No config vars are set");
 
     // The controller may not ask this forge, so it leaves the requests as they are.
     const request = { title: TITLE, author: "mallory", branch: "$(id)<i>", url: `${url}/pulls/7`, head: HEAD, fromFork: true };
     const previews = { repository: `${url}.git`, requests: [{ number: 7, state: "WaitingForApproval", ...request }] };
     await eventually("the request is listed", async () => {
       await kubernetes("PATCH", `/apis/shpyrd.io/v1alpha1/namespaces/app-${NAME}/apps/${NAME}/status`, { status: { previews } });
-      return (await olga.get(`${OWN}/pipeline`)).includes("Waits for approval");
+      return (await olga.get(`${OWN}/pipeline`)).includes("Waiting for approval");
     });
     await visit(`${OWN}/pipeline`, TITLE, "$(id)<i>", "from a fork");
     await visit(`${OWN}/previews/8/approve`, "No such pull request");
@@ -71,7 +71,7 @@ export default (tour) => ({
     await olga.submit("Approve this commit");
     await olga.sees("approved by olga");
 
-    await send(`${OWN}/disconnect`, "Disconnect it");
+    await send(`${OWN}/disconnect`, "Disconnect the repository");
     await olga.sees("No repository is connected");
     assert.equal((await console.admin(`GET /api/projects/${NAME}/previews`)).enabled, false);
   },
@@ -83,15 +83,15 @@ export default (tour) => ({
     await console.admin(`POST /api/projects/${name}/resources`, { kind: "Postgres", name: "db" });
     const spec = { bindings: [{ kind: "Postgres", name: "db" }] };
     await kubernetes("PATCH", `/apis/shpyrd.io/v1alpha1/namespaces/app-${name}/apps/${name}`, { spec });
-    await visit(`${own}/pipeline`, "No preview may have it");
+    await visit(`${own}/pipeline`, "no previews get a copy");
     await visit(`${own}/previews/data/allow`, "Forks get no data");
-    await olga.submit("Allow it", { parent: name, scrub: "TRUNCATE mail;\nROLLBACK;" });
+    await olga.submit("Allow the copy", { parent: name, scrub: "TRUNCATE mail;\nROLLBACK;" });
     await olga.sees("line 2", "[role=alert]");
-    await olga.submit("Allow it", { scrub: "TRUNCATE mail;" });
+    await olga.submit("Allow the copy", { scrub: "TRUNCATE mail;" });
     mentions(await olga.text(), "has no proved backup", "by olga");
     await olga.check();
-    await send(await link("/revoke"), "Revoke it");
-    await olga.sees("No preview may have it");
+    await send(await link("/revoke"), "Revoke access");
+    await olga.sees("no previews get a copy");
   },
 
   async "its way to production"() {

@@ -11,7 +11,7 @@ export default () => ({
     const cleo = await console.visitor("cleo");
     mentions(await cleo.visit("/apps"), "New app", "No apps yet");
     const form = await cleo.visit("/apps/-/new");
-    mentions(form, "You become its");
+    mentions(form, "You become the app's");
     lacks("a creator's form", form, "Inherit");
     await cleo.submit("Create the app", { name: "tour" });
     await cleo.sees("is taken", "[role=alert]");

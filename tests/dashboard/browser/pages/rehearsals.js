@@ -42,7 +42,7 @@ export default (tour) => ({
     const deploy = { image: await app.image("2"), rehearse: true };
     const { handle } = await console.admin("POST /api/projects/trial/deploy", deploy);
     await olga.open(`${APP}/changes/${handle}`);
-    await olga.sees("It is held");
+    await olga.sees("The release is on hold");
     await olga.check();
     await visit(APP, "is held by its rehearsal r1", "See rehearsal r1");
     await visit(`${APP}/releases`, "Rehearsals", "Held");

@@ -15,9 +15,9 @@ export default (tour) => {
   return {
     async "a plain variable is a release, and a viewer gets only its name"() {
       const { console, olga, visit, send } = tour();
-      await send(`${APP}/env/set`, "Set it", { name: "LOG_LEVEL", value: "very-verbose" });
+      await send(`${APP}/env/set`, "Set variable", { name: "LOG_LEVEL", value: "very-verbose" });
       await olga.sees("v8 is live");
-      await send(`${APP}/env/set?of=build`, "Set it", { name: "NODE_ENV", value: "nearly-production" });
+      await send(`${APP}/env/set?of=build`, "Set variable", { name: "NODE_ENV", value: "nearly-production" });
       mentions(await olga.text("#env"), "LOG_LEVEL", "very-verbose", "NODE_ENV", "nearly-production");
       await console.add("vera", "viewer", "forms");
       vera = await console.visitor("vera");
@@ -27,10 +27,10 @@ export default (tour) => {
         lacks(path, shown, "very-verbose", "nearly-production", "/env/set", "settings/build");
       }
       await olga.open(`${APP}/env/set`);
-      await olga.submit("Set it", { name: "PORT", value: "1" });
+      await olga.submit("Set variable", { name: "PORT", value: "1" });
       await olga.sees("set by the platform", "[role=alert]");
       await visit(`${APP}/env/unset?name=LOG_LEVEL`, "A new release");
-      await olga.submit("Unset it");
+      await olga.submit("Unset variable");
       await olga.sees("v9 is live");
       const { env, build } = await spec();
       assert.deepEqual([env, build.env], [undefined, [{ name: "NODE_ENV", value: "nearly-production" }]]);
@@ -39,12 +39,12 @@ export default (tour) => {
     async "build, rollout, allow and protocol have forms"() {
       const { olga, visit, send } = tour();
       await send(`${APP}/settings/build`, "Save", { strategy: "dockerfile", secrets: "A, KEY", root: "never" });
-      await visit(`${APP}/settings/rollout`, "No release is made");
+      await visit(`${APP}/settings/rollout`, "No release is created");
       await olga.submit("Save", { deadline: "soon" });
       mentions(await olga.text("[role=alert]"), "a time with its unit");
       await olga.submit("Save", { deadline: "5m", onFailure: "hold" });
       await send(`${APP}/settings/allow`, "Save", { allow: "tour\nshop\n" });
-      await visit(`${APP}/settings`, "A Dockerfile", "A, KEY", "Never", "5m", "It stays as it is", "tour, shop");
+      await visit(`${APP}/settings`, "A Dockerfile", "A, KEY", "Never", "5m", "Keep the failed release", "tour, shop");
       const { build, rollout, allow } = await spec();
       assert.deepEqual([build.strategy, build.secrets, build.root, build.env.length], ["dockerfile", ["A", "KEY"], false, 1]);
       assert.deepEqual([rollout, allow], [{ deadline: "5m", onFailure: "hold" }, ["tour", "shop"]]);
@@ -59,7 +59,8 @@ export default (tour) => {
       await visit(`${APP}/settings/edge`, "without a release");
       await olga.page.locator("main [name=affinity]").check();
       await olga.submit("Save", { redirect: "www", hsts: "subdomains", requestHeaders: "never" });
-      await visit(`${APP}/settings`, "By a cookie", "To www", "With subdomains");
+      await visit(`${APP}/settings`, "To www", "With subdomains");
+      assert.match(await olga.text("#edge"), /Sticky sessions\s+On/i);
       const edge = { affinity: true, redirect: "www", hsts: true, hstsSubdomains: true, requestHeaders: false };
       assert.deepEqual((await spec()).edge, edge);
       await olga.open(`${APP}/settings/edge`);

@@ -25,11 +25,11 @@ export default (tour) => ({
     await visit(`${APP}/credentials/set?kind=registry`, "Token or password");
     await visit(`${APP}/deploy?from=git`, "Is the repository private?");
     await olga.follow("Add a token");
-    await olga.submit("Try it", { address: `http://${host}/acme/shop`, token: "canary-wrong" });
+    await olga.submit("Test and save", { address: `http://${host}/acme/shop`, token: "canary-wrong" });
     mentions(await olga.text("[role=alert]"), "refuses this token");
     lacks("the refused form", await olga.page.content(), "canary");
     await olga.check();
-    await olga.submit("Try it", { token: TOKEN });
+    await olga.submit("Test and save", { token: TOKEN });
     await olga.check();
     mentions(await olga.text(), `There is a token for ${host}`);
     mentions(await olga.page.locator("[name=git]").inputValue(), `${host}/acme/shop`);

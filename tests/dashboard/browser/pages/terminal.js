@@ -10,7 +10,7 @@ export default (tour) => ({
     lacks("the overview", await olga.open(APP), "xterm", "terminal.js");
     await olga.follow("Terminal");
     await olga.page.locator("#screen .xterm").waitFor();
-    await visit(`${APP}/terminal?resource=Postgres/absent`, "That add-on cannot be opened", "Nothing runs yet");
+    await visit(`${APP}/terminal?resource=Postgres/absent`, "That add-on cannot be opened", "Nothing is running yet");
     // Its only add-on is an external database.
     await visit("/apps/tour-empty/terminal", "There is nothing to open yet");
   },

@@ -120,7 +120,7 @@ async fn a_huge_extension_header_is_refused_before_it_is_read() {
         zstd::stream::copy_encode(tar.as_slice(), &mut file, 1).unwrap();
         file.finish().unwrap();
         let said = refusal(folder.path(), key()).await;
-        assert!(said.contains("a header is too long: want at most 65536 bytes"), "{said}");
+        assert!(said.contains("a header is too long: expected at most 65536 bytes"), "{said}");
     }
 }
 

@@ -17,7 +17,7 @@ pub struct Rule {
 
 /// The bucket answered with something else.
 #[derive(Debug, thiserror::Error)]
-#[error("the answer is no lifecycle configuration")]
+#[error("the response is not a lifecycle configuration")]
 pub struct NoConfiguration;
 
 impl Rule {

@@ -46,7 +46,7 @@ pub fn parse_mapping(place: &str, text: &str) -> Result<(Map<String, Value>, Doc
         return Err(fault);
     }
     if let Some(second) = documents.get(1) {
-        return Err(Fault::at(place, second.line::<&str>(&[]), "want one YAML document, found another"));
+        return Err(Fault::at(place, second.line::<&str>(&[]), "expected one YAML document, found another"));
     }
     let document = match documents.pop() {
         Some(document) => document,
@@ -54,7 +54,7 @@ pub fn parse_mapping(place: &str, text: &str) -> Result<(Map<String, Value>, Doc
     };
     match &document.value {
         Value::Object(map) => Ok((map.clone(), document)),
-        other => Err(Fault::at(place, document.line::<&str>(&[]), format!("want a mapping, found {}", kind_of(other)))),
+        other => Err(Fault::at(place, document.line::<&str>(&[]), format!("expected a mapping, found {}", kind_of(other)))),
     }
 }
 
@@ -130,7 +130,7 @@ pub fn syntax_fault(place: &str, offset: usize, text: &str, error: &yaml::Error)
     let line = offset + error.line().unwrap_or(1);
     let faulty = text.lines().nth((line - offset).saturating_sub(1)).unwrap_or_default();
     if faulty.trim_start_matches(' ').starts_with('\t') {
-        return Fault::at(place, line, "this line is indented with a tab; YAML wants spaces");
+        return Fault::at(place, line, "this line is indented with a tab; YAML requires spaces");
     }
     let message = error.to_string();
     // The place is printed before the message already.
@@ -159,7 +159,7 @@ fn to_json(value: yaml::Value, path: &mut Vec<String>) -> Result<Value, Unconver
             (Some(n), _, _) => n.into(),
             (_, Some(n), _) => n.into(),
             (_, _, Some(f)) if f.is_finite() => f.into(),
-            _ => return Err((path.clone(), format!("{number} is no number of JSON"))),
+            _ => return Err((path.clone(), format!("{number} is not a valid JSON number"))),
         },
         Yaml::Sequence(list) => {
             let mut items = Vec::with_capacity(list.len());
@@ -175,12 +175,12 @@ fn to_json(value: yaml::Value, path: &mut Vec<String>) -> Result<Value, Unconver
             for (key, item) in mapping {
                 let Yaml::String(key) = key else {
                     if !matches!(key, Yaml::Null | Yaml::Bool(_) | Yaml::Number(_)) {
-                        return Err((path.clone(), "a key is no string".to_owned()));
+                        return Err((path.clone(), "a key is not a string".to_owned()));
                     }
                     let key = yaml::to_string(&key).unwrap_or_default();
                     let key = key.trim();
                     path.push(key.to_owned());
-                    return Err((path.clone(), format!("key {key} is no string: write \"{key}\"")));
+                    return Err((path.clone(), format!("key {key} is not a string: write \"{key}\"")));
                 };
                 path.push(key.clone());
                 map.insert(key, to_json(item, path)?);
@@ -188,7 +188,7 @@ fn to_json(value: yaml::Value, path: &mut Vec<String>) -> Result<Value, Unconver
             }
             Value::Object(map)
         }
-        Yaml::Tagged(tagged) => return Err((path.clone(), format!("tag {} is not understood", tagged.tag))),
+        Yaml::Tagged(tagged) => return Err((path.clone(), format!("tag {} is not supported", tagged.tag))),
     })
 }
 
@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn a_byte_order_mark_is_skipped_and_a_tab_is_named() {
         assert_eq!(parse("f.yaml", "\u{feff}a: 1\nb: 2\n").0[0].value["b"], 2);
-        assert_eq!(fault("a: 1\n---\nb:\n\tc: 2\n"), "f.yaml:4: this line is indented with a tab; YAML wants spaces");
+        assert_eq!(fault("a: 1\n---\nb:\n\tc: 2\n"), "f.yaml:4: this line is indented with a tab; YAML requires spaces");
     }
 
     #[test]
@@ -225,9 +225,9 @@ mod tests {
             assert!(said.starts_with("f.yaml:2: a value that begins with "), "{said}");
             assert!(said.contains(sign) && said.contains("needs quotes"), "{said}");
         }
-        assert_eq!(fault("a:\n  8080: x\n"), "f.yaml:2: key 8080 is no string: write \"8080\"");
+        assert_eq!(fault("a:\n  8080: x\n"), "f.yaml:2: key 8080 is not a string: write \"8080\"");
         assert_eq!(fault("a:\n- !x 1\n"), "f.yaml:2: tag !x is not understood");
-        assert_eq!(fault("a: .inf\n"), "f.yaml:1: .inf is no number of JSON");
+        assert_eq!(fault("a: .inf\n"), "f.yaml:1: .inf is not a valid JSON number");
         assert_eq!(parse("f.yaml", "a: [\n---\nb: {\n").1.len(), 2);
     }
 }

@@ -92,7 +92,7 @@ impl Failure {
     /// The same as a problem, whose message has all causes.
     pub fn into_problem(self) -> Problem {
         let Problem { reason, hint, names, .. } = self.cause().cloned().unwrap_or(Problem::new(self.code.reason(), ""));
-        let error = self.error.map_or_else(|| "it has failed".into(), |error| format!("{error:#}"));
+        let error = self.error.map_or_else(|| "the operation failed".into(), |error| format!("{error:#}"));
         let code = Some(self.code).filter(|code| *code != reason.exit_code());
         Problem { error, reason, hint: self.hint.or(hint), names, code }
     }

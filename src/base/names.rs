@@ -45,14 +45,16 @@ pub const OPERATOR_NAMESPACE: &str = INSTALLATION;
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ParseDnsName {
     /// Not a label: a namespace, for example.
-    #[error("\"{0}\" is not a DNS label: want 1 to 63 of a-z, 0-9 and -, not at the ends")]
+    #[error("\"{0}\" is not a DNS label: expected 1 to 63 of a-z, 0-9 and -, starting and ending with a letter or digit")]
     Label(String),
     /// Not the name of an object.
-    #[error("\"{0}\" is no name of a Kubernetes object: want a-z, 0-9, - and ., with letters or digits at the ends")]
+    #[error("\"{0}\" is not a valid Kubernetes name: expected a-z, 0-9, - and ., starting and ending with a letter or \
+         digit")]
     Object(String),
     /// Not labels with dots between them.
     #[error(
-        "\"{0}\" is not a domain: want DNS labels of a-z, 0-9 and - with dots between them, such as ci.example.org"
+        "\"{0}\" is not a domain: expected DNS labels of a-z, 0-9 and - with dots between them, such as \
+             ci.example.org"
     )]
     Domain(String),
 }

@@ -13,7 +13,7 @@ pub struct Networks(Vec<IpNet>);
 
 /// Not an address, nor `address/prefix`.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("\"{0}\" is not a network: want an address such as 10.0.0.1, or address/prefix such as 10.0.0.0/8")]
+#[error("\"{0}\" is not a network: expected an address such as 10.0.0.1, or address/prefix such as 10.0.0.0/8")]
 pub struct ParseNetwork(String);
 
 /// An address, or `address/prefix`. The parser of `ipnet` would take `010.0.0.1`, which other programs read as octal.

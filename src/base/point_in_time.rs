@@ -15,8 +15,8 @@ const FORMATS: [&str; 3] = ["%a %b %d %H:%M:%S %Y %z", "%a %b %d %H:%M:%S %z %Y"
 pub fn parse(text: &str, now: Timestamp) -> Result<Timestamp, String> {
     absolute(text).or_else(|| relative(text.trim(), now)).ok_or_else(|| {
         format!(
-            "want a time with UTC or a numeric offset, such as 2026-03-01T14:30:00Z or \"2026-03-01 15:30 +0100\", \
-             or a duration such as 10m, found \"{}\"",
+            "expected a time with UTC or a numeric offset, such as 2026-03-01T14:30:00Z or \"2026-03-01 15:30 \
+                 +0100\", or a duration such as 10m, found \"{}\"",
             printable::line(text, 60)
         )
     })

@@ -94,7 +94,7 @@ pub fn assess_among(object: Option<&Value>, pin: &Pin, declared: Option<&Declare
     if let Some(wanted) = &pin.uid
         && Live(object).uid() != Some(wanted)
     {
-        return State::Failed("was replaced by another object of that name".into());
+        return State::Failed("was replaced by another object with that name".into());
     }
     if Live(object).is_terminating() {
         return State::Failed("is being deleted".into());

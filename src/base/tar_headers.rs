@@ -51,7 +51,7 @@ impl<R: Read> Read for Metered<'_, R> {
         let Allowance { longest, left } = self.allowance;
         let too_long = || {
             io::Error::other(format!(
-                "a header is too long: want at most {longest} bytes of headers and padding in a row"
+                "a header is too long: expected at most {longest} bytes of headers and padding in a row"
             ))
         };
         left.set(left.get().checked_sub(count as u64).ok_or_else(too_long)?);

@@ -35,13 +35,13 @@ pub enum Error {
     #[error("{0}")]
     Parse(#[source] serde_yaml::Error),
     /// A tab where YAML takes none. The parser does not name it.
-    #[error("want spaces, found a tab at line {line}")]
+    #[error("expected spaces, found a tab at line {line}")]
     Tab {
         /// From 1.
         line: usize,
     },
     /// More than any configuration holds.
-    #[error("the text has {found} bytes, more than the {MAX_BYTES} that are read")]
+    #[error("the text has {found} bytes, more than the limit of {MAX_BYTES}")]
     TooLong {
         /// Its length.
         found: usize,
@@ -51,7 +51,7 @@ pub enum Error {
     TooDeep,
     /// Aliases, or sheer number, make it too large.
     #[error(
-        "the text stands for more than {MAX_NODES} values or {MAX_SCALAR_BYTES} bytes, what aliases repeat included"
+        "the text expands to more than {MAX_NODES} values or {MAX_SCALAR_BYTES} bytes, counting what aliases repeat"
     )]
     TooLarge,
 }
@@ -383,7 +383,7 @@ mod tests {
     #[test]
     fn a_tab_is_named_and_a_byte_order_mark_is_skipped() {
         let error = from_str::<Value>("a:\n\tb: 1\n").expect_err("a tab");
-        assert_eq!((error.line(), error.to_string().as_str()), (Some(2), "want spaces, found a tab at line 2"));
+        assert_eq!((error.line(), error.to_string().as_str()), (Some(2), "expected spaces, found a tab at line 2"));
         assert_eq!(from_str::<Value>("\u{feff}a: 1\nb: 2\n").expect("read")["b"], 2);
     }
 

@@ -190,7 +190,7 @@ impl Reader {
                 self.profiles.insert(file.trim_end_matches(".yaml").to_owned(), text);
             }
             ["certs", file] if file.ends_with(".yaml") => self.certificates.push((path.clone(), text)),
-            _ => self.faults.push(Fault::of(path.clone(), "no part of a bundle")),
+            _ => self.faults.push(Fault::of(path.clone(), "not part of a bundle")),
         }
     }
 
@@ -206,12 +206,12 @@ impl Reader {
         for (value, earlier) in &file.earlier_defaults {
             let own = self.values.get(value).filter(|declared| declared.owner == name);
             let problem =
-                own.map_or(Some("it is no value of this component".into()), |own| own.spec.accept(earlier).err());
+                own.map_or(Some("not a value of this component".into()), |own| own.spec.accept(earlier).err());
             self.faults.extend(problem.map(|what| Fault::of(path, format!("earlier default of \"{value}\": {what}"))));
         }
         for switch in file.implied_by.keys() {
             if !self.values.get(switch).is_some_and(|own| own.owner == name && own.spec.kind == Type::Bool) {
-                self.faults.push(Fault::of(path, format!("impliedBy: \"{switch}\" is no bool of this component")));
+                self.faults.push(Fault::of(path, format!("impliedBy: \"{switch}\" is not a bool of this component")));
             }
         }
         let component = Component {
@@ -307,7 +307,7 @@ impl Reader {
             }
             let needed = component.needs.iter().filter_map(|name| self.components.get(name));
             for other in needed.filter(|other| other.family.is_some() && other.family != component.family) {
-                self.faults.push(Fault::of(&path, format!("needs \"{}\", which is of another family", other.name)));
+                self.faults.push(Fault::of(&path, format!("needs \"{}\", which belongs to another family", other.name)));
             }
         }
     }

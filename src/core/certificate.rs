@@ -59,7 +59,7 @@ impl FromStr for Mode {
 
 /// The text names no known mode.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("\"{0}\" is no mode of certificates: want self, cert-manager or provided")]
+#[error("\"{0}\" is not a certificate mode: expected self, cert-manager or provided")]
 pub struct UnknownMode(String);
 
 /// One certificate that the bundle declares.

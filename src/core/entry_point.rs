@@ -152,7 +152,8 @@ impl Addresses {
 /// Where to point `names` while their Service has no address to make records of.
 pub fn advice(names: &str, service: &str, port: i64, addresses: &Addresses) -> String {
     if addresses.unasked {
-        format!("point {names} at an address whose port {port} leads to Service {service}, which is no load balancer")
+        format!("point {names} at an address whose port {port} is forwarded to Service {service}, which is not a load \
+             balancer")
     } else {
         format!("point {names} at the address of Service {service}, once it has one")
     }
@@ -201,6 +202,6 @@ mod tests {
             assert_eq!(told("LoadBalancer", ingress), want);
         }
         let ports = told("NodePort", json!([]));
-        assert!(ports[0].contains("port 80 leads to Service n/s") && ports[1].contains("port 443"), "{ports:?}");
+        assert!(ports[0].contains("port 80 is forwarded to Service n/s") && ports[1].contains("port 443"), "{ports:?}");
     }
 }

@@ -141,7 +141,7 @@ impl Family {
             check: |_, _| Vec::new(),
             kubernetes: None,
             work: None,
-            how_work_ends: "wait until they have ended",
+            how_work_ends: "wait until they have finished",
             data: None,
             data_namespace: None,
             kept_keys: &[],

@@ -115,7 +115,8 @@ impl Check {
     pub fn unseen(self, what: &str) -> Finding {
         self.warn(
             format!("{UNSEEN}{what}"),
-            "the rules of `bko-install cluster check --print-rbac` allow it; the installation itself does without",
+            "the rules of `bko-install cluster check --print-rbac` allow this check; the installation itself \
+                 does not need the permission",
         )
     }
 }

@@ -24,14 +24,14 @@ pub(crate) type Form = BTreeMap<String, String>;
 pub(crate) async fn form(visit: &Visit, body: Body) -> Outcome<Form> {
     let bytes = tokio::time::timeout(BODY_TIMEOUT, to_bytes(body, LONGEST_BODY)).await;
     let bytes = bytes.map_err(|_| Problem::new(Reason::Timeout, "the form took too long to arrive"))?;
-    let bytes = bytes.map_err(|_| Problem::new(Reason::TooLarge, "the form is cut off, or has more than 1 MiB"))?;
+    let bytes = bytes.map_err(|_| Problem::new(Reason::TooLarge, "the form is incomplete, or larger than 1 MiB"))?;
     // A browser sends each line break of a text area as CRLF.
     let fields = form_urlencoded::parse(&bytes).map(|(name, value)| (name.into(), value.replace("\r\n", "\n")));
     let mut form: Form = fields.collect();
     let token = form.remove("form-token").unwrap_or_default();
     if !bool::from(token.as_bytes().ct_eq(visit.form_token().as_bytes())) {
-        let error = "this form is of another session, so nothing was changed";
-        return Err(Problem::new(Reason::Forbidden, error).hint("load the page again"));
+        let error = "this form belongs to another session, so nothing was changed";
+        return Err(Problem::new(Reason::Forbidden, error).hint("reload the page"));
     }
     Ok(form)
 }
@@ -45,7 +45,7 @@ pub(crate) async fn act(visit: &Visit, action: &Action, form: &Form, values: &mu
     }
     // What the person has confirmed is the state that the form was made for.
     let version = form.get("version").map(HeaderValue::try_from).transpose();
-    let version = version.map_err(|_| Problem::new(Reason::Invalid, "version: want what the page has given"))?;
+    let version = version.map_err(|_| Problem::new(Reason::Invalid, "version: expected the value that the page provided"))?;
     let answer = visit.ask(&action.call, values, version).await?;
     values.insert("answer".into(), answer);
     Ok(visit.evaluate(&action.then, values)?.as_str().map(str::to_owned))

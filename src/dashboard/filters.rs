@@ -99,7 +99,7 @@ fn ago(value: &Value, now: i64) -> String {
 /// A whole number of a form or a query. minijinja's `int` would read `1.5` as 1.
 fn whole(value: &Value) -> Result<Option<i64>, Error> {
     let text = if value.is_none() { String::new() } else { value.to_string() };
-    let wrong = |_| Error::new(ErrorKind::InvalidOperation, "want a whole number, such as 3");
+    let wrong = |_| Error::new(ErrorKind::InvalidOperation, "expected a whole number, such as 3");
     Some(text.trim()).filter(|text| !text.is_empty()).map(|text| text.parse().map_err(wrong)).transpose()
 }
 
@@ -137,6 +137,6 @@ mod tests {
         ] {
             assert_eq!(shown(&format!("{{{{ {expression} }}}}")).unwrap(), want, "{expression}");
         }
-        assert_eq!(shown("{{ '1.5'|whole }}").unwrap_err().detail(), Some("want a whole number, such as 3"));
+        assert_eq!(shown("{{ '1.5'|whole }}").unwrap_err().detail(), Some("expected a whole number, such as 3"));
     }
 }

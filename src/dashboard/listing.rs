@@ -21,7 +21,7 @@ pub(crate) fn listing(list: &Value, query: &Value, options: Kwargs) -> Result<Va
     let is_unknown = |sort: &mut String| rows.iter().all(|row| field(row, sort.trim_start_matches('-')).is_none());
     if let Some(unknown) = sort.take_if(is_unknown) {
         ignored.push(format!(
-            "no row has `{}` to sort by, so the order is the usual one",
+            "cannot sort by `{}`, so the default order is used",
             unknown.trim_start_matches('-')
         ));
     }
@@ -76,7 +76,7 @@ mod tests {
         assert_eq!(shown("{'page': '9'}"), "C-x; 3; 2; there is no page `9`, so this is page 2");
         assert_eq!(shown("{'page': '2'}"), "C-x; 3; 2");
         assert_eq!(shown("{'page': 'x'}"), "a b-x; 3; 1; there is no page `x`, so this is page 1");
-        assert_eq!(shown("{'sort': '-z'}"), "a b-x; 3; 1; no row has `z` to sort by, so the order is the usual one");
+        assert_eq!(shown("{'sort': '-z'}"), "a b-x; 3; 1; cannot sort by `z`, so the default order is used");
         assert_eq!(shown("{'sort': '-a.n'}"), "b-x C-x; 3; 1");
         assert_eq!(shown("{'q': 'X c'}"), "C-x; 1; 1");
     }

@@ -41,8 +41,8 @@ pub(crate) fn not_found() -> Problem {
 }
 
 pub(crate) fn own_fault(error: impl std::fmt::Display) -> Problem {
-    tracing::error!(%error, "a page cannot be made");
-    Problem::new(Reason::Failed, "the dashboard has met a fault of its own").hint("the server's log says where")
+    tracing::error!(%error, "cannot render a page");
+    Problem::new(Reason::Failed, "the dashboard had an internal error").hint("see the server's log for details")
 }
 
 impl Visit {
@@ -138,7 +138,7 @@ impl Visit {
         let body = Some(self.evaluate(&call.body, values)?).filter(|body| !body.is_null());
         let mut request = Request::new(body.map_or_else(Body::empty, |body| body.to_string().into()));
         *request.method_mut() = route.method.clone();
-        let too_long = |_| Problem::new(Reason::Invalid, "the address is too long");
+        let too_long = |_| Problem::new(Reason::Invalid, "the URL is too long");
         *request.uri_mut() = with_query("/", &self.query(call, values)?).parse().map_err(too_long)?;
         *request.extensions_mut() = self.head.extensions.clone();
         let headers = request.headers_mut();

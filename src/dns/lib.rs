@@ -37,7 +37,7 @@ pub struct Resolver(TokioResolver);
 /// When it is none.
 pub fn server(text: &str) -> Result<SocketAddr, Error> {
     let address = text.parse().or_else(|_| text.parse().map(|address| SocketAddr::new(address, PORT)));
-    address.map_err(|_| Error(format!("want the address of a DNS server, such as 192.0.2.53:53, found {text:?}")))
+    address.map_err(|_| Error(format!("expected the address of a DNS server, such as 192.0.2.53:53, found {text:?}")))
 }
 
 impl Resolver {

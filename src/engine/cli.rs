@@ -30,7 +30,8 @@ use platform::Platform;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
 pub struct Global {
-    /// Path to the kubeconfig file [default: $KUBECONFIG, then ~/.kube/config, then the pod's service account, then that of k3s or its like on this machine]
+    /// Path to the kubeconfig file [default: $KUBECONFIG, then ~/.kube/config, then the pod's service account, then the
+    /// kubeconfig of k3s or a similar distribution on this machine]
     #[arg(long, global = true, value_name = "FILE")]
     pub kubeconfig: Option<std::path::PathBuf>,
     /// Context of the kubeconfig to use; for `build`, the build context

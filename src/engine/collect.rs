@@ -147,7 +147,7 @@ impl<'a> Asker<'a> {
                 facilities::version_for(&version, &families)
             }
             ApiAnswer::No { message, .. } => {
-                Check::SERVER_VERSION.warn(format!("not known: {message}"), "ask for it by hand")
+                Check::SERVER_VERSION.warn(format!("not known: {message}"), "check this manually")
             }
         })
     }
@@ -258,7 +258,7 @@ impl<'a> Asker<'a> {
                     let demand = self.demand(namespace).await?;
                     let found = namespaces::quotas(namespace, &quotas, &demand);
                     if found.is_empty() {
-                        let message = format!("namespace \"{namespace}\" has room for what is to come");
+                        let message = format!("the quota of namespace \"{namespace}\" is large enough for the installation");
                         findings.push(Check::QUOTA.ok(message));
                     }
                     findings.extend(found);

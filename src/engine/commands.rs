@@ -45,7 +45,7 @@ enum Verb {
     },
     /// Write a man page of every command to a folder
     Man {
-        /// Folder, such as /usr/local/share/man/man1; made if it is not there
+        /// Folder, such as /usr/local/share/man/man1; created if it does not exist
         dir: std::path::PathBuf,
     },
 }
@@ -138,8 +138,8 @@ fn server(platform: &Platform, roles: Roles) -> Command {
     }
     let about = about_server(platform);
     let opening = format!(
-        "{about}.\n\nA process runs roles of one family, and `--roles NAME --help` shows their options. Those below \
-         are for: {}.",
+        "{about}.\n\nA process runs roles of one family, and `--roles NAME --help` shows their options. The \
+             options below are for: {}.",
         roles.names.join(", ")
     );
     // The flags bring an `about` that knows only their own roles, so the help leaves that out. A man page has no

@@ -81,7 +81,7 @@ pub enum ImageError {
         source: io::Error,
     },
     /// It is no executable that can run in an image.
-    #[error("executable \"{path}\" cannot be the image of {arch}")]
+    #[error("executable \"{path}\" cannot be used for the {arch} image")]
     Unfit {
         /// The path.
         path: String,
@@ -144,11 +144,12 @@ impl ImageError {
         };
         Some(match source {
             elf::ElfError::Machine { .. } => {
-                "name each executable's own architecture: --executable ARCH=PATH".to_owned()
+                "give the architecture of each executable: --executable ARCH=PATH".to_owned()
             }
             elf::ElfError::NotElf | elf::ElfError::Malformed(_) => {
                 format!(
-                    "an image holds Linux executables: build one for {arch} and name it with --executable {arch}=PATH"
+                    "an image contains Linux executables: build one for {arch} and pass it with --executable \
+                         {arch}=PATH"
                 )
             }
         })

@@ -20,10 +20,10 @@ const MAX_PAUSE_SECONDS: u64 = 60;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The address cannot be used.
-    #[error("the forge's URL must begin with https:// or http:// and hold no credentials")]
+    #[error("the Git server's URL must begin with https:// or http:// and contain no credentials")]
     Address,
     /// No answer came.
-    #[error("cannot reach the forge")]
+    #[error("cannot reach the Git server")]
     Send(#[source] reqwest::Error),
     /// The forge refused.
     #[error("{request} answered {status}: {said}")]
@@ -38,7 +38,7 @@ pub enum Error {
         hint: Option<String>,
     },
     /// The answer is not what this kind of forge sends.
-    #[error("the answer of {0} is not understood; is this the API of that kind of forge?")]
+    #[error("cannot understand the response of {0}; check the URL and the kind of forge")]
     Answer(String),
 }
 
@@ -163,7 +163,7 @@ impl Forge {
             if !again || is_too_long || attempt == ATTEMPTS {
                 let said = printable::line(&text.replace(&self.token, "***"), 400);
                 let hint = match pause.filter(|_| is_limited) {
-                    Some(seconds) => Some(format!("the forge limits requests: try again in {seconds} s")),
+                    Some(seconds) => Some(format!("the Git server's rate limit is exceeded: try again in {seconds} s")),
                     None => self.hint(status, path, &said),
                 };
                 return Err(Error::Refused { request: format!("{method} {url}"), status, said, hint });
@@ -184,7 +184,7 @@ impl Forge {
     fn hint(&self, status: StatusCode, path: &str, said: &str) -> Option<String> {
         let (variable, right) = (self.kind.token_variable(), self.kind.right(path));
         Some(match status.as_u16() {
-            code if code == 429 || said.contains("rate limit") => "the forge limits requests: try again later".into(),
+            code if code == 429 || said.contains("rate limit") => "the Git server's rate limit is exceeded: try again later".into(),
             300..=399 => "the repository has moved: correct the remote's URL".into(),
             401 => format!("the token in {variable} is wrong or has expired"),
             403 if said.contains("GitHub Actions is not permitted") => {

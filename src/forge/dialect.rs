@@ -60,7 +60,7 @@ impl FromStr for Kind {
             "github" => Ok(Self::GitHub),
             "gitlab" => Ok(Self::GitLab),
             "gitea" | "forgejo" => Ok(Self::Gitea),
-            _ => Err("want github, gitlab, gitea or forgejo"),
+            _ => Err("expected github, gitlab, gitea or forgejo"),
         }
     }
 }

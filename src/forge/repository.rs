@@ -74,10 +74,10 @@ impl Repository {
     pub async fn open(kind: Kind, url: &str, token: &str, authorities: &[u8], guard: &Guard) -> Result<Self, Trouble> {
         let (url, token) = (api_of(kind, url)?, token.trim().to_owned());
         if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(Trouble::new("the token holds a space or an unusual character", "copy it again"));
+            return Err(Trouble::new("the token contains a space or an unusual character", "copy the token again"));
         }
         let tls = tls::config(authorities)
-            .map_err(|error| Trouble::new(error.to_string(), "an administrator mends the value registries.caBundle"))?;
+            .map_err(|error| Trouble::new(error.to_string(), "an administrator must fix the value registries.caBundle"))?;
         let (host, http) = (url.host_str().unwrap_or_default().to_owned(), client(&url, tls.clone(), guard).await?);
         let account = Key::new(&token, &url.origin().ascii_serialization());
         Ok(Self { kind, host, url: url.into(), token, http, tls, guard: guard.clone(), cache: Arc::default(), account })
@@ -174,14 +174,14 @@ impl Repository {
     async fn all(&self, need: Need, path: &str, pointer: &str) -> Result<Vec<Value>, Trouble> {
         let listing = self.list(need, path, pointer, MOST_PAGES).await?;
         if !listing.is_whole {
-            let message = format!("{} lists more than {MOST_PAGES} pages when asked to {}", self.host, need.action());
-            return Err(Trouble::new(message, "no more are read"));
+            let message = format!("{} returned more than {MOST_PAGES} pages when asked to {}", self.host, need.action());
+            return Err(Trouble::new(message, "no further pages are read"));
         }
         Ok(listing.items)
     }
 
     fn not_understood(&self) -> Trouble {
-        let message = format!("{} does not answer as {} does", self.host, self.kind.title());
+        let message = format!("{} does not respond like a {} server", self.host, self.kind.title());
         Trouble::new(message, "check the address and the kind of forge")
     }
 }
@@ -206,7 +206,7 @@ fn api_of(kind: Kind, remote: &str) -> Result<Url, Trouble> {
         let address = Address { origin, repository: names.join("/") };
         Url::parse(&format!("{}/{}", address.api(kind), kind.repository_path(&address.repository))).ok()
     };
-    let want = "want a URL such as https://github.com/acme/shop, without a user or a token";
+    let want = "expected a URL such as https://github.com/acme/shop, without a user or a token";
     read().ok_or_else(|| Trouble::new("that is not the address of a repository", want))
 }
 
@@ -244,7 +244,7 @@ fn hash(text: &str) -> Result<String, Trouble> {
     if matches!(text.len(), 40 | 64) && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(text.to_ascii_lowercase());
     }
-    Err(Trouble::new(format!("{:?} is no commit", printable::line(text, 70)), "want a whole hash"))
+    Err(Trouble::new(format!("{:?} is not a commit hash", printable::line(text, 70)), "use the full hash"))
 }
 
 #[cfg(test)]

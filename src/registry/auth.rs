@@ -115,7 +115,7 @@ impl Client {
         login: &Login,
     ) -> Result<String, Error> {
         let realm = parameters.get("realm").and_then(|realm| Url::parse(realm).ok());
-        let realm = realm.ok_or_else(|| request.protocol("its challenge names no token service"))?;
+        let realm = realm.ok_or_else(|| request.protocol("the registry's challenge names no token service"))?;
         self.may_follow(request, &realm)?;
         let own =
             format!("repository:{}:{}", request.repository.path(), if request.push { "pull,push" } else { "pull" });
@@ -134,13 +134,13 @@ impl Client {
         match open.response.status().as_u16() {
             200 => {}
             // It must not pass for the registry's word that a tag is free, or that there is no signature.
-            404 => return Err(request.protocol("its token service answered 404")),
+            404 => return Err(request.protocol("the registry's token service answered 404")),
             _ => return Err(self.refusal(request, open).await),
         }
         let answer: Value =
             bko_base::json::from_slice(&open.body(1 << 20).await?.unwrap_or_default()).unwrap_or_default();
         let token = ["token", "access_token"].iter().find_map(|name| answer[name].as_str().filter(|t| !t.is_empty()));
-        token.map(str::to_owned).ok_or_else(|| request.protocol("its token service gave no token"))
+        token.map(str::to_owned).ok_or_else(|| request.protocol("the registry's token service returned no token"))
     }
 
     fn token_request<'a>(

@@ -67,7 +67,7 @@ impl Copying<'_> {
         Box::pin(async move {
             let (client, digest) = (self.client, &node.descriptor.digest);
             if depth > DEPTH || self.seen.len() > MANIFESTS {
-                return Err(Error::invalid(self.from, &"it nests or attaches too many manifests"));
+                return Err(Error::invalid(self.from, &"the artifact nests or attaches too many manifests"));
             }
             if !self.seen.insert(digest.clone()) {
                 return Ok(());

@@ -112,7 +112,7 @@ impl Credentials {
         let program = format!("docker-credential-{helper}");
         let failed = |why: String| Error::Configure(format!("{program:?} gave no credentials for \"{host}\": {why}"));
         if helper.contains(['/', '\\']) {
-            return Err(failed("want the name of a program, not a path".into()));
+            return Err(failed("expected the name of a program, not a path".into()));
         }
         let server = if host == DOCKER_HUB { "https://index.docker.io/v1/" } else { host };
         let output = tokio::time::timeout(HELPER_LIMIT, self.run(&program, server)).await;

@@ -74,7 +74,7 @@ pub enum Error {
         why: String,
     },
     /// The content is not what its digest says.
-    #[error("the download is not {wanted}, but {found}")]
+    #[error("the download has digest {found} instead of {wanted}")]
     Mismatch {
         /// What was asked for.
         wanted: Digest,
@@ -82,7 +82,7 @@ pub enum Error {
         found: Digest,
     },
     /// A download made no progress several times in a row.
-    #[error("{digest} ended early {attempts} times: {last}")]
+    #[error("the download of {digest} was interrupted {attempts} times: {last}")]
     Cut {
         /// The blob.
         digest: Digest,
@@ -92,7 +92,7 @@ pub enum Error {
         last: Box<Error>,
     },
     /// The tag names other content.
-    #[error("\"{reference}\" is taken: it is {existing}, and this is {wanted}")]
+    #[error("\"{reference}\" already exists with digest {existing}, but the new content has digest {wanted}")]
     Taken {
         /// Repository and tag.
         reference: String,
@@ -147,14 +147,14 @@ impl Error {
                  the server in the cluster needs the same in its values registries.caBundle or registries.http"
             }
             (Self::Status { detail, .. }, Some(400 | 415)) if detail.contains("vnd.infoblox.dk") => {
-                "the registry takes only media types that it knows: build or push the package with --standard-types"
+                "the registry accepts only media types that it knows: build or push the package with --standard-types"
             }
             (Self::Status { detail, .. }, Some(400 | 415)) if detail.contains("vnd.dev.sigstore.bundle") => {
-                "the registry takes only media types that it knows: sign with --form sig"
+                "the registry accepts only media types that it knows: sign with --form sig"
             }
             (Self::Taken { .. }, _) => "a version is never overwritten: choose a new version",
             (_, Some(401)) => "run `docker login`, or set DK_REGISTRY, DK_REGISTRY_USER and DK_REGISTRY_TOKEN",
-            (_, Some(403)) => "the account lacks the right to do this in that repository",
+            (_, Some(403)) => "the account does not have permission to do this in that repository",
             (_, Some(404)) => "check the name and the version; some registries hide what an account may not read",
             (_, Some(429)) => "try again later, or limit the requests with --registry-rate",
             _ => return None,
@@ -198,7 +198,7 @@ impl Error {
 
 fn explain(error: &rustls::Error) -> String {
     match error {
-        rustls::Error::InvalidMessage(_) => "it does not speak TLS".to_owned(),
+        rustls::Error::InvalidMessage(_) => "the server does not speak TLS".to_owned(),
         rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer) => {
             "its certificate is signed by an unknown authority".to_owned()
         }

@@ -83,7 +83,7 @@ impl Client {
         let answer = self.call(&request).await?;
         // A page about maintenance is an outage, not a verdict on the content.
         if header(&answer.headers, "content-type").is_some_and(|kind| kind.starts_with("text/html")) {
-            return Err(request.protocol("the answer is a web page"));
+            return Err(request.protocol("the response is a web page"));
         }
         reference.digest.iter().try_for_each(|wanted| expect(wanted, Digest::of(&answer.body)))?;
         Fetched::parse(answer.body).map_err(|error| Error::invalid(reference, &error))
@@ -95,7 +95,7 @@ impl Client {
             let (mut request, mut tags) = (Request::new(Method::GET, repository, "tags/list".into()), Vec::new());
             for page in self.pages(&mut request).await? {
                 let page: Tags =
-                    bko_base::json::from_slice(&page).map_err(|_| request.protocol("the answer is no list"))?;
+                    bko_base::json::from_slice(&page).map_err(|_| request.protocol("the response is not a list"))?;
                 tags.extend(page.tags.into_iter().flatten().filter(|tag| repository.tagged(tag).is_ok()));
             }
             Ok(tags)
@@ -105,7 +105,7 @@ impl Client {
     /// A blob of at most `limit` bytes.
     pub async fn blob(&self, repository: &Repository, blob: &Descriptor, limit: u64) -> Result<Bytes, Error> {
         if blob.size > limit {
-            let why = format!("it has {} bytes, want {limit} at most", blob.size);
+            let why = format!("it has {} bytes; expected {limit} at most", blob.size);
             return Err(Error::invalid(&repository.at(&blob.digest), &why));
         }
         let mut bytes = Vec::new();
@@ -209,7 +209,7 @@ impl Client {
         match position == blob.size {
             true => Ok(()),
             false if Digest::from_hash(download.hash.clone().finish().as_ref()) == blob.digest => Err(wrong_size()),
-            false => Err(Error::unreachable(at.host(), "the answer is cut")),
+            false => Err(Error::unreachable(at.host(), "the response is truncated")),
         }
     }
 }

@@ -84,7 +84,7 @@ impl Client {
         begin.header = Some(("content-length", "0".into()));
         let begun = self.call_once(&begin).await?;
         let location = header(&begun.headers, "location").and_then(|location| begun.url.join(location).ok());
-        let mut location = location.ok_or_else(|| begin.protocol("the registry names no place for the upload"))?;
+        let mut location = location.ok_or_else(|| begin.protocol("the registry returned no upload location"))?;
         location.query_pairs_mut().append_pair("digest", blob.digest.as_str());
         let mut finish = Request::new(Method::PUT, to, "blobs/uploads/".into());
         finish.header = Some(("content-type", "application/octet-stream".into()));
@@ -162,7 +162,7 @@ impl Client {
                 if self.holds(&reference, &wanted).await? {
                     return Ok(outcome);
                 }
-                let lost = || Error::unreachable(to.host(), "a tag that it accepted is not there");
+                let lost = || Error::unreachable(to.host(), "a tag that the registry accepted does not exist");
                 backoff.after(written.err().unwrap_or_else(lost)).await?;
             }
         })

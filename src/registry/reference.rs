@@ -12,7 +12,7 @@ pub(crate) const DOCKER_HUB: &str = "docker.io";
 
 /// A text that is no digest, repository or reference.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is no {want}")]
+#[error("{text:?} is not a valid {want}")]
 pub struct ParseError {
     text: String,
     want: &'static str,
@@ -56,7 +56,7 @@ impl FromStr for Digest {
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let hex = text.strip_prefix("sha256:").unwrap_or_default();
         let valid = hex.len() == 64 && hex.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-        valid.then(|| Self(text.to_owned())).ok_or_else(|| refuse(text, "digest: want sha256: and 64 digits"))
+        valid.then(|| Self(text.to_owned())).ok_or_else(|| refuse(text, "digest: expected sha256: and 64 digits"))
     }
 }
 
@@ -88,7 +88,7 @@ impl Repository {
     /// `registry` does not begin with a host, or the path is not valid.
     pub fn under(registry: &str, path: &str) -> Result<Self, ParseError> {
         if !registry.split('/').next().is_some_and(|host| names_host(host) && is_host(host)) {
-            return Err(refuse(registry, "registry: want HOST, HOST:PORT or HOST/PREFIX"));
+            return Err(refuse(registry, "registry: expected HOST, HOST:PORT or HOST/PREFIX"));
         }
         format!("{}/{path}", registry.trim_end_matches('/')).parse()
     }
@@ -110,7 +110,7 @@ impl Repository {
     pub fn tagged(&self, tag: &str) -> Result<Reference, ParseError> {
         let characters = tag.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte));
         if !characters || !(1..=128).contains(&tag.len()) || tag.starts_with(['.', '-']) {
-            return Err(refuse(tag, "tag: want up to 128 letters, digits, \"_\", \".\" and \"-\""));
+            return Err(refuse(tag, "tag: expected up to 128 letters, digits, \"_\", \".\" and \"-\""));
         }
         Ok(Reference { repository: self.clone(), tag: Some(tag.to_owned()), digest: None })
     }
@@ -132,7 +132,7 @@ impl FromStr for Repository {
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let (host, path) = text.split_once('/').filter(|(host, _)| names_host(host)).unwrap_or((DOCKER_HUB, text));
         if !is_host(host) || text.len() > 255 || !path.split('/').all(is_component) {
-            return Err(refuse(text, "repository: want HOST[:PORT]/NAME in lower case, without a scheme"));
+            return Err(refuse(text, "repository: expected HOST[:PORT]/NAME in lower case, without a scheme"));
         }
         let host = canonical(host);
         let library = if host == DOCKER_HUB && !path.contains('/') { "library/" } else { "" };

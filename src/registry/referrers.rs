@@ -67,7 +67,7 @@ impl Client {
                 Some(entries) => found.extend(entries),
                 // Some registries answer every path. An outage would spoil the read of the tag too.
                 None if number == 0 => return Ok(None),
-                None => return Err(request.protocol("the answer is no index")),
+                None => return Err(request.protocol("the response is not an index")),
             }
         }
         Ok(Some(found))
@@ -77,7 +77,7 @@ impl Client {
         let reference = at.tagged(&tag(subject))?;
         match optional(self.origin().manifest(&reference).await)? {
             Some(found) if found.descriptor.media_type == IMAGE_INDEX => Ok(found.manifest.manifests),
-            Some(_) => Err(Error::invalid(&reference, &"it is no index of referrers")),
+            Some(_) => Err(Error::invalid(&reference, &"the manifest is not an index of referrers")),
             None => Ok(Vec::new()),
         }
     }

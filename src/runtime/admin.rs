@@ -58,7 +58,7 @@ pub fn routes(registry: Arc<Registry>, readiness: Readiness) -> Router {
 async fn health() -> impl IntoResponse {
     let Some(object) = liveness::stuck_object() else { return (StatusCode::OK, String::new()) };
     let minutes = liveness::PASS_TIMEOUT.as_secs() / 60;
-    tracing::error!(object.name = object, minutes, "a pass is stuck, so this process needs a restart");
+    tracing::error!(object.name = object, minutes, "a reconciliation is stuck, so this process needs a restart");
     (StatusCode::SERVICE_UNAVAILABLE, format!("a pass has been running for more than {minutes} minutes\n"))
 }
 

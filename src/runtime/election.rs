@@ -60,14 +60,14 @@ pub fn identity() -> String {
 /// The flags of the election, under the names that Kubernetes' own controllers give them.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct ElectionArgs {
-    /// Reconcile on one replica only; switch off for a single process
+    /// Reconcile on one replica only; disable this for a single process
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = true, action = clap::ArgAction::Set)]
     pub leader_elect: bool,
     /// How long others wait for a leader that has stopped renewing its Lease; whole seconds, at most 1h
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = whole_seconds::<3600>)]
     leader_elect_lease_duration: Duration,
-    /// How long a leader that cannot renew goes on leading; at most the lease duration less the retry period
+    /// How long a leader that cannot renew its Lease keeps leading; at most the lease duration minus the retry period
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = at_most_an_hour)]
     leader_elect_renew_deadline: Duration,
     /// How often the leader renews its Lease; less than the renew deadline

@@ -23,7 +23,7 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
 pub fn read_from(source: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if source.take(LARGEST as u64 + 1).read_to_end(&mut bytes)? > LARGEST {
-        let why = format!("it has more than {} MiB, which is the most that is read", LARGEST >> 20);
+        let why = format!("the file is larger than the limit of {} MiB", LARGEST >> 20);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, why));
     }
     Ok(bytes)

@@ -30,7 +30,7 @@ pub struct ControllerArgs {
 pub fn read_key(path: &Path) -> anyhow::Result<Vec<u8>> {
     let flag = || format!("--key-file {}", path.display());
     let key = crate::file::read(path).with_context(flag)?;
-    ensure!(key.len() >= SHORTEST_KEY, "{}: want at least {SHORTEST_KEY} bytes, found {}", flag(), key.len());
+    ensure!(key.len() >= SHORTEST_KEY, "{}: expected at least {SHORTEST_KEY} bytes, found {}", flag(), key.len());
     Ok(key)
 }
 

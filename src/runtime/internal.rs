@@ -83,7 +83,7 @@ pub enum AskError {
     #[error("{0} answered {1}")]
     Status(SocketAddr, StatusCode),
     /// Not what was expected.
-    #[error("{0} answered something else: {1}")]
+    #[error("{0} sent an unexpected response: {1}")]
     Body(SocketAddr, String),
     /// Too late.
     #[error("{0} did not answer within {1:?}")]

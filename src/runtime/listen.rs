@@ -18,7 +18,7 @@ pub enum ListenAddress {
 
 /// Not a listen address.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("\"{0}\" is not a listen address; want \":PORT\", \"ADDRESS:PORT\" or \"[IPV6]:PORT\"")]
+#[error("\"{0}\" is not a listen address; expected \":PORT\", \"ADDRESS:PORT\" or \"[IPV6]:PORT\"")]
 pub struct ParseListenAddress(String);
 
 impl FromStr for ListenAddress {

@@ -29,7 +29,7 @@ impl Stop {
     /// For messages.
     pub fn word(self) -> &'static str {
         match self {
-            Self::HangUp => "the terminal has gone away",
+            Self::HangUp => "the terminal was closed",
             Self::Interrupt => "interrupted",
             Self::Terminate => "terminated",
         }

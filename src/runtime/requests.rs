@@ -26,10 +26,10 @@ const LONGEST_MESSAGE: usize = 1000;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// Somebody has written since the pass looked.
-    #[error("an object has changed meanwhile")]
+    #[error("an object was changed concurrently")]
     Overtaken,
     /// An object of that name exists.
-    #[error("the name is taken by an object that is not ours")]
+    #[error("the name is taken by an object that the platform does not manage")]
     Exists,
     /// The API server has said no.
     #[error("{request}: {message}")]
@@ -302,9 +302,9 @@ mod tests {
     #[tokio::test]
     async fn failures_are_sorted_by_what_a_pass_does_about_them() {
         for (code, body, said) in [
-            (404, "{}", "an object has changed meanwhile"),
-            (409, r#"{"reason": "Conflict"}"#, "an object has changed meanwhile"),
-            (409, r#"{"reason": "AlreadyExists"}"#, "the name is taken by an object that is not ours"),
+            (404, "{}", "an object was changed concurrently"),
+            (409, r#"{"reason": "Conflict"}"#, "an object was changed concurrently"),
+            (409, r#"{"reason": "AlreadyExists"}"#, "the name is taken by an object that the platform does not manage"),
             (403, r#"{"message": "no\nrights"}"#, "PUT /things/a/status: no rights"),
             (502, "a proxy\n", "PUT /things/a/status: a proxy"),
             (200, r#"{"metadata": "hunter2"}"#, "PUT /things/a/status: the answer is not valid at byte 22"),

@@ -42,7 +42,7 @@ pub enum TlsError {
     #[error("\"{}\" has no private key in PEM", .0.display())]
     NoKey(PathBuf),
     /// They do not belong together, or are of a kind that is not served.
-    #[error("the certificate of \"{}\" and the key of \"{}\" do not serve", .0.certificate.display(), .0.key.display())]
+    #[error("the certificate in \"{}\" and the key in \"{}\" cannot be used together", .0.certificate.display(), .0.key.display())]
     Pair(Files, #[source] rustls::Error),
 }
 
@@ -76,7 +76,7 @@ impl Certificate {
         let certificate = Self { files, current: RwLock::default() };
         match certificate.look() {
             Err(TlsError::Read(path, error)) if error.kind() == std::io::ErrorKind::NotFound => {
-                tracing::warn!(file = %path.display(), "no certificate yet: nothing is served over TLS until it is there");
+                tracing::warn!(file = %path.display(), "no certificate yet: nothing is served over TLS until the file exists");
             }
             read => drop(read?),
         }
@@ -105,7 +105,7 @@ impl Certificate {
             match self.look() {
                 Ok(changed) => {
                     if changed {
-                        tracing::info!(file = %self.files.certificate.display(), "serving another certificate");
+                        tracing::info!(file = %self.files.certificate.display(), "loaded a new certificate");
                     }
                     complaint = None;
                 }
@@ -113,7 +113,7 @@ impl Certificate {
                     let said = error.to_string();
                     if complaint.as_ref() != Some(&said) {
                         let cause = std::error::Error::source(&error).map(ToString::to_string);
-                        tracing::error!(error = said, cause, "keeping the certificate as it was");
+                        tracing::error!(error = said, cause, "keeping the previous certificate");
                         complaint = Some(said);
                     }
                 }

@@ -90,7 +90,7 @@ fn without_content(code: u16, name: &str, message: String) -> String {
     if harmless.iter().any(|start| cause.starts_with(start)) {
         return message;
     }
-    format!("the API server answered {code}; its message is left out, since it may quote the Secret")
+    format!("the API server answered {code}; its message is omitted, since it may quote the Secret")
 }
 
 #[cfg(test)]

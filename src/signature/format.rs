@@ -59,7 +59,7 @@ impl Signature {
         let bundle = Bundle::from_json(&String::from_utf8_lossy(bytes)).map_err(Refusal::unreadable)?;
         let envelope = match &bundle.content {
             SignatureContent::DsseEnvelope(envelope) if envelope.payload_type == IN_TOTO => envelope,
-            _ => return Err(Refusal::unreadable("the bundle holds no in-toto statement")),
+            _ => return Err(Refusal::unreadable("the bundle contains no in-toto statement")),
         };
         let statement: Statement = serde_json::from_slice(envelope.payload.as_bytes()).map_err(Refusal::unreadable)?;
         let claimed = match &bundle.verification_material.content {

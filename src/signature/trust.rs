@@ -19,7 +19,7 @@ use crate::{Refusal, Signer, provider};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TrustError {
     /// The named key is not in PEM, is private, or is several keys.
-    #[error("{0:?} must hold exactly one PEM block \"PUBLIC KEY\", as cosign.pub does")]
+    #[error("{0:?} must contain exactly one PEM block \"PUBLIC KEY\", as cosign.pub does")]
     KeyFormat(String),
     /// The named key is of an unknown algorithm.
     #[error("{0:?} must be an ECDSA P-256 or P-384 key, or an RSA key of 2048 to 8192 bits")]

@@ -21,9 +21,9 @@ struct Cron {
 /// Why an expression cannot be parsed.
 #[derive(Debug, thiserror::Error)]
 enum ParseError {
-    #[error("want five fields: minute, hour, day, month, weekday")]
+    #[error("expected five fields: minute, hour, day, month, weekday")]
     FieldCount,
-    #[error("the {name} {text:?} is invalid, want values from {low} to {high}")]
+    #[error("the {name} {text:?} is invalid; expected values from {low} to {high}")]
     Field { name: &'static str, text: String, low: usize, high: usize },
 }
 
@@ -41,7 +41,7 @@ pub fn check(cron: &str) -> Result<(), String> {
     let Cron { days, months, either, .. } = parse(cron).map_err(|error| error.to_string())?;
     let lengths = [31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
     let exists = months.iter().any(|month| days.iter().any(|day| *day <= lengths[month - 1]));
-    if exists || either { Ok(()) } else { Err("that day never comes".to_owned()) }
+    if exists || either { Ok(()) } else { Err("that date never occurs".to_owned()) }
 }
 
 /// The first start after a time. A local time that the clocks skip has no start, and one that they repeat has two.

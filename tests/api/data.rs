@@ -53,7 +53,7 @@ async fn new_data_says_that_it_is_not_safe_until_it_is_left_out(cluster: Arc<Clu
         ("bucket restore files --as copy", 5, "`bko-install app bucket backup files` takes one"),
         ("volumes restore dta --as copy", 1, "there is no Volume \"dta\""),
         ("volumes restore data --as copy --to 2999-01-01T00:00:00Z", 2, "still to come"),
-        ("volumes restore data --as copy --to yesterday", 2, "want a time"),
+        ("volumes restore data --as copy --to yesterday", 2, "expected a time"),
         ("volumes fetch data a.txt - --backup newest", 2, "want a name such as"),
         ("volumes fetch data a.txt -", 5, "has no such backup"),
         ("volumes update data --retention 7", 2, "backups.retention"),

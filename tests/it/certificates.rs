@@ -189,26 +189,26 @@ fn all_faults_are_reported_at_once_with_file_and_field() {
     let error = parse(&files, &["x.example"]).unwrap_err().to_string();
     insta::assert_snapshot!(error, @r#"
     certs/a.yaml: isuer: unknown field, did you mean "issuer"?
-    certs/a.yaml: runlevel: "rc9" is no runlevel, want rc0 to rc4
+    certs/a.yaml: runlevel: "rc9" is not a runlevel; expected rc0 to rc4
     certs/a.yaml: secret.nam: unknown field, did you mean "name"?
     certs/a.yaml: secret.name: is missing
-    certs/a.yaml: commonName: want text, got a number; quote it
+    certs/a.yaml: commonName: expected text, got a number; quote it
     certs/a.yaml: issuer: is missing
-    certs/a.yaml: usages[0]: "serverauth" is no usage, want serverAuth or clientAuth
-    certs/a.yaml: usages: want serverAuth, clientAuth or both
+    certs/a.yaml: usages[0]: "serverauth" is not a usage; expected serverAuth or clientAuth
+    certs/a.yaml: usages: expected serverAuth, clientAuth or both
     certs/a.yaml: dnsNames[0]: undefined value: `nope` is undefined (in <string>:1)
     certs/a.yaml: dnsNames[3].each: "gone" is no value
-    certs/a.yaml: dnsNames[1]: "a..b" is no DNS name, nor a wildcard such as *.example.org
-    certs/a.yaml: dnsNames[2]: "*.1.2.3.4" is no DNS name, nor a wildcard such as *.example.org
-    certs/a.yaml: dnsNames[4]: "-x.example" is no DNS name, nor a wildcard such as *.example.org
-    certs/a.yaml: ipAddresses[0]: want an address such as 127.0.0.1, got "localhost"
+    certs/a.yaml: dnsNames[1]: "a..b" is not a DNS name or a wildcard such as *.example.org
+    certs/a.yaml: dnsNames[2]: "*.1.2.3.4" is not a DNS name or a wildcard such as *.example.org
+    certs/a.yaml: dnsNames[4]: "-x.example" is not a DNS name or a wildcard such as *.example.org
+    certs/a.yaml: ipAddresses[0]: expected an address such as 127.0.0.1, got "localhost"
     certs/a.yaml: renewBefore: must be shorter than lifetime, or every run would renew
-    certs/b.yaml: want a mapping, got a list
+    certs/b.yaml: expected a mapping, got a list
     certs/c.yaml: not YAML: did not find expected node content at line 2 column 1, while parsing a flow node
     certs/d.yaml: commonName: " " renders to nothing
     certs/d.yaml: issuer: an authority has none
-    certs/d.yaml: lifetime: want a duration from 1h to 36500d such as 365d, got "soon"
-    certs/d.yaml: renewBefore: want a duration from 1h to 36500d such as 365d, got "0s"
+    certs/d.yaml: lifetime: expected a duration from 1h to 36500d such as 365d, got "soon"
+    certs/d.yaml: renewBefore: expected a duration from 1h to 36500d such as 365d, got "0s"
     "#);
 }
 
@@ -223,10 +223,10 @@ fn declarations_that_disagree_with_one_another_are_refused() {
     let files = [("certs/a.yaml".to_owned(), leaf("a", "s", "ca")), ("certs/b.yaml".to_owned(), leaf("a", "s", "a"))];
     let error = parse(&files, &[]).unwrap_err().to_string();
     insta::assert_snapshot!(error, @r#"
-    certs/a.yaml: issuer: "ca" is no authority declared here
+    certs/a.yaml: issuer: "ca" is not an authority that is declared here
     certs/b.yaml: name: "a" is declared in certs/a.yaml already
     certs/b.yaml: secret: "n/s" is the Secret of certs/a.yaml already
-    certs/b.yaml: issuer: "a" is no authority declared here
+    certs/b.yaml: issuer: "a" is not an authority that is declared here
     "#);
 }
 
@@ -379,7 +379,7 @@ fn a_leaf_whose_authority_s_key_is_elsewhere_is_never_written() {
     let daemon = spec(&case.specs, "daemon");
     assert_eq!(decide_leaf(daemon, None, Authority::NotHeld, now()), Decision::Blocked(Reason::Missing));
     let tls = renamed(&case.daemon, &[("ca.pem", "ca.crt"), ("cert.pem", "tls.crt"), ("key.pem", "tls.key")]);
-    assert_eq!(case.decide(&tls, now()), Decision::Provided(vec![]), "cert-manager keeps it");
+    assert_eq!(case.decide(&tls, now()), Decision::Provided(vec![]), "cert-manager manages it");
 }
 
 #[test]
@@ -526,7 +526,7 @@ fn an_adopted_installation_is_left_alone_and_its_gaps_are_told_with_a_command() 
     assert!(adopted.iter().all(|o| o.data.is_none()));
     let warnings: Vec<_> = adopted.iter().flat_map(|o| &o.warnings).collect();
     insta::assert_snapshot!(warnings[0], @r#"
-    certificate "buildkit-builds/buildkit-daemon-certs": it does not cover *.new.example; hand its authority over, and the next run issues it:
+    certificate "buildkit-builds/buildkit-daemon-certs": it does not cover *.new.example; add its authority to the cluster, and the next run issues the certificate:
       kubectl --namespace buildkit-operator create secret generic buildkit-operator-ca --from-file=ca.pem=ca.pem --from-file=ca-key.pem=ca-key.pem --dry-run=client --output=yaml | kubectl apply --server-side --filename=-
     "#);
     assert_eq!(warnings.len(), 1);
@@ -546,8 +546,8 @@ fn a_missing_secret_that_nobody_can_sign_fails_with_the_command() {
     let error = materialise(&specs, &live, now()).unwrap_err();
     assert!(matches!(error, IssueError::AuthorityKeyMissing { .. }));
     insta::assert_snapshot!(format!("{error}\n{}", error.hint().unwrap()), @r#"
-    certificate Secrets "buildkit-builds/buildkit-client-certs" (there is no such Secret) must be issued, and no usable key of their authority is held
-    hand the authority over, then run this again:
+    certificate Secrets "buildkit-builds/buildkit-client-certs" (there is no such Secret) must be issued, but the cluster has no usable key of their authority
+    add the authority's certificate and key to the cluster, then run this again:
       kubectl --namespace buildkit-operator create secret generic buildkit-operator-ca --from-file=ca.pem=ca.pem --from-file=ca-key.pem=ca-key.pem --dry-run=client --output=yaml | kubectl apply --server-side --filename=-
     "#);
 }
@@ -578,7 +578,7 @@ fn the_api_s_certificate_is_issued_where_that_can_be_and_is_missed_nowhere() {
     let adopted = materialise(&all, &live, now()).unwrap();
     assert_eq!(outcome(&adopted, "api").decision.word(), "provided");
     let warnings: Vec<_> = adopted.iter().flat_map(|o| &o.warnings).collect();
-    assert!(warnings[0].starts_with("certificate \"buildkit-operator/buildkit-operator-api-certs\": there is no such Secret; hand its authority over"), "{warnings:?}");
+    assert!(warnings[0].starts_with("certificate \"buildkit-operator/buildkit-operator-api-certs\": there is no such Secret; add its authority to the cluster"), "{warnings:?}");
     assert_eq!(warnings.len(), 1);
 }
 

@@ -46,10 +46,10 @@ fn one_value_names_the_resolvers_of_daemons_forks_and_apps() {
     let own = resolvers(&["networkPolicy.dnsPeers=[{ipBlock: {cidr: 172.20.0.10/32}}]"]);
     assert_eq!(own, json!([{"ipBlock": {"cidr": "172.20.0.10/32"}}]));
     for (peers, want) in [
-        ("[]", "want at least one peer"),
-        ("[{}]", "want either ipBlock"),
-        ("[{ipBlock: {cidr: 10.0.0.10/32}, podSelector: {}}]", "want either ipBlock"),
-        ("[{ipBlock: {cidr: 10.0.0.10}}]", "want networks such as"),
+        ("[]", "expected at least one peer"),
+        ("[{}]", "expected either ipBlock"),
+        ("[{ipBlock: {cidr: 10.0.0.10/32}, podSelector: {}}]", "expected either ipBlock"),
+        ("[{ipBlock: {cidr: 10.0.0.10}}]", "expected networks such as"),
         ("[{ipBlok: {cidr: 10.0.0.10/32}}]", "ipBlok"),
     ] {
         let faults = embedded("default", &[&format!("networkPolicy.dnsPeers={peers}")]).err().unwrap().to_string();

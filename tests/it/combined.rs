@@ -46,7 +46,7 @@ fn later_profiles_win_and_a_base_counts_once() {
     for (profiles, said) in [
         ("eks,aps", "did you mean \"apps\""),
         ("eks,", "--profile: unknown profile \"\""),
-        ("eks,apps,gke", "--profile: profiles \"eks\" and \"gke\" are for two clouds"),
+        ("eks,apps,gke", "--profile: profiles \"eks\" and \"gke\" are for different clouds"),
     ] {
         let faults = resolved(&request(profiles, &[])).unwrap_err();
         assert!(faults.contains(said), "{profiles}: {faults}");

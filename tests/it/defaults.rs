@@ -85,7 +85,7 @@ fn an_earlier_default_is_checked_like_a_value() {
     let values = "description: d\nvalues: {size: {type: int, default: 1, description: d}}\nearlierDefaults: {size: x, other: 2}\n";
     let said = Bundle::parse([("manifests/a/component.yaml".to_owned(), values.to_owned())], &[]).unwrap_err();
     for fault in
-        ["earlier default of \"size\": want an integer", "earlier default of \"other\": it is no value of this"]
+        ["earlier default of \"size\": want an integer", "earlier default of \"other\": not a value of this"]
     {
         assert!(said.to_string().contains(fault), "{said}");
     }

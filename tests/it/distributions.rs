@@ -196,7 +196,7 @@ fn pods_and_programs_with_the_ports_are_named() {
     assert_only(&judged("v1.34.3", pod("shop", "proxy")), Fail, "remove pod shop/proxy");
     let mut ended = pod("shop", "proxy");
     ended["status"] = json!({"phase": "Succeeded"});
-    assert_only(&judged("v1.34.3", ended), Ok, "nothing is seen");
+    assert_only(&judged("v1.34.3", ended), Ok, "nothing else seems");
 
     let two = [node("box", "v1.34.3"), node("free", "v1.34.3")];
     let observed = cluster("", &[(NODES, &two), (PODS, &[pod("shop", "proxy")])]);
@@ -205,7 +205,7 @@ fn pods_and_programs_with_the_ports_are_named() {
 
     let host = Host { nodes: ["box".to_owned()].into(), listening: [22, 80].into(), ..Host::default() };
     let observed = Observed { host: Some(host.clone()), ..cluster(K3S, &[]) };
-    assert_only(&ports::judge(&rendered, &observed), Fail, "a program of this machine has port 80 of node \"box\"");
+    assert_only(&ports::judge(&rendered, &observed), Fail, "a program on this machine has port 80 of node \"box\"");
     let mut ours = pod("bko-apps-edge", "bko-edge-x");
     let edge = find(&rendered, "Deployment bko-apps-edge/bko-edge").unwrap();
     ours["metadata"]["labels"] = edge["spec"]["selector"]["matchLabels"].clone();

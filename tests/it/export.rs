@@ -22,7 +22,7 @@ use serde_json::Value;
 
 const IMAGE: &str = "registry.example.com/bko-install:1.2.3";
 
-const SECRETS: &str = "made in the cluster, because they hold secrets: buildkit-operator/buildkit-operator-token, \
+const SECRETS: &str = "created in the cluster, because they contain secrets: buildkit-operator/buildkit-operator-token, \
                        buildkit-operator/buildkit-operator-internal, \
                        buildkit-operator/buildkit-operator-api-certs, \
                        buildkit-operator/buildkit-operator-ca, buildkit-builds/buildkit-client-certs, \
@@ -111,7 +111,7 @@ fn an_export_is_told_as_json_and_holds_no_password() {
         let output = export(dir.path(), &["--format", "argocd", "--repo", url]);
         assert_eq!(output.status.code(), Some(2));
         let said = text(&output.stderr);
-        assert!(said.contains("--repo holds a password") && !said.contains("hunter2"), "{said}");
+        assert!(said.contains("--repo contains a password") && !said.contains("hunter2"), "{said}");
         assert!(files(dir.path()).is_empty());
     }
 }
@@ -426,7 +426,7 @@ fn where_others_make_everything_there_is_no_step() {
     let stderr = text(&export(dir.path(), &set).stderr);
     let yours = "yours to make: buildkit-operator/buildkit-operator-token, buildkit-operator/buildkit-operator-internal, \
                  buildkit-builds/buildkit-client-certs, buildkit-builds/buildkit-daemon-certs\n";
-    assert!(stderr.contains(yours) && !stderr.contains("made in the cluster"), "{stderr}");
+    assert!(stderr.contains(yours) && !stderr.contains("created in the cluster"), "{stderr}");
     let files = files(dir.path());
     assert!(files.keys().all(|name| !name.contains("bootstrap") && !name.contains("certificates")), "{files:?}");
     assert!(files["README.md"].contains("- `buildkit-operator/buildkit-operator-token`: `token`"));
@@ -438,7 +438,7 @@ fn what_an_option_lacks_is_a_usage_error() {
     for (args, why) in [
         (&["--format", "argocd"][..], "--repo"),
         (&["--format", "flux", "--flux-source", "HelmRepository/x"], "GitRepository, OCIRepository or Bucket"),
-        (&["--format", "flux", "--path", "../else"], "leads out of the repository"),
+        (&["--format", "flux", "--path", "../else"], "points outside the repository"),
     ] {
         let output = export(&dir.path().join("out"), args);
         assert_eq!(output.status.code(), Some(2), "{args:?}");
@@ -457,8 +457,8 @@ fn a_folder_with_other_files_is_refused_and_left_alone() {
     assert_eq!(
         text(&output.stderr),
         format!(
-            "error: \"{shown}\" holds \"{shown}/precious.yaml\", which no export wrote\n\n\
-             hint: choose an empty folder, a new one, or that of an earlier export\n"
+            "error: \"{shown}\" contains \"{shown}/precious.yaml\", which is not part of an export\n\n\
+             hint: choose an empty folder, a new folder, or the folder of an earlier export\n"
         )
     );
     assert_eq!(files(dir.path()).len(), 1);

@@ -97,7 +97,7 @@ fn a_component_that_breaks_the_contract_is_refused() {
     let farm = bko_farm::FARM.family;
     for (declaration, fault) in [
         ("family: new", "its family needs a value \"new.enabled\" of type bool"),
-        ("needs: [server]", "needs \"server\", which is of another family"),
+        ("needs: [server]", "needs \"server\", which belongs to another family"),
         ("values: {x: {type: string, format: nope, default: '', description: d}}", "unknown format \"nope\""),
         ("values: {x: {type: int, format: label, default: 1, description: d}}", "is not for the type int"),
     ] {

@@ -281,11 +281,11 @@ fn only_linux_executables_of_the_right_architecture_are_fit() {
             Err(ElfError::NotElf),
         ),
         ("empty", vec![], Err(ElfError::NotElf)),
-        ("cut in the header", static_one[..63].to_vec(), malformed("it is cut short")),
-        ("cut in the program headers", static_one[..64 + 60].to_vec(), malformed("its program headers are cut short")),
+        ("cut in the header", static_one[..63].to_vec(), malformed("the file is truncated")),
+        ("cut in the program headers", static_one[..64 + 60].to_vec(), malformed("its program headers are truncated")),
         ("32 bit", with(4, &[1]), malformed("it is not 64-bit little-endian")),
         ("big endian", with(5, &[2]), malformed("it is not 64-bit little-endian")),
-        ("object file", with(16, &[1, 0]), malformed("it is no executable")),
+        ("object file", with(16, &[1, 0]), malformed("the file is not an executable")),
         ("no segments", elf(AMD64, &[], b""), malformed("it has no program headers")),
         ("odd entry size", with(54, &[32, 0]), malformed("its program headers have an unknown size")),
         ("offset overflow", with(32, &[0xff; 8]), malformed("its program headers are out of range")),
@@ -369,7 +369,7 @@ fn a_wrong_command_line_is_a_usage_error() {
     let tar = fixture.path("image.tar").display().to_string();
     let twice = [format!("{}={right}", native()), format!("{}={right}", native())];
     for (args, want) in [
-        (vec!["-o", &tar, "--executable", "arm64"], "want ARCH=PATH"),
+        (vec!["-o", &tar, "--executable", "arm64"], "expected ARCH=PATH"),
         (vec!["-o", &tar, "--executable", "arm64="], "the path is empty"),
         (vec!["-o", &tar, "--executable", "riscv64=x"], "unsupported arch"),
         (vec!["-o", &tar, "--executable", &twice[0], "--executable", &twice[1]], "twice"),
@@ -384,7 +384,7 @@ fn a_wrong_command_line_is_a_usage_error() {
     let own = format!("{}={right}", native());
     let output = run(&["-o", &tar, "--executable", &wrong, "--executable", &own]);
     assert_eq!(output.status.code(), Some(1));
-    assert!(stderr(&output).contains("it is built for"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("the executable is built for"), "{}", stderr(&output));
     let output = run(&["-o", "/nowhere/image.tar", "--executable", &own]);
     assert_eq!(output.status.code(), Some(1));
     assert!(stderr(&output).starts_with("error: cannot write \"/nowhere/image.tar\"\ncaused by: No such file"));

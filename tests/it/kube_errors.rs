@@ -73,14 +73,14 @@ async fn a_plugin_that_fails_is_named() {
             json!(["-c", "echo hunter2; echo >&2 'log \x1b[31min first'; exit 3"]),
             "exit status: 3: log \u{fffd}[31min first",
         ),
-        ("sh", json!(["-c", "echo hunter2"]), "its output is no ExecCredential"),
+        ("sh", json!(["-c", "echo hunter2"]), "the plugin's output is not an ExecCredential"),
     ] {
         let exec = json!({"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": command, "args": args,
             "interactiveMode": "Never"}});
         let kubeconfig = kubeconfig(folder.path(), "http://127.0.0.1:1", &exec);
         for args in COMMANDS {
             let (code, said) = run(args, &kubeconfig).await;
-            let what = format!("the credential plugin \"{command}\" gives none for http://127.0.0.1:1: ");
+            let what = format!("the credential plugin \"{command}\" returned no credentials for http://127.0.0.1:1: ");
             assert!(code == Some(1) && said.starts_with("error: "), "{args:?}: {said}");
             assert!(said.contains(&what) && said.contains(part), "{args:?}: {said}");
             assert!(said.contains("hint: ") && !said.contains("hunter2") && !said.contains('\x1b'), "{said}");

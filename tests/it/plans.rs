@@ -184,8 +184,8 @@ fn fields_that_only_change_hands_are_named() {
     let (few, many) = (json!({"f:spec": {"f:a": {}}}), json!({"f:spec": {"f:b": {}, "f:c": {}}}));
     let changes = difference(&owned(few), &owned(many));
     insta::assert_snapshot!(changes[0], @"
-    no longer ours, with the same value: .spec.a
-    ours from now on, with the same value: .spec.b, .spec.c
+    no longer managed by the installer, with the same value: .spec.a
+    managed by the installer from now on, with the same value: .spec.b, .spec.c
     ");
 }
 
@@ -317,7 +317,7 @@ fn a_record_that_is_not_as_it_should_be_is_a_change_by_itself() {
     };
     let same = settings();
     assert_eq!(why(&|_| {}, &same), None);
-    assert_eq!(why(&|r| r.run.state = Progress::Applying, &same).unwrap(), "the last run was cut off");
+    assert_eq!(why(&|r| r.run.state = Progress::Applying, &same).unwrap(), "the last run was interrupted");
     assert_eq!(why(&|r| r.run.state = Progress::Failed, &same).unwrap(), "the last run failed");
     assert_eq!(
         why(&|r| r.run.version = "0.0.1".into(), &same).unwrap(),
@@ -327,7 +327,7 @@ fn a_record_that_is_not_as_it_should_be_is_a_change_by_itself() {
     let other = Settings { profile: "default".into(), ..settings() };
     assert_eq!(why(&|_| {}, &other).unwrap(), "profile dev → default");
     let other = Settings { overrides: BTreeMap::from([("server.replicas".into(), json!(3))]), ..settings() };
-    assert_eq!(why(&|_| {}, &other).unwrap(), "other values or image");
+    assert_eq!(why(&|_| {}, &other).unwrap(), "the values or the image change");
 }
 
 #[test]

@@ -103,7 +103,7 @@ fn a_project_is_held_against_the_definition_in_the_bundle() {
         (json!({"key": 5, "arch": "arm64"}), ".spec.key: want string, found a number"),
         (
             json!({"key": "p", "arch": "arm64", "resources": {"limits": {"cpu": true}}}),
-            "limits.cpu: want a number or a string",
+            "limits.cpu: expected a number or a string",
         ),
     ] {
         let found = with_project(spec.clone());

@@ -254,7 +254,7 @@ fn k3s_is_not_restarted_with_a_drop_in_that_the_kubelet_refuses() {
     let host = Host::with_k3s("k3s", &["server"]);
     for text in ["maxPods: 200\n", ""] {
         host.write(OWN, text);
-        host.prepare(&[], 1, "50-own.conf: this is no KubeletConfiguration");
+        host.prepare(&[], 1, "50-own.conf: this is not a KubeletConfiguration");
     }
     assert!(!host.path("calls").exists() && !host.path(TRAEFIK).exists());
 }

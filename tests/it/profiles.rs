@@ -113,17 +113,17 @@ fn all_faults_come_at_once_with_file_and_line() {
     assert_eq!(
         faults(&request),
         [
-            "--set base: \"base\" is a group of values: want a mapping of base.name, base.password",
+            "--set base: \"base\" is a group of values: expected a mapping of base.name, base.password",
             "--set web.replica: unknown value \"web.replica\"; did you mean \"web.replicas\"?",
             "--set web.replicas: value \"web.replicas\": want an integer of at least 1, found \"two\"",
             "--set web.replicas: want NAME=VALUE",
             "my.yaml:2: unknown key \"descripton\" of a profile; did you mean \"description\"?",
             "my.yaml:5: unknown component \"wbe\"; did you mean \"web\"?",
-            "my.yaml:6: unknown runlevel \"rc5\": want rc0 to rc4",
-            "my.yaml:7: want a list of components, found a string",
+            "my.yaml:6: unknown runlevel \"rc5\": expected rc0 to rc4",
+            "my.yaml:7: expected a list of components, found a string",
             "my.yaml:10: value \"web.replicas\": want an integer of at least 1, found 0",
             "my.yaml:11: unknown value \"web.replcas\"; did you mean \"web.replicas\"?",
-            "my.yaml:12: \"base\" is a group of values: want a mapping of base.name, base.password",
+            "my.yaml:12: \"base\" is a group of values: expected a mapping of base.name, base.password",
             "my.yaml:13: unknown value \"nothing\"",
             "v.yaml:2: value \"web.hosts\": want a DNS name in lower case, without scheme, port or wildcard, \
              found \"*.example.com\" as item 1",
@@ -157,9 +157,9 @@ fn a_profile_is_checked_as_a_whole() {
             "description: 1\nextends: 1\nrunlevels: 1\nvalues: 1\n",
             vec![
                 "my.yaml:1: want a string, found a number",
-                "my.yaml:2: want the name of a profile, found a number",
-                "my.yaml:3: want a mapping of rc0 to rc4, found a number",
-                "my.yaml:4: want a mapping of values, found a number",
+                "my.yaml:2: expected the name of a profile, found a number",
+                "my.yaml:3: expected a mapping of rc0 to rc4, found a number",
+                "my.yaml:4: expected a mapping of values, found a number",
             ],
         ),
     ] {
@@ -267,7 +267,7 @@ fn an_override_that_this_version_does_not_know_is_dropped_and_named() {
     assert_eq!(
         faults(&request),
         [
-            "recorded override: value \"web.replicas\": want an integer of at least 1, found \"two\"; give it anew with --set, or --unset it"
+            "recorded override: value \"web.replicas\": want an integer of at least 1, found \"two\"; set it again with --set, or --unset it"
         ]
     );
 }
@@ -321,7 +321,7 @@ fn faults_of_a_bundle_name_its_files() {
             "manifests/c: value \"c.d.e\" lies within value \"c.d\"",
             "manifests/d/x.yaml: has no component.yaml beside it",
             "manifests/e/component.yaml: value \"c.d\" is declared twice",
-            "other.txt: no part of a bundle",
+            "other.txt: not part of a bundle",
         ]
     );
 }

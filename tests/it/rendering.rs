@@ -368,17 +368,17 @@ fn what_would_stop_a_pod_later_is_refused_now() {
         ),
         ("server.service.loadBalancerSourceRanges=192.0.2.0/40", "found \"192.0.2.0/40\" as item 0"),
         ("server.tolerations=[{efect: NoSchedule}]", "item 0: efect: unknown field"),
-        ("gateway.tolerations=[{key: 1}]", "item 0: key: want a string in quotes, found 1"),
+        ("gateway.tolerations=[{key: 1}]", "item 0: key: expected a string in quotes, found 1"),
         ("oidc.caBundle=/etc/ssl/ca.pem", "want certificates in PEM, at least one, that can be used, found none"),
         ("oidc.providers=[{type: github, caFile: /ca.pem}]", "item 0: caFile: nothing mounts such a file"),
         ("oidc.repoAllowlist=github.com/acme/*", "oidc.repoAllowlist restricts the identities of oidc.providers"),
-        ("registries.mirrors={https://docker.io: [a.test]}", "want registries such as docker.io"),
+        ("registries.mirrors={https://docker.io: [a.test]}", "expected registries such as docker.io"),
         ("registries.mirrors={docker.io: a.test}", "\"docker.io\": want a list of mirrors, found \"a.test\""),
-        ("images.registry=https://mirror.test", "want a registry such as registry.example.com/mirror"),
+        ("images.registry=https://mirror.test", "expected a registry such as registry.example.com/mirror"),
         ("images.architectures=x86", "want one of amd64, arm64, found \"x86\" as item 0"),
         ("storage.class.create=true", "storage.class.create needs the CSI driver"),
         ("networkPolicy.extraEgress=[{}, {too: []}]", "item 1: too: unknown field"),
-        ("networkPolicy.extraEgress=[{to: [{ipBlock: {cidr: 10.0.0.1}}]}]", "item 0: to[0].ipBlock: want networks"),
+        ("networkPolicy.extraEgress=[{to: [{ipBlock: {cidr: 10.0.0.1}}]}]", "item 0: to[0].ipBlock: expected networks"),
         ("projects.defaults=[{tier: hot, tier: warm}]", "duplicate entry with key \"tier\""),
         ("projects.defaults=[{teir: hot}, {tier: 1}]", "rules[0].teir: unknown field, want some of match, tier"),
         ("projects.defaults=[{teir: hot}, {tier: 1}]", "; rules[1].tier: want hot or warm, found 1"),
@@ -761,7 +761,7 @@ fn faults_of_templates_have_file_and_line() {
         ("  a: {{ name\n", "5: template: unexpected end of input, expected end of variable block"),
         ("  a: 1\n{% if %}\n", "6: template: unexpected end of block"),
         ("  a: {{ fail('no: ' ~ name) }}\n", "5: no: plain"),
-        ("  a: {{ name|seconds }}\n", "5: \"plain\" is no duration"),
+        ("  a: {{ name|seconds }}\n", "5: \"plain\" is not a duration"),
         ("{% for i in list %}\n  c: 1\n{% endfor %}\n", "6: data: duplicate entry with key \"c\""),
     ] {
         let found = faults(&config_map(text));
@@ -799,7 +799,7 @@ fn faults_of_objects_have_file_line_and_name() {
             pod("  containers:\n  - name: a\n    image: i\n  - name: b\n    image: x:1\n  - name: c\n    image: 'i:1'\n  - name: a\n    image: o:1\n"),
             vec![
                 "9: ConfigMap ns/n: image \"i\" is not pinned: give it a digest, or a tag other than latest",
-                "11: ConfigMap ns/n: image \"x:1\" is none of those that component.yaml lists under images",
+                "11: ConfigMap ns/n: image \"x:1\" is not listed under images in component.yaml",
                 "14: ConfigMap ns/n: containers: a is given twice, which server-side apply refuses",
             ],
         ),
@@ -823,7 +823,7 @@ fn faults_of_objects_have_file_line_and_name() {
             vec![
                 "8: ConfigMap ns/n: defaultMode: 0644 is read differently by different parsers: write 420 or 0o644",
                 "10: ConfigMap ns/n: mode: 0400 is read differently by different parsers: write 256 or 0o400",
-                "13: ConfigMap ns/n: mode: want a number such as 420 or 0o644, found \"rw\"",
+                "13: ConfigMap ns/n: mode: expected a number such as 420 or 0o644, found \"rw\"",
             ],
         ),
     ] {

@@ -69,9 +69,9 @@ fn set_says_what_it_cannot_read_or_reads_unlike_helm() {
     for (set, want) in [
         ("server.nodeSelector.disk=ssd,server.replcas=3", "found \"ssd,server.replcas=3\""),
         ("gateway.domains[1]=a.test", "found null as item 0"),
-        ("gateway.domains[99999999999]=a.test", "want an index from [0] to [9999]"),
-        ("gateway.domains[0=a.test", "want an index"),
-        ("proxy.noProxy={a,b", "want a list that ends with }"),
+        ("gateway.domains[99999999999]=a.test", "expected an index from [0] to [9999]"),
+        ("gateway.domains[0=a.test", "expected an index"),
+        ("proxy.noProxy={a,b", "expected a list that ends with }"),
         ("server.replicas[0]=1", "unknown value"),
         ("gatway=1", "unknown value \"gatway\"; did you mean \"gateway\"?"),
         ("server.replcas=null", "did you mean \"server.replicas\""),
@@ -103,7 +103,7 @@ fn a_file_may_have_plain_numbers_merge_keys_and_empty_groups() {
     assert_eq!(overrides(&of_file(text)), want);
     let bare = of_file("server.nodeSelector: {a: b, infra: }");
     assert_eq!(overrides(&bare), json!({"server.nodeSelector": {"a": "b"}}));
-    assert!(warnings(&bare)[0].contains("\"infra\" is null and left out"));
+    assert!(warnings(&bare)[0].contains("\"infra\" is null and is ignored"));
     assert!(
         resolve(&of_file("server:\n\treplicas: 3\n"))
             .unwrap_err()
@@ -131,7 +131,7 @@ fn a_blank_key_lifts_no_restriction_and_drops_nothing_in_silence() {
     both.files.push(("w.yaml".into(), "server.replicas:\ngateway.replicas:\n".into()));
     assert_eq!(
         warnings(&both),
-        ["w.yaml:1: value \"server.replicas\" is blank or null, so what it had before is dropped"]
+        ["w.yaml:1: value \"server.replicas\" is blank or null, so its earlier contents are dropped"]
     );
 }
 
@@ -199,7 +199,7 @@ fn a_forgotten_key_that_the_default_has_stays_with_a_warning() {
 
     assert_eq!(overrides(&unset("9"))[MAP]["9"], resolve(&request(&[])).unwrap().get(MAP).unwrap()["9"]);
     let (said, removal) = (warnings(&unset("9")).concat(), format!("{MAP}.9=null"));
-    assert!(said.contains("the key stays") && said.contains(&format!("--set {removal} removes it")), "{said}");
+    assert!(said.contains("the key is kept") && said.contains(&format!("--set {removal} removes it")), "{said}");
     let removed = overrides(&Request { recorded: recorded.clone(), ..request(&[&removal]) });
     assert_eq!(removed, json!({MAP: {"8": "mine:8", "10": "mine:10"}}));
 }

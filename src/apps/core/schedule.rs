@@ -161,7 +161,7 @@ mod tests {
             ("61 * * * *", "the minute \"61\""),
             ("0 9 * * 8", "or 7 for Sunday"),
             ("0 9 * * 7/0", "the weekday"),
-            ("0 9 30 2 *", "never comes"),
+            ("0 9 30 2 *", "never occurs"),
             ("0 9 L * *", "the day \"L\""),
             ("TZ=UTC 0 9 * *", "the minute"),
             ("*/90 * * * *", "the minute takes a step of at most 60, not 90"),
@@ -181,7 +181,7 @@ mod tests {
         let never = bko_base::json::from_value(&json!({"report": {"schedule": "0 9 30 2 *"}})).unwrap();
         assert_eq!(check_new(&never, &[&never]), Ok(()));
         let said = check_new(&never, &[&BTreeMap::new()]).unwrap_err().message;
-        assert_eq!(said, "processes.report.schedule: \"0 9 30 2 *\": that day never comes");
+        assert_eq!(said, "processes.report.schedule: \"0 9 30 2 *\": that date never occurs");
     }
 
     #[test]

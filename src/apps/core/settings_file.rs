@@ -182,7 +182,7 @@ mod tests {
             ("EXPOSURE: internal", "f:1: EXPOSURE: unknown key"),
             ("processes:\n  web:\n    exposure: internal", "f:3: processes.web.exposure: this key belongs at the top"),
             ("access: public\naccess: authenticated", "f:1: duplicate entry"),
-            ("name: a\n---\naccess: authenticated", "f:3: want one YAML document"),
+            ("name: a\n---\naccess: authenticated", "f:3: expected one YAML document"),
             ("version https://git-lfs.github.com/spec/v1\noid sha256:0\n", "f:1: want a mapping"),
         ] {
             let said = outline("f", text).unwrap_err().to_string();

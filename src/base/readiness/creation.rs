@@ -36,7 +36,7 @@ pub(super) fn weighed(state: State, object: &Value, pin: &Pin, around: Around<'_
         return state;
     }
     if of_another_revision(object, around.sets) {
-        return State::Pending(format!("{why} (of an earlier revision)"));
+        return State::Pending(format!("{why} (from an earlier revision)"));
     }
     let old = pin.failing_since.is_some() && pin.failing_since == began(object);
     if old && !around.failed_again {

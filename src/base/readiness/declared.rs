@@ -54,7 +54,7 @@ impl Declared {
         for kind in &self.ready {
             match find(kind) {
                 Some(condition) if !is_current(condition) => {
-                    return State::Pending(format!("condition {kind} is of an earlier generation"));
+                    return State::Pending(format!("condition {kind} is from an earlier generation"));
                 }
                 Some(condition) if text(condition, "/status") == Some("True") => {}
                 Some(condition) => return State::Pending(format!("not {kind}: {}", reason_and_message(condition))),
@@ -86,7 +86,7 @@ mod tests {
     fn a_condition_counts_for_the_generation_that_it_saw() {
         let ready = |observed: u32| json!({"conditions": [{"type": "Ready", "status": "True", "observedGeneration": observed}]});
         assert_eq!(certificate(ready(2)), State::Ready);
-        assert_eq!(certificate(ready(1)), State::Pending("condition Ready is of an earlier generation".into()));
+        assert_eq!(certificate(ready(1)), State::Pending("condition Ready is from an earlier generation".into()));
         assert_eq!(certificate(json!({})), State::Pending("has no condition Ready yet".into()));
         let old = json!({"observedGeneration": 1, "conditions": [{"type": "Ready", "status": "True"}]});
         assert!(matches!(certificate(old), State::Pending(_)));

@@ -12,7 +12,7 @@ pub(super) fn service(object: &Value) -> State {
     let addressed = object.pointer("/status/loadBalancer/ingress").and_then(Value::as_array).is_some_and(|ingress| {
         ingress.iter().any(|i| ["/ip", "/hostname"].iter().any(|p| text(i, p).is_some_and(|a| !a.is_empty())))
     });
-    if addressed { State::Ready } else { State::Pending("waits for a load balancer address".into()) }
+    if addressed { State::Ready } else { State::Pending("waiting for a load balancer address".into()) }
 }
 
 pub(super) fn api_service(object: &Value) -> State {

@@ -45,8 +45,8 @@ impl Trouble {
     /// The same trouble, for a pod that its controller will not replace.
     pub(super) fn stuck(self, namespace: &str, pod: &str) -> Self {
         let detail = format!(
-            "{}; it is of an earlier revision, and a StatefulSet that goes in order never replaces a broken pod: \
-             `kubectl -n {namespace} delete pod {pod}` lets it go on",
+            "{}; the pod is from an earlier revision, and an ordered StatefulSet never replaces a broken pod: \
+                 run `kubectl -n {namespace} delete pod {pod}` to continue",
             self.detail
         );
         Self { detail, ..self }
@@ -102,8 +102,8 @@ fn unready(pod: &Value) -> Option<Trouble> {
     let container = pod.pointer("/status/containerStatuses")?.as_array()?.iter().find(|c| c["ready"] == false)?;
     let detail = match (container.pointer("/state/waiting"), container.pointer("/state/terminated/exitCode")) {
         (Some(waiting), _) => super::reason_and_message(waiting),
-        (None, Some(code)) => format!("ended with exit code {code}"),
-        (None, None) => "runs, and is not ready".into(),
+        (None, Some(code)) => format!("exited with code {code}"),
+        (None, None) => "is running, but is not ready".into(),
     };
     Some(Trouble { container: text(container, "/name").map(str::to_owned), why: Why::Unready, detail })
 }
@@ -118,7 +118,7 @@ pub(super) fn waiting(pod: &Value) -> Option<Trouble> {
     let (why, detail) = match (condition(pod, "PodScheduled"), text(pod, "/spec/nodeName")) {
         (Some(("False", said)), _) if !said.is_empty() => (Why::Unschedulable, format!("is not scheduled: {said}")),
         (Some(("False", _)), _) | (None, None) => {
-            (Why::Unschedulable, "is not scheduled to a node yet; does a scheduler run?".to_owned())
+            (Why::Unschedulable, "is not scheduled to a node yet; is a scheduler running?".to_owned())
         }
         (_, Some(node)) => (Why::Unready, format!("is not started yet by the kubelet of node \"{node}\"")),
         (Some(_), None) => (Why::Unready, "is scheduled, and not started yet".to_owned()),
@@ -132,7 +132,7 @@ fn failed_detail(pod: &Value) -> String {
     let codes: Vec<String> = ended
         .filter_map(|c| {
             let code = c.pointer("/state/terminated/exitCode")?.as_i64().filter(|code| *code != 0)?;
-            Some(format!("container \"{}\" ended with exit code {code}", text(c, "/name")?))
+            Some(format!("container \"{}\" exited with code {code}", text(c, "/name")?))
         })
         .collect();
     match (said.is_empty(), codes.is_empty()) {

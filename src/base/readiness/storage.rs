@@ -11,7 +11,7 @@ pub(super) fn claim(object: &Value) -> State {
             Some(volume) => format!("its volume \"{volume}\" is lost"),
             None => "its volume is lost".into(),
         }),
-        Some(_) => State::Pending("waits for a volume".into()),
+        Some(_) => State::Pending("waiting for a volume".into()),
         None => State::Pending("no status yet".into()),
     }
 }

@@ -43,7 +43,7 @@ pub(super) fn deployment(object: &Value) -> State {
     if updated < wanted {
         State::Pending(format!("{updated} of {wanted} replicas updated"))
     } else if all > updated {
-        State::Pending(format!("{} old replicas still end", all - updated))
+        State::Pending(format!("{} old replicas are still terminating", all - updated))
     } else if available < wanted {
         State::Pending(format!("{available} of {wanted} replicas available"))
     } else {
@@ -61,7 +61,7 @@ pub(super) fn stateful_set(object: &Value) -> State {
         return State::Pending(format!("{ready} of {wanted} replicas ready"));
     }
     if count(object, "/status/replicas") > wanted {
-        return State::Pending("surplus replicas still end".into());
+        return State::Pending("surplus replicas are still terminating".into());
     }
     // Pods below the partition keep the old revision on purpose; with
     // `OnDelete` nobody replaces them, so that their revision says nothing.
@@ -112,7 +112,7 @@ pub(super) fn job(object: &Value) -> State {
         return State::Pending("suspended".into());
     }
     match (count(object, "/status/active"), object.pointer("/status")) {
-        (active, _) if active > 0 => State::Pending(format!("{active} pods still run")),
+        (active, _) if active > 0 => State::Pending(format!("{active} pods are still running")),
         (_, None) => State::Pending("no status yet".into()),
         _ => State::Pending("no pod has succeeded yet".into()),
     }

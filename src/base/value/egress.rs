@@ -17,19 +17,19 @@ pub(super) fn check(rule: &Value) -> Result<(), String> {
 
 fn port(item: &Value) -> Result<(), String> {
     if let Some(other) = item["protocol"].as_str().filter(|name| !matches!(*name, "TCP" | "UDP" | "SCTP")) {
-        return Err(format!("protocol: want TCP, UDP or SCTP, found {other:?}"));
+        return Err(format!("protocol: expected TCP, UDP or SCTP, found {other:?}"));
     }
     let first = &item["port"];
     let is_name = |name: &str| {
         name.len() <= 15 && dns::is_label(name) && !name.contains("--") && name.contains(char::is_alphabetic)
     };
     if !(first.is_null() || matches!(first.as_i64(), Some(1..=65535)) || first.as_str().is_some_and(is_name)) {
-        return Err(format!("port: want a number from 1 to 65535 without quotes, or a port's name, found {first}"));
+        return Err(format!("port: expected a number from 1 to 65535 without quotes, or a port's name, found {first}"));
     }
     match (first.as_i64(), item["endPort"].as_i64()) {
         (None, Some(_)) => Err("endPort: needs a port that is a number".into()),
         (Some(first), Some(last)) if !(first..=65535).contains(&last) => {
-            Err(format!("endPort: want a number from {first} to 65535, found {last}"))
+            Err(format!("endPort: expected a number from {first} to 65535, found {last}"))
         }
         _ => Ok(()),
     }
@@ -38,7 +38,7 @@ fn port(item: &Value) -> Result<(), String> {
 pub(super) fn peer(item: &Value) -> Result<(), String> {
     let (block, selectors) = (&item["ipBlock"], ["podSelector", "namespaceSelector"]);
     if block.is_null() == selectors.iter().all(|field| item[field].is_null()) {
-        return Err("ipBlock: want either ipBlock, or namespaceSelector and podSelector".into());
+        return Err("ipBlock: expected either ipBlock, or namespaceSelector and podSelector".into());
     }
     if block.is_null() {
         return selectors.iter().try_for_each(|field| selector(item, field));
@@ -46,10 +46,10 @@ pub(super) fn peer(item: &Value) -> Result<(), String> {
     let (whole, mut excepted) =
         (text(block, "cidr"), block["except"].as_array().into_iter().flatten().filter_map(Value::as_str));
     if let Some(bad) = std::iter::once(whole).chain(excepted.clone()).find(|network| !is_cidr(network)) {
-        return Err(format!("ipBlock: want networks such as 10.0.0.0/8, found {bad:?}"));
+        return Err(format!("ipBlock: expected networks such as 10.0.0.0/8, found {bad:?}"));
     }
     match excepted.find(|part| !is_part_of(part, whole)) {
-        Some(part) => Err(format!("ipBlock.except: want smaller networks within {whole}, found {part:?}")),
+        Some(part) => Err(format!("ipBlock.except: expected smaller networks within {whole}, found {part:?}")),
         None => Ok(()),
     }
 }

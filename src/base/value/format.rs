@@ -71,7 +71,7 @@ fn proxy(text: &str) -> Result<bool, String> {
     if text.is_empty() || syntax::is_proxy(text) {
         return Ok(true);
     }
-    Err(format!("want {PROXY}, found something else (not shown: it may hold a password)"))
+    Err(format!("expected {PROXY}, found something else (not shown, because it may contain a password)"))
 }
 
 fn toleration(item: &Value) -> Result<(), String> {
@@ -80,13 +80,13 @@ fn toleration(item: &Value) -> Result<(), String> {
 
 /// Those of a StorageClass.
 fn parameters(map: &Map<String, Value>) -> Result<(), String> {
-    if map.contains_key("") { Err("want a name for each parameter, found \"\"".into()) } else { Ok(()) }
+    if map.contains_key("") { Err("expected a name for each parameter, found \"\"".into()) } else { Ok(()) }
 }
 
 /// Peers of a NetworkPolicy. A rule without any would allow every address.
 fn peers(items: &[Value]) -> Result<(), String> {
     if items.is_empty() {
-        return Err("want at least one peer, such as {ipBlock: {cidr: 10.96.0.10/32}}, found none".to_owned());
+        return Err("expected at least one peer, such as {ipBlock: {cidr: 10.96.0.10/32}}, found none".to_owned());
     }
     each(items, |item| strict::read::<NetworkPolicyPeer>(item).and_then(|_| egress::peer(item)))
 }
@@ -95,14 +95,14 @@ fn peers(items: &[Value]) -> Result<(), String> {
 fn mirrors(map: &Map<String, Value>) -> Result<(), String> {
     for (registry, mirrors) in map {
         if !syntax::is_registry(registry) || registry.contains('/') {
-            return Err(format!("want registries such as docker.io, found {registry:?}"));
+            return Err(format!("expected registries such as docker.io, found {registry:?}"));
         }
         let list = mirrors.as_array().filter(|list| !list.is_empty());
         let list =
-            list.ok_or_else(|| format!("\"{registry}\": want a list of mirrors, found {}", describe(mirrors)))?;
+            list.ok_or_else(|| format!("\"{registry}\": expected a list of mirrors, found {}", describe(mirrors)))?;
         let good = |mirror: &&Value| mirror.as_str().is_some_and(syntax::is_registry);
         if let Some(bad) = list.iter().find(|mirror| !good(mirror)) {
-            let wanted = "want mirrors such as mirror.example.com/hub";
+            let wanted = "expected mirrors such as mirror.example.com/hub";
             return Err(format!("\"{registry}\": {wanted}, found {}", describe(bad)));
         }
     }

@@ -26,11 +26,11 @@ fn is_value(text: &str) -> bool {
 }
 
 pub(super) fn key(text: &str) -> Result<(), String> {
-    if is_key(text) { Ok(()) } else { Err(format!("want {KEY}, found {text:?}")) }
+    if is_key(text) { Ok(()) } else { Err(format!("expected {KEY}, found {text:?}")) }
 }
 
 pub(super) fn value(text: &str) -> Result<(), String> {
-    if is_value(text) { Ok(()) } else { Err(format!("want {VALUE}, found {text:?}")) }
+    if is_value(text) { Ok(()) } else { Err(format!("expected {VALUE}, found {text:?}")) }
 }
 
 /// Labels, or a selector of nodes. What is no string is left to the check of types.
@@ -48,7 +48,7 @@ pub(super) fn annotations(map: &Map<String, Value>) -> Result<(), String> {
     }
     let bytes: usize = map.iter().map(|(name, item)| name.len() + item.as_str().map_or(0, str::len)).sum();
     if bytes > ANNOTATION_BYTES {
-        return Err(format!("want at most {ANNOTATION_BYTES} bytes of annotations, found {bytes}"));
+        return Err(format!("expected at most {ANNOTATION_BYTES} bytes of annotations, found {bytes}"));
     }
     Ok(())
 }
@@ -75,7 +75,7 @@ pub(super) fn requirement(item: &Value, operators: &[&str]) -> Result<(), String
         ("Gt" | "Lt", values) if !matches!(values, [one] if one.parse::<i64>().is_ok()) => "one whole number",
         _ => return values.into_iter().try_for_each(value).map_err(|what| format!("values: {what}")),
     };
-    Err(format!("values: want {wanted} with the operator {operator}"))
+    Err(format!("values: expected {wanted} with the operator {operator}"))
 }
 
 /// The text of a field; empty if there is none.
@@ -90,7 +90,7 @@ pub(super) fn one_of<'a>(parent: &'a Value, field: &str, choices: &[&str]) -> Re
         return Ok(found);
     }
     let named: Vec<&str> = choices.iter().copied().filter(|choice| !choice.is_empty()).collect();
-    Err(format!("{field}: want one of {}, found {found:?}", named.join(", ")))
+    Err(format!("{field}: expected one of {}, found {found:?}", named.join(", ")))
 }
 
 /// Checks each item of the list in a field. `check` begins its fault with a field of the item.

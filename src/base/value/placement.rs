@@ -33,7 +33,7 @@ pub(super) fn toleration(item: &Value) -> Result<(), String> {
         key => labels::key(key).map_err(|what| format!("key: {what}"))?,
     }
     if exists && !text(item, "value").is_empty() {
-        return Err("value: want none with the operator Exists".into());
+        return Err("value: must be empty with the operator Exists".into());
     }
     if !item["tolerationSeconds"].is_null() && effect != "NoExecute" {
         return Err("tolerationSeconds: needs the effect NoExecute".into());
@@ -43,7 +43,7 @@ pub(super) fn toleration(item: &Value) -> Result<(), String> {
 
 fn nodes(affinity: &Value) -> Result<(), String> {
     within(affinity, REQUIRED, |required| match required["nodeSelectorTerms"][0] {
-        Value::Null => Err("nodeSelectorTerms: want at least one".into()),
+        Value::Null => Err("nodeSelectorTerms: expected at least one".into()),
         _ => items(required, "nodeSelectorTerms", node_term),
     })?;
     items(affinity, PREFERRED, |item| weight(item).and_then(|()| within(item, "preference", node_term)))
@@ -57,7 +57,7 @@ fn node_term(term: &Value) -> Result<(), String> {
         one_of(item, "operator", &["In", "NotIn"])?;
         match item["values"].as_array().map(Vec::as_slice) {
             Some([Value::String(name)]) if dns::is_name(name) => Ok(()),
-            _ => Err("values: want the name of one node".into()),
+            _ => Err("values: expected the name of one node".into()),
         }
     })
 }
@@ -82,7 +82,7 @@ fn pod_term(term: &Value) -> Result<(), String> {
         }
     }
     match texts("namespaces").find(|name| !dns::is_label(name)) {
-        Some(name) => Err(format!("namespaces: want names of namespaces, found {name:?}")),
+        Some(name) => Err(format!("namespaces: expected names of namespaces, found {name:?}")),
         None => Ok(()),
     }
 }
@@ -90,7 +90,7 @@ fn pod_term(term: &Value) -> Result<(), String> {
 fn weight(item: &Value) -> Result<(), String> {
     match item["weight"].as_i64() {
         Some(1..=100) => Ok(()),
-        _ => Err(format!("weight: want a number from 1 to 100, found {}", item["weight"])),
+        _ => Err(format!("weight: expected a number from 1 to 100, found {}", item["weight"])),
     }
 }
 

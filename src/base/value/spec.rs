@@ -102,7 +102,7 @@ impl ValueSpec {
     pub fn accept(&self, raw: &Value) -> Result<Value, String> {
         let spelt = matches!(self.rule, Some(Rule::Number(..) | Rule::Quantities(_))).then(|| numbers_as_text(raw));
         self.accept_as(self.kind, spelt.as_ref().unwrap_or(raw)).map_err(|problem| match (self.secret, problem) {
-            (true, _) => format!("want {}, found something else (the value is secret and not shown)", self.wanted()),
+            (true, _) => format!("expected {}, found something else (the value is secret and not shown)", self.wanted()),
             (false, Problem(message)) => message,
         })
     }
@@ -114,7 +114,7 @@ impl ValueSpec {
     pub fn read(&self, text: &str) -> Result<Value, String> {
         let raw = match self.kind {
             Type::List | Type::Map if text.starts_with(['[', '{']) => {
-                parse_value(text).map_err(|error| format!("want {} in YAML: {error}", self.wanted()))?
+                parse_value(text).map_err(|error| format!("expected {} in YAML: {error}", self.wanted()))?
             }
             Type::Int => text.parse::<i64>().map_or_else(|_| text.into(), Value::from),
             Type::Bool => text.parse::<bool>().map_or_else(|_| text.into(), Value::from),
@@ -407,8 +407,8 @@ mod tests {
                     {"ports": [{"protocol": "tcp"}]},
                     {"ports": [{"prt": 1}]},
                 ]),
-                Err("item 1: too: unknown field; item 2: to[0].ipBlock: want networks such as 10.0.0.0/8, found \
-                     \"10.1.0.0\"; item 3: ports[0].protocol: want TCP, UDP or SCTP, found \"tcp\"; item 4: \
+                Err("item 1: too: unknown field; item 2: to[0].ipBlock: expected networks such as 10.0.0.0/8, found \
+                     \"10.1.0.0\"; item 3: ports[0].protocol: expected TCP, UDP or SCTP, found \"tcp\"; item 4: \
                      ports[0].prt: unknown field"),
             ),
             ("type: map, items: string", json!({"a": true}), Err("want a string in quotes, found true as \"a\"")),

@@ -84,11 +84,11 @@ fn said(raw: &Value, error: &serde_path_to_error::Error<serde_json::Error>) -> F
             let known = field.split_once(", expected ").map_or("none", |(_, known)| known);
             // serde puts each name in backticks.
             names.extend(known.split('`').skip(1).step_by(2).map(str::to_owned));
-            format!("unknown field, want {}", known.replace('`', ""))
+            format!("unknown field; expected {}", known.replace('`', ""))
         }
         (None, Some((_, expected))) if message.starts_with("invalid ") => {
             let (wanted, found) = (wanted(expected), at(raw, error.path()));
-            found.map_or_else(|| format!("want {wanted}, found nothing"), |found| mismatch(wanted, found))
+            found.map_or_else(|| format!("expected {wanted}, found nothing"), |found| mismatch(wanted, found))
         }
         _ => message,
     };
@@ -98,7 +98,7 @@ fn said(raw: &Value, error: &serde_path_to_error::Error<serde_json::Error>) -> F
 /// What is wanted and what was found. YAML reads `1` and `true` as text only in quotes.
 pub(super) fn mismatch(wanted: &str, found: &Value) -> String {
     let lacks_quotes = wanted == "a string" && (found.is_number() || found.is_boolean());
-    format!("want {wanted}{}, found {}", if lacks_quotes { " in quotes" } else { "" }, describe(found))
+    format!("expected {wanted}{}, found {}", if lacks_quotes { " in quotes" } else { "" }, describe(found))
 }
 
 fn wanted(expected: &str) -> &str {
@@ -147,7 +147,7 @@ mod tests {
         for (raw, want) in [
             (
                 json!([{"key": "a", "tolerationSeconds": "9"}]),
-                "[0].tolerationSeconds: want a whole number, found \"9\"",
+                "[0].tolerationSeconds: expected a whole number, found \"9\"",
             ),
             (json!({"key": "a"}), "want a list, found a mapping"),
         ] {

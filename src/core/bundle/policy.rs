@@ -66,7 +66,7 @@ impl DeclaredPolicy {
     /// What is wrong with it, if anything.
     pub(super) fn fault(&self) -> Option<String> {
         if self.recreate == Loss::Data {
-            return Some("recreate: what holds data is never made anew; want none or downtime".into());
+            return Some("recreate: an object that stores data is never recreated; expected none or downtime".into());
         }
         let path = |policy: &&FieldPolicy| !policy.field.starts_with('.');
         if let Some(policy) = self.conflicts.iter().find(path) {

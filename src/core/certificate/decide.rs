@@ -227,7 +227,7 @@ impl fmt::Display for Reason {
             Self::Malformed(why) => write!(f, "{why}"),
             Self::KeyUnreadable => f.write_str("its private key cannot be used"),
             Self::KeyDiffers => f.write_str("its private key belongs to another certificate"),
-            Self::KeyAbsent => f.write_str("its private key is not held here"),
+            Self::KeyAbsent => f.write_str("its private key is not in the cluster"),
             Self::NotAuthority => f.write_str("it may not sign certificates"),
             Self::Expired(at) => write!(f, "it expired at {at}"),
             Self::Expiring(at) => write!(f, "it expires at {at}"),
@@ -236,9 +236,9 @@ impl fmt::Display for Reason {
             Self::UsageMissing(Usage::ServerAuth) => f.write_str("it may not identify a server"),
             Self::UsageMissing(Usage::ClientAuth) => f.write_str("it may not identify a client"),
             Self::OtherAuthority => f.write_str("another authority signed it"),
-            Self::AuthorityChanged => f.write_str("it does not carry the authority's present certificate"),
+            Self::AuthorityChanged => f.write_str("it does not include the authority's current certificate"),
             Self::AuthorityRetired => {
-                f.write_str("it carries a certificate of the authority that is no longer trusted")
+                f.write_str("it includes a certificate of the authority that is no longer trusted")
             }
         }
     }

@@ -60,7 +60,7 @@ pub fn parse(
         let reader = Reader { file, render, list, faults: &faults };
         match yaml::from_str::<Value>(text) {
             Ok(Value::Mapping(map)) => specs.extend(reader.specs(&map)),
-            Ok(other) => reader.fault("", format!("want a mapping, got {}", kind(&other))),
+            Ok(other) => reader.fault("", format!("expected a mapping, got {}", kind(&other))),
             Err(error) => reader.fault("", format!("not YAML: {error}")),
         }
     }
@@ -85,7 +85,7 @@ fn cross_faults(specs: &[CertificateSpec]) -> Vec<DeclarationFault> {
         }
         let Role::Leaf { issuer, .. } = &spec.role else { continue };
         if !specs.iter().any(|other| other.is_authority() && other.name == *issuer) {
-            fault("issuer", format!("\"{issuer}\" is no authority declared here"));
+            fault("issuer", format!("\"{issuer}\" is not an authority that is declared here"));
         }
     }
     faults
@@ -174,7 +174,7 @@ impl Reader<'_> {
             None => false,
             Some(Value::Bool(optional)) => *optional,
             Some(other) => {
-                self.fault("optional", format!("want true or false, got {}", kind(other)));
+                self.fault("optional", format!("expected true or false, got {}", kind(other)));
                 false
             }
         }
@@ -183,7 +183,7 @@ impl Reader<'_> {
     fn refuse_unknown(&self, map: &Mapping, prefix: &str, known: &[&str]) {
         for key in map.keys() {
             let Some(key) = key.as_str() else {
-                self.fault(prefix, format!("want text as key, got {}", kind(key)));
+                self.fault(prefix, format!("expected text as key, got {}", kind(key)));
                 continue;
             };
             if known.contains(&key) {
@@ -217,7 +217,7 @@ impl Reader<'_> {
         if let Value::String(template) = value {
             return self.rendered(field, template, None);
         }
-        self.fault(field, format!("want text, got {}", kind(value)));
+        self.fault(field, format!("expected text, got {}", kind(value)));
         None
     }
 
@@ -236,14 +236,14 @@ impl Reader<'_> {
         let text = self.text(map, "", "runlevel")?;
         let level = Runlevel::ALL.into_iter().find(|level| level.to_string() == text);
         if level.is_none() {
-            self.fault("runlevel", format!("\"{text}\" is no runlevel, want rc0 to rc4"));
+            self.fault("runlevel", format!("\"{text}\" is not a runlevel; expected rc0 to rc4"));
         }
         level
     }
 
     fn secret(&self, map: &Mapping) -> Option<(String, String)> {
         let Some(secret) = map.get("secret").and_then(Value::as_mapping) else {
-            self.fault("secret", "want a mapping with namespace and name");
+            self.fault("secret", "expected a mapping with namespace and name");
             return None;
         };
         self.refuse_unknown(secret, "secret.", &["namespace", "name"]);
@@ -255,7 +255,7 @@ impl Reader<'_> {
     fn labels(&self, map: &Mapping) -> BTreeMap<String, String> {
         let Some(value) = map.get("labels") else { return BTreeMap::new() };
         let Some(labels) = value.as_mapping() else {
-            self.fault("labels", format!("want a mapping, got {}", kind(value)));
+            self.fault("labels", format!("expected a mapping, got {}", kind(value)));
             return BTreeMap::new();
         };
         let label = |(key, value): (&Value, &Value)| {
@@ -269,12 +269,12 @@ impl Reader<'_> {
         match map.get("authority") {
             None | Some(Value::Bool(false)) => {}
             Some(Value::Bool(true)) => return self.authority(map),
-            Some(other) => self.fault("authority", format!("want true or false, got {}", kind(other))),
+            Some(other) => self.fault("authority", format!("expected true or false, got {}", kind(other))),
         }
         let issuer = self.text(map, "", "issuer");
         let usages: Vec<_> = self.list(map, "usages").into_iter().filter_map(|(f, t)| self.usage(f, &t)).collect();
         if usages.is_empty() {
-            self.fault("usages", "want serverAuth, clientAuth or both");
+            self.fault("usages", "expected serverAuth, clientAuth or both");
         }
         Some(Role::Leaf { issuer: issuer?, usages })
     }
@@ -293,7 +293,7 @@ impl Reader<'_> {
             "serverAuth" => Some(Usage::ServerAuth),
             "clientAuth" => Some(Usage::ClientAuth),
             _ => {
-                self.fault(field, format!("\"{text}\" is no usage, want serverAuth or clientAuth"));
+                self.fault(field, format!("\"{text}\" is not a usage; expected serverAuth or clientAuth"));
                 None
             }
         }
@@ -303,7 +303,7 @@ impl Reader<'_> {
     fn list(&self, map: &Mapping, name: &str) -> Vec<(String, String)> {
         let Some(value) = map.get(name) else { return Vec::new() };
         let Some(entries) = value.as_sequence() else {
-            self.fault(name, format!("want a list, got {}", kind(value)));
+            self.fault(name, format!("expected a list, got {}", kind(value)));
             return Vec::new();
         };
         let mut texts = Vec::new();
@@ -324,7 +324,7 @@ impl Reader<'_> {
         let text = |name: &str| {
             let text = map.get(name).and_then(Value::as_str);
             if text.is_none() {
-                self.fault(format!("{prefix}{name}"), "want text");
+                self.fault(format!("{prefix}{name}"), "expected text");
             }
             text
         };
@@ -350,7 +350,7 @@ impl Reader<'_> {
         for (field, text) in self.list(map, "dnsNames") {
             let name = text.trim().trim_end_matches('.').to_ascii_lowercase();
             if !dns::is_certificate_name(&name) {
-                self.fault(field, format!("\"{text}\" is no DNS name, nor a wildcard such as *.example.org"));
+                self.fault(field, format!("\"{text}\" is not a DNS name or a wildcard such as *.example.org"));
             } else if seen.insert(name.clone()) {
                 names.push(name);
             }
@@ -364,7 +364,7 @@ impl Reader<'_> {
             if text.contains("://") && text.bytes().all(|byte| byte.is_ascii_graphic()) {
                 uris.push(text);
             } else {
-                self.fault(field, format!("want a URI such as spiffe://example.org/name, got \"{text}\""));
+                self.fault(field, format!("expected a URI such as spiffe://example.org/name, got \"{text}\""));
             }
         }
         uris
@@ -376,7 +376,7 @@ impl Reader<'_> {
             match text.parse() {
                 Ok(value) if all.contains(&value) => {}
                 Ok(value) => all.push(value),
-                Err(_) => self.fault(field, format!("want {want}, got \"{text}\"")),
+                Err(_) => self.fault(field, format!("expected {want}, got \"{text}\"")),
             }
         }
         all
@@ -397,7 +397,7 @@ impl Reader<'_> {
         let text = self.text(map, "", name)?;
         let duration = humantime::parse_duration(&text).ok().filter(|d| (HOUR..=CENTURY).contains(d));
         if duration.is_none() {
-            self.fault(name, format!("want a duration from 1h to 36500d such as 365d, got \"{text}\""));
+            self.fault(name, format!("expected a duration from 1h to 36500d such as 365d, got \"{text}\""));
         }
         duration
     }

@@ -52,7 +52,7 @@ impl fmt::Debug for ClientPair {
 
 /// A key or a certificate could not be made.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot make a certificate: {0}")]
+#[error("cannot create a certificate: {0}")]
 pub struct DeriveError(rcgen::Error);
 
 impl Seed {

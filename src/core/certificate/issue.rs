@@ -43,7 +43,7 @@ pub struct Outcome {
 #[derive(Debug, thiserror::Error)]
 pub enum IssueError {
     /// Certificates have to be made and the key to sign them is elsewhere.
-    #[error("certificate Secrets {secrets} must be issued, and no usable key of their authority is held")]
+    #[error("certificate Secrets {secrets} must be issued, but the cluster has no usable key of their authority")]
     AuthorityKeyMissing {
         /// Every affected Secret, as `"namespace/name" (there is no such Secret)`.
         secrets: String,
@@ -51,7 +51,7 @@ pub enum IssueError {
         command: String,
     },
     /// Secrets that somebody else has to make are missing or cannot be used.
-    #[error("Secrets that are yours to make are missing or cannot be used:{}", list(.0))]
+    #[error("Secrets that you must create are missing or unusable:{}", list(.0))]
     NotProvided(Vec<String>),
     /// The authority cannot be rotated.
     #[error("the authority \"{secret}\" cannot be rotated: {why}")]
@@ -70,7 +70,7 @@ pub enum IssueError {
         issuer: String,
     },
     /// A key or certificate could not be made.
-    #[error("cannot make certificate \"{name}\"")]
+    #[error("cannot create certificate \"{name}\"")]
     Make {
         /// Name of the certificate.
         name: String,
@@ -88,7 +88,7 @@ pub enum IssueError {
         source: Malformed,
     },
     /// The operating system gives no random numbers.
-    #[error("cannot draw a serial number: {0}")]
+    #[error("cannot generate a serial number: {0}")]
     Random(getrandom::Error),
 }
 
@@ -101,7 +101,7 @@ impl IssueError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::AuthorityKeyMissing { command, .. } => {
-                Some(format!("hand the authority over, then run this again:\n  {command}"))
+                Some(format!("add the authority's certificate and key to the cluster, then run this again:\n  {command}"))
             }
             _ => None,
         }
@@ -244,7 +244,7 @@ fn advise(
     match (layout, keeper, why) {
         (Layout::Pem, _, _) => {
             let command = hand_over_command(authority);
-            format!("{head}; hand its authority over, and the next run issues it:\n  {command}")
+            format!("{head}; add its authority to the cluster, and the next run issues the certificate:\n  {command}")
         }
         (Layout::Tls, Some(keeper), Reason::NamesMissing(names)) => {
             let namespace = &spec.namespace;

@@ -86,10 +86,10 @@ pub enum Malformed {
     #[error("key \"{0}\" is missing")]
     KeyMissing(&'static str),
     /// The value holds no PEM certificate.
-    #[error("key \"{0}\" holds no PEM certificate")]
+    #[error("key \"{0}\" contains no PEM certificate")]
     NoCertificate(&'static str),
     /// PEM, but no X.509 within.
-    #[error("key \"{0}\" holds a certificate that cannot be parsed")]
+    #[error("key \"{0}\" contains a certificate that cannot be parsed")]
     NotX509(&'static str),
 }
 

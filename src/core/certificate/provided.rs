@@ -66,8 +66,8 @@ pub(crate) fn layout_faults(specs: &[CertificateSpec], live: &LiveSecrets) -> Ve
     };
     let gap = |spec: &CertificateSpec| SecretFault {
         secret: spec.secret_path(),
-        why: "has keys of cert-manager, and certs.mode=self makes others".into(),
-        hint: "leave it to its maker with:\n  --set certs.mode=provided --set certs.layout=tls".into(),
+        why: "has cert-manager's key names, but certs.mode=self uses other names".into(),
+        hint: "keep using the existing Secret with:\n  --set certs.mode=provided --set certs.layout=tls".into(),
         fatal: true,
     };
     leaves.filter(other).map(gap).collect()
@@ -77,7 +77,7 @@ fn gaps(spec: &CertificateSpec, live: &LiveSecrets, layout: Layout, now: Timesta
     let gap = |why: &str, fatal: bool| SecretFault {
         secret: spec.secret_path(),
         why: why.into(),
-        hint: format!("make it with:\n{}", commands(spec, layout)),
+        hint: format!("create it with:\n{}", commands(spec, layout)),
         fatal: fatal && !spec.optional,
     };
     let Some(secret) = live.get(&(spec.namespace.clone(), spec.secret.clone())) else {
@@ -91,7 +91,7 @@ fn gaps(spec: &CertificateSpec, live: &LiveSecrets, layout: Layout, now: Timesta
                 Layout::Tls => ("of cert-manager", "tls"),
                 Layout::Pem => ("in the usual form", "pem"),
             };
-            let why = format!("has keys {found} (certs.layout={value}), want \"{ca}\", \"{cert}\" and \"{key}\"");
+            let why = format!("has keys {found} (certs.layout={value}); expected \"{ca}\", \"{cert}\" and \"{key}\"");
             vec![gap(&why, true)]
         }
         Ok(live) => {

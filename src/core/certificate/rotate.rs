@@ -38,10 +38,10 @@ pub enum Stage {
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum StepError {
     /// No rotation is in progress.
-    #[error("no rotation has begun")]
+    #[error("no rotation has been started")]
     Idle,
     /// The rotation has gone too far to be aborted.
-    #[error("the new authority signs already: the rotation can only go on")]
+    #[error("the new authority is already signing, so the rotation can only be completed")]
     TooLate,
 }
 
@@ -65,10 +65,10 @@ pub fn begin(spec: &CertificateSpec, authority: &SecretData, now: Timestamp) -> 
     let refuse = |why: String| IssueError::NotRotatable { secret: spec.secret_path(), why };
     let live = LiveCertificate::read_authority(authority).map_err(|why| refuse(why.to_string()))?;
     if live.layout != Layout::Pem {
-        return Err(refuse("cert-manager keeps it".to_owned()));
+        return Err(refuse("cert-manager manages it".to_owned()));
     }
     if live.key != KeyState::Matches {
-        return Err(refuse("its private key is not held here".to_owned()));
+        return Err(refuse("its private key is not in the cluster".to_owned()));
     }
     let (certificate, key) = issue::successor(spec, now)?;
     let mut data = authority.clone();
@@ -178,7 +178,7 @@ impl fmt::Display for Stage {
             Self::Sign { since } => {
                 write!(f, "stage 2 of 3 since {since}: both authorities are trusted, the new one signs")
             }
-            Self::Drop => f.write_str("stage 3 of 3: one authority is being taken out of what is trusted"),
+            Self::Drop => f.write_str("stage 3 of 3: one authority is being removed from the trusted ones"),
         }
     }
 }

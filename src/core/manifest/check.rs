@@ -59,7 +59,7 @@ impl Walk<'_> {
         let octal = text.strip_prefix("0o").unwrap_or(text);
         let message = match u32::from_str_radix(octal, 8) {
             Ok(mode) => format!("{key}: {text} is read differently by different parsers: write {mode} or 0o{mode:o}"),
-            Err(_) => format!("{key}: want a number such as 420 or 0o644, found \"{text}\""),
+            Err(_) => format!("{key}: expected a number such as 420 or 0o644, found \"{text}\""),
         };
         self.find(message);
     }
@@ -69,9 +69,9 @@ impl Walk<'_> {
             Err(ImageProblem::Unpinned) => {
                 format!("image \"{image}\" is not pinned: give it a digest, or a tag other than latest")
             }
-            Err(ImageProblem::Malformed) => format!("\"{image}\" is no image reference"),
+            Err(ImageProblem::Malformed) => format!("\"{image}\" is not an image reference"),
             Ok(()) if self.images.iter().any(|known| known == image) => return,
-            Ok(()) => format!("image \"{image}\" is none of those that component.yaml lists under images"),
+            Ok(()) => format!("image \"{image}\" is not listed under images in component.yaml"),
         };
         self.find(message);
     }

@@ -67,7 +67,7 @@ pub fn render(bundle: &Bundle, profile: &Profile, values: &Values) -> Result<Ren
         if rendered.families.contains(*family) && !rendered.families.contains(*needed) {
             let switch = format!("{needed}.enabled");
             let cause = match values.iter().find(|(name, _)| *name == switch).map(|(_, entry)| &entry.source) {
-                Some(source @ Source::File { .. }) => format!(", which {source} switches off"),
+                Some(source @ Source::File { .. }) => format!(", which {source} disables"),
                 _ => String::new(),
             };
             let message = format!("{family}.enabled needs the family {needed}{cause}: set {switch}=true");
@@ -110,7 +110,7 @@ pub fn certificates(bundle: &Bundle, profile: &Profile, values: &Values) -> Resu
     };
     let list = |name: &str| match values.get(name) {
         Some(Value::Array(list)) => Ok(list.iter().filter_map(Value::as_str).map(str::to_owned).collect()),
-        _ => Err(format!("\"{name}\" is no value that is a list")),
+        _ => Err(format!("\"{name}\" is not a list value")),
     };
     let mut specs = certificate::parse(&bundle.certificates, &render, &list).map_err(|CertificateError(faults)| {
         let fault =

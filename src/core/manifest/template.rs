@@ -156,7 +156,7 @@ fn write_value(out: &mut Output<'_>, state: &mut State<'_, '_>, value: &Jinja) -
         return out.write_str(text).map_err(Error::from);
     }
     let value = serde_json::to_value(value)
-        .map_err(|error| Error::new(ErrorKind::BadSerialization, "no value of JSON").with_source(error))?;
+        .map_err(|error| Error::new(ErrorKind::BadSerialization, "not a JSON value").with_source(error))?;
     out.write_str(&emit::to_flow(&value)).map_err(Error::from)
 }
 
@@ -164,14 +164,14 @@ fn write_value(out: &mut Output<'_>, state: &mut State<'_, '_>, value: &Jinja) -
 fn seconds(duration: &str) -> Result<u64, Error> {
     syntax::duration(duration)
         .map(|duration| duration.as_secs())
-        .ok_or_else(|| Error::new(ErrorKind::InvalidOperation, format!("\"{duration}\" is no duration")))
+        .ok_or_else(|| Error::new(ErrorKind::InvalidOperation, format!("\"{duration}\" is not a duration")))
 }
 
 /// `{{ '--flag=' ~ x|tojson }}`: the text of a value. The engine's own filter
 /// marks its text as escaped, so that whatever it is joined to would be quoted.
 fn to_json(value: Jinja) -> Result<String, Error> {
     serde_json::to_string(&value)
-        .map_err(|error| Error::new(ErrorKind::BadSerialization, "no value of JSON").with_source(error))
+        .map_err(|error| Error::new(ErrorKind::BadSerialization, "not a JSON value").with_source(error))
 }
 
 /// `{{ x|tojson|sha256 }}`: an annotation that changes with what a pod reads.

@@ -83,9 +83,9 @@ pub(super) enum Custody {
 
 pub(super) fn custody(entry: &InventoryEntry, live: &Value) -> Custody {
     if entry.uid.as_deref().is_some_and(|recorded| Some(recorded) != Live(live).uid()) {
-        Custody::Foreign("it is another object of that name by now")
+        Custody::Foreign("the name now belongs to another object")
     } else if !is_ours(live) {
-        Custody::Foreign("it is no longer labelled as ours")
+        Custody::Foreign("the object no longer has the installation's label")
     } else if Live(live).annotation(KEEP) == Some("true") && Live(live).annotation(KEEP_UNTIL) != Some("uninstall") {
         Custody::Kept
     } else {
@@ -205,8 +205,8 @@ mod tests {
         let entry = &entry("", "Service");
         for (live, step) in [
             (None, Step::Done(Orphan::Gone)),
-            (Some(live("v", "Helm", "true", Some("x"))), foreign("it is another object of that name by now")),
-            (Some(live("u", "Helm", "true", Some("x"))), foreign("it is no longer labelled as ours")),
+            (Some(live("v", "Helm", "true", Some("x"))), foreign("the name now belongs to another object")),
+            (Some(live("u", "Helm", "true", Some("x"))), foreign("the object no longer has the installation's label")),
             (Some(live("u", INSTALLER_MANAGER, "true", Some("x"))), Step::Done(Orphan::Kept)),
             (Some(live("u", INSTALLER_MANAGER, "false", Some("x"))), Step::Tracked("Argo CD application x".into())),
             (Some(live("u", INSTALLER_MANAGER, "false", None)), ours(&[])),

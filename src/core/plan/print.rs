@@ -33,7 +33,7 @@ impl fmt::Display for Plan {
             write!(f, "{values}")?;
         }
         for (heading, values) in [
-            ("read from the cluster (change with --set, or read anew with --unset NAME)", &self.derived),
+            ("read from the cluster (change with --set, or read again with --unset NAME)", &self.derived),
             ("remembered from earlier runs (forget with --unset NAME or --reset-values)", &self.remembered),
         ] {
             if !values.is_empty() {
@@ -62,7 +62,7 @@ impl fmt::Display for Plan {
             deletion.guards.iter().try_for_each(|guard| writeln!(f, "             {guard}"))?;
         }
         for release in &self.releases {
-            writeln!(f, "{release}: Helm is made to forget it")?;
+            writeln!(f, "{release}: removed from Helm's release history")?;
         }
         if let Some(why) = &self.record {
             writeln!(f, "record: {why}")?;
@@ -134,7 +134,7 @@ fn ownership(f: &mut fmt::Formatter<'_>, before: Option<&Value>, after: Option<&
     if let (Some(Value::String(before)), Some(Value::String(after))) = (before, after) {
         return writeln!(f, "             {before} become {after}");
     }
-    for (what, paths) in [("no longer ours", before), ("ours from now on", after)] {
+    for (what, paths) in [("no longer managed by the installer", before), ("managed by the installer from now on", after)] {
         let paths: Vec<&str> =
             paths.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect();
         let (shown, more) = paths.split_at(paths.len().min(FIELDS));

@@ -231,16 +231,16 @@ pub(super) fn pending(plan: &Plan, installed: Option<&Record>, settings: &Settin
         return Some("objects change".into());
     }
     match record.run.state {
-        Progress::Applying => return Some("the last run was cut off".into()),
+        Progress::Applying => return Some("the last run was interrupted".into()),
         Progress::Failed => return Some("the last run failed".into()),
-        Progress::Uninstalling => return Some("it is being uninstalled".into()),
+        Progress::Uninstalling => return Some("an uninstall is in progress".into()),
         Progress::Installed => {}
     }
     if record.run.settings.profile != settings.profile {
         return Some(format!("profile {} → {}", record.run.settings.profile, settings.profile));
     }
     if record.run.settings != *settings {
-        return Some("other values or image".into());
+        return Some("the values or the image change".into());
     }
     if record.run.version != VERSION {
         return Some(format!("version {} → {}", record.run.version, VERSION));

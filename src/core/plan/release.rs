@@ -25,7 +25,7 @@ impl ReleaseValues {
     /// What a person has to set by hand, or to do without, and what they should know.
     pub fn warnings(&self) -> Vec<String> {
         let unmapped = self.values.unmapped.join(", ");
-        let what = "have no equal here, or none that is valid: set what you need of them with -f or --set";
+        let what = "have no valid equivalent here: set the ones that you need with -f or --set";
         let unmapped = (!unmapped.is_empty()).then(|| format!("values of {} that {what}: {unmapped}", self.release));
         unmapped.into_iter().chain(self.open.map(str::to_owned)).collect()
     }

@@ -161,7 +161,7 @@ impl<'a> Sorted<'a> {
             let kept = |why| Kept { id: entry.id.clone(), why };
             match (custody(entry, live), entry.id.kind.as_str()) {
                 (Custody::Foreign(why), _) => sorted.kept.push(kept(why.to_owned())),
-                (Custody::Kept, _) => sorted.kept.push(kept(format!("annotation {KEEP} asks for it"))),
+                (Custody::Kept, _) => sorted.kept.push(kept(format!("annotation {KEEP} protects it"))),
                 (Custody::Tracked(owner), _) => sorted.tracked.push((entry.id.clone(), owner)),
                 (Custody::Ours, "CustomResourceDefinition") => sorted.definitions.push((entry, live)),
                 (Custody::Ours, "Namespace") => sorted.namespaces.push(deletion(entry, live)),
@@ -184,7 +184,7 @@ fn holds<'a>(namespace: &str, staying: impl Iterator<Item = &'a ObjectId>) -> Op
     let names: BTreeSet<String> = inside.map(|id| format!("{} {}", id.kind, id.name)).collect();
     let more = if names.len() > SHOWN { format!(" and {} more", names.len() - SHOWN) } else { String::new() };
     let shown: Vec<String> = names.into_iter().take(SHOWN).collect();
-    (!shown.is_empty()).then(|| format!("it holds {}{more}", shown.join(", ")))
+    (!shown.is_empty()).then(|| format!("it contains {}{more}", shown.join(", ")))
 }
 
 #[cfg(test)]

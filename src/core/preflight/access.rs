@@ -42,7 +42,7 @@ pub struct Permission {
 pub enum Purpose {
     /// Install, upgrade, and prune what an upgrade no longer has
     Init,
-    /// Go back to any recorded revision
+    /// Roll back to any recorded revision
     Rollback,
     /// Uninstall, and leave caches
     Uninstall,
@@ -50,7 +50,7 @@ pub enum Purpose {
     DeleteCaches,
     /// Replace the certificate authority
     Rotate,
-    /// Take over a release of Helm, and give it back
+    /// Take over a Helm release, and restore it to Helm
     Adopt,
 }
 
@@ -204,8 +204,8 @@ fn findings(
     let account = username.and_then(|name| name.strip_prefix("system:serviceaccount:"));
     let account = account.map_or_else(|| "NAMESPACE/NAME".to_owned(), |account| account.replacen(':', "/", 1));
     let hint = format!(
-        "let {user} do so: an administrator runs `bko-install cluster check {} --service-account {account} | kubectl \
-         apply --server-side -f -`",
+        "grant {user} these permissions: an administrator runs `bko-install cluster check {} --service-account \
+             {account} | kubectl apply --server-side -f -`",
         Purpose::printed_by(purposes)
     );
     if !install.is_empty() {
@@ -214,17 +214,18 @@ fn findings(
     let grants = missing(&needs.grants);
     let unbound: BTreeSet<Permission> = grants.iter().filter(|grant| !may_escalate(grant, lacking)).cloned().collect();
     if !unbound.is_empty() {
-        let message = format!("nobody may give away what they do not have, and our Roles give it: {}", list(&unbound));
+        let message = format!("the platform's Roles grant permissions that the installing user must also have: {}", list(&unbound));
         findings.push(Check::PERMISSIONS.fail(message, hint));
     }
     let checks = missing(&needs.checks);
     if !checks.is_empty() {
-        let hint = "the rules of `bko-install cluster check --print-rbac` allow it; the installation does without";
+        let hint = "the rules of `bko-install cluster check --print-rbac` allow this; the installation itself does not \
+             need the permission";
         findings.push(Check::PERMISSIONS.warn(format!("for the checks, {}", list(&checks)), hint));
     }
     if findings.is_empty() {
         let all = needs.install.len() + needs.grants.len() + needs.checks.len();
-        findings.push(Check::PERMISSIONS.ok(format!("{user} may do all {all} things that it takes")));
+        findings.push(Check::PERMISSIONS.ok(format!("{user} has all {all} required permissions")));
     }
     findings
 }

@@ -50,7 +50,7 @@ pub fn version_for(answer: &Value, families: &[&Family]) -> Finding {
         }
         _ => Check::SERVER_VERSION.warn(
             format!("the API server is {git}; this is tested with 1.{USUAL} and 1.{NEWEST}"),
-            "look for a newer bko-install, and try on a cluster that may break",
+            "look for a newer bko-install, and try it on a test cluster first",
         ),
     }
 }
@@ -80,11 +80,11 @@ pub fn load_balancer(rendered: &Rendered, nodes: &[Value], services: &[Value]) -
     Some(match provider {
         // These providers do not assign load balancer addresses.
         Some(provider) if !matches!(provider, "kind" | "k3s" | "rke2" | "minikube" | "docker") => {
-            Check::LOAD_BALANCER.ok(format!("nodes are of cloud \"{provider}\", which gives out addresses"))
+            Check::LOAD_BALANCER.ok(format!("the nodes run on cloud \"{provider}\", which provides load balancers"))
         }
         _ => Check::LOAD_BALANCER.warn(
             format!(
-                "nothing shows that a Service of type LoadBalancer gets an address: {} may wait for ever",
+                "the cluster does not seem to give addresses to Services of type LoadBalancer: {} may wait forever",
                 wanted.id
             ),
             format!("install a load balancer such as MetalLB, or set {}.service.type=NodePort", wanted.component),
@@ -109,7 +109,7 @@ pub fn nodes(rendered: &Rendered, nodes: &[Value]) -> Vec<Finding> {
                 selector.iter().map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default())).collect();
             unplaced.push(Check::NODES.warn(
                 format!("{}: no node has the labels {}", object.id, labels.join(",")),
-                "label a node, change the value nodeSelector or images.architectures, or let an autoscaler make one",
+                "label a node, change the value nodeSelector or images.architectures, or let an autoscaler add a node",
             ));
         }
     }
@@ -122,7 +122,7 @@ pub fn nodes(rendered: &Rendered, nodes: &[Value]) -> Vec<Finding> {
             format!(", {}", arches.into_iter().collect::<Vec<_>>().join(" and "))
         };
         unplaced.push(match nodes.len() {
-            0 => Check::NODES.warn("there is no node at all", "add one, or let an autoscaler make one"),
+            0 => Check::NODES.warn("the cluster has no nodes", "add a node, or let an autoscaler add one"),
             count => Check::NODES.ok(format!("{count}{arches}")),
         });
     }

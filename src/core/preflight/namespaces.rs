@@ -36,15 +36,15 @@ pub fn terminating(name: &str, live: &Value) -> Option<Finding> {
     let conditions: Vec<_> = status.conditions.into_iter().flatten().filter(|it| it.status == "True").collect();
     let messages = conditions.iter().filter_map(|condition| condition.message.as_deref());
     let held: Vec<&str> = messages.map(|message| message.trim_end_matches('.')).collect();
-    let why = if held.is_empty() { "nothing is known yet that holds it".to_owned() } else { held.join("; ") };
+    let why = if held.is_empty() { "it is not known yet what blocks the deletion".to_owned() } else { held.join("; ") };
     let kinds = left(&conditions);
     let look = if kinds.is_empty() {
-        format!("`kubectl get namespace {name} --output yaml` says what it waits for")
+        format!("`kubectl get namespace {name} --output yaml` shows what the deletion is waiting for")
     } else {
         let kinds = kinds.join(",");
         format!(
-            "start the controllers whose finalizers these are, or take the finalizers off: \
-             `kubectl -n {name} get {kinds} --output yaml` shows them"
+            "start the controllers that own these finalizers, or remove the finalizers: `kubectl -n {name} get \
+                 {kinds} --output yaml` shows them"
         )
     };
     let hint = format!("wait until it is gone, and run again; {look}");
@@ -106,7 +106,8 @@ pub fn quotas(namespace: &str, quotas: &[Value], demand: &BTreeMap<String, Quant
             if wanted.saturating_add(used) > limit {
                 let left = limit.saturating_sub(used);
                 findings.push(Check::QUOTA.fail(
-                    format!("quota \"{name}\" of namespace \"{namespace}\" leaves {left} of {resource}; our pods there need {wanted}"),
+                    format!("quota \"{name}\" of namespace \"{namespace}\" leaves {left} of {resource}; the platform's \
+                         pods there need {wanted}"),
                     format!("raise the quota, or ask for less: `kubectl -n {namespace} describe resourcequota {name}`"),
                 ));
             }
@@ -143,6 +144,6 @@ mod tests {
         }
         let spec_only = json!({"metadata": {"name": "q"}, "spec": {"hard": {"pods": "1"}}});
         let found = quotas("farm", &[spec_only], &demand);
-        assert_eq!(found[0].message, "quota \"q\" of namespace \"farm\" leaves 1 of pods; our pods there need 2");
+        assert_eq!(found[0].message, "quota \"q\" of namespace \"farm\" leaves 1 of pods; the platform's pods there need 2");
     }
 }

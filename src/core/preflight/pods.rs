@@ -41,7 +41,7 @@ const WORKLOAD: PodClass = PodClass {
     level: "restricted",
     effect: |mutation| {
         let adds_variable = mutation.path.contains(".env[") && mutation.sent.is_none();
-        (if adds_variable { CheckStatus::Ok } else { CheckStatus::Warn }, "the pod is not as it was asked for")
+        (if adds_variable { CheckStatus::Ok } else { CheckStatus::Warn }, "the pod was changed at admission")
     },
 };
 
@@ -112,8 +112,8 @@ pub fn prepared(trial: &DryRunPod, absent: &BTreeSet<(String, String)>, stand_in
 }
 
 /// What mends a refusal for which [`lacks_resources`] holds.
-pub const LIMIT_RANGE: &str = "this quota wants limits or requests on every container, and raising it does not help; \
-                               add a LimitRange with `default` and `defaultRequest` for them to the namespace";
+pub const LIMIT_RANGE: &str = "this quota requires limits or requests on every container, and raising it does not help; add a LimitRange with \
+     `default` and `defaultRequest` for them to the namespace";
 
 /// Whether a quota refuses a pod because a container does not state a resource that the quota counts.
 pub fn lacks_resources(message: &str) -> bool {
@@ -132,7 +132,7 @@ pub fn refused(trial: &DryRunPod, code: u16, message: &str, room: Room) -> Findi
     if room.stand_in {
         let message =
             format!("{what}: tried in namespace \"{STAND_IN}\", since \"{namespace}\" does not exist yet: {message}");
-        return check.warn(message, "make sure that this does not hold for its own namespace, or exempt that");
+        return check.warn(message, "make sure that the same policy does not apply to the pod's real namespace, or exempt that namespace");
     }
     let hint = if security {
         format!("kubectl label namespace {namespace} pod-security.kubernetes.io/enforce={level} --overwrite")
@@ -143,11 +143,12 @@ pub fn refused(trial: &DryRunPod, code: u16, message: &str, room: Room) -> Findi
     } else if message.contains("LimitRange") || message.contains("usage per Container") {
         format!("change the LimitRange, or the values of the resources: `kubectl -n {namespace} describe limitrange`")
     } else if code == 404 || message.contains("not found") {
-        "make it first, or choose another by its value".to_owned()
+        "create the missing object first, or set the value to an existing one".to_owned()
     } else {
-        format!("exempt namespace \"{namespace}\" from what refuses this, or change the values that it complains of")
+        format!("exempt namespace \"{namespace}\" from the policy that rejects the pod, or change the values that the \
+             policy complains about")
     };
-    check.fail(format!("{what}: namespace \"{namespace}\" takes no such pod: {message}"), hint)
+    check.fail(format!("{what}: namespace \"{namespace}\" rejects the pod: {message}"), hint)
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ pub fn judge(rendered: &Rendered, observed: &Observed) -> Vec<Finding> {
         return Vec::new();
     }
     let Ok(holders) = Holders::decode(observed) else {
-        let hint = "make sure that no pod or load balancer has the ports of the installation";
+        let hint = "make sure that no pod or load balancer uses the installation's ports";
         return vec![Check::PORTS.warn("not checked: a pod or a Service cannot be decoded", hint)];
     };
     let mut findings = Vec::new();
@@ -115,7 +115,7 @@ fn of_object(
     if rivals.is_empty() {
         return vec![match observed.list(if is_service { SERVICES } else { PODS }) {
             Listed::Forbidden => Check::PORTS.unseen(if is_service { "list services" } else { "list pods" }),
-            _ => Check::PORTS.ok(format!("nothing is seen to have {}, which {} takes", named(ports), object.id)),
+            _ => Check::PORTS.ok(format!("nothing else seems to use {}, which {} needs", named(ports), object.id)),
         }];
     }
     let is_taken =
@@ -126,7 +126,7 @@ fn of_object(
     let by_remedy: BTreeMap<&str, &Rival> = rivals.iter().rev().map(|rival| (rival.remedy.as_str(), rival)).collect();
     let finding = |rival: &Rival| {
         let place = rival.node.as_ref().map_or_else(|| "every node".to_owned(), |node| format!("node \"{node}\""));
-        let message = format!("{} has {} of {place}, which {} needs", rival.who, named(&rival.ports), object.id);
+        let message = format!("{} uses {} on {place}, which {} needs", rival.who, named(&rival.ports), object.id);
         if is_stuck { Check::PORTS.fail(message, &rival.remedy) } else { Check::PORTS.warn(message, &rival.remedy) }
     };
     by_remedy.into_values().map(finding).collect()
@@ -150,10 +150,11 @@ fn rivals(rendered: &Rendered, observed: &Observed, holders: &Holders) -> Vec<Ri
         let of_pods: Ports = holders.pods.iter().flat_map(host_ports).collect();
         let ports: Ports = host.listening.iter().map(|port| i32::from(*port)).collect();
         rivals.extend(host.nodes.iter().map(|node| Rival {
-            who: "a program of this machine".to_owned(),
+            who: "a program on this machine".to_owned(),
             ports: &ports - &of_pods,
             node: Some(node.clone()),
-            remedy: "`sudo ss -ltnp` names it; stop it for good, as with `sudo systemctl disable --now nginx`".into(),
+            remedy: "`sudo ss -ltnp` shows which program; stop it permanently, for example with `sudo systemctl disable \
+                 --now nginx`".into(),
         }));
     }
     rivals

@@ -49,20 +49,20 @@ fn validate(faults: &mut Vec<String>, path: &str, value: &Value, schema: &Value,
     let shown = if path.is_empty() { "." } else { path };
     if is("x-kubernetes-int-or-string") {
         if !value.is_i64() && !value.is_string() {
-            faults.push(format!("{shown}: want a number or a string, found {}", kind_of(value)));
+            faults.push(format!("{shown}: expected a number or a string, found {}", kind_of(value)));
         }
         return;
     }
     if let Some(wanted) = schema.get("type").and_then(Value::as_str)
         && !fits(value, wanted)
     {
-        faults.push(format!("{shown}: want {wanted}, found {}", kind_of(value)));
+        faults.push(format!("{shown}: expected {wanted}, found {}", kind_of(value)));
         return;
     }
     if let Some(choices) = schema.get("enum").and_then(Value::as_array)
         && !choices.contains(value)
     {
-        faults.push(format!("{shown}: want one of {}, found {value}", Value::from(choices.clone())));
+        faults.push(format!("{shown}: expected one of {}, found {value}", Value::from(choices.clone())));
     }
     bounds(faults, shown, value, schema);
     match value {
@@ -113,7 +113,7 @@ fn bounds(faults: &mut Vec<String>, path: &str, value: &Value, schema: &Map<Stri
     if bound(least).is_some_and(|least| size < least) || bound(most).is_some_and(|most| size > most) {
         let wanted = |name: &str| bound(name).map(|bound| format!("{name} {bound}"));
         let wanted: Vec<String> = [least, most].into_iter().filter_map(wanted).collect();
-        faults.push(format!("{path}: want {}, found {value}", wanted.join(" and ")));
+        faults.push(format!("{path}: expected {}, found {value}", wanted.join(" and ")));
     }
 }
 

@@ -56,7 +56,7 @@ fn finding(message: &str, hint: &str, fatal: bool) -> Finding {
 fn or_all_present(rendered: &Rendered, mut findings: Vec<Finding>) -> Vec<Finding> {
     let count = places(rendered).len();
     if findings.is_empty() && count > 0 {
-        findings.push(Check::SECRETS.ok(format!("the {count} Secrets that are yours to make are there")));
+        findings.push(Check::SECRETS.ok(format!("the {count} Secrets that you must create exist")));
     }
     findings
 }
@@ -70,10 +70,9 @@ fn value_gap(value: &GeneratedSecret, live: &LiveSecrets) -> Option<SecretFault>
     };
     let text = value.text(&format!("$(openssl rand -hex {bytes})"));
     let hint = format!(
-        "make it with:\n  \
-         kubectl create namespace {namespace} --dry-run=client --output=yaml | kubectl apply --server-side --filename=-\n  \
-         kubectl --namespace {namespace} create secret generic {name} \
-         --from-literal={key}=\"{text}\""
+        "create it with:\n  kubectl create namespace {namespace} --dry-run=client --output=yaml | kubectl apply \
+             --server-side --filename=-\n  kubectl --namespace {namespace} create secret generic {name} \
+             --from-literal={key}=\"{text}\""
     );
     Some(SecretFault { secret: format!("{namespace}/{name}"), why, hint, fatal: true })
 }

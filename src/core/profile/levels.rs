@@ -111,7 +111,7 @@ impl Reader<'_> {
             (Value::String(names), _) => self.named(names, asked),
             (_, Some((path, text))) => self.file(None, path, text),
             _ => {
-                let message = format!("want the name of a profile, found {}", kind_of(base));
+                let message = format!("expected the name of a profile, found {}", kind_of(base));
                 self.faults.push(Fault { message, ..asked.clone() });
                 String::new()
             }
@@ -129,7 +129,7 @@ fn two_clouds(links: &[Link]) -> Option<Fault> {
     let has_cloud = |link: &&Link| link.map.get("values").is_some_and(|values| values.get("cloud").is_some());
     let mut clouds = links.iter().filter(has_cloud).filter_map(|link| link.name.as_deref());
     let (one, other) = (clouds.next()?, clouds.next()?);
-    Some(Fault::of("--profile", format!("profiles \"{one}\" and \"{other}\" are for two clouds: leave one out")))
+    Some(Fault::of("--profile", format!("profiles \"{one}\" and \"{other}\" are for different clouds: use only one")))
 }
 
 impl Chain {
@@ -196,7 +196,7 @@ impl Link {
         match self.map.get("description") {
             Some(Value::String(text)) => return text.clone(),
             Some(other) => {
-                faults.push(self.fault(&["description"], format!("want a string, found {}", kind_of(other))))
+                faults.push(self.fault(&["description"], format!("expected a string, found {}", kind_of(other))))
             }
             None => faults.push(Fault::of(self.place.clone(), "has no description")),
         }
@@ -209,18 +209,18 @@ impl Link {
             None => return levels,
             Some(Value::Object(given)) => given,
             Some(other) => {
-                let message = format!("want a mapping of rc0 to rc4, found {}", kind_of(other));
+                let message = format!("expected a mapping of rc0 to rc4, found {}", kind_of(other));
                 faults.push(self.fault(&["runlevels"], message));
                 return levels;
             }
         };
         for (name, components) in given {
             let Some(level) = Runlevel::ALL.into_iter().find(|level| level.to_string() == *name) else {
-                faults.push(self.fault(&["runlevels", name], format!("unknown runlevel \"{name}\": want rc0 to rc4")));
+                faults.push(self.fault(&["runlevels", name], format!("unknown runlevel \"{name}\": expected rc0 to rc4")));
                 continue;
             };
             let Some(components) = components.as_array() else {
-                let message = format!("want a list of components, found {}", kind_of(components));
+                let message = format!("expected a list of components, found {}", kind_of(components));
                 faults.push(self.fault(&["runlevels", name], message));
                 continue;
             };
@@ -241,7 +241,7 @@ fn known_component(bundle: &Bundle, component: &Value, place: Fault, faults: &mu
             let hint = did_you_mean(name, bundle.components.keys().map(String::as_str));
             format!("unknown component \"{name}\"{hint}")
         }
-        None => format!("want the name of a component, found {}", kind_of(component)),
+        None => format!("expected the name of a component, found {}", kind_of(component)),
     };
     faults.push(Fault { message, ..place });
     None

@@ -44,7 +44,7 @@ impl Layers<'_> {
     /// Whether only earlier releases had this name.
     pub(super) fn warn_if_retired(&mut self, name: &str, place: &Fault) -> bool {
         let Some(instead) = self.retired(name) else { return false };
-        let message = format!("value \"{name}\" was removed and changes nothing: {instead}");
+        let message = format!("value \"{name}\" was removed and has no effect: {instead}");
         self.values.warnings.push(Fault { message, ..place.clone() });
         true
     }
@@ -65,6 +65,6 @@ impl Layers<'_> {
             };
             return format!("unknown value \"{name}\"{hint}");
         }
-        format!("\"{name}\" is a group of values: want a mapping of {}", members.join(", "))
+        format!("\"{name}\" is a group of values: expected a mapping of {}", members.join(", "))
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn nest(root: &mut Value, path: &str, value: Value) -> Result<(), Str
             (step, other) => {
                 let wanted = if matches!(step, Step::Key(_)) { "mapping" } else { "list" };
                 let what = if parent.is_empty() { "the start".to_owned() } else { format!("\"{parent}\"") };
-                return Err(format!("{what} of \"{path}\" is {}, no {wanted}", describe(other)));
+                return Err(format!("{what} of \"{path}\" is {}, not a {wanted}", describe(other)));
             }
         };
     }
@@ -67,7 +67,7 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
             let index = after.split_once(']').and_then(|(index, after)| Some((index.parse().ok()?, after)));
             let (index, after) = index
                 .filter(|(index, after)| *index <= MAX_INDEX && (after.is_empty() || after.starts_with(['.', '['])))
-                .ok_or_else(|| format!("\"{path}\": want an index from [0] to [{MAX_INDEX}]"))?;
+                .ok_or_else(|| format!("\"{path}\": expected an index from [0] to [{MAX_INDEX}]"))?;
             steps.push(Step::Index(index));
             rest = after;
         } else {
@@ -83,5 +83,5 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
         }
         rest = rest.strip_prefix('.').unwrap_or(rest);
     }
-    Err(format!("want a path of at most {MAX_DEPTH} steps"))
+    Err(format!("expected a path of at most {MAX_DEPTH} steps"))
 }

@@ -43,7 +43,7 @@ pub(super) fn place_or_report(
         }
         None => "is not installed".to_owned(),
     };
-    let switch = component.enabled.as_ref().map(|value| format!(", or switch it off with the value \"{value}\""));
+    let switch = component.enabled.as_ref().map(|value| format!(", or disable it with the value \"{value}\""));
     let advice = format!("add it to `runlevels`{}", switch.unwrap_or_default());
     Some(Fault::of(profile, format!("component \"{name}\" is enabled but in no runlevel, and {outcome}: {advice}")))
 }

@@ -17,7 +17,7 @@ impl Layers<'_> {
                 None => self.values.forgotten.push(name.clone()),
                 Some(Ok(value)) => self.assign(name, value, Source::Recorded, Kept::Yes),
                 Some(Err(problem)) => {
-                    let message = format!("value \"{name}\": {problem}; give it anew with --set, or --unset it");
+                    let message = format!("value \"{name}\": {problem}; set it again with --set, or --unset it");
                     self.stale.insert(name.clone(), Fault::of("recorded override", message));
                 }
             }
@@ -41,7 +41,7 @@ impl Layers<'_> {
     fn unset_part(&mut self, name: &str, path: &str, place: &Fault) -> Result<(), String> {
         let (spec, (base, source)) = (&self.bundle.values[name].spec, self.base_of(name));
         if base.is_array() {
-            return Err(format!("a list is forgotten as a whole: --unset {name}"));
+            return Err(format!("a list can only be unset as a whole: --unset {name}"));
         }
         let Some(mut value) = self.values.remembered.get(name).cloned() else { return Ok(()) };
         match (&mut value, spec.items) {
@@ -51,8 +51,8 @@ impl Layers<'_> {
                 // A map is recorded whole, which does not tell whether it once replaced the one below it.
                 if base.get(&key).is_some() {
                     let message = format!(
-                        "the key stays, and returns to the value that it has without yours (from {source}); \
-                         --set {name}.{path}=null removes it"
+                        "the key is kept, and is reset to its value from {source}; --set {name}.{path}=null \
+                             removes it"
                     );
                     self.values.warnings.push(Fault { message, ..place.clone() });
                 }

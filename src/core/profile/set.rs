@@ -32,7 +32,7 @@ impl Layers<'_> {
             for assignment in assignments(argument, |name| self.is_known(name)) {
                 let (name, result) = match assignment.split_once('=') {
                     Some((name, text)) => (name, self.set_one(flag, name, text, &mut drafts)),
-                    None => (assignment, Err("want NAME=VALUE".to_owned())),
+                    None => (assignment, Err("expected NAME=VALUE".to_owned())),
                 };
                 if let Err(message) = result {
                     let name = self.part(name).map_or(name, |(whole, _)| whole);
@@ -129,7 +129,7 @@ impl Layers<'_> {
             Some(name) => format!("{}; it is taken as part of the value before it", self.unknown(name)),
             None if read.contains("\\.") => "the backslash before a dot stays in the text; a dot needs none".into(),
             None if read.ends_with(',') && unterminated(text) != text => {
-                "the comma at the end stays in the text; write \\, if that is meant".into()
+                "the comma at the end stays in the text; write \\, if you intend that".into()
             }
             None => return,
         };
@@ -146,7 +146,7 @@ fn whole(spec: &ValueSpec, text: &str, unescape: Unescape) -> Result<Value, Stri
     match spec.kind {
         Type::List if !text.starts_with('[') => {
             if text.starts_with('{') && braced(text).is_none() {
-                return Err("want a list that ends with }".into());
+                return Err("expected a list that ends with }".into());
             }
             spec.accept(&items(braced(text).unwrap_or(text)).map(|item| spec.read_item(&unescape(item))).collect())
         }

@@ -204,7 +204,7 @@ impl<'a> Layers<'a> {
             return;
         }
         let Value::Object(map) = values else {
-            let message = format!("want a mapping of values, found {}", kind_of(values));
+            let message = format!("expected a mapping of values, found {}", kind_of(values));
             self.faults.push(Fault::at(place, document.line(&at), message));
             return;
         };
@@ -307,7 +307,7 @@ impl<'a> Layers<'a> {
                 }
                 Some(_) if raw.is_null() && !reading.given.contains_key(&name) => {
                     if self.values.overrides.contains_key(&name) {
-                        let message = format!("value \"{name}\" is blank or null, so what it had before is dropped");
+                        let message = format!("value \"{name}\" is blank or null, so its earlier contents are dropped");
                         self.values.warnings.push(Fault::at(reading.place, line, message));
                     }
                     self.reset(&name);
@@ -327,7 +327,8 @@ impl<'a> Layers<'a> {
                             raw.as_object().into_iter().flat_map(Map::keys).filter(|key| value.get(*key).is_none())
                         {
                             let message =
-                                format!("value \"{name}\": \"{key}\" is null and left out; an empty text is \"\"");
+                                format!("value \"{name}\": \"{key}\" is null and is ignored; write \"\" for an empty \
+                                     string");
                             self.values.warnings.push(Fault::at(reading.place, line, message));
                         }
                         let source = Source::File { path: reading.place.to_owned(), line };

@@ -126,7 +126,7 @@ fn until(body: Body, ended: BoxFuture<'static, ()>) -> Body {
         let (mut chunks, mut ended) = state?;
         let chunk = tokio::select! {
             biased;
-            () = &mut ended => return Some((Err(axum::Error::new("the stream is ended")), None)),
+            () = &mut ended => return Some((Err(axum::Error::new("the stream was closed")), None)),
             chunk = chunks.next() => chunk?,
         };
         Some((chunk, Some((chunks, ended))))

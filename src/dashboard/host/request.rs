@@ -23,7 +23,7 @@ pub(super) fn admit(method: &Method, headers: &HeaderMap) -> Outcome<()> {
     };
     let Some(authority) = authority(headers).filter(is_loopback) else {
         let problem = Problem::new(Reason::Forbidden, "the dashboard answers only at localhost and loopback addresses");
-        return Err(problem.hint("open it at 127.0.0.1, from another machine through `ssh -L`"));
+        return Err(problem.hint("open the dashboard at 127.0.0.1; from another machine, use `ssh -L`"));
     };
     // Pages at other ports are of the same site, so `SameSite` does not keep them out.
     let is_own = match headers.get("sec-fetch-site") {

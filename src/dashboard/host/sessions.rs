@@ -40,7 +40,7 @@ impl Sessions {
         let mut kept: Value = bko_base::json::from_slice(&std::fs::read(&file).unwrap_or_default()).unwrap_or_default();
         if kept["version"].as_u64() > Some(VERSION) {
             tracing::warn!(
-                "\"{}\" is of a later version, so sessions of the dashboard end with this process",
+                "\"{}\" was written by a later version, so dashboard sessions last only until this process exits",
                 file.display()
             );
             return Self { links: Mutex::default(), sessions: Mutex::default(), file: None };
@@ -79,7 +79,7 @@ impl Sessions {
         let file = file.lock().await;
         let text = json!({"version": VERSION, "sessions": *lock(&self.sessions)}).to_string();
         if let Err(error) = write(&file, &text).await {
-            tracing::warn!(%error, "cannot write \"{}\", so sessions of the dashboard end with this process", file.display());
+            tracing::warn!(%error, "cannot write \"{}\", so dashboard sessions last only until this process exits", file.display());
             // It may hold one that has ended.
             drop(tokio::fs::remove_file(&*file).await);
         }
@@ -97,7 +97,7 @@ async fn write(path: &Path, text: &str) -> io::Result<()> {
 fn add(secrets: &mut Secrets, now: u64, lifetime: Duration) -> Outcome<String> {
     let mut bytes = [0; 24];
     getrandom::fill(&mut bytes)
-        .map_err(|error| Problem::new(Reason::Failed, format!("cannot make a secret: {error}")))?;
+        .map_err(|error| Problem::new(Reason::Failed, format!("cannot generate a secret: {error}")))?;
     secrets.retain(|_, end| now < *end);
     if secrets.len() >= MOST
         && let Some(oldest) = secrets.iter().min_by_key(|(_, end)| **end).map(|(hash, _)| hash.clone())

@@ -25,25 +25,29 @@ const NO_IMAGE: &str = "none/needs-linux-executable:v0";
 /// Which profile, with which values.
 #[derive(Clone, Debug, Default, Args)]
 pub struct BundleArgs {
-    /// Profile to use: a name of `profile list`, a file, or several with commas between them [default: `default`; for the verbs of `cluster`, the installed one]
+    /// Profile to use: a name from `profile list`, a file, or several separated by commas [default: `default`; for
+    /// `cluster` commands, the installed profile]
     #[arg(long, value_name = "NAME|FILE")]
     pub profile: Option<String>,
-    /// File with values, several with commas between them, or - for standard input; may be repeated, later ones win
+    /// File with values, several files separated by commas, or - for standard input; may be repeated, and later files
+    /// take precedence
     #[arg(long = "values", short = 'f', value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// A value, or several with commas between them, as with Helm; may be repeated, wins over files
+    /// Set a value, or several separated by commas, as with Helm; may be repeated, and overrides files
     #[arg(long, value_name = "NAME=VALUE")]
     pub set: Vec<String>,
-    /// As --set, but `null` and all in a free-form value stay text; may be repeated, wins over --set
+    /// Like --set, but `null` and the contents of free-form values stay strings; may be repeated, and overrides --set
     #[arg(long, value_name = "NAME=VALUE")]
     pub set_string: Vec<String>,
     /// Forget a value, a group of values or a map's key that an earlier run was given; may be repeated
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub unset: Vec<String>,
-    /// Forget all values that earlier runs were given, except the namespaces and where the image is pushed
+    /// Forget all values that earlier runs were given, except the namespaces and the repository that the image is
+    /// pushed to
     #[arg(long)]
     pub reset_values: bool,
-    /// Image of our own pods [default: the one named in an earlier run, else the one that `bko-install image` makes of this executable]
+    /// Image of the platform's own pods [default: the image named in an earlier run, else the image that `bko-install
+    /// image` builds from this executable]
     #[arg(long, value_name = "REF")]
     pub image: Option<String>,
     /// What that image is made of.
@@ -167,7 +171,7 @@ impl BundleArgs {
             };
             match read {
                 Ok(text) => files.push((place, text)),
-                Err(error) => faults.push(Fault::of(place, format!("cannot read it: {error}"))),
+                Err(error) => faults.push(Fault::of(place, format!("cannot read the file: {error}"))),
             }
         }
         (files, faults)

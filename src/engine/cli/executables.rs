@@ -11,7 +11,8 @@ use crate::image::{Executables, Given, ImageError};
 /// Linux executables in place of the running one.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ExecutableArgs {
-    /// Make the image of this release's archive for Linux, or of a Linux executable, in place of this executable; repeat for amd64 and arm64. Sets images.architectures
+    /// Build the image from this release's Linux archive, or from a Linux executable, instead of this executable;
+    /// repeat for amd64 and arm64. Sets images.architectures
     #[arg(long, value_name = "ARCHIVE|ARCH=PATH", conflicts_with = "image")]
     executable: Vec<Given>,
     /// A run renders several times, and unpacks once.

@@ -16,7 +16,7 @@ pub struct PushArgs {
     /// Folder of Docker's config.json, for logins and credential helpers [default: ~/.docker]
     #[arg(long, env = "DOCKER_CONFIG", value_name = "DIR")]
     docker_config: Option<String>,
-    /// Certificate authorities to trust for the push beside the system's, in PEM
+    /// PEM file of certificate authorities to trust for the push, in addition to the system's
     #[arg(long, value_name = "FILE")]
     registry_ca: Option<PathBuf>,
     /// Push to this registry without TLS
@@ -53,11 +53,11 @@ impl PushArgs {
 /// # Errors
 /// It is malformed, has a digest, or lacks the registry or the name.
 pub fn destination(text: &str) -> Result<Reference, String> {
-    const WANT: &str = "want a registry and a name in lower case, such as registry.example.org/tools/bko-install";
+    const WANT: &str = "expected a registry and a name in lower case, such as registry.example.org/tools/bko-install";
     // A registry alone would be read as the name of an official image of Docker Hub.
     let reference = text.parse::<Reference>().ok().filter(|_| text.contains('/')).ok_or(WANT)?;
     if reference.digest.is_some() {
-        Err("leave the digest out: it follows from the image".into())
+        Err("omit the digest, which is computed from the image".into())
     } else {
         Ok(reference)
     }

@@ -15,7 +15,7 @@ use crate::cluster::{Event, Reporter};
 #[derive(Debug, thiserror::Error)]
 pub enum OutputError {
     /// Its reader has gone away, as `head` does: nothing to complain about.
-    #[error("nobody reads standard output any more")]
+    #[error("standard output was closed")]
     Closed,
     /// It is full, for example.
     #[error("cannot write to standard output")]

@@ -97,16 +97,17 @@ pub fn failure(error: InstallError) -> Failure {
         InstallError::Lock(error) => lock(error),
         InstallError::Wait(error) => wait(error),
         error @ InstallError::NeedsConsent(_) => Failure::new(Code::Refused, error)
-            .hint("look at `bko-install cluster plan` with the same flags, and run again with --confirm-prune if that is meant"),
+            .hint("review the deletions with `bko-install cluster plan` and the same flags, then run again with \
+                 --confirm-prune"),
         error @ InstallError::InUse { work, advice, .. } => {
-            Failure::new(Code::Refused, error).hint(format!("{advice}, or cut them with --cut-{work}"))
+            Failure::new(Code::Refused, error).hint(format!("{advice}, or interrupt them with --cut-{work}"))
         }
         error @ InstallError::HoldsData { data, .. } => Failure::new(Code::Refused, error)
             .hint(format!("delete them with --delete-{data}; `bko-install cluster uninstall` keeps them")),
         error @ InstallError::Undeleted(_) => Failure::new(Code::Failed, error)
-            .hint("fix what blocks them, and run the same command again: it goes on from there"),
+            .hint("fix what blocks the deletion, and run the same command again to continue"),
         error @ InstallError::LostSecret(_) => Failure::new(Code::Failed, error)
-            .hint("`bko-install cluster init` makes it again, if its family is switched on; go back after that"),
+            .hint("`bko-install cluster init` recreates the Secret if its family is enabled; roll back after that"),
         InstallError::Adopt(AdoptError::Request(error)) => request(error),
         error => Failure::new(Code::Failed, error),
     }
@@ -129,14 +130,15 @@ fn lock(error: LockError) -> Failure {
     match error {
         LockError::Interrupted => Failure::new(Code::Interrupted, error),
         LockError::Held { .. } => {
-            let hint = format!("wait until it has ended; lease \"{NAME}\" in the operator namespace says who it is");
+            let hint = format!("wait until the other installer has finished; lease \"{NAME}\" in the operator namespace shows who \
+                 holds the lock");
             Failure::new(Code::Refused, error).hint(hint)
         }
         LockError::Deadline { .. } => {
-            let hint = "allow more time with --timeout: a lock that nobody renews is taken over when it has expired";
+            let hint = "allow more time with --timeout: a lock that is not renewed is taken over when it expires";
             Failure::new(Code::NotReady, error).hint(hint)
         }
-        LockError::Lost => Failure::new(Code::Failed, error).hint("run the same command again: it goes on from there"),
+        LockError::Lost => Failure::new(Code::Failed, error).hint("run the same command again to continue"),
         error => Failure::new(Code::Failed, error),
     }
 }
@@ -146,7 +148,7 @@ fn wait(error: WaitError) -> Failure {
         WaitError::Interrupted => request(RequestError::Interrupted),
         WaitError::Request(error) => request(error),
         WaitError::NotReady(ref why) => {
-            let closer = || format!("look closer with `{}`", why.next_command());
+            let closer = || format!("for details, run `{}`", why.next_command());
             let hint = why.missing_image().map_or_else(closer, missing_image);
             Failure::new(Code::NotReady, error).hint(hint)
         }
@@ -156,14 +158,15 @@ fn wait(error: WaitError) -> Failure {
 
 fn missing_image(image: &str) -> String {
     let cure = if image.starts_with(crate::image::DEFAULT_REPOSITORY) {
-        "push it to a registry that they reach with `--push-image REPOSITORY`, or write it with `bko-install image \
-         --output bko-install.tar` and import it on every node with `ctr -n k8s.io images import bko-install.tar`"
+        "push the image to a registry that the nodes can reach with `--push-image REPOSITORY`, or write it with \
+             `bko-install image --output bko-install.tar` and import it on every node with `ctr -n k8s.io images \
+             import bko-install.tar`"
     } else {
-        "check its name, and that they reach and trust its registry; `--set images.registry=MIRROR` takes the images \
-         of other makers from a mirror; for our own image, `--make-pull-secret` gives the nodes Docker's login, and \
-         `--push-image REPOSITORY` pushes it"
+        "check the image's name, and that the nodes can reach and trust its registry; `--set \
+             images.registry=MIRROR` pulls third-party images from a mirror; for the platform's own image, \
+             `--make-pull-secret` gives the nodes Docker's login, and `--push-image REPOSITORY` pushes the image"
     };
-    format!("the nodes cannot get image \"{image}\": {cure}")
+    format!("the nodes cannot pull image \"{image}\": {cure}")
 }
 
 /// An error of one request.
@@ -186,11 +189,11 @@ fn code(error: &RequestError) -> Code {
 
 fn hint(error: &RequestError) -> Option<String> {
     Some(match error {
-        RequestError::Interrupted => "run the same command again: it goes on from there".into(),
+        RequestError::Interrupted => "run the same command again to continue".into(),
         RequestError::Forbidden { user, permission } => {
             format!(
-                "let {user} {permission} by a role and a binding (`bko-install cluster check --print-rbac` prints all \
-                 that are needed), or use credentials that may"
+                "allow {user} to {permission} with a role and a binding (`bko-install cluster check \
+                     --print-rbac` prints all required roles), or use credentials that have this permission"
             )
         }
         RequestError::Unauthorized { .. } => "log in again, or choose other credentials with --context".into(),
@@ -198,28 +201,28 @@ fn hint(error: &RequestError) -> Option<String> {
             "take over what was installed by other means with --adopt".into()
         }
         RequestError::Conflict { .. } | RequestError::Contested { .. } => {
-            "take the fields over with --force-conflicts, or make their owner give them up".into()
+            "take the fields over with --force-conflicts, or have their current manager release them".into()
         }
         RequestError::Inherited { .. } => {
             "take the installation over with --adopt; `bko-install cluster plan --adopt` shows what that changes".into()
         }
         RequestError::Tracked { .. } => {
-            "change it in its repository (`bko-install export` writes what belongs there), or take it out of that \
-             tool's hands first"
+            "change the installation in its Git repository (`bko-install export` writes the manifests), or \
+                 first stop that tool from managing it"
                 .into()
         }
         RequestError::Immutable { loss, .. } => match loss {
-            Loss::Data => "delete it by hand when its data may go, or choose another name or value".into(),
-            _ => "delete it by hand, and run again: it is made anew".into(),
+            Loss::Data => "delete the object manually if you no longer need its data, or choose another name or value".into(),
+            _ => "delete the object manually, and run again to recreate it".into(),
         },
         RequestError::Unfit { .. } => {
-            "change these objects, or delete them (a cache volume outlives its object): with the new schema \
-             the API server may refuse every write to them, of their status too"
+            "change these objects, or delete them (a cache volume outlives its object): with the new schema the \
+                 API server may reject every write to them, including status updates"
                 .into()
         }
         RequestError::Lossy { .. } => {
-            "the objects stay, but these settings stop working, and the API server drops them for good at the next \
-             write: save them with `kubectl get --output yaml`, then go on with --confirm-prune"
+            "the objects are kept, but these settings stop working, and the API server drops them permanently \
+                 at the next write: save them with `kubectl get --output yaml`, then continue with --confirm-prune"
                 .into()
         }
         RequestError::NotServed { object } if object.group == "snapshot.storage.k8s.io" => {
@@ -230,17 +233,18 @@ fn hint(error: &RequestError) -> Option<String> {
         RequestError::NotServed { object } if object.group == "cert-manager.io" => {
             let is_wildcard = object.kind == "ClusterIssuer" && object.name.starts_with("bko-edge-");
             let value = if is_wildcard { "edge.certificates.dns01" } else { "certs.mode=cert-manager" };
-            format!("install cert-manager first, or do without {value}, which asks for it")
+            format!("install cert-manager first, or unset {value}, which requires it")
         }
-        RequestError::NotServed { .. } => "install what defines this kind first, or choose a profile without it".into(),
+        RequestError::NotServed { .. } => "install the CRD of this kind first, or choose a profile that does not use it".into(),
         RequestError::Malformed { .. } => {
             "this version of the API server does not know the field: upgrade the cluster, or correct the profile or \
              value that it comes from (`bko-install profile show`)"
                 .into()
         }
         RequestError::Webhook { .. } => {
-            "start what it calls (its clientConfig names the Service), let its namespaceSelector leave our namespaces \
-             out, or set its failurePolicy to Ignore; when it only starts late, allow more time with --timeout"
+            "start the webhook's server (its clientConfig names the Service), exclude the platform's namespaces \
+                 with its namespaceSelector, or set its failurePolicy to Ignore; if the server only starts late, \
+                 allow more time with --timeout"
                 .into()
         }
         RequestError::Deadline { .. } => "allow more time with --timeout".into(),
@@ -275,6 +279,6 @@ mod tests {
     #[test]
     fn a_refused_pruning_points_to_the_plan_of_the_same_flags() {
         let hint = failure(InstallError::NeedsConsent(Vec::new())).hint.unwrap();
-        assert!(hint.contains("cluster plan` with the same flags"), "{hint}");
+        assert!(hint.contains("cluster plan` and the same flags"), "{hint}");
     }
 }

@@ -23,7 +23,7 @@ const CONNECT: Duration = Duration::from_secs(10);
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     /// Neither a kubeconfig nor a pod's service account.
-    #[error("no kubeconfig, and this is not a pod with a service account")]
+    #[error("no kubeconfig was found, and this is not a pod with a service account")]
     NoConfiguration,
     /// The file cannot be read.
     #[error("cannot read kubeconfig \"{}\"", path.display())]
@@ -60,7 +60,7 @@ pub enum ConnectError {
         known: Vec<String>,
     },
     /// The context names a user or a cluster that does not exist.
-    #[error("kubeconfig {file} has no {what} \"{name}\", which context \"{context}\" names")]
+    #[error("kubeconfig {file} has no {what} \"{name}\", which context \"{context}\" refers to")]
     Dangling {
         /// Which file.
         file: String,
@@ -116,7 +116,7 @@ pub enum ConnectError {
         why: String,
     },
     /// The credential plugin fails.
-    #[error("the credential plugin \"{plugin}\" gives none for {address}: {why}")]
+    #[error("the credential plugin \"{plugin}\" returned no credentials for {address}: {why}")]
     Plugin {
         /// The program.
         plugin: String,
@@ -162,7 +162,7 @@ pub enum ConnectError {
         why: String,
     },
     /// It answers, but not like an API server.
-    #[error("{address} does not answer like an API server: {why}")]
+    #[error("{address} does not respond like a Kubernetes API server: {why}")]
     NoApiServer {
         /// The address.
         address: String,
@@ -180,26 +180,26 @@ impl ConnectError {
         };
         match self {
             Self::ReadFile { source, .. } if source.kind() == std::io::ErrorKind::PermissionDenied => {
-                "run this as a user who may read it, for example with sudo, or pass --kubeconfig FILE".into()
+                "run this as a user who can read the kubeconfig, for example with sudo, or pass --kubeconfig FILE".into()
             }
             Self::NoConfiguration | Self::ReadFile { .. } => {
                 "pass --kubeconfig FILE, or set KUBECONFIG to a file that exists".into()
             }
-            Self::Malformed { .. } => "`kubectl config view` reads the same file and shows what it holds".into(),
+            Self::Malformed { .. } => "`kubectl config view` reads the same file and shows its contents".into(),
             Self::NoContext { known, .. } | Self::UnknownContext { known, .. } => contexts(known),
             Self::Dangling { what, known, .. } => match known.as_slice() {
                 [] => format!("the kubeconfig has no {what}s: fetch a new one"),
                 known => {
-                    format!("the {what}s that there are: {}; correct the context, or pass --context", known.join(", "))
+                    format!("available {what}s: {}; correct the context, or pass --context", known.join(", "))
                 }
             },
             Self::Field { .. } => "correct that field, or fetch a new kubeconfig".into(),
-            Self::Variable { .. } => "correct it, or add the API server's host to NO_PROXY".into(),
+            Self::Variable { .. } => "correct the variable, or add the API server's host to NO_PROXY".into(),
             Self::Proxy { origin: proxy::FIELD, .. } => {
-                "check that the proxy runs and lets you through, or remove proxy-url from the kubeconfig".into()
+                "check that the proxy is running and allows the connection, or remove proxy-url from the kubeconfig".into()
             }
             Self::Proxy { .. } => {
-                "check that the proxy runs and lets you through, or add the API server's host to NO_PROXY".into()
+                "check that the proxy is running and allows the connection, or add the API server's host to NO_PROXY".into()
             }
             Self::Plugin { plugin, .. } => {
                 format!(
@@ -207,8 +207,8 @@ impl ConnectError {
                 )
             }
             Self::Credentials { why, .. } if why.contains("UnsupportedCertVersion") => {
-                "the client certificate is of X.509 version 1: issue it again with an extension, such as \
-                 extendedKeyUsage=clientAuth, or use a token"
+                "the client certificate uses X.509 version 1: issue it again with an extension, such as \
+                     extendedKeyUsage=clientAuth, or use a token"
                     .into()
             }
             Self::Credentials { .. } | Self::Unauthorized { .. } => {
@@ -220,10 +220,11 @@ impl ConnectError {
                     .into()
             }
             Self::Unreachable { .. } | Self::NoApiServer { .. } | Self::Deadline { .. } => {
-                "check that the cluster runs and that its address is right: `kubectl version`".into()
+                "check that the cluster is running and that its address is correct: `kubectl version`".into()
             }
             Self::NotTrusted { .. } => {
-                "the kubeconfig has no certificate-authority-data, or that of another cluster: fetch a new kubeconfig"
+                "the kubeconfig's certificate-authority-data is missing or belongs to another cluster: fetch a \
+                     new kubeconfig"
                     .into()
             }
         }
@@ -311,11 +312,11 @@ fn no_credentials(address: String, plugin: Option<String>, error: &kube::Error) 
     let why = match of_credentials(error) {
         Some(AuthError::AuthExecRun { out, .. }) => {
             let said = String::from_utf8_lossy(&out.stderr);
-            let said = said.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("it says nothing");
+            let said = said.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("the plugin printed no message");
             format!("{}: {}", out.status, first_line(said.trim()))
         }
         Some(AuthError::AuthExec(why)) => first_line(why),
-        Some(AuthError::AuthExecParse(_)) => "its output is no ExecCredential".to_owned(),
+        Some(AuthError::AuthExecParse(_)) => "the plugin's output is not an ExecCredential".to_owned(),
         _ => root_cause(error),
     };
     match plugin {
@@ -349,7 +350,7 @@ fn not_trusted(error: &kube::Error) -> Option<String> {
 pub fn plain(error: &kube::Error) -> anyhow::Error {
     match error {
         kube::Error::Api(status) => {
-            anyhow::anyhow!("the API server answers {}: {}", status.code, first_line(&status.message))
+            anyhow::anyhow!("the API server responded with {}: {}", status.code, first_line(&status.message))
         }
         error => anyhow::anyhow!(root_cause(error)),
     }

@@ -31,8 +31,8 @@ pub(super) async fn examine(
         && stored.iter().any(|version| version == storage)
     {
         return Err(refused(format!(
-            "version {storage} is the one that is stored, and is missing from the new definition: \
-             install a version of it first that has both"
+            "the storage version {storage} is missing from the new definition: first install a definition that \
+                 has both versions"
         )));
     }
     let tightened = plan::tightened(live, &object.body);
@@ -83,7 +83,7 @@ async fn judge(
     };
     let (places, count) = (places.join(", "), instances.len());
     let message =
-        format!("{definition}: its schema becomes tighter ({places}); all {count} live objects are accepted{loss}");
+        format!("{definition}: the schema becomes stricter ({places}); all {count} live objects are accepted{loss}");
     cluster.report(Event::Warning { message });
     Ok(())
 }

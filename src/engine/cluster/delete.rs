@@ -21,7 +21,7 @@ pub(crate) struct Lingering {
 impl std::fmt::Display for Lingering {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.reasons.as_slice() {
-            [] => write!(f, "no finalizer holds it; the API server has not removed it yet"),
+            [] => write!(f, "the object has no finalizer, but the API server has not removed it yet"),
             reasons => write!(f, "{}", reasons.join("; ")),
         }
     }
@@ -126,8 +126,8 @@ impl Cluster {
         let known = match finalizer {
             "kubernetes.io/pvc-protection" => Some("a pod still uses it"),
             "kubernetes.io/pv-protection" => Some("a claim is still bound to it"),
-            "foregroundDeletion" => Some("what it owns is deleted first"),
-            "orphan" => Some("the garbage collector of kube-controller-manager takes its owner references off"),
+            "foregroundDeletion" => Some("the objects that it owns are deleted first"),
+            "orphan" => Some("the garbage collector of kube-controller-manager is removing its owner references"),
             "service.kubernetes.io/load-balancer-cleanup" => {
                 Some("the cloud's controller removes the load balancer; is it running?")
             }
@@ -138,11 +138,11 @@ impl Cluster {
             return format!("finalizer \"{finalizer}\": {known}");
         }
         let Some(manager) = owner_of_finalizer(live, finalizer) else {
-            return format!("finalizer \"{finalizer}\": nobody is known who would take it off");
+            return format!("finalizer \"{finalizer}\": no known controller removes this finalizer");
         };
         let alive = match self.runs(&manager).await {
-            Some(true) => "which is running: look at its log",
-            Some(false) => "of which no pod is running: bring it back, and it takes the finalizer off",
+            Some(true) => "which is running: check its log",
+            Some(false) => "which has no running pod: start that controller so that it removes the finalizer",
             None => "which may or may not be running",
         };
         format!("finalizer \"{finalizer}\" of \"{manager}\", {alive}")

@@ -45,7 +45,7 @@ pub enum RequestError {
         fields: Vec<Contested>,
     },
     /// A GitOps tool keeps the object as its repository says.
-    #[error("{object} belongs to {owner}, which would undo what is done here")]
+    #[error("{object} is managed by {owner}, which would undo these changes")]
     Tracked {
         /// The object.
         object: Box<ObjectId>,
@@ -61,7 +61,7 @@ pub enum RequestError {
         release: HelmRelease,
     },
     /// It cannot be changed, and may not be made anew.
-    #[error("{object}: {why}, and making it anew is not allowed here: {loss}")]
+    #[error("{object}: {why}, and the installer does not recreate this object: {loss}")]
     Immutable {
         /// The object.
         object: Box<ObjectId>,
@@ -114,7 +114,7 @@ pub enum RequestError {
         object: Box<ObjectId>,
     },
     /// A webhook could not be called until the deadline.
-    #[error("{webhook} does not answer, and the API server refuses the requests that it must check: {why}")]
+    #[error("{webhook} does not respond, so the API server rejects the requests that this webhook must check: {why}")]
     Webhook {
         /// `webhook "a" of ValidatingWebhookConfiguration "b"`.
         webhook: String,

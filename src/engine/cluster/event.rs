@@ -207,7 +207,7 @@ pub struct PlannedKept {
 }
 
 /// The title of the prune step.
-pub(crate) const PRUNED: &str = "what is no longer wanted";
+pub(crate) const PRUNED: &str = "objects that are no longer needed";
 
 impl Event {
     /// A plan is made.
@@ -274,10 +274,10 @@ impl fmt::Display for Event {
             }
             Self::Image { image, step } => write!(f, "image {image}: {step}"),
             Self::UpToDate => write!(f, "nothing to write"),
-            Self::Recorded { state: Progress::Applying } => write!(f, "recorded the intent"),
+            Self::Recorded { state: Progress::Applying } => write!(f, "recorded the start of the run"),
             Self::Recorded { state: Progress::Installed } => write!(f, "recorded the success"),
             Self::Recorded { state: Progress::Failed } => write!(f, "recorded the failure"),
-            Self::Recorded { state: Progress::Uninstalling } => write!(f, "recorded that it is being uninstalled"),
+            Self::Recorded { state: Progress::Uninstalling } => write!(f, "recorded the start of the uninstall"),
             Self::Level { runlevel, writes, objects } => {
                 write!(f, "{runlevel}: {writes} of {objects} objects to write")
             }
@@ -299,7 +299,7 @@ impl fmt::Display for Event {
                 records.iter().try_for_each(|record| write!(f, "\n  {record}"))
             }
             Self::Retrying { request, why, delay_ms } => write!(f, "trying again in {delay_ms} ms to {request}: {why}"),
-            Self::Stopping => write!(f, "stopping after the requests in flight; Ctrl-C again stops at once"),
+            Self::Stopping => write!(f, "stopping after the current requests; press Ctrl-C again to stop immediately"),
             Self::Warning { message } => write!(f, "warning: {message}"),
         }
     }

@@ -88,7 +88,7 @@ impl Handover {
                 return Ok(());
             }
             if now() >= until {
-                let request = format!("see our controller lead by {}", self.lease);
+                let request = format!("see the platform's controller become the leader of {}", self.lease);
                 return Err(RequestError::Deadline { request, last: Some(leader.to_string()) });
             }
             tokio::time::sleep(PAUSE).await;
@@ -126,12 +126,12 @@ impl Handover {
 impl std::fmt::Display for Leader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::NoLease => f.write_str("nobody elects"),
-            Self::Vacant => f.write_str("nobody leads"),
-            Self::Ours => f.write_str("ours leads"),
-            Self::Other(pod) => write!(f, "pod {pod} leads, which is not of this installation"),
-            Self::Gone(pod) => write!(f, "pod {pod} led, which has gone"),
-            Self::Unknown(holder) => write!(f, "{holder} leads, which is no pod here"),
+            Self::NoLease => f.write_str("there is no leader election"),
+            Self::Vacant => f.write_str("there is no leader"),
+            Self::Ours => f.write_str("the platform's controller is the leader"),
+            Self::Other(pod) => write!(f, "the leader is pod {pod}, which does not belong to this installation"),
+            Self::Gone(pod) => write!(f, "the last leader was pod {pod}, which no longer exists"),
+            Self::Unknown(holder) => write!(f, "the leader is {holder}, which is not a pod in this namespace"),
         }
     }
 }

@@ -30,7 +30,7 @@ const REQUEST: Duration = Duration::from_secs(3);
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
     /// Somebody else has it.
-    #[error("another installer is at work: {holder}")]
+    #[error("another installer is running: {holder}")]
     Held {
         /// The holder.
         holder: String,
@@ -44,7 +44,7 @@ pub enum LockError {
         until: Option<String>,
     },
     /// Somebody took it away, because it could not be renewed in time.
-    #[error("the lock was lost while the run was at work")]
+    #[error("the installer lost its lock during the run")]
     Lost,
     /// The request failed.
     #[error("cannot {what} lease \"{NAME}\" in namespace \"{namespace}\"")]
@@ -104,7 +104,7 @@ pub async fn take(cluster: &Cluster, namespace: &str, holder: String) -> Result<
 
 /// Bounds a request for the lock by the run's deadline.
 async fn in_time<T>(cluster: &Cluster, request: impl Future<Output = T>) -> Result<T, LockError> {
-    let late = |_| LockError::Deadline { holder: "nobody known".into(), until: None };
+    let late = |_| LockError::Deadline { holder: "an unknown installer".into(), until: None };
     tokio::time::timeout_at(cluster.limits.deadline, request).await.map_err(late)
 }
 
@@ -184,7 +184,7 @@ async fn wait_for_expiry(cluster: &Cluster, leases: &Api<Lease>, namespace: &str
                 None => {
                     let holder = holder(&lease);
                     let message =
-                        format!("another installer holds the lock: {holder}; waiting until it renews or expires");
+                        format!("another installer holds the lock: {holder}; waiting until the lock is renewed or expires");
                     cluster.report(super::Event::Warning { message });
                     let duration = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or(10);
                     let duration = Duration::from_secs(u64::try_from(duration).unwrap_or(10))

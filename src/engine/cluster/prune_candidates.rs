@@ -199,7 +199,7 @@ impl Cluster {
                 Ok(list) => list,
                 Err(error) => {
                     let message =
-                        format!("API {} does not answer: {error}; what it serves is not seen", id.api_version());
+                        format!("API {} does not respond: {error}; its resources cannot be listed", id.api_version());
                     self.report(Event::Warning { message });
                     continue;
                 }

@@ -65,7 +65,7 @@ pub enum RecordError {
         source: RequestError,
     },
     /// The content is not a record.
-    #[error("ConfigMap {namespace}/{NAME} holds no record of an installation")]
+    #[error("ConfigMap {namespace}/{NAME} does not contain an installation record")]
     Malformed {
         /// Namespace of the ConfigMap.
         namespace: String,
@@ -87,7 +87,7 @@ pub enum RecordError {
         source: PartsError,
     },
     /// A newer executable wrote it.
-    #[error("ConfigMap {namespace}/{NAME} has format {found}; this bko-install knows formats up to {FORMAT}")]
+    #[error("ConfigMap {namespace}/{NAME} has format {found}; this bko-install supports formats up to {FORMAT}")]
     Newer {
         /// Namespace of the ConfigMap.
         namespace: String,
@@ -109,13 +109,15 @@ impl RecordError {
             Self::Request { .. } => return None,
             Self::Malformed { namespace, .. } | Self::Damaged { namespace, .. } => {
                 format!(
-                    "restore it, or delete it and run again: `kubectl --namespace {namespace} delete configmap {NAME}`"
+                    "restore the record, or delete it and run again: `kubectl --namespace {namespace} delete \
+                         configmap {NAME}`"
                 )
             }
             Self::MalformedExport { .. } => "apply the export again, or delete that ConfigMap to use the record".into(),
-            Self::Newer { .. } => "use the newer bko-install that wrote it".into(),
+            Self::Newer { .. } => "use the newer bko-install that wrote the record".into(),
             Self::Several { .. } => {
-                "say which one is meant: `--namespace NAME`, or `--set namespaces.operator=NAME` for init and plan"
+                "choose an installation with `--namespace NAME`, or with `--set namespaces.operator=NAME` for \
+                     init and plan"
                     .into()
             }
         })
@@ -314,7 +316,7 @@ mod tests {
     fn what_is_no_record_names_its_place_and_a_way_out() {
         for text in ["", "{", "{}", r#"{"format": 1}"#] {
             let Err(error) = parse("farm", &map(text)) else { panic!("{text} was read") };
-            assert_eq!(error.to_string(), "ConfigMap farm/bko-install holds no record of an installation");
+            assert_eq!(error.to_string(), "ConfigMap farm/bko-install does not contain an installation record");
             assert!(error.hint().unwrap().contains("--namespace farm delete configmap bko-install"));
         }
     }

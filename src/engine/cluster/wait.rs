@@ -140,7 +140,7 @@ async fn one_or_warning(
 fn excuse(policies: &Policies, component: &str, error: &WaitError) -> Option<String> {
     let WaitError::NotReady(failure) = error else { return None };
     let why = failure.culprit.as_ref().map_or(failure.why.clone(), |culprit| culprit.trouble.describe());
-    let warning = format!("{} has failed, and the rest works without it: {why}", failure.object);
+    let warning = format!("{} failed, but the rest of the platform works without it: {why}", failure.object);
     policies.get(component)?.dispensable.then_some(warning)
 }
 
@@ -367,7 +367,7 @@ mod tests {
         let ready = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
         assert_eq!(of_slow_service(ready).await, (Vec::new(), 3));
         let (reported, seconds) = of_slow_service(json!({})).await;
-        assert!(reported.last().unwrap().contains("not waited for: waits for a load balancer address"), "{reported:?}");
+        assert!(reported.last().unwrap().contains("not waited for: waiting for a load balancer address"), "{reported:?}");
         assert_eq!(seconds, 3);
     }
 
@@ -390,7 +390,7 @@ mod tests {
             events: vec![],
             timed_out: false,
         }));
-        let warning = "Deployment farm/one has failed, and the rest works without it: it crashes";
+        let warning = "Deployment farm/one failed, but the rest of the platform works without it: it crashes";
         assert_eq!(excuse(&policies, "extra", &failed).as_deref(), Some(warning));
         assert_eq!(excuse(&policies, "pool", &failed), None);
         assert_eq!(excuse(&policies, "other", &failed), None);

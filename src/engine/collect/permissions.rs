@@ -119,7 +119,7 @@ impl Reviewer<'_> {
     async fn user(&self) -> Result<Option<String>, RequestError> {
         let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"});
         let path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
-        let answer = self.post("ask who we are", path, &review).await?;
+        let answer = self.post("look up the current user", path, &review).await?;
         let name = match &answer {
             ApiAnswer::Yes(review) => review.pointer("/status/userInfo/username").and_then(Value::as_str),
             ApiAnswer::No { .. } => None,
@@ -155,7 +155,7 @@ impl Reviewer<'_> {
             }},
         });
         let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
-        let answer = self.post(&format!("ask whether we may {permission}"), path, &review).await?;
+        let answer = self.post(&format!("check the permission to {permission}"), path, &review).await?;
         Ok(matches!(answer, ApiAnswer::Yes(review) if review.pointer("/status/allowed") == Some(&Value::Bool(true))))
     }
 }

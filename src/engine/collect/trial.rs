@@ -72,7 +72,7 @@ impl Asker<'_> {
         };
         let worst = mutations.iter().map(|mutation| effect(mutation).0).max().unwrap_or(CheckStatus::Ok);
         if worst == CheckStatus::Ok {
-            return Ok(check.ok(format!("{what}: taken as it is{tried}")));
+            return Ok(check.ok(format!("{what}: admitted unchanged{tried}")));
         }
         let all: Vec<&Mutation> = mutations.iter().collect();
         let suspects =
@@ -82,9 +82,9 @@ impl Asker<'_> {
             .filter(|mutation| effect(mutation).0 > CheckStatus::Ok)
             .map(|mutation| format!("{mutation}: {}", effect(mutation).1))
             .collect();
-        let by = if suspects.is_empty() { "somebody unknown".to_owned() } else { suspects.join(" or ") };
+        let by = if suspects.is_empty() { "an unknown admission controller".to_owned() } else { suspects.join(" or ") };
         let message = format!("{what}: changed by {by}{tried}\n- {}", lines.join("\n- "));
-        let hint = format!("exempt namespace \"{namespace}\" from it");
+        let hint = format!("exempt namespace \"{namespace}\" from that admission controller");
         // A mutation in the stand-in namespace may not happen in the pod's own.
         let certain = !stand_in || !suspects.is_empty();
         Ok(if worst == CheckStatus::Fail && certain { check.fail(message, hint) } else { check.warn(message, hint) })

@@ -38,7 +38,7 @@ use view::Live;
 /// Install, plan, check and inspect the platform in a cluster.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Install or upgrade; safe to run again, after a crash too
+    /// Install or upgrade the platform; safe to run again, even after a crash
     #[command(examples = [
         "cluster init --profile apps  # Install the platform for apps",
         "cluster init -f values.yaml --set server.replicas=2  # Change values; the others stay",
@@ -47,7 +47,7 @@ pub enum ClusterCommand {
     /// Print what `init` would do, and write nothing; exit code 3 when there are changes
     #[command(examples = ["cluster plan -f values.yaml  # See what these values would change"])]
     Plan(plan::PlanArgs),
-    /// Check whether the cluster is fit for the platform, and what is installed; exit code 1 when something fails
+    /// Check whether the cluster can run the platform, and check what is installed; exit code 1 when a check fails
     Check(Box<check::CheckArgs>),
     /// Give k3s and this machine the settings that a server needs; safe to run again
     Prepare(prepare::PrepareArgs),
@@ -59,9 +59,9 @@ pub enum ClusterCommand {
     Status(status::StatusArgs),
     /// Print the runs that changed the installation, oldest first
     History(history::HistoryArgs),
-    /// Go back to what an earlier run had installed
+    /// Roll back to what an earlier run installed
     Rollback(rollback::RollbackArgs),
-    /// Remove everything, in reverse; caches stay unless --delete-caches
+    /// Remove the platform, in reverse order; caches are kept unless you pass --delete-caches
     Uninstall(uninstall::UninstallArgs),
     /// Restore the Helm release that `init --adopt` made Helm forget
     Unadopt(unadopt::UnadoptArgs),
@@ -70,7 +70,7 @@ pub enum ClusterCommand {
 /// How much of the API server's time a command may take.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct LimitArgs {
-    /// How many requests are in flight at once
+    /// Maximum number of concurrent requests
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub concurrency: u16,
 }
@@ -90,7 +90,7 @@ pub struct RunArgs {
     /// How long the whole run may take
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
     pub timeout: Duration,
-    /// How long the lock outlives a run that crashed; whole seconds, at most 1m
+    /// How long the lock is held after a run crashes; whole seconds, at most 1m
     #[arg(long, value_name = "DURATION", default_value = "10s",
           value_parser = whole_seconds::<{ lock::LONGEST_SECONDS }>)]
     pub lock_duration: Duration,
@@ -130,9 +130,10 @@ pub struct LookArgs {
 }
 
 /// Help text that describes the output of a run that writes.
-const LIVE: &str = "On a terminal its last lines show what is done, with what each part waits for and why; elsewhere, \
-    and where TERM is dumb, a line tells of everything that happens. With --output json each is a line of JSON, and so \
-    is a failure. Ctrl-C stops after the requests in flight, once more at once; the same command goes on from there.";
+const LIVE: &str = "On a terminal, the last lines show progress, and what each component is waiting for. Elsewhere, or when TERM \
+     is dumb, each event is printed on its own line. With --output json, each event is a line of JSON, including a \
+     failure. Ctrl-C stops after the current requests, and a second Ctrl-C stops immediately. Run the same command \
+     again to continue.";
 
 /// Carries out a run, with a live view on a terminal. In JSON, a failure is the last event.
 async fn told<T>(
@@ -193,7 +194,7 @@ pub(super) fn recorded(args: &BundleArgs, global: &Global) -> Result<Recorded, F
         bundle::Source::new(&cluster, global, args)?.current().await
     })?;
     let Some(record) = found else {
-        return Err(not_ready("nothing is installed in this cluster").hint("leave --installed out"));
+        return Err(not_ready("nothing is installed in this cluster").hint("omit --installed"));
     };
     args.recorded(global, &record)
 }

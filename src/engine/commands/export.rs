@@ -56,8 +56,8 @@ pub struct ExportArgs {
     /// Project of Argo CD's applications
     #[arg(long, value_name = "NAME", default_value = "default")]
     argocd_project: String,
-    /// Allow dropping what needs consent from an earlier export: namespaces, definitions, volumes, more than a third
-    /// of all objects
+    /// Allow dropping objects that need confirmation from an earlier export: namespaces, CRDs, volumes, or more than a
+    /// third of all objects
     #[arg(long)]
     confirm_prune: bool,
     /// What to write
@@ -87,12 +87,12 @@ enum Form {
 /// Faults of the profile or values; a folder that holds somebody's own files; dropped objects that need consent.
 pub fn run(args: ExportArgs, global: &Global) -> Result<(), Failure> {
     if args.path.split('/').any(|step| step == "..") {
-        let error = format!("--path \"{}\" leads out of the repository", args.path);
-        return Err(usage(error).hint("name a folder within it, such as clusters/prod/bko"));
+        let error = format!("--path \"{}\" points outside the repository", args.path);
+        return Err(usage(error).hint("name a folder inside the repository, such as clusters/prod/bko"));
     }
     if args.repo.as_deref().is_some_and(has_password) {
-        return Err(usage("--repo holds a password, and the export would hold it, too")
-            .hint("leave it out: Argo CD has credentials of repositories itself"));
+        return Err(usage("--repo contains a password, which would be written into the export")
+            .hint("remove the password: Argo CD stores repository credentials itself"));
     }
     let mut stale = Vec::new();
     earlier_files(&args.dir, &args.dir, &mut stale)?;
@@ -193,8 +193,8 @@ fn earlier_files(root: &Path, dir: &Path, paths: &mut Vec<PathBuf>) -> Result<()
         let ours = kind.is_file()
             && std::fs::read(&path).is_ok_and(|bytes| export::is_exported(&String::from_utf8_lossy(&bytes)));
         if !ours {
-            let error = format!("\"{}\" holds \"{}\", which no export wrote", root.display(), path.display());
-            return Err(refused(error).hint("choose an empty folder, a new one, or that of an earlier export"));
+            let error = format!("\"{}\" contains \"{}\", which is not part of an export", root.display(), path.display());
+            return Err(refused(error).hint("choose an empty folder, a new folder, or the folder of an earlier export"));
         }
         paths.push(path);
     }
@@ -203,11 +203,11 @@ fn earlier_files(root: &Path, dir: &Path, paths: &mut Vec<PathBuf>) -> Result<()
 
 #[expect(clippy::disallowed_methods, reason = "export writes files")]
 fn write(dir: &Path, files: &[export::File], earlier: &[PathBuf]) -> Result<(), Failure> {
-    std::fs::create_dir_all(dir).with_context(|| format!("cannot make folder \"{}\"", dir.display()))?;
+    std::fs::create_dir_all(dir).with_context(|| format!("cannot create folder \"{}\"", dir.display()))?;
     let paths: Vec<PathBuf> = files.iter().map(|(name, _)| dir.join(name)).collect();
     for (path, (_, text)) in paths.iter().zip(files) {
         let folder = path.parent().unwrap_or(dir);
-        std::fs::create_dir_all(folder).with_context(|| format!("cannot make folder \"{}\"", folder.display()))?;
+        std::fs::create_dir_all(folder).with_context(|| format!("cannot create folder \"{}\"", folder.display()))?;
         std::fs::write(path, text).with_context(|| format!("cannot write \"{}\"", path.display()))?;
     }
     // A component that is gone must not be applied from a stale file.
@@ -228,11 +228,11 @@ impl Exported<'_> {
         complain(&format!("wrote {} files to \"{}\"", self.files.len(), self.dir.display()));
         if !self.made_in_cluster.is_empty() {
             let made = self.made_in_cluster.join(", ");
-            complain(&format!("made in the cluster, because they hold secrets: {made}"));
+            complain(&format!("created in the cluster, because they contain secrets: {made}"));
         }
         if !self.yours_to_make.is_empty() {
-            complain(&format!("yours to make: {}", self.yours_to_make.join(", ")));
+            complain(&format!("you must create: {}", self.yours_to_make.join(", ")));
         }
-        complain(&format!("\nhint: \"{}\" says how to apply it", self.dir.join(export::NOTE).display()));
+        complain(&format!("\nhint: \"{}\" explains how to apply the export", self.dir.join(export::NOTE).display()));
     }
 }

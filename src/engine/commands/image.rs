@@ -57,7 +57,7 @@ pub fn run(args: ImageArgs, global: &Global) -> Result<(), Failure> {
             let architectures: Vec<String> = written.architectures.iter().map(ToString::to_string).collect();
             let flags =
                 format!("--image {} --set 'images.architectures=[{}]'", written.reference, architectures.join(","));
-            report::message(global, &format!("install it with `bko-install cluster init {flags}`"));
+            report::message(global, &format!("install the image with `bko-install cluster init {flags}`"));
             Ok(())
         });
     }

@@ -12,21 +12,21 @@ use crate::cli::platform::Platform;
 
 /// Each family has the flags of the tool that it came from. What was typed, what the verb has for it, and the tip.
 const SLIPS: [(&[&str], &str, &str); 10] = [
-    (&["--yes", "-y", "--force"], "confirm", "consent is given here by '--confirm NAME'"),
+    (&["--yes", "-y", "--force"], "confirm", "this command is confirmed with '--confirm NAME'"),
     (
         &["--yes", "-y", "--force"],
         "confirm-prune",
-        "it asks nothing; deletions that need consent take '--confirm-prune'",
+        "this command never prompts; deletions that need confirmation take '--confirm-prune'",
     ),
-    (&["--confirm", "--force"], "yes", "consent is given here by '--yes'"),
-    (&["--wait"], "no-wait", "it waits by itself, unless you pass '--no-wait'"),
-    (&["--no-wait"], "wait", "whether it waits is said here by '--wait'"),
-    (&["--reason"], "message", "a note is given here by '--message'"),
-    (&["--message", "-m"], "reason", "a note is given here by '--reason'"),
+    (&["--confirm", "--force"], "yes", "this command is confirmed with '--yes'"),
+    (&["--wait"], "no-wait", "this command waits by default; pass '--no-wait' to skip waiting"),
+    (&["--no-wait"], "wait", "this command uses '--wait' to control waiting"),
+    (&["--reason"], "message", "this command takes a note with '--message'"),
+    (&["--message", "-m"], "reason", "this command takes a note with '--reason'"),
     // `app logs -n NAMESPACE` is refused as a wrong `--num`.
-    (&["--namespace", "-n", "--num"], "app", "an app is named by '--app' or '-a', and not by its namespace"),
-    (&["-n"], "namespace", "a namespace is named here by '--namespace'"),
-    (&["--app", "-a"], "namespace", "this verb knows no apps; it takes '--namespace'"),
+    (&["--namespace", "-n", "--num"], "app", "select an app with '--app' or '-a', not by its namespace"),
+    (&["-n"], "namespace", "this command takes a namespace with '--namespace'"),
+    (&["--app", "-a"], "namespace", "this command does not work on apps; it takes '--namespace'"),
 ];
 
 /// The error, with a tip if there is one.
@@ -66,7 +66,7 @@ pub(super) fn add(mut error: Error, mut root: Command, words: &[OsString], platf
         }
         // A word after a verb that takes none is most likely the app's name, as in `app destroy shop`.
         (ErrorKind::UnknownArgument, ..) if !flag.starts_with('-') && verb.get_positionals().next().is_none() => {
-            takes(verb, "--app").then(|| "an app is named by '--app NAME' or '-a NAME'".to_owned())
+            takes(verb, "--app").then(|| "select an app with '--app NAME' or '-a NAME'".to_owned())
         }
         (ErrorKind::UnknownArgument | ErrorKind::ValueValidation, ..) => slip(verb, flag),
         _ => None,

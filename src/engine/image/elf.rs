@@ -9,13 +9,13 @@ use bko_base::arch::Arch;
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ElfError {
     /// Not ELF at all: a script, or another system's executable.
-    #[error("it is no ELF executable")]
+    #[error("the file is not an ELF executable")]
     NotElf,
     /// ELF, but not what runs here.
-    #[error("its ELF header is unusable: {0}")]
+    #[error("the ELF header is invalid: {0}")]
     Malformed(&'static str),
     /// It is built for another machine.
-    #[error("it is built for {found}")]
+    #[error("the executable is built for {found}")]
     Machine {
         /// What it is built for.
         found: String,
@@ -83,7 +83,7 @@ impl Dynamic {
     pub(super) fn texts(&self, tag: u64) -> io::Result<Vec<String>> {
         let one = |(_, at): &(u64, u64)| text(self.strings.get(usize::try_from(*at).ok()?..)?);
         let all: Option<_> = self.entries.iter().filter(|entry| entry.0 == tag).map(one).collect();
-        all.ok_or_else(|| malformed("a name in its dynamic section is no printable text"))
+        all.ok_or_else(|| malformed("a name in its dynamic section is not printable text"))
     }
 
     fn value(&self, tag: u64) -> Option<u64> {
@@ -127,7 +127,7 @@ pub fn check(file: &mut (impl Read + Seek), arch: Arch) -> io::Result<Result<Elf
     let start = part(file, 0, HEADER as u64)?;
     let Ok(header) = <[u8; HEADER]>::try_from(&start[..]) else {
         let is_elf = start.starts_with(b"\x7fELF");
-        return Ok(Err(if is_elf { ElfError::Malformed("it is cut short") } else { ElfError::NotElf }));
+        return Ok(Err(if is_elf { ElfError::Malformed("the file is truncated") } else { ElfError::NotElf }));
     };
     let (offset, count) = match program_headers(&header, arch) {
         Ok(found) => found,
@@ -139,7 +139,7 @@ pub fn check(file: &mut (impl Read + Seek), arch: Arch) -> io::Result<Result<Elf
     }
     let table = part(file, offset, size)?;
     if (table.len() as u64) < size {
-        return Ok(Err(ElfError::Malformed("its program headers are cut short")));
+        return Ok(Err(ElfError::Malformed("its program headers are truncated")));
     }
     let segments: Vec<_> = table.chunks_exact(ENTRY.into()).map(Segment::parse).collect();
     let mut loader = None;
@@ -161,7 +161,7 @@ fn program_headers(header: &[u8; HEADER], arch: Arch) -> Result<(u64, u16), ElfE
         return Err(ElfError::Malformed("it is not 64-bit little-endian"));
     }
     if !matches!(u16_at(header, 16), 2 | 3) {
-        return Err(ElfError::Malformed("it is no executable"));
+        return Err(ElfError::Malformed("the file is not an executable"));
     }
     let machine = u16_at(header, 18);
     if machine != machine_of(arch) {

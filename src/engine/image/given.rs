@@ -33,7 +33,7 @@ impl FromStr for Given {
             Some((Err(error), _)) if !is_archive || !error.0.contains('/') => Err(error.to_string()),
             _ if is_archive => Ok(Self { arch: None, path: text.into() }),
             _ => Err(format!(
-                "want ARCH=PATH, for example arm64=./bko-install-arm64, or a release's archive such as {}",
+                "expected ARCH=PATH, for example arm64=./bko-install-arm64, or a release archive such as {}",
                 release::example()
             )),
         }
@@ -138,7 +138,7 @@ mod tests {
         assert_eq!("amd64=x.tar.gz".parse(), given(Some(Arch::Amd64), "x.tar.gz"));
         assert_eq!("x.tar.gz".parse(), given(None, "x.tar.gz"));
         assert_eq!("./v=2/x.tar".parse(), given(None, "./v=2/x.tar"));
-        assert!("./bko-install".parse::<Given>().unwrap_err().starts_with("want ARCH=PATH"));
+        assert!("./bko-install".parse::<Given>().unwrap_err().starts_with("expected ARCH=PATH"));
         assert_eq!("arm=x.tar.gz".parse::<Given>().unwrap_err(), "unsupported arch \"arm\"");
     }
 }

@@ -23,7 +23,7 @@ const PARTS_OF_MUSL: [&str; 7] = ["libc.", "libpthread.", "librt.", "libm.", "li
 #[derive(Debug, thiserror::Error)]
 pub enum LibraryError {
     /// This machine has no libraries for it.
-    #[error("it is dynamically linked, and this machine does not have the libraries of {0}")]
+    #[error("the executable is dynamically linked, and this machine does not have the libraries for {0}")]
     Foreign(Arch),
     /// Its loader cannot be used.
     #[error("cannot read its loader \"{0}\"")]
@@ -58,7 +58,7 @@ impl LibraryError {
             Self::Missing { .. } => "install the library, or name its folder in LD_LIBRARY_PATH".to_owned(),
             Self::Pinned { .. } => "link that library with a SONAME".to_owned(),
         };
-        format!("{first}; or use a static executable, which `make build` makes")
+        format!("{first}; or use a static executable, which `make build` creates")
     }
 }
 
@@ -194,7 +194,7 @@ impl Finder {
 
 fn load(path: &Path, arch: Arch) -> io::Result<(Vec<u8>, Dynamic)> {
     if !path.metadata()?.is_file() {
-        return Err(io::Error::other("it is no regular file"));
+        return Err(io::Error::other("not a regular file"));
     }
     let mut file = Cursor::new(std::fs::read(path)?);
     let dynamic = elf::check(&mut file, arch)?.map_err(io::Error::other)?.dynamic(&mut file)?;

@@ -6,13 +6,13 @@ use bko_base::dns;
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ReferenceError {
     /// It has a digest, which only a registry or the archive itself can give.
-    #[error("image reference \"{0}\" has a digest, want name:tag")]
+    #[error("image reference \"{0}\" has a digest; expected name:tag")]
     Digest(String),
     /// It has no tag: `latest` would be assumed, which is not a stable name.
-    #[error("image reference \"{0}\" has no tag, want name:tag")]
+    #[error("image reference \"{0}\" has no tag; expected name:tag")]
     TagMissing(String),
     /// It has a character or a shape that references do not have.
-    #[error("image reference \"{0}\" is malformed, want name:tag such as registry.example.org/tools/bko-install:1.2.3")]
+    #[error("image reference \"{0}\" is malformed; expected name:tag, such as registry.example.org/tools/bko-install:1.2.3")]
     Malformed(String),
 }
 

@@ -19,16 +19,16 @@ const LONGEST_HEADER: u64 = 64 << 10;
 #[derive(Debug, thiserror::Error)]
 pub enum ReleaseError {
     /// It is damaged or cut short, or there is no room for its executable.
-    #[error("it cannot be unpacked")]
+    #[error("the archive cannot be unpacked")]
     Unpack(#[from] io::Error),
     /// It is not laid out as a release's.
-    #[error("it holds no file bko-install-VERSION-ARCH-linux/bko-install")]
+    #[error("the archive has no file bko-install-VERSION-ARCH-linux/bko-install")]
     Foreign,
     /// Its executable need not know the arguments that this one gives it.
-    #[error("it is of release {0}, and this executable is of {VERSION}")]
+    #[error("the archive is release {0}, but this executable is release {VERSION}")]
     Version(String),
     /// It is larger than any release.
-    #[error("it unpacks to more than {} MiB", LARGEST >> 20)]
+    #[error("the archive unpacks to more than {} MiB", LARGEST >> 20)]
     TooLarge,
 }
 
@@ -36,7 +36,7 @@ impl ReleaseError {
     /// How to mend it.
     pub(super) fn hint(&self) -> String {
         match self {
-            Self::Unpack(_) => "compare it with its .sha256 file, and see that the temporary folder has room".into(),
+            Self::Unpack(_) => "compare the archive with its .sha256 file, and check that the temporary folder has enough disk space".into(),
             Self::Version(found) => format!("name the archive of {VERSION}, or run bko-install {found}"),
             Self::Foreign | Self::TooLarge => {
                 format!("name a release's archive for Linux, such as {}, or a Linux executable", example())

@@ -28,7 +28,7 @@ pub fn transplant(executable: &Path, target: &Path) -> io::Result<()> {
 
     let folder = std::path::absolute(target.with_added_extension("libraries"))?;
     let named = folder.to_str().filter(|path| !path.contains([':', '$'])).ok_or_else(|| {
-        io::Error::other("a loader cannot search that path: want one in UTF-8, without \":\" and \"$\"")
+        io::Error::other("a loader cannot search that path: expected a UTF-8 path without \":\" and \"$\"")
     })?;
     match std::fs::create_dir(&folder) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}

@@ -38,14 +38,14 @@ fn some<'a>(names: impl Iterator<Item = &'a String>) -> Option<String> {
 fn last_run(state: Progress) -> Option<Concern> {
     let (verdict, message, hint) = match state {
         Progress::Installed => return None,
-        Progress::Failed => (Fail, "the last run failed", "`bko-install cluster history` says why"),
+        Progress::Failed => (Fail, "the last run failed", "`bko-install cluster history` shows why"),
         Progress::Applying => {
-            (Warn, "the last run was cut off, or is still at work", "wait, or run `bko-install cluster init` again")
+            (Warn, "the last run was interrupted, or is still running", "wait, or run `bko-install cluster init` again")
         }
         Progress::Uninstalling => (
             Warn,
-            "it is being uninstalled, or that was cut off",
-            "run `bko-install cluster uninstall` again, or `bko-install cluster init` to keep it",
+            "an uninstall is running, or was interrupted",
+            "run `bko-install cluster uninstall` again, or `bko-install cluster init` to keep the installation",
         ),
     };
     Some(concern(verdict, "revisions", message, hint))
@@ -56,19 +56,20 @@ fn components(it: &Inspection, own: &str) -> Vec<Concern> {
     for component in &it.components {
         if let Some(first) = component.pending.iter().find(|object| !object.optional) {
             let message = format!("the component `{}` is not ready: {}: {}", component.name, first.object, first.why);
-            all.push(concern(Fail, "components", message, "`bko-install cluster status` shows all of it"));
+            all.push(concern(Fail, "components", message, "`bko-install cluster status` shows the details"));
         }
     }
     let mend = match it.exported {
         true => "apply the export again; `bko-install cluster status` shows the difference",
         false => {
-            "to keep a change, set it in your values; `bko-install cluster init --force-conflicts` puts all others back"
+            "to keep a change, set it in your values; `bko-install cluster init --force-conflicts` reverts all \
+                 other changes"
         }
     };
     let skewed = it.components.iter().flat_map(|one| &one.workloads).filter(|one| !one.skew.is_empty());
     if let Some(names) = some(skewed.map(|one| &one.object)) {
-        let hint = format!("wait if it is being rolled out; otherwise {mend}");
-        all.push(concern(Warn, "components", format!("pods run another image than was installed: {names}"), &hint));
+        let hint = format!("wait if a rollout is in progress; otherwise {mend}");
+        all.push(concern(Warn, "components", format!("pods are running a different image from the installed one: {names}"), &hint));
     }
     if let Some(images) = some(it.managed.iter().filter(|one| one.is_skewed).map(|one| &one.image)) {
         let message = format!("pods that a server manages still run {images}");
@@ -76,15 +77,15 @@ fn components(it: &Inspection, own: &str) -> Vec<Concern> {
             Warn,
             "managed",
             message,
-            "each is replaced once it has no work; if one stays, read its events",
+            "each pod is replaced once it is idle; if one remains, read its events",
         ));
     }
     if it.version != own {
         all.push(concern(
             Warn,
             "components",
-            format!("version {} is installed, and {own} answers here", it.version),
-            "let the upgrade end; `bko-install cluster status` shows it",
+            format!("version {} is installed, but this server runs {own}", it.version),
+            "wait for the upgrade to finish; `bko-install cluster status` shows its progress",
         ));
     }
     let drifted = some(it.drift.iter().map(|one| &one.object));
@@ -93,7 +94,7 @@ fn components(it: &Inspection, own: &str) -> Vec<Concern> {
 }
 
 fn certificates(it: &Inspection) -> Vec<Concern> {
-    let hint = "`bko-install certs list` shows more; `bko-install cluster init` renews what is its own";
+    let hint = "`bko-install certs list` shows details; `bko-install cluster init` renews the certificates that it manages";
     let told = |(state, verdict, what)| {
         let names = some(it.certificates.iter().filter(|one| one.state == state).map(|one| &one.secret))?;
         Some(concern(verdict, "certificates", format!("{what}: {names}"), hint))
@@ -110,9 +111,9 @@ fn surroundings(it: &Inspection) -> Vec<Concern> {
     let ill = some(it.nodes.iter().filter(|one| !one.ready || !one.pressures.is_empty()).map(|one| &one.name));
     let lost = some(it.volumes.iter().filter(|one| one.lost > 0).map(|one| &one.namespace));
     let all = [
-        (unled, Warn, "leaders", "nobody renews these Leases:", "read the log of the server that should lead"),
-        (ill, Warn, "nodes", "nodes are not ready, or short of something:", "`kubectl describe node NAME` says why"),
-        (lost, Fail, "volumes", "claims have lost their volumes in", "`kubectl get pvc -n NAMESPACE` names them"),
+        (unled, Warn, "leaders", "no server is renewing these Leases:", "read the log of the server that should hold the Lease"),
+        (ill, Warn, "nodes", "nodes are not ready, or are low on memory, disk or process IDs:", "`kubectl describe node NAME` shows why"),
+        (lost, Fail, "volumes", "claims have lost their volumes in", "`kubectl get pvc -n NAMESPACE` lists them"),
     ];
     let told = |(names, verdict, section, what, hint): (Option<String>, _, _, _, _)| {
         Some(concern(verdict, section, format!("{what} {}", names?), hint))
@@ -155,7 +156,7 @@ mod tests {
     #[test]
     fn what_is_optional_or_only_a_warning_of_a_check_needs_nobody() {
         assert!(of(&inspection(), "1").is_empty());
-        assert_eq!(of(&inspection(), "2")[0].message, "version 1 is installed, and 2 answers here");
+        assert_eq!(of(&inspection(), "2")[0].message, "version 1 is installed, but this server runs 2");
     }
 
     #[test]

@@ -24,11 +24,11 @@ pub(super) fn of(rendered: Option<&Rendered>, ends: &Ends, seen: &[Seen<'_>], no
 fn recorded(spec: &CertificateSpec, end: Option<Timestamp>, now: Timestamp) -> Certificate {
     let is_due = |end: Timestamp| end.duration_since(now).as_secs_f64() <= spec.renew_before.as_secs_f64();
     let (state, note) = match end {
-        None => (Validity::Unchecked, "only its Secret says when it ends"),
-        Some(end) if !is_due(end) => (Validity::Valid, "as the last run left it"),
-        Some(_) if spec.is_authority() => (Validity::Due, "as the last run left it; no server renews an authority"),
+        None => (Validity::Unchecked, "the expiry date is only in its Secret"),
+        Some(end) if !is_due(end) => (Validity::Valid, "as of the last installer run"),
+        Some(_) if spec.is_authority() => (Validity::Due, "as of the last installer run; certificate authorities are not renewed automatically"),
         Some(_) => {
-            (Validity::Unchecked, "its renewal has been due since the last run; only its Secret tells the new end")
+            (Validity::Unchecked, "renewal was due after the last installer run; the new expiry date is only in its Secret")
         }
     };
     let not_after = end.filter(|_| state != Validity::Unchecked);
@@ -49,7 +49,7 @@ fn managed(live: &Value, now: Timestamp) -> Certificate {
         authority: live["spec"]["isCA"] == true,
         not_after,
         state,
-        note: if not_after.is_some() { "as cert-manager says" } else { "cert-manager has not issued it" }.into(),
+        note: if not_after.is_some() { "as reported by cert-manager" } else { "cert-manager has not issued the certificate" }.into(),
     }
 }
 

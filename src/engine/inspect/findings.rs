@@ -14,8 +14,8 @@ use crate::cli::platform::Platform;
 use crate::cluster::{Cluster, RequestError};
 use crate::collect;
 
-const DRY_RUN: &str = "it takes a dry run, and so the right to write";
-const SECRET: &str = "it reads Secrets";
+const DRY_RUN: &str = "this check needs a dry run, which requires write permission";
+const SECRET: &str = "this check reads Secrets";
 
 pub(super) async fn look(
     cluster: &Cluster,
@@ -24,14 +24,14 @@ pub(super) async fn look(
     rendered: Option<&Rendered>,
 ) -> Result<(Vec<Finding>, Vec<Unchecked>), RequestError> {
     let Some(rendered) = rendered else {
-        let why = "they need the profile, which is a file or has values that this version refuses";
+        let why = "these checks need the profile, which is a local file or has values that this version rejects";
         return Ok((Vec::new(), vec![Unchecked::new("all checks, and certificates", why, CHECK)]));
     };
     let (mut found, mut unchecked) = (collect::by_reading(cluster, rendered).await?, left_out(cluster, rendered));
     for extension in platform.of(rendered) {
         let name = extension.family.name;
         if writers.contains(&name) {
-            unchecked.push(Unchecked::new(&format!("trials of {name}"), "they create pods", CHECK));
+            unchecked.push(Unchecked::new(&format!("trials of {name}"), "these checks create pods", CHECK));
         } else {
             found.extend((extension.health)(cluster, rendered).await?);
         }
@@ -45,8 +45,8 @@ fn left_out(cluster: &Cluster, rendered: &Rendered) -> Vec<Unchecked> {
     let trials = family::requirements(cluster.families(), rendered).pods;
     let tried = BTreeSet::from_iter(trials.iter().map(|trial| trial.class.check).chain([Check::PODS, Check::PLAN]));
     let of_caller = [
-        (Check::PERMISSIONS, "it is about the installer's account"),
-        (Check::IMAGE, "it is about the installer's executable"),
+        (Check::PERMISSIONS, "this check is about the installer's account"),
+        (Check::IMAGE, "this check is about the installer's executable"),
     ];
     let has_certificates = rendered.mode != Mode::CertManager && !rendered.certificates.is_empty();
     let secrets = [Check::SECRETS].into_iter().chain(has_certificates.then_some(Check::CERTIFICATES));

@@ -40,7 +40,7 @@ pub enum AdoptError {
     #[error(transparent)]
     Request(#[from] RequestError),
     /// A release's Secret is not as Helm writes it.
-    #[error("Secret {secret} is no release of Helm: {why}")]
+    #[error("Secret {secret} is not a Helm release: {why}")]
     Malformed {
         /// `namespace/name`.
         secret: String,
@@ -48,7 +48,7 @@ pub enum AdoptError {
         why: String,
     },
     /// No release was moved aside here.
-    #[error("no release of Helm was moved aside in namespace \"{0}\"")]
+    #[error("no adopted Helm release was found in namespace \"{0}\"")]
     NoCopy(String),
 }
 
@@ -145,7 +145,7 @@ fn content(namespace: &str, secret: &DynamicObject) -> Result<Value, AdoptError>
     let most = MAX_BYTES as u64;
     GzDecoder::new(packed.as_slice()).take(most + 1).read_to_end(&mut text).map_err(|_| malformed("not compressed"))?;
     if text.len() as u64 > most {
-        return Err(malformed("more than is read"));
+        return Err(malformed("larger than the size limit"));
     }
     bko_base::json::from_slice(&text).map_err(|_| malformed("not JSON"))
 }
@@ -226,7 +226,7 @@ pub(super) async fn forget(cluster: &Cluster, release: &HelmRelease) -> Result<(
         cluster.apply(&secret_id(&release.namespace, &copy), &body, Mode::Write { force: true }).await?;
         cluster.delete(&secret_id(&release.namespace, name), uid).await?;
     }
-    let message = format!("Helm no longer knows {release}; `bko-install cluster unadopt` puts it back");
+    let message = format!("Helm no longer manages {release}; `bko-install cluster unadopt` restores the release");
     cluster.report(Event::Warning { message });
     Ok(())
 }

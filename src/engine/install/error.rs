@@ -30,7 +30,7 @@ pub enum InstallError {
     #[error(transparent)]
     Certificates(IssueError),
     /// The operating system gives no random numbers.
-    #[error("cannot make a random value")]
+    #[error("cannot generate a random value")]
     Random(#[source] getrandom::Error),
     /// A defect of the planner.
     #[error("cannot plan")]
@@ -73,7 +73,7 @@ pub enum InstallError {
     #[error("{0}")]
     Nothing(String),
     /// A Secret that an earlier revision needs is gone.
-    #[error("Secret {0} of that revision does not exist any more")]
+    #[error("Secret {0} of that revision no longer exists")]
     LostSecret(String),
     /// A namespace would be pruned with a family's data in it.
     #[error("this would delete namespace \"{namespace}\" with the {data} in it")]
@@ -103,12 +103,12 @@ fn list_guards(guards: &[(Option<ObjectId>, PruneGuard)]) -> String {
         Some(object) => format!("\n  {object} {guard}"),
         None => format!("\n  {guard}"),
     });
-    format!("this would delete more than is done without consent:{}", lines.collect::<String>())
+    format!("these deletions need confirmation:{}", lines.collect::<String>())
 }
 
 fn undeleted(failed: &[(ObjectId, RequestError)]) -> String {
     let lines = failed.iter().map(|(object, error)| format!("\n  {object}: {error}"));
-    format!("{} of the objects could not be deleted, and stay recorded:{}", failed.len(), lines.collect::<String>())
+    format!("{} of the objects could not be deleted, and remain in the installation record:{}", failed.len(), lines.collect::<String>())
 }
 
 fn joined(errors: &[RequestError]) -> String {
@@ -116,7 +116,7 @@ fn joined(errors: &[RequestError]) -> String {
         [one] => one.to_string(),
         many => {
             let lines = many.iter().map(|error| format!("\n  {error}"));
-            format!("{} things stand in the way:{}", many.len(), lines.collect::<String>())
+            format!("{} problems block the run:{}", many.len(), lines.collect::<String>())
         }
     }
 }

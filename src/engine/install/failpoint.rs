@@ -18,7 +18,7 @@ pub enum Failpoint {
 
 /// Why a text is no stop point.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("\"{0}\" is no stop point: want intent, apply:N or level:rcN")]
+#[error("\"{0}\" is not a stop point: expected intent, apply:N or level:rcN")]
 pub struct ParseStopPoint(String);
 
 impl FromStr for Failpoint {

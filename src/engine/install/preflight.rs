@@ -52,7 +52,7 @@ impl PreflightRefusal {
         let first = self.findings.first().and_then(|finding| finding.hint.as_deref()).unwrap_or_default();
         match self.findings.as_slice() {
             [only] if self.others.is_empty() => format!("{first} ({})", only.check.documentation()),
-            _ => "each has its hint; `bko-install cluster check` shows them again".to_owned(),
+            _ => "see the hint of each check; `bko-install cluster check` shows them again".to_owned(),
         }
     }
 }
@@ -63,7 +63,7 @@ impl fmt::Display for PreflightRefusal {
         if let ([only], []) = (self.findings.as_slice(), self.others.as_slice()) {
             return write!(f, "{}: {}; nothing was written", only.check.name(), only.message);
         }
-        write!(f, "{count} things stand in the way; nothing was written")?;
+        write!(f, "{count} problems block the run; nothing was written")?;
         self.findings.iter().try_for_each(|finding| write!(f, "\n{finding}"))?;
         for (error, hint) in &self.others {
             write!(f, "\nfail  plan: {}", error.to_string().replace('\n', "\n      "))?;

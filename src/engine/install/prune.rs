@@ -25,11 +25,11 @@ pub(super) async fn pruned(
     for (entry, orphan) in &mut orphans {
         let is_namespace = entry.id.kind == "Namespace" && matches!(orphan, Orphan::Ours { .. });
         if is_namespace && desired.objects.iter().any(|object| object.id.namespace.as_ref() == Some(&entry.id.name)) {
-            *orphan = Orphan::Foreign("the installation still has objects in it, and it is yours from now on".into());
+            *orphan = Orphan::Foreign("the installation still has objects in it, so it is kept and no longer managed".into());
         }
         let why = match orphan {
             Orphan::Foreign(why) => why.clone(),
-            Orphan::Kept => format!("annotation {} asks for it", orphan::KEEP),
+            Orphan::Kept => format!("annotation {} protects it", orphan::KEEP),
             Orphan::Gone => continue,
             Orphan::Ours { .. } => {
                 let Some(why) = super::work::stays_with_data(cluster, &entry.id, scope).await? else { continue };

@@ -272,7 +272,7 @@ async fn latecomers(cluster: &Cluster, definition: &ObjectId) -> Result<(), Inst
     let deletions: Vec<Deletion> =
         instances.into_iter().map(|(id, object)| Deletion::unrecorded(id, object.metadata.uid, NAME)).collect();
     if !deletions.is_empty() {
-        let message = format!("{} custom resources were made meanwhile, and go, too", deletions.len());
+        let message = format!("{} custom resources were created in the meantime, and are deleted too", deletions.len());
         cluster.report(Event::Warning { message });
     }
     prune::prune(cluster, &deletions, |_| {}).await

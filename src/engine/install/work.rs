@@ -112,7 +112,7 @@ pub(super) async fn stays_with_data(
     let Some(data) = data else { return Ok(None) };
     let claims = ObjectId::core("PersistentVolumeClaim", Some(namespace), "");
     let claims = cluster.labelled(&claims, data.selector).await.map_err(|error| InstallError::Observe(vec![error]))?;
-    let why = format!("it stays with the {} in {namespace}; --delete-{} lets it go", data.singular, data.plural);
+    let why = format!("it is kept with the {} in {namespace}; --delete-{} deletes it", data.singular, data.plural);
     Ok((!claims.is_empty()).then_some(why))
 }
 

@@ -61,11 +61,11 @@ pub(crate) fn kubelet(node: &Value, config: Option<&Value>) -> Vec<Finding> {
     };
     let mut findings = Vec::new();
     if !reserves_memory {
-        findings.push(missing("reserves no memory for k3s (systemReserved), so pods can take all of it"));
+        findings.push(missing("reserves no memory for k3s (systemReserved), so pods can use all memory"));
     }
     let Some(config) = config else {
         let message = format!("the kubelet of node {name} does not show its image thresholds and singleProcessOOMKill");
-        findings.push(KUBELET.warn(message, "check again while the node runs, with the right `get nodes/proxy`"));
+        findings.push(KUBELET.warn(message, "check again while the node is running, with the permission `get nodes/proxy`"));
         return findings;
     };
     if let Some(percent) = config["imageGCHighThresholdPercent"].as_u64().filter(|percent| *percent >= PRUNE_PERCENT) {
@@ -109,13 +109,14 @@ fn missing_on_host(files: &Files, is_timer_active: bool, now: Timestamp) -> Resu
     let missing = |message: &str| HOST.warn(message, "run `bko-install cluster prepare` as root on this machine");
     let mut findings = Vec::new();
     if !config.is_agent && !config.disables_traefik {
-        findings.push(missing("no file of k3s disables its Traefik, which can take ports 80 and 443 after an upgrade"));
+        findings.push(missing("k3s's own Traefik is not disabled in its configuration, and can take over ports 80 and 443 after an \
+             upgrade"));
     }
     for sysctl in sysctls::read(files)?.iter().filter(|sysctl| sysctl.is_restricted) {
         findings.push(missing(&format!("{} is not {}, so {}", sysctl.name, sysctl.wanted, sysctl.effect())));
     }
     if files.has_systemd() && !is_timer_active {
-        findings.push(missing(&format!("{TIMER} is off, and k3s renews its certificates only when it starts")));
+        findings.push(missing(&format!("{TIMER} is disabled, and k3s renews its certificates only when it starts")));
     }
     let mut ends = Vec::new();
     for name in CERTIFICATES {
@@ -125,7 +126,7 @@ fn missing_on_host(files: &Files, is_timer_active: bool, now: Timestamp) -> Resu
     let is_near = |end: &Timestamp| end.as_second() - now.as_second() < EXPIRY_WARNING_DAYS * 86_400;
     if let Some(end) = ends.into_iter().min().filter(is_near) {
         let message = format!("a certificate of k3s is valid only until {}", end.strftime("%F"));
-        findings.push(HOST.warn(message, format!("restart the service {}, which renews it", config.service)));
+        findings.push(HOST.warn(message, format!("restart the service {} to renew the certificate", config.service)));
     }
     Ok(findings)
 }

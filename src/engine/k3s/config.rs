@@ -51,7 +51,7 @@ impl Config {
         let name = if wants_agent { "k3s-agent" } else { "k3s" };
         let service = Service::find(files)?.unwrap_or_else(|| Service { name: name.to_owned(), ..Service::default() });
         if wants_agent && service.role() == Some("server") {
-            return Err(usage(format!("service \"{}\" runs a k3s server", service.name)).hint("leave --agent out"));
+            return Err(usage(format!("service \"{}\" runs a k3s server", service.name)).hint("omit --agent"));
         }
         let variable = |name: &str| service.environment.get(name).filter(|value| !value.is_empty()).cloned();
         let file = variable("K3S_CONFIG_FILE")
@@ -127,7 +127,7 @@ impl UserSettings {
         let config = Value::Object(mapping(path, &text)?);
         if !config["apiVersion"].is_string() || config["kind"] != "KubeletConfiguration" {
             let hint = "add the lines `apiVersion: kubelet.config.k8s.io/v1beta1` and `kind: KubeletConfiguration`";
-            return Err(failed(format!("{path}: this is no KubeletConfiguration, so k3s would not start")).hint(hint));
+            return Err(failed(format!("{path}: this is not a KubeletConfiguration, so k3s would not start")).hint(hint));
         }
         self.high_threshold = config["imageGCHighThresholdPercent"].as_u64().or(self.high_threshold);
         self.low_threshold = config["imageGCLowThresholdPercent"].as_u64().or(self.low_threshold);

@@ -23,7 +23,7 @@ pub(crate) async fn run(program: &str, arguments: &[&str]) -> anyhow::Result<Str
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
     let ended = tokio::time::timeout(PROGRAM_TIMEOUT, command.output()).await;
-    let output = ended.with_context(|| format!("`{line}` has not ended"))?;
+    let output = ended.with_context(|| format!("`{line}` did not finish"))?;
     let output = output.with_context(|| format!("cannot run `{line}`"))?;
     let message = printable::line(String::from_utf8_lossy(&output.stderr).trim(), 300);
     ensure!(output.status.success(), "`{line}` failed ({}): {message}", output.status);

@@ -41,7 +41,7 @@ impl Service {
             found
                 .retain(|name, _| files.exists(&format!("/etc/systemd/system/multi-user.target.wants/{name}.service")));
             if found.len() != 1 {
-                let message = format!("cannot tell which of these services runs k3s: {names}");
+                let message = format!("cannot determine which of these services runs k3s: {names}");
                 return Err(failed(message).hint("enable only one of them"));
             }
         }

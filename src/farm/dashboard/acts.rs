@@ -37,8 +37,8 @@ pub(crate) async fn act(call: Call, Request { act, because }: Request) -> Outcom
     let (state, because) = (call.state::<State>()?, reason(&because)?);
     let project = state.project(call.parameter("key")).await?.summary;
     if !state.0.acts(&project).contains(&act) {
-        return Err(Problem::new(Reason::Refused, "this cannot be done to this project as it is now")
-            .hint("its page, and `acts` in its insight, say what can"));
+        return Err(Problem::new(Reason::Refused, "this action is not available for the project in its current state")
+            .hint("the project's page, and `acts` in its insight, list the available actions"));
     }
     // One host has no audit trail but its log.
     tracing::info!(project.key = project.key, ?act, because, "an administrator acts on a project");
@@ -47,8 +47,8 @@ pub(crate) async fn act(call: Call, Request { act, because }: Request) -> Outcom
 
 pub(crate) fn reason(given: &str) -> Outcome<String> {
     if !(1..=LONGEST_REASON).contains(&given.trim().chars().count()) {
-        let error = format!("because: want a reason of 1 to {LONGEST_REASON} characters");
-        return Err(Problem::new(Reason::Invalid, error).hint("say why, for whoever reads the audit trail"));
+        let error = format!("because: expected a reason of 1 to {LONGEST_REASON} characters");
+        return Err(Problem::new(Reason::Invalid, error).hint("give a reason, which is recorded in the audit trail"));
     }
     Ok(printable::line(given, LONGEST_REASON))
 }

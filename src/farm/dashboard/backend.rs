@@ -53,8 +53,8 @@ pub trait Backend: Send + Sync {
 impl State {
     pub(crate) async fn ask<T: DeserializeOwned>(&self, question: Question) -> Outcome<T> {
         bko_base::json::from_value(&self.0.ask(&question).await?).map_err(|_| {
-            Problem::new(Reason::Unavailable, "the history's answer cannot be read")
-                .hint("it may be of another release; wait until the upgrade has ended")
+            Problem::new(Reason::Unavailable, "cannot read the response of the build history")
+                .hint("the history server may run another release; wait until the upgrade has finished")
         })
     }
 
@@ -67,9 +67,9 @@ impl State {
     }
 
     pub(crate) async fn project(&self, key: &str) -> Outcome<Detail> {
-        let hint = "it may have been removed; the list of projects has the keys";
+        let hint = "the project may have been removed; the list of projects shows the keys";
         if !dns::is_name(key) {
-            return Err(Problem::new(Reason::Invalid, "key: want a name of a-z, 0-9, - and .").hint(hint));
+            return Err(Problem::new(Reason::Invalid, "key: expected a name of a-z, 0-9, - and .").hint(hint));
         }
         let missing = || Problem::new(Reason::NotFound, format!("the farm has no project {key:?}")).hint(hint);
         self.0.project(key).await?.ok_or_else(missing)

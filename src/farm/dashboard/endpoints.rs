@@ -20,7 +20,7 @@ fn get(path: &'static str, id: &'static str, summary: &'static str) -> Route {
 
 fn of_the_farm() -> Vec<Endpoint> {
     vec![
-        get("/api/farm/overview", "getFarmOverview", "Shows what builds, what waits and what needs a person.")
+        get("/api/farm/overview", "getFarmOverview", "Shows running builds, queued builds and what needs attention.")
             .gives(overview::show),
         get("/api/farm/history", "getFarmHistory", "Shows the size and the bounds of the build history.")
             .gives(overview::history),
@@ -28,7 +28,7 @@ fn of_the_farm() -> Vec<Endpoint> {
 }
 
 fn of_projects() -> Vec<Endpoint> {
-    let (manage, act) = (Need::Platform(Right::ManagePlatform), "Acts on a project of the farm, with a reason.");
+    let (manage, act) = (Need::Platform(Right::ManagePlatform), "Runs an action on a project of the farm, with a reason.");
     vec![
         get("/api/farm/projects", "listFarmProjects", "Lists the farm's projects, 500 on a page.")
             .with_query::<projects::After>()
@@ -38,7 +38,7 @@ fn of_projects() -> Vec<Endpoint> {
         get("/api/farm/search", "searchFarmProjects", "Searches and sorts the farm's projects, with their figures.")
             .with_query::<projects::Search>()
             .gives(projects::search),
-        get("/api/farm/projects/{key}/insight", "explainFarmProject", "Says why a project is warm, waits or misses.")
+        get("/api/farm/projects/{key}/insight", "explainFarmProject", "Explains why a project is warm, is waiting or misses the cache.")
             .gives(projects::explain),
         Route::new(Method::POST, "/api/farm/projects/{key}/acts", "actOnFarmProject", manage, act)
             .audited_as("Act on a build daemon")
@@ -52,10 +52,10 @@ fn of_builds() -> Vec<Endpoint> {
         get("/api/farm/builds", "listFarmBuilds", "Lists the farm's builds, 100 on a page.")
             .with_query::<builds::Filter>()
             .gives(builds::list),
-        get("/api/farm/builds.csv", "exportFarmBuilds", "Gives all builds that match, as CSV.")
+        get("/api/farm/builds.csv", "exportFarmBuilds", "Returns all matching builds as CSV.")
             .with_query::<builds::Filter>()
             .with(Content::Nothing, Content::File(csv::MEDIA), |call, _| builds::as_csv(call).boxed()),
-        get("/api/farm/builds.ndjson", "streamFarmBuilds", "Gives all builds that match, one on a line.")
+        get("/api/farm/builds.ndjson", "streamFarmBuilds", "Returns all matching builds, one per line.")
             .with_query::<builds::Filter>()
             .with(Content::Nothing, rows, |call, _| builds::as_lines(call).boxed()),
         get("/api/farm/builds/{build}", "getFarmBuild", "Shows a build, by its own id or by that of its route.")
@@ -66,15 +66,15 @@ fn of_builds() -> Vec<Endpoint> {
 
 fn of_logs() -> Vec<Endpoint> {
     let lines = Content::Lines(SchemaGenerator::subschema_for::<Line>);
-    let (manage, erases) = (Need::Platform(Right::ManagePlatform), "Erases a build's log for good, with a reason.");
+    let (manage, erases) = (Need::Platform(Right::ManagePlatform), "Permanently erases a build's log, with a reason.");
     vec![
-        get("/api/farm/builds/{build}/log", "getFarmBuildLog", "Gives up to 2,000 lines of a build's log.")
+        get("/api/farm/builds/{build}/log", "getFarmBuildLog", "Returns up to 2,000 lines of a build's log.")
             .with_query::<log::WindowQuery>()
             .gives(log::window),
         get("/api/farm/builds/{build}/log.ndjson", "followFarmBuildLog", "Follows a build's log to its end.")
             .with_query::<log::StreamQuery>()
             .with(Content::Nothing, lines, |call, _| log::follow(call).boxed()),
-        get("/api/farm/builds/{build}/log.txt", "downloadFarmBuildLog", "Gives a build's log so far, as a file.")
+        get("/api/farm/builds/{build}/log.txt", "downloadFarmBuildLog", "Returns a build's log so far, as a file.")
             .with_query::<log::StreamQuery>()
             .with(Content::Nothing, Content::File(log::MEDIA), |call, _| log::as_text(call).boxed()),
         Route::new(Method::POST, "/api/farm/builds/{build}/log/erase", "eraseFarmBuildLog", manage, erases)

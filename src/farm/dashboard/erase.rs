@@ -44,8 +44,8 @@ pub async fn erase_log(state: &State, id: &str, because: &str) -> Outcome<Erased
     let found = one_build::find(state, one_build::checked(id)?).await?;
     let Found { build, builds, is_ambiguous, .. } = found.ok_or_else(one_build::unknown)?;
     if is_ambiguous {
-        return Err(Problem::new(Reason::Refused, "routes overlapped, so some builds of this one may be another's")
-            .hint("its page lists them; erase each by its own address"));
+        return Err(Problem::new(Reason::Refused, "routes overlapped, so some builds of this route may belong to another route")
+            .hint("the route's page lists the builds; erase each one by its own id"));
     }
     let rows = Vec::from_iter(build.map(|build| build.row).into_iter().chain(builds));
     let key = rows.first().ok_or_else(one_build::unknown)?.key.clone();
@@ -96,7 +96,7 @@ async fn are_erased(state: &State, builds: &[String]) -> bool {
 
 /// The cache's volume has copies, which only a daemon that runs can drop. Says when that will be.
 async fn reach_daemon(state: &State, key: &str) -> &'static str {
-    const LATER: &str = "The builder drops its own copies when its daemon next runs.";
+    const LATER: &str = "The builder deletes its own copies when its daemon next runs.";
     let project = match state.0.project(key).await {
         Ok(Some(project)) => project.summary,
         Ok(None) => return "Its builder no longer exists.",
@@ -104,9 +104,9 @@ async fn reach_daemon(state: &State, key: &str) -> &'static str {
     };
     let may_wake = project.phase == Phase::Idle && state.0.acts(&project).contains(&Act::Prewarm);
     match project.phase {
-        Phase::Warm => "The builder is told to drop its own copies.",
+        Phase::Warm => "The builder was asked to delete its own copies.",
         _ if may_wake && state.0.act(&project, Act::Prewarm).await.is_ok() => {
-            "The builder is woken to drop its own copies."
+            "The builder is being started to delete its own copies."
         }
         _ => LATER,
     }

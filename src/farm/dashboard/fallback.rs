@@ -83,8 +83,8 @@ fn sort<'a>(found: &mut [&Summary], order: &'a str) -> Outcome<&'a str> {
         "last" => found.sort_by_key(|it| it.last_build.as_ref().map(|build| build.completed)),
         "builds" | "failed" | "hit" | "saved" => return Ok("repo"),
         _ => {
-            let error = "sort: want repo, name, arch, phase, builds, failed, hit, saved, cache or last";
-            return Err(Problem::new(Reason::Invalid, error).hint("a - before it descends"));
+            let error = "sort: expected repo, name, arch, phase, builds, failed, hit, saved, cache or last";
+            return Err(Problem::new(Reason::Invalid, error).hint("put - before the name to sort in descending order"));
         }
     }
     if order.starts_with('-') {

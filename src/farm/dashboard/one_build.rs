@@ -84,7 +84,7 @@ pub(crate) async fn show(call: Call) -> Outcome<View> {
         && let Some(route) = &view.route
         && find(&state, &route.id).await?.is_some_and(|all| first_failure(&all).is_some())
     {
-        view.why = Some("Another build of its route has failed. A bake then cancels its other targets.".into());
+        view.why = Some("Another build of the same route failed, and bake then cancels its other targets.".into());
     }
     if let Some(shown) = view.build.as_mut().or(view.failed.as_mut())
         && let Some(step) = shown.summary.error.as_ref().and_then(|error| error.step)
@@ -117,7 +117,7 @@ pub(crate) fn is_route(id: &str) -> bool {
 
 pub(crate) fn unknown() -> Problem {
     Problem::new(Reason::NotFound, "the history has no such build")
-        .hint("the address may be cut off, or the build older than the history keeps")
+        .hint("the URL may be incomplete, or the build may be too old to be in the history")
 }
 
 /// An unknown route is no error, since its address is printed before the history hears of it.
@@ -171,21 +171,21 @@ fn without_build(found: &Found) -> (&'static str, Option<String>) {
     let is_released = found.route.as_ref().is_none_or(|route| route.released.is_some());
     let (status, why) = match &found.project {
         _ if found.is_ambiguous => {
-            ("several", "Routes of this project overlapped, so some of these builds may be another's.".into())
+            ("several", "Routes of this project overlapped, so some of these builds may belong to another route.".into())
         }
         _ if first_failure(found).is_some() => {
             let failed = found.builds.iter().filter(|row| row.status == Status::Failed).count();
             ("several", format!("{failed} of the {} builds over this route failed.", found.builds.len()))
         }
-        _ if !found.builds.is_empty() => ("several", "Several builds were made over this route.".into()),
+        _ if !found.builds.is_empty() => ("several", "Several builds ran over this route.".into()),
         _ if is_released => ("released", "The route was released, and no build of it is known so far.".into()),
         Some(project) if project.phase == Phase::Warm => {
-            ("waiting", "The daemon is ready, and waits for the client to begin.".into())
+            ("waiting", "The daemon is ready, and is waiting for the client to start the build.".into())
         }
         Some(project) if project.phase == Phase::Failed => ("blocked", words::standing(project, None)),
         Some(project) if project.position.is_some() => ("queued", words::standing(project, None)),
         Some(project) => ("waiting", words::standing(project, None)),
-        None => ("waiting", "The project is being made.".into()),
+        None => ("waiting", "The project is being created.".into()),
     };
     (status, Some(why))
 }

@@ -10,25 +10,25 @@ pub(crate) fn standing(project: &Project, kept_by: Option<KeptBy>) -> String {
     match (project.phase, project.position, project.reason.as_deref(), fault) {
         (Phase::Warm, ..) => warm(project.in_flight, kept_by),
         (Phase::Failed, .., fault) => format!("The daemon cannot start: {}.", fault.unwrap_or("no reason is known")),
-        (_, Some(1), ..) => "The daemon is next in the queue, and starts when another has started.".into(),
+        (_, Some(1), ..) => "The daemon is next in the queue, and starts as soon as another daemon has finished starting.".into(),
         (_, Some(place), ..) => format!("The daemon is number {place} in the queue, since only a few start at once."),
         (_, _, Some("Queued"), _) => "The daemon is in the queue, since only a few start at once.".into(),
         (Phase::Pending, ..) => "The builder is new, and its daemon is about to start.".into(),
         (Phase::Idle, ..) if project.in_flight > 0 => "The daemon is about to be woken.".into(),
-        (Phase::Idle, ..) => "The daemon is at zero, and its cache is kept. The next build wakes it.".into(),
+        (Phase::Idle, ..) => "The daemon is scaled to zero, and its cache is kept. The next build wakes it.".into(),
         (Phase::Scaling, _, Some("DaemonStarting") | None, _) | (.., None) => "The daemon is starting.".into(),
-        (Phase::Scaling, .., Some(fault)) => format!("The daemon waits: {fault}."),
+        (Phase::Scaling, .., Some(fault)) => format!("The daemon is waiting: {fault}."),
     }
 }
 
 fn warm(in_flight: u32, kept_by: Option<KeptBy>) -> String {
     match (kept_by, in_flight) {
-        (Some(KeptBy::Hot), _) => "The daemon is warm because its tier is hot. It never goes to zero.".into(),
-        (_, 1) => "The daemon is warm because a build is in flight.".into(),
-        (_, 2..) => format!("The daemon is warm because {in_flight} builds are in flight."),
+        (Some(KeptBy::Hot), _) => "The daemon is warm because its tier is hot. It is never scaled to zero.".into(),
+        (_, 1) => "The daemon is warm because a build is running.".into(),
+        (_, 2..) => format!("The daemon is warm because {in_flight} builds are running."),
         (Some(KeptBy::RecentUse), _) => "The daemon is warm because it was used a short time ago.".into(),
-        (Some(KeptBy::Dial), _) => "The daemon is warm because a client has just dialled it.".into(),
-        (Some(KeptBy::InFlight) | None, _) => "The daemon is warm, but nothing keeps it. It will go to zero.".into(),
+        (Some(KeptBy::Dial), _) => "The daemon is warm because a client has just connected to it.".into(),
+        (Some(KeptBy::InFlight) | None, _) => "The daemon is warm but idle, and will be scaled to zero.".into(),
     }
 }
 
@@ -36,7 +36,8 @@ fn warm(in_flight: u32, kept_by: Option<KeptBy>) -> String {
 pub(crate) fn cure(project: &Project) -> Option<String> {
     let cure = match project.reason.as_deref()? {
         "DaemonNotStarted" => return Some(format!("Read its log with `bko-install logs {}`.", project.key)),
-        "Unschedulable" => "Add a node of its architecture that has room, or lower what the daemon asks for.",
+        "Unschedulable" => "Add a node of the daemon's architecture with enough free capacity, or lower the daemon's resource \
+             requests.",
         "QuotaExceeded" => "Raise the ResourceQuota of the daemons' namespace, or delete unused builders.",
         "PodNotCreated" => "Let the admission policy that the message names accept the daemons' pods.",
         "SafeguardDropped" => "Upgrade the cluster, or choose a security profile that it supports.",
@@ -47,8 +48,8 @@ pub(crate) fn cure(project: &Project) -> Option<String> {
         "ImagePullFailed" => "Check that the nodes can reach the registry.",
         "ConfigurationMissing" => "Create what the message names, or run `bko-install cluster init` again.",
         "ContainerNotStarted" | "CrashLooping" => "Read the events and the log of the daemon's pod.",
-        "PodFailed" => "The pod is replaced by itself. If this comes again, look at its node.",
-        "NodeLost" => "Bring the node back. If it is down for good, taint it as the message says.",
+        "PodFailed" => "The pod is replaced automatically. If this happens again, check its node.",
+        "NodeLost" => "Bring the node back. If it is permanently down, taint it as the message says.",
         "NodeCordoned" => "Uncordon the node, or give up the cache's volume as the message says.",
         "InvalidSpec" => "Correct the field that the message names.",
         _ => return None,
@@ -59,9 +60,9 @@ pub(crate) fn cure(project: &Project) -> Option<String> {
 /// What to do about a project that needs a person for this reason.
 pub(crate) fn attend(reason: &str, project: &Project) -> String {
     match reason {
-        "CacheFull" => "Give its cache more room, or steps will be evicted and run again.".into(),
+        "CacheFull" => "Increase the size of the cache, or steps will be evicted and run again.".into(),
         "Failing" => "Open its last build, which begins with the error.".into(),
-        _ => cure(project).unwrap_or_else(|| "Open the builder, whose conditions say more.".into()),
+        _ => cure(project).unwrap_or_else(|| "Open the builder, and check its conditions.".into()),
     }
 }
 
@@ -70,17 +71,17 @@ pub(crate) fn miss(name: &str, reason: &str, input: Option<&str>) -> String {
     match (reason, input) {
         ("NoCache", _) => "The client asked for no cache".into(),
         ("FirstBuild", _) => "First build on this cache".into(),
-        ("NewStep", Some(_)) => "Its heredoc changed".into(),
+        ("NewStep", Some(_)) => "The step's heredoc changed".into(),
         ("NewStep", None) => {
-            "It has not succeeded on this cache with this command, base image and earlier steps".into()
+            "This step has not been cached with this command, base image and earlier steps".into()
         }
         ("Variable", Some(names)) => format!("An argument or a variable changed: {names}"),
         ("Variable", None) => "An argument or a variable was removed".into(),
-        ("Content", _) if is_run(name) => "The files that it mounts changed, or the cache dropped it".into(),
-        ("Content", _) => "The files that it copies changed, or the cache dropped it".into(),
+        ("Content", _) if is_run(name) => "The mounted files changed, or the step was evicted from the cache".into(),
+        ("Content", _) => "The copied files changed, or the step was evicted from the cache".into(),
         ("Input", Some(input)) => format!("An earlier step missed: {input}"),
         ("Input", None) => "An earlier step missed".into(),
-        ("Unknown" | "Evicted", _) => "The cause of its miss is unknown".into(),
+        ("Unknown" | "Evicted", _) => "The cause of the cache miss is unknown".into(),
         (other, _) => other.into(),
     }
 }
@@ -98,10 +99,10 @@ pub(crate) fn advice(name: &str, reason: &str, input: Option<&str>) -> Option<&'
         // `.dockerignore` has no say in what is copied or mounted from another stage.
         "Content" if name.contains("from=") => return None,
         "Content" => "Copy or mount only what the next step needs, and list the rest in `.dockerignore`.",
-        "Input" if is_run(name) => "Move it above the step that changes, or give it a `--mount=type=cache`.",
-        "Input" => "Move it above the step that changes, unless it needs that one.",
+        "Input" if is_run(name) => "Move this step above the step that changes, or give it a `--mount=type=cache`.",
+        "Input" => "Move this step above the step that changes, unless it depends on that step.",
         "Variable" => "Declare each `ARG` that changes as late as you can.",
-        "Unknown" | "Evicted" => "If the cache is full, give it more room.",
+        "Unknown" | "Evicted" => "If the cache is full, increase its size.",
         _ => return None,
     })
 }
@@ -118,11 +119,11 @@ mod tests {
     fn a_warm_daemon_names_what_keeps_it() {
         for (in_flight, kept_by, want) in [
             (3, Some(KeptBy::Hot), "tier is hot"),
-            (1, Some(KeptBy::InFlight), "a build is in flight"),
+            (1, Some(KeptBy::InFlight), "a build is running"),
             (3, Some(KeptBy::InFlight), "3 builds are in flight"),
             (0, Some(KeptBy::RecentUse), "used a short time ago"),
             (0, Some(KeptBy::Dial), "dialled"),
-            (0, None, "nothing keeps it"),
+            (0, None, "warm but idle"),
         ] {
             let said = standing(&Project { in_flight, ..project(Phase::Warm, "DaemonReady") }, kept_by);
             assert!(said.contains(want), "{said}");
@@ -151,7 +152,7 @@ mod tests {
     fn only_a_fault_has_a_cure() {
         assert_eq!(cure(&project(Phase::Scaling, "DaemonStarting")), None);
         assert!(attend("Failed", &project(Phase::Failed, "DaemonNotStarted")).contains("`bko-install logs p1`"));
-        assert!(attend("CacheFull", &project(Phase::Scaling, "Unschedulable")).contains("cache more room"));
+        assert!(attend("CacheFull", &project(Phase::Scaling, "Unschedulable")).contains("size of the cache"));
     }
 
     #[test]
@@ -173,8 +174,8 @@ mod tests {
     #[test]
     fn a_miss_names_what_has_changed_or_is_called_unknown() {
         for (name, reason, input, want) in [
-            ("[2/3] RUN --mount=target=. make", "Content", None, "files that it mounts"),
-            ("[2/3] COPY . .", "Content", None, "files that it copies"),
+            ("[2/3] RUN --mount=target=. make", "Content", None, "mounted files"),
+            ("[2/3] COPY . .", "Content", None, "copied files"),
             ("[2/3] RUN <<EOT (make...)", "NewStep", Some("heredoc"), "heredoc changed"),
             ("[2/3] RUN make", "Variable", Some("SHA"), "changed: SHA"),
             ("[2/3] RUN make", "Unknown", None, "is unknown"),

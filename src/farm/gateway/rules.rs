@@ -157,7 +157,7 @@ mod tests {
             ("domains: []", "domains: no gateway domain: want at least one, for example \"builds.example.org\""),
             (
                 "proxyFrom: [10.0.0.0/33]",
-                "proxyFrom: \"10.0.0.0/33\" is not a network: want an address such as 10.0.0.1, or address/prefix such as 10.0.0.0/8",
+                "proxyFrom: \"10.0.0.0/33\" is not a network: expected an address such as 10.0.0.1, or address/prefix such as 10.0.0.0/8",
             ),
             ("limit: {}", "unknown field `limit`, expected one of `domains`, `limits`, `proxyFrom`"),
         ] {

@@ -33,7 +33,7 @@ impl Repository {
             None if listing.is_whole => (Method::POST, comments),
             None => {
                 let message = format!("pull request {number} has more than {MOST_PAGES} pages of comments");
-                return Err(Trouble::new(message, "it gets no further one"));
+                return Err(Trouble::new(message, "no further comment is posted"));
             }
         };
         self.send(Need::Comments, method, &path, json!({"body": body})).await.map(drop)

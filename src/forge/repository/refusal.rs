@@ -51,7 +51,7 @@ impl Need {
             (Kind::GitHub, Self::Requests | Self::Comments) => "Pull requests: write",
             (Kind::GitHub, Self::Statuses) => "Commit statuses: write",
             (Kind::GitHub, Self::CheckRuns) => {
-                return "to be a classic one with the scope \"repo\", since a fine-grained one cannot read checks"
+                return "to be a classic token with the scope \"repo\", since fine-grained tokens cannot read checks"
                     .into();
             }
             (Kind::GitHub, Self::Hooks) => "Webhooks: write",
@@ -69,7 +69,8 @@ pub(super) fn of(kind: Kind, host: &str, need: Need, status: StatusCode) -> Trou
         403 => format!("the token needs {}", need.right(kind)),
         404 => format!("check the address and the kind of forge; the token needs {}", need.right(kind)),
         400 | 422 if matches!(need, Need::Hooks) => {
-            "the forge may refuse the webhook's address as a private one, or the repository has too many".into()
+            "the Git server may refuse the webhook's URL as a private address, or the repository has too many \
+                 webhooks".into()
         }
         _ => "check the address and the kind of forge".into(),
     };
@@ -81,7 +82,8 @@ pub(super) fn unreached(host: &str, error: reqwest::Error) -> Trouble {
     let error = error.without_url();
     let cause = printable::line(&causes(&error).last().unwrap_or(&error).to_string(), 200);
     if of_tls(&error).is_some() && cause.contains("certificate") {
-        let cure = "if it has a private authority, an administrator adds that to the value registries.caBundle";
+        let cure = "if the server uses a private certificate authority, an administrator must add it to the value \
+             registries.caBundle";
         return Trouble::new(format!("cannot trust {host} ({cause})"), cure);
     }
     Trouble::temporary(format!("cannot reach {host} ({cause})"), "check the address, or try again later")

@@ -9,7 +9,7 @@ use http::StatusCode;
 #[derive(Debug, thiserror::Error)]
 pub enum HttpError {
     /// Not a URL that can be dialled.
-    #[error("\"{0}\" is no http:// or https:// URL with a host")]
+    #[error("\"{0}\" is not an http:// or https:// URL with a host")]
     Url(String),
     /// The name is not known.
     #[error("cannot resolve \"{host}\"")]
@@ -36,7 +36,7 @@ pub enum HttpError {
         why: String,
     },
     /// TLS negotiation fails, and a retry will not help.
-    #[error("no TLS with \"{host}\": {why}")]
+    #[error("the TLS handshake with \"{host}\" failed: {why}")]
     Tls {
         /// The server.
         host: String,
@@ -52,13 +52,13 @@ pub enum HttpError {
         why: String,
     },
     /// The environment names an unsupported kind of proxy.
-    #[error("the proxy {0} of the environment cannot be used: want http://HOST:PORT")]
+    #[error("the proxy {0} of the environment cannot be used: expected http://HOST:PORT")]
     UnknownProxy(String),
     /// The proxy refuses.
     #[error("the proxy answers {0}")]
     Proxy(StatusCode),
     /// One of the other errors occurred behind a proxy.
-    #[error("the way leads through the proxy {proxy} of the environment")]
+    #[error("the connection goes through the proxy {proxy} from the environment")]
     Through {
         /// `host:port`.
         proxy: String,
@@ -66,7 +66,7 @@ pub enum HttpError {
         source: Box<HttpError>,
     },
     /// The connection broke.
-    #[error("the exchange with \"{host}\" broke off")]
+    #[error("the connection to \"{host}\" was interrupted")]
     Exchange {
         /// The server.
         host: String,
@@ -114,11 +114,11 @@ pub(super) fn broken(host: &str, source: impl Into<Box<dyn Error + Send + Sync>>
         // A relay's backend is away, or the relay is shutting down.
         Some(rustls::Error::AlertReceived(Alert::InternalError | Alert::CloseNotify | Alert::UserCanceled)) => None,
         Some(rustls::Error::AlertReceived(Alert::CertificateRequired | Alert::BadCertificate)) => {
-            Some("it wants a client certificate, which no API of ours does".to_owned())
+            Some("the server requires a client certificate, which the platform's APIs never do".to_owned())
         }
-        Some(rustls::Error::AlertReceived(Alert::UnrecognisedName)) => Some("it knows no such name".to_owned()),
+        Some(rustls::Error::AlertReceived(Alert::UnrecognisedName)) => Some("the server does not recognise that name".to_owned()),
         Some(rustls::Error::InvalidMessage(_)) => {
-            Some("it speaks something else: is it an http:// address?".to_owned())
+            Some("the server does not speak TLS: is this an http:// address?".to_owned())
         }
         Some(error @ (rustls::Error::AlertReceived(_) | rustls::Error::PeerIncompatible(_))) => Some(error.to_string()),
         _ => None,

@@ -15,7 +15,7 @@ pub use self::any_certificate::any_certificate;
 
 /// The text holds no certificate, or a broken one.
 #[derive(Debug, thiserror::Error)]
-#[error("the certificate authorities are not valid: want certificates in PEM")]
+#[error("the certificate authorities are not valid: expected certificates in PEM")]
 pub struct InvalidAuthorities;
 
 /// The authorities of this machine; there may be none.

@@ -87,7 +87,7 @@ async fn begin(world: &World) -> Result<()> {
 async fn wrong_settings(world: &World) -> Result<()> {
     for (key, value, words) in [
         ("schedule", "61 * * * *", "the minute \"61\""),
-        ("schedule", "0 9 30 2 *", "never comes"),
+        ("schedule", "0 9 30 2 *", "never occurs"),
         ("timeZone", "Europe/Parris", "there is no zone"),
     ] {
         let mut file = settings(HANGS);

@@ -113,7 +113,7 @@ async fn a_tag_is_read_once_and_a_digest_wins(cluster: Arc<Cluster>) -> Result<(
         assert_eq!((&resolved.package.digest, resolved.tag_moved), (&first, moved));
     }
     proxy.set(|_| Fault::Corrupt);
-    fails(resolver.resolve(&request).await, Class::Permanent, reason::PULL_FAILED, "the download is not");
+    fails(resolver.resolve(&request).await, Class::Permanent, reason::PULL_FAILED, "the download has digest");
     proxy.set(|_| Fault::Disconnect);
     fails(resolver.resolve(&request).await, Class::Passing, reason::PULL_FAILED, "cannot reach");
     Ok(())

@@ -285,7 +285,7 @@ pub(crate) async fn a_route_during_a_scale_down_gets_the_next_daemon(cluster: Ar
         ensure!(farm.play.until_ready(POD).await?.at <= answered, "round {i}: answered before its pod was ready");
         tokio::time::sleep(Duration::from_millis(150)).await;
         ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 1, "round {i}: taken down under a build");
-        ensure!(farm.play.ready(POD).is_some(), "round {i}: its pod was deleted");
+        ensure!(farm.play.ready(POD).is_some(), "round {i}: the test pod was deleted");
         server.complete(&answer).await?;
         // From "at once", over "while it is asked whether it is quiet", to "when it is all over".
         tokio::time::sleep(Duration::from_millis(u64::try_from(i * 180)?)).await;

@@ -43,7 +43,7 @@ pub(crate) async fn a_missing_image_is_told_with_a_way_to_have_it(node: Arc<Node
         said.contains(&format!("node \"node1\" cannot pull image \"{image}\", so the installation was not changed")),
         "{said}"
     );
-    ensure!(said.contains(&format!("hint: the nodes cannot get image \"{image}\"")), "{said}");
+    ensure!(said.contains(&format!("hint: the nodes cannot pull image \"{image}\"")), "{said}");
     Ok(())
 }
 
@@ -52,6 +52,6 @@ pub(crate) async fn a_container_that_cannot_start_is_told(node: Arc<Node>) -> an
     let archive = node.archive("busybox.tar")?;
     let said = refused(&node, "no-start", archive.reference()).await?;
     ensure!(said.contains("\n  pod \"buildkit-operator-buildd-"), "{said}");
-    ensure!(!said.contains("hint: the nodes cannot get image"), "{said}");
+    ensure!(!said.contains("hint: the nodes cannot pull image"), "{said}");
     Ok(())
 }

@@ -64,10 +64,10 @@ async fn what_will_not_heal_is_not_waited_for() {
     let demanding = demanding(&daemon().authority).await;
     let plain = farm.server.address;
     for (url, part) in [
-        (format!("https://localhost:{}", demanding.port()), "it wants a client certificate"),
-        (format!("https://localhost:{}", unknown_name.port()), "it knows no such name"),
+        (format!("https://localhost:{}", demanding.port()), "the server requires a client certificate"),
+        (format!("https://localhost:{}", unknown_name.port()), "the server does not recognise that name"),
         (format!("https://localhost:{}", handshake_failure.port()), "no TLS with \"localhost\""),
-        (format!("https://localhost:{}", plain.port()), "is it an http:// address?"),
+        (format!("https://localhost:{}", plain.port()), "is this an http:// address?"),
         (format!("http://localhost:{}", demanding.port()), "is it an https:// address?"),
     ] {
         let mut command = farm.build(&["--route-wait", "1h"]);

@@ -16,7 +16,7 @@ fn told(gaps: &[Gap]) -> Vec<(bool, &str)> {
     gaps.iter()
         .map(|gap| {
             let (_, rest) = gap.message.split_once("\": ").unwrap();
-            (gap.fatal, rest.split_once("; make it with:\n").unwrap().0)
+            (gap.fatal, rest.split_once("; create it with:\n").unwrap().0)
         })
         .collect()
 }
@@ -43,7 +43,7 @@ fn what_cannot_work_is_fatal_and_what_will_end_is_told() {
             gaps(|data| data.insert("key.pem", other.get("key.pem").unwrap()), now()),
         ),
         (
-            "has keys of cert-manager (certs.layout=tls), want \"ca.pem\", \"cert.pem\" and \"key.pem\"",
+            "has keys of cert-manager (certs.layout=tls); expected \"ca.pem\", \"cert.pem\" and \"key.pem\"",
             true,
             gaps(
                 |data| *data = renamed(data, &[("ca.pem", "ca.crt"), ("cert.pem", "tls.crt"), ("key.pem", "tls.key")]),

@@ -178,10 +178,10 @@ fn an_authority_whose_key_is_elsewhere_is_not_rotated() {
     let error = rotate::begin(ca, &theirs, now()).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "the authority \"buildkit-operator/buildkit-operator-ca\" cannot be rotated: its private key is not held here"
+        "the authority \"buildkit-operator/buildkit-operator-ca\" cannot be rotated: its private key is not in the cluster"
     );
     let tls = renamed(&held, &[("ca.pem", "tls.crt"), ("ca-key.pem", "tls.key")]);
-    assert!(rotate::begin(ca, &tls, now()).unwrap_err().to_string().ends_with("cert-manager keeps it"));
+    assert!(rotate::begin(ca, &tls, now()).unwrap_err().to_string().ends_with("cert-manager manages it"));
 }
 
 /// Both authorities have one subject: what was signed by either is verified by its key.

@@ -215,7 +215,7 @@ fn the_loader_of_musl_is_its_c_library_and_names_its_own_folders() {
 fn what_this_machine_cannot_load_is_refused_with_the_way_out() {
     let fixture = Fixture::new();
     for (arch, cause, hint) in [
-        (other(), format!("does not have the libraries of {}", other()), format!("on a machine with {}", other())),
+        (other(), format!("does not have the libraries for {}", other()), format!("on a machine with {}", other())),
         (native(), "cannot read its loader \"/nowhere/ld.so\"".to_owned(), "where the executable runs".to_owned()),
     ] {
         let executable = fixture.path("dynamic");

@@ -60,11 +60,11 @@ fn two_architectures_become_one_index_with_the_digest_of_the_archive() {
 fn what_is_no_repository_is_refused_before_any_request() {
     let pinned = format!("127.0.0.1:1/bko@sha256:{}", "0".repeat(64));
     for (to, want) in [
-        ("registry.example.org", "want a registry and a name"),
-        ("localhost:5000", "want a registry and a name"),
-        ("https://127.0.0.1:1/bko", "want a registry and a name"),
+        ("registry.example.org", "expected a registry and a name"),
+        ("localhost:5000", "expected a registry and a name"),
+        ("https://127.0.0.1:1/bko", "expected a registry and a name"),
         ("127.0.0.1:1/Acme/bko", "in lower case"),
-        (&pinned, "leave the digest out"),
+        (&pinned, "omit the digest"),
     ] {
         let said = refusal(&mut push(to), 2);
         assert!(said.contains(want), "{to}: {said}");

@@ -83,15 +83,15 @@ fn an_archive_that_is_not_this_release_s_is_refused() {
     huge.set_size(2 << 30);
     huge.set_cksum();
     let file = |name: &str, content: &[u8]| fixture.file(&format!("{name}.tar.gz"), content);
-    let earlier = format!("it is of release 0.0.1, and this executable is of {VERSION}\n\nhint: name the archive of");
+    let earlier = format!("the archive is release 0.0.1, but this executable is release {VERSION}\n\nhint: name the archive of");
     for (named, code, want) in [
         (vec![file("earlier", &gzip(&release("0.0.1", &platform)))], 1, &*earlier),
-        (vec![file("foreign", &gzip(&tar_of(&[("README".into(), b"x")])))], 1, "it holds no file bko-install-VERSION"),
-        (vec![file("short", &whole[..4000])], 1, "it cannot be unpacked"),
-        (vec![file("damaged", &damaged)], 1, "hint: compare it with its .sha256 file"),
+        (vec![file("foreign", &gzip(&tar_of(&[("README".into(), b"x")])))], 1, "the archive has no file bko-install-VERSION"),
+        (vec![file("short", &whole[..4000])], 1, "the archive cannot be unpacked"),
+        (vec![file("damaged", &damaged)], 1, "hint: compare the archive with its .sha256 file"),
         (vec![file("huge", &gzip(huge.as_bytes()))], 1, "it unpacks to more than 1024 MiB"),
-        (vec![file("mac", &tar_of(&[(executable, b"\xcf\xfa\xed\xfe")]))], 1, "it is no ELF executable"),
-        (vec![format!("arm64={right}")], 1, "amd64.tar.gz\" cannot be the image of arm64"),
+        (vec![file("mac", &tar_of(&[(executable, b"\xcf\xfa\xed\xfe")]))], 1, "the file is not an ELF executable"),
+        (vec![format!("arm64={right}")], 1, "amd64.tar.gz\" cannot be used for the arm64 image"),
         (vec![right.clone(), right.clone()], 2, "--executable names amd64 twice"),
         (vec!["nowhere.tar.gz".to_owned()], 1, "cannot read executable \"nowhere.tar.gz\""),
     ] {

@@ -46,7 +46,7 @@
     - metadata: {name: new-1, namespace: x, ownerReferences: [{uid: new, controller: true}]}
       status: {phase: Pending, conditions: [{type: PodScheduled, status: "False", reason: Unschedulable, message: no nodes}]}
 - name: a broken pod of the old revision keeps a StatefulSet that goes in order for ever
-  culprit: "s-0: container \"a\": CrashLoopBackOff; it is of an earlier revision, and a StatefulSet that goes in order never replaces a broken pod: `kubectl -n x delete pod s-0` lets it go on"
+  culprit: "s-0: container \"a\": CrashLoopBackOff; the pod is from an earlier revision, and an ordered StatefulSet never replaces a broken pod: run `kubectl -n x delete pod s-0` to continue"
   fatal: true
   workload: {apiVersion: apps/v1, kind: StatefulSet, metadata: {uid: s}, status: {updateRevision: s-2}}
   pods: &old
@@ -66,7 +66,7 @@
     - metadata: {name: foreign, namespace: x, ownerReferences: [{uid: other, controller: true}]}
       status: {phase: Failed}
 - name: a pod that nobody has scheduled, without a word of a scheduler
-  culprit: "new-1: is not scheduled to a node yet; does a scheduler run?"
+  culprit: "new-1: is not scheduled to a node yet; is a scheduler running?"
   others: [new-2]
   workload: *deployment
   sets: *sets
@@ -92,7 +92,7 @@
     - metadata: {name: new-1, namespace: x, ownerReferences: [{uid: new, controller: true}]}
       spec: {nodeName: n}
       status: {phase: Pending, conditions: [{type: PodScheduled, status: "True"}]}
-- name: a container that waits for a volume
+- name: a container that waiting for a volume
   culprit: "new-1: container \"a\": ContainerCreating"
   workload: *deployment
   sets: *sets

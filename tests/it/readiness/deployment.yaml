@@ -10,7 +10,7 @@
   object: {apiVersion: apps/v1, kind: Deployment, metadata: {uid: a, generation: 1}, spec: {replicas: 1}, status: {}}
 - name: another object of that name
   uid: b
-  failed: was replaced by another object of that name
+  failed: was replaced by another object with that name
   object: {apiVersion: apps/v1, kind: Deployment, metadata: {uid: a, generation: 1}, status: {observedGeneration: 1, replicas: 1, updatedReplicas: 1, availableReplicas: 1}}
 - name: being deleted
   uid: a
@@ -40,7 +40,7 @@
   pending: 0 of 3 replicas updated
   object: {apiVersion: apps/v1, kind: Deployment, metadata: {generation: 2}, spec: {replicas: 3}, status: {observedGeneration: 2, replicas: 3, availableReplicas: 3}}
 - name: old replicas end
-  pending: 1 old replicas still end
+  pending: 1 old replicas are still terminating
   object: {apiVersion: apps/v1, kind: Deployment, metadata: {generation: 2}, spec: {replicas: 2}, status: {observedGeneration: 2, replicas: 3, updatedReplicas: 2, availableReplicas: 3}}
 - name: not available yet
   pending: 1 of 2 replicas available
@@ -164,7 +164,7 @@
   failed: "FailedCreate: serviceaccount \"x\" not found"
   object: *failing
 - name: only its earlier revision fails
-  pending: "FailedCreate: serviceaccount \"x\" not found (of an earlier revision)"
+  pending: "FailedCreate: serviceaccount \"x\" not found (from an earlier revision)"
   object: *failing
   sets:
     - &old

@@ -2,7 +2,7 @@
   pending: no status yet
   object: {apiVersion: batch/v1, kind: Job, metadata: {generation: 1}}
 - name: a running job is not ready
-  pending: 1 pods still run
+  pending: 1 pods are still running
   object: {apiVersion: batch/v1, kind: Job, metadata: {generation: 1}, status: {active: 1, ready: 1}}
 - name: between two attempts
   pending: no pod has succeeded yet

@@ -19,7 +19,7 @@
   pending: no status yet
   object: {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {}}
 - name: claim that waits
-  pending: waits for a volume
+  pending: waiting for a volume
   object: {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {}, status: {phase: Pending}}
 - name: claim that is bound
   ready: true

@@ -11,7 +11,7 @@
   pending: "container \"a\": ContainerCreating"
   object: {apiVersion: v1, kind: Pod, metadata: {}, status: {phase: Pending, containerStatuses: [{name: a, ready: false, state: {waiting: {reason: ContainerCreating}}}]}}
 - name: running and not ready
-  pending: "container \"a\": runs, and is not ready"
+  pending: "container \"a\": is running, but is not ready"
   object: {apiVersion: v1, kind: Pod, metadata: {}, status: {phase: Running, conditions: [{type: Ready, status: "False"}], containerStatuses: [{name: a, ready: false, state: {running: {}}}]}}
 - name: ready
   ready: true

@@ -5,13 +5,13 @@
   ready: true
   object: {apiVersion: v1, kind: Service, metadata: {}, spec: {}}
 - name: no address yet
-  pending: waits for a load balancer address
+  pending: waiting for a load balancer address
   object: {apiVersion: v1, kind: Service, metadata: {}, spec: {type: LoadBalancer}, status: {loadBalancer: {}}}
 - name: an empty list is no address
-  pending: waits for a load balancer address
+  pending: waiting for a load balancer address
   object: {apiVersion: v1, kind: Service, metadata: {}, spec: {type: LoadBalancer}, status: {loadBalancer: {ingress: []}}}
 - name: an entry without address is none
-  pending: waits for a load balancer address
+  pending: waiting for a load balancer address
   object: {apiVersion: v1, kind: Service, metadata: {}, spec: {type: LoadBalancer}, status: {loadBalancer: {ingress: [{ip: ""}]}}}
 - name: an address
   ready: true

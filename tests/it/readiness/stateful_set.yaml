@@ -8,7 +8,7 @@
   pending: 1 of 2 replicas ready
   object: {apiVersion: apps/v1, kind: StatefulSet, metadata: {generation: 2}, spec: {replicas: 2}, status: {observedGeneration: 2, replicas: 2, readyReplicas: 1, updatedReplicas: 2, currentRevision: b, updateRevision: b}}
 - name: surplus replicas
-  pending: surplus replicas still end
+  pending: surplus replicas are still terminating
   object: {apiVersion: apps/v1, kind: StatefulSet, metadata: {generation: 2}, spec: {replicas: 1}, status: {observedGeneration: 2, replicas: 2, readyReplicas: 2, updatedReplicas: 1, currentRevision: b, updateRevision: b}}
 - name: ready
   ready: true

@@ -83,7 +83,7 @@ async fn who_cannot_be_asked_is_an_error_that_says_what_to_do() {
     assert!(said.contains("answers 401: Unauthorized") && said.contains("hint: the token is wrong"), "{said}");
     assert!(!said.contains("s3cret"), "{said}");
     for (url, code, part) in [
-        ("http://u:s3cret@h", 2, "want http://HOST:PORT"),
+        ("http://u:s3cret@h", 2, "expected http://HOST:PORT"),
         ("http://127.0.0.1:1", 1, "error: cannot ask http://127.0.0.1:1\ncaused by: no answer from the routing API\n"),
     ] {
         let output = ps(&server, &["--buildd-url", url]).output().await.unwrap();

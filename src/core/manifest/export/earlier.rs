@@ -107,7 +107,7 @@ impl Earlier {
                 _ => false,
             };
             if may_hold_data {
-                dropped.guards.push(format!("{id} may hold data"));
+                dropped.guards.push(format!("{id} may contain data"));
             }
         }
         let share = PruneGuard::of_share(dropped.components.values().sum(), self.objects.len());

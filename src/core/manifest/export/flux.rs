@@ -46,7 +46,7 @@ pub struct FluxSource {
 
 /// Why a text names no source.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("want KIND/NAME or KIND/NAMESPACE/NAME, of kind GitRepository, OCIRepository or Bucket")]
+#[error("expected KIND/NAME or KIND/NAMESPACE/NAME, of kind GitRepository, OCIRepository or Bucket")]
 pub struct ParseFluxSource;
 
 impl FromStr for FluxSource {

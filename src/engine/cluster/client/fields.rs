@@ -58,7 +58,7 @@ impl Fields {
         }
         // The library has put the kubeconfig's folder before every path, also before an empty one.
         let Some(path) = self.path(name) else { return Ok(None) };
-        let unread = |error| bad(name, format!("names \"{path}\", which cannot be read: {error}"));
+        let unread = |error| bad(name, format!("refers to \"{path}\", which cannot be read: {error}"));
         Ok(Some((name.to_owned(), bko_runtime::file::read(path).map_err(unread)?)))
     }
 
@@ -69,7 +69,7 @@ impl Fields {
     fn certificates(&self, name: &str) -> Result<Option<Vec<Vec<u8>>>, BadField> {
         let Some((field, pem)) = self.content(name)? else { return Ok(None) };
         let all: Vec<_> = CertificateDer::pem_slice_iter(&pem).flatten().map(|der| der.to_vec()).collect();
-        if all.is_empty() { Err(bad(&field, "holds no certificate in PEM")) } else { Ok(Some(all)) }
+        if all.is_empty() { Err(bad(&field, "contains no PEM certificate")) } else { Ok(Some(all)) }
     }
 
     fn remove(&mut self, names: &[&str]) {
@@ -91,9 +91,9 @@ impl Fields {
 pub(super) fn user(user: AuthInfo) -> Result<(AuthInfo, Option<TokenFile>), BadField> {
     let mut fields = Fields::of(&user);
     if fields.certificates("client-certificate")?.is_some() {
-        let lacking = || bad("client-key", "or client-key-data must be set beside a client certificate");
+        let lacking = || bad("client-key", "or client-key-data must be set together with a client certificate");
         let (field, key) = fields.content("client-key")?.ok_or_else(lacking)?;
-        PrivateKeyDer::from_pem_slice(&key).map_err(|_| bad(&field, "holds no unencrypted private key in PEM"))?;
+        PrivateKeyDer::from_pem_slice(&key).map_err(|_| bad(&field, "contains no unencrypted PEM private key"))?;
     } else {
         fields.remove(&["client-key", "client-key-data"]);
     }
@@ -108,7 +108,7 @@ pub(super) fn user(user: AuthInfo) -> Result<(AuthInfo, Option<TokenFile>), BadF
     let headers = ["token", "as", "as-uid"].map(|name| (name, fields.text(name)));
     for (name, text) in headers.into_iter().chain([("auth-provider.config.id-token", provided.map(String::as_str))]) {
         if text.is_some_and(|text| HeaderValue::from_str(text).is_err()) {
-            return Err(bad(name, "holds a line break or another control character"));
+            return Err(bad(name, "contains a line break or another control character"));
         }
     }
     Ok((fields.into_entry(), token_file))
@@ -146,7 +146,7 @@ pub(super) fn cluster(
 /// kubectl takes an address without a scheme for plain HTTP, and then leaves out certificates and
 /// credentials. That suits `kubectl proxy`, and is a slip wherever the kubeconfig has either.
 fn url(server: &str, wants_tls: bool) -> Result<Uri, &'static str> {
-    const NO_URL: &str = "is no URL such as https://HOST:6443";
+    const NO_URL: &str = "is not a URL such as https://HOST:6443";
     let (scheme, rest) = match server.split_once("://") {
         Some(parts) => parts,
         None if wants_tls => return Err("has no scheme: put https:// before it"),

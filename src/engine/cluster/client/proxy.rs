@@ -33,7 +33,7 @@ pub(super) struct Proxy {
 impl Proxy {
     /// The error continues a sentence that begins with `origin`.
     pub(super) fn parse(url: &str, origin: &'static str) -> Result<Self, &'static str> {
-        const NO_URL: &str = "is no URL such as http://HOST:3128";
+        const NO_URL: &str = "is not a URL such as http://HOST:3128";
         let (scheme, rest) = match url.split_once("://") {
             Some(parts) => parts,
             None if origin == FIELD => return Err("has no scheme: put http://, https:// or socks5:// before it"),
@@ -43,7 +43,7 @@ impl Proxy {
             "http" => (Protocol::Http, 80),
             "https" => (Protocol::Https, 443),
             "socks5" | "socks5h" => (Protocol::Socks5, 1080),
-            _ => return Err("has another scheme than http, https or socks5"),
+            _ => return Err("has a scheme other than http, https or socks5"),
         };
         let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
         // What is left of a password with such a character would be shown as the host.

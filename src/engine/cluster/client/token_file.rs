@@ -19,12 +19,12 @@ pub(super) struct TokenFile {
 impl TokenFile {
     /// The error continues a sentence that begins with the field's name.
     pub(super) fn open(path: &str) -> Result<Self, String> {
-        let fault = |why: &str| format!("names \"{path}\", which {why}");
+        let fault = |why: &str| format!("refers to \"{path}\", which {why}");
         let text = bko_runtime::file::read(path).and_then(bko_base::text::of_file);
         let text = text.map_err(|error| fault(&format!("cannot be read: {error}")))?;
         let token = Some(text.trim()).filter(|token| !token.is_empty()).ok_or_else(|| fault("is empty"))?;
         let mut header =
-            HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| fault("holds more than one line of text"))?;
+            HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| fault("contains more than one line of text"))?;
         header.set_sensitive(true);
         Ok(Self { path: path.to_owned(), header, read_at: Instant::now() })
     }

@@ -84,7 +84,7 @@ fn authenticated<T>(step: impl FnOnce() -> kube::Result<T>) -> kube::Result<T> {
     IS_CAUGHT.set(false);
     result.unwrap_or_else(|panic| match panic.downcast_ref::<String>() {
         Some(message) if is_of_token(message) => {
-            let why = "its token holds a line break or another control character";
+            let why = "the token contains a line break or another control character";
             Err(kube::Error::Auth(AuthError::AuthExec(why.to_owned())))
         }
         _ => panic::resume_unwind(panic),

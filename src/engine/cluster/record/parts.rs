@@ -47,13 +47,13 @@ pub enum PartsError {
     #[error("ConfigMap \"{0}\" is missing")]
     Missing(String),
     /// One does not hold what its name says.
-    #[error("ConfigMap \"{0}\" does not hold what it should")]
+    #[error("ConfigMap \"{0}\" has unexpected contents")]
     Changed(String),
     /// They do not decompress.
-    #[error("its parts cannot be put together")]
+    #[error("the parts of the record cannot be joined")]
     Compressed(#[source] std::io::Error),
     /// They are not what is expected.
-    #[error("its parts are malformed")]
+    #[error("the parts of the record are malformed")]
     Malformed(#[source] serde_json::Error),
 }
 

@@ -94,13 +94,13 @@ async fn probed(cluster: &Cluster, probe: &Probe) -> Result<(), WebhookState> {
             Err(error @ RequestError::Refused { code: 500.., .. }) => {
                 return Err(WebhookState::NotYet(error.to_string()));
             }
-            Err(error) => return Err(WebhookState::Never(format!("what must pass is refused: {error}"))),
+            Err(error) => return Err(WebhookState::Never(format!("the webhook rejected a valid request: {error}"))),
         }
     }
     if let Some(object) = &probe.reject {
         match dry_run(cluster, object).await {
             // The API server may not know the configuration yet.
-            Ok(()) => return Err(WebhookState::NotYet(format!("{} passes, which must be refused", object.id))),
+            Ok(()) => return Err(WebhookState::NotYet(format!("the webhook accepted {}, which it must reject", object.id))),
             Err(error @ RequestError::Refused { code: 500.., .. }) => {
                 return Err(WebhookState::NotYet(error.to_string()));
             }

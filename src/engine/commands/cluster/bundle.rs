@@ -27,7 +27,8 @@ pub(super) const UNKNOWN_EXPORT: &str = "an export is installed that does not re
 
 /// The hint for an export that does not record its profile and values.
 pub(crate) const REPEAT_VALUES: &str =
-    "pass the --profile, --values and --set that it was made with, or `--profile default` if it had none";
+    "pass the --profile, --values and --set that the export was created with, or `--profile default` if there \
+         were none";
 
 /// Said where the record is out of date.
 pub(super) const NEWER_EXPORT: &str = "an export was applied after the last run of the installer";
@@ -98,7 +99,7 @@ impl<'a> Source<'a> {
         match self.exported().await? {
             Some(Exported::From(recipe)) => Ok(Some(recipe.into_record())),
             Some(Exported::Unknown) => {
-                Err(not_ready(UNKNOWN_EXPORT).hint("export it again with this version, and apply that"))
+                Err(not_ready(UNKNOWN_EXPORT).hint("export the installation again with this version, and apply the export"))
             }
             None => Ok(None),
         }
@@ -164,7 +165,7 @@ impl<'a> Source<'a> {
             if !names_values(self.args) {
                 return Err(refused(UNKNOWN_EXPORT).hint(REPEAT_VALUES));
             }
-            warn(&format!("{UNKNOWN_EXPORT}: values that are not given now return to those of the profile"));
+            warn(&format!("{UNKNOWN_EXPORT}: values that you do not pass now are reset to the profile's defaults"));
             return self.derive(None, beside, installed).await;
         };
         warn("an export is installed: its profile and values apply, unless others are given");
@@ -201,7 +202,7 @@ impl<'a> Source<'a> {
             usable.run.settings.overrides.retain(|name, value| {
                 let is_accepted = self.args.accepts(self.global, name, value);
                 if !is_accepted {
-                    let message = format!("recorded value \"{name}\" is refused by this version and left out");
+                    let message = format!("recorded value \"{name}\" is invalid in this version, and is ignored");
                     self.cluster.report(Event::Warning { message });
                 }
                 is_accepted
@@ -264,8 +265,9 @@ impl<'a> Source<'a> {
             && *home != rendered.operator_namespace
         {
             let error =
-                format!("the installation is in \"{home}\": without value \"{OPERATOR}\" this would be a second one");
-            return Err(refused(error).hint("keep that value; to move, uninstall first"));
+                format!("the installation is in namespace \"{home}\": without value \"{OPERATOR}\" this run would \
+                     create a second installation");
+            return Err(refused(error).hint("keep that value; to move the installation, uninstall it first"));
         }
         let settings = Settings {
             profile: profile.name,
@@ -297,7 +299,7 @@ pub(crate) fn replacement(installed: &str, asked: &str) -> Option<String> {
     let advice = if adds { String::new() } else { format!(", or add another with `--profile {installed},NAME`") };
     (installed != asked).then(|| {
         format!(
-            "--profile {asked} replaces the installed profile \"{installed}\": leave out --profile to keep it{advice}"
+            "--profile {asked} replaces the installed profile \"{installed}\": omit --profile to keep it{advice}"
         )
     })
 }
@@ -319,7 +321,7 @@ mod tests {
     #[test]
     fn another_profile_is_said_to_replace_the_installed_one() {
         assert_eq!(replacement("server", "server"), None);
-        let said = "replaces the installed profile \"server\": leave out --profile to keep it";
+        let said = "replaces the installed profile \"server\": omit --profile to keep it";
         assert_eq!(
             replacement("server", "apps").unwrap(),
             format!("--profile apps {said}, or add another with `--profile server,NAME`")

@@ -131,7 +131,7 @@ async fn planned(
     let error = match install::prepare(cluster, &installation).await {
         Ok(prepared) if prepared.plan.guards.is_empty() => {
             let counts = prepared.plan.counts();
-            return Ok(vec![Check::PLAN.ok(format!("the API server takes it: {counts}"))]);
+            return Ok(vec![Check::PLAN.ok(format!("the API server accepts the plan: {counts}"))]);
         }
         Ok(prepared) => InstallError::NeedsConsent(prepared.plan.guards),
         Err(error) => error,
@@ -162,13 +162,13 @@ async fn planned(
         let first = objects.first().map(String::as_str).unwrap_or_default();
         Check::PLAN.warn(
             format!("`init` is refused: {} objects belong to {owner}, such as {first}", objects.len()),
-            "change the installation in its repository, or take it out of that tool's hands first",
+            "change the installation in its Git repository, or first stop that tool from managing it",
         )
     }));
     if found.is_empty() {
         found.push(Check::PLAN.warn(
-            "not planned: what else the API server would refuse is not known",
-            "mend what fails, and check again",
+            "no plan was computed, so it is unknown what else the API server would reject",
+            "fix the failed checks, and check again",
         ));
     }
     Ok(found)
@@ -208,9 +208,9 @@ fn unread(error: &InstallError, printed: &[String]) -> Finding {
     let is_told = |error: &RequestError| printed.contains(&error.to_string());
     match error {
         InstallError::Observe(errors) if errors.iter().all(is_told) => {
-            Check::INSTALLATION.warn("not examined, because the plan fails", "mend what fails, and check again")
+            Check::INSTALLATION.warn("not examined, because the plan fails", "fix the failed checks, and check again")
         }
-        _ => Check::INSTALLATION.fail(error.to_string(), "`bko-install cluster plan` shows what stands in the way"),
+        _ => Check::INSTALLATION.fail(error.to_string(), "`bko-install cluster plan` shows what blocks the installation"),
     }
 }
 
@@ -222,25 +222,25 @@ fn readiness(status: &Status) -> Finding {
         Vec::from_iter(objects.map(|object| format!("{}: {}", object.object, object.why)))
     };
     let (pending, optional) = (pending(false), pending(true));
-    let look = "`bko-install cluster status` shows all of it";
+    let look = "`bko-install cluster status` shows the details";
     match (status.state, pending.as_slice()) {
         (Progress::Installed, []) if status.drift.is_empty() && !optional.is_empty() => {
-            let required = "all required objects are ready and as they were installed";
+            let required = "all required objects are ready and unchanged since the installation";
             Check::INSTALLATION.ok(format!("{required}; these optional ones are not ready:\n{}", optional.join("\n")))
         }
         (Progress::Installed, []) if status.drift.is_empty() => {
-            Check::INSTALLATION.ok(format!("all {objects} objects are ready and as they were installed"))
+            Check::INSTALLATION.ok(format!("all {objects} objects are ready and unchanged since the installation"))
         }
         (Progress::Installed, []) => Check::INSTALLATION.warn(
-            format!("all required objects are ready; {} are not as they were installed", status.drift.len()),
-            "`bko-install cluster status` names them, and `cluster init --force-conflicts` puts them back",
+            format!("all required objects are ready; {} were changed since the installation", status.drift.len()),
+            "`bko-install cluster status` lists them, and `cluster init --force-conflicts` restores them",
         ),
         (Progress::Installed, pending) => Check::INSTALLATION.fail(pending.join("\n"), look),
         (Progress::Applying, _) => Check::INSTALLATION
-            .warn("the last run was cut off, or is still at work", "run `bko-install cluster init` again"),
+            .warn("the last run was interrupted, or is still running", "run `bko-install cluster init` again"),
         (Progress::Uninstalling, _) => Check::INSTALLATION.warn(
-            "it is being uninstalled, or that was cut off",
-            "run `bko-install cluster uninstall` again, or `cluster init` to keep it",
+            "an uninstall is running, or was interrupted",
+            "run `bko-install cluster uninstall` again, or `cluster init` to keep the installation",
         ),
         (Progress::Failed, pending) => {
             let why = status.message.as_deref().and_then(|why| why.lines().next()).unwrap_or("unknown reason");
@@ -257,7 +257,7 @@ fn text(checks: &Report, global: &Global) -> String {
     let shown = checks.findings.iter().filter(|finding| !global.quiet || finding.verdict != CheckStatus::Ok);
     let mut lines: Vec<String> = shown.map(ToString::to_string).collect();
     lines.push(format!(
-        "{} ok, {} to know of, {} failed",
+        "{} ok, {} with warnings, {} failed",
         count(CheckStatus::Ok),
         count(CheckStatus::Warn),
         count(CheckStatus::Fail)

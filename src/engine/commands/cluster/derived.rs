@@ -62,7 +62,7 @@ pub(super) async fn add(
                 values = resolve(&recorded)?;
             }
             Err(problem) => {
-                let message = format!("value \"{name}\" is not read from the cluster: {problem}; give it with --set");
+                let message = format!("cannot read value \"{name}\" from the cluster: {problem}; pass it with --set");
                 cluster.report(Event::Warning { message });
             }
         }

@@ -60,10 +60,10 @@ impl DnsArgs {
 fn failure(unfinished: Unfinished) -> Failure {
     let code = if unfinished.is_interrupted { Code::Interrupted } else { Code::NotReady };
     let first = match unfinished.awaited.first() {
-        Some((Phase::Address, _)) => "see to it that the cluster makes load balancers, and ",
+        Some((Phase::Address, _)) => "make sure that the cluster can create load balancers, and ",
         Some((Phase::Dns, _)) => "create these records, or ask another server with --dns-server, and ",
         _ => "",
     };
-    let hint = format!("{first}run the same command again: it goes on from there; --wait-dns=false does not wait");
+    let hint = format!("{first}run the same command again to continue; --wait-dns=false does not wait");
     Failure::new(code, unfinished).hint(hint)
 }

@@ -29,7 +29,7 @@ pub(super) async fn run(args: HistoryArgs, global: &Global) -> Result<(), Failur
     let place = args.place.bundle();
     let source = bundle::Source::new(&cluster, global, &place)?;
     let Some(record) = source.record().await? else {
-        return Err(not_ready(source.absence().await?).hint("install it with `bko-install cluster init`"));
+        return Err(not_ready(source.absence().await?).hint("install the platform with `bko-install cluster init`"));
     };
     if source.newer_recipe().await?.is_some() {
         report::message(global, &format!("warning: {}, and is not in this history", bundle::NEWER_EXPORT));

@@ -32,7 +32,7 @@ pub struct ImageArgs {
 fn repository(text: &str) -> Result<Repository, String> {
     let reference = push::destination(text)?;
     match reference.tag {
-        Some(_) => Err(format!("leave the tag out, since each image gets its own: {}", reference.repository)),
+        Some(_) => Err(format!("omit the tag, since each image gets its own tag: {}", reference.repository)),
         None => Ok(reference.repository),
     }
 }

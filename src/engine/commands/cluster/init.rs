@@ -100,7 +100,7 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
         cluster.report(Event::Warning { message });
     }
     for name in wanted.values.forgotten() {
-        let message = format!("recorded value \"{name}\" is unknown to this version and left out");
+        let message = format!("recorded value \"{name}\" is unknown to this version, and is ignored");
         cluster.report(Event::Warning { message });
     }
     let (stop_after, skip_checks) = (args.stop_after, args.skip_checks);

@@ -11,14 +11,14 @@ use crate::install::Options;
 /// What needs consent.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct AllowArgs {
-    /// Take over an installation that Helm, kubectl or an earlier operator made
+    /// Take over an installation that was created by Helm, kubectl or an earlier operator
     #[arg(long)]
     pub adopt: bool,
     /// Take over fields that other managers own
     #[arg(long)]
     pub force_conflicts: bool,
-    /// Allow deletions that need consent: namespaces that hold anything else, definitions with live
-    /// objects, fields that a definition no longer has, volumes, more than a third of all objects
+    /// Allow deletions that need confirmation: namespaces that contain other objects, CRDs with live objects, fields
+    /// that a CRD no longer has, volumes, or more than a third of all objects
     #[arg(long)]
     pub confirm_prune: bool,
 }
@@ -63,7 +63,7 @@ pub(super) fn options(allow: AllowArgs, choice: &ChoiceArgs, rendered: &Rendered
     let (only, skip) = (choice.only.clone(), choice.skip.clone());
     let options = Options { force_conflicts, adopt, confirm_prune, only, skip, ..Options::default() };
     if !choice.is_empty() && known.iter().all(|name| options.leaves(name)) {
-        let hint = "name one with --only that --skip does not name";
+        let hint = "pass --only with a component that is not in --skip";
         return Err(usage("--only and --skip leave no component").hint(hint));
     }
     Ok(options)

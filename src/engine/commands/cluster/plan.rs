@@ -16,8 +16,8 @@ use crate::install::{self, InstallError, Installation, Options, PreflightRefusal
 /// Print what `init` would do.
 #[derive(Debug, Args)]
 #[command(
-    after_long_help = "With --quiet, only the exit code tells whether there are changes. With --output json, a plan that \
-    cannot be made is a line of JSON, as the last event of `init` is."
+    after_long_help = "With --quiet, only the exit code shows whether there are changes. With --output json, a failure to plan is \
+         printed as a line of JSON, like the last event of `init`."
 )]
 pub struct PlanArgs {
     /// What is looked at.

@@ -20,10 +20,10 @@ use crate::k3s::{programs, sysctls};
     its certificates. Your own settings are kept. If the settings of a running k3s change, it is restarted, and its \
     pods keep running.")]
 pub struct PrepareArgs {
-    /// Print the changes, and make none
+    /// Print the changes without making them
     #[arg(long)]
     dry_run: bool,
-    /// Leave it to you to restart k3s with the new settings
+    /// Do not restart k3s; restart it yourself to apply the new settings
     #[arg(long)]
     no_restart: bool,
     /// This machine will join a cluster as an agent; needed only before k3s is installed

@@ -50,7 +50,8 @@ pub(super) async fn add(
         (Some(data), _) => data.clone(),
         (None, Some(_)) if !renew => {
             let error = format!("Secret {PULL_SECRET} has no login for \"{}\"", image.repository.host());
-            let hint = format!("add Docker's with --make-pull-secret, or do without: --set {MAKE_PULL_SECRET}=false");
+            let hint = format!("add Docker's login with --make-pull-secret, or disable the pull Secret: --set \
+                 {MAKE_PULL_SECRET}=false");
             return Err(refused(error).hint(hint));
         }
         (None, earlier) => with_login(cluster, docker, &image.repository, earlier).await?,
@@ -85,7 +86,7 @@ async fn with_login(
 ) -> Result<String, Failure> {
     let host = repository.host();
     let Some((user, password)) = docker.password(repository).await? else {
-        let error = format!("cannot make the pull Secret: Docker has no user and password for \"{host}\"");
+        let error = format!("cannot create the pull Secret: Docker has no user and password for \"{host}\"");
         let hint = format!("run `docker login {host}`; if the nodes need no login, use --set {MAKE_PULL_SECRET}=false");
         return Err(failed(error).hint(hint));
     };

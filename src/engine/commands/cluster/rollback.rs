@@ -16,7 +16,7 @@ use crate::install::{self, Failpoint, Installation, Options};
 #[derive(Debug, Args)]
 #[command(after_long_help = LIVE)]
 pub struct RollbackArgs {
-    /// Revision, as `history` numbers them [default: the last that succeeded before the present one]
+    /// Revision, as listed by `history` [default: the last successful revision before the current one]
     #[arg(value_name = "REVISION")]
     pub revision: Option<u32>,
     /// Which installation.
@@ -93,7 +93,7 @@ async fn prepared(
     let source = bundle::Source::new(&cluster, global, &place)?;
     source.require_current_record().await?;
     let Some(mut wanted) = source.installed().await? else {
-        return Err(failed(source.absence().await?).hint("`bko-install cluster init` installs it"));
+        return Err(failed(source.absence().await?).hint("install the platform with `bko-install cluster init`"));
     };
     let options = options(args.allow, &ChoiceArgs::default(), &wanted.rendered)?;
     let options = Options { stop_after: args.stop_after, scope: args.consents.0.clone(), ..options };

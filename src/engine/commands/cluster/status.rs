@@ -74,13 +74,13 @@ struct Told<'a> {
 /// The answer where nothing says what shall be there.
 fn unrecorded(output: Output, exported: bool) -> Result<(), Failure> {
     let (told, error, hint) = if exported {
-        let hint = "export it again with this version, and apply that";
+        let hint = "export the installation again with this version, and apply the export";
         (json!({"installed": true, "exported": true}), bundle::UNKNOWN_EXPORT, hint)
     } else {
         (
             json!({"installed": false}),
             "nothing is installed in this cluster",
-            "install it with `bko-install cluster init`",
+            "install the platform with `bko-install cluster init`",
         )
     };
     if output == Output::Json {
@@ -101,8 +101,8 @@ fn text(status: &Status, exported: bool) -> String {
     let state = match status.state {
         Progress::Installed if exported => "installed from an export".to_owned(),
         Progress::Installed => "installed".to_owned(),
-        Progress::Applying => "the last run was cut off, or is still at work".to_owned(),
-        Progress::Uninstalling => "being uninstalled, or that was cut off".to_owned(),
+        Progress::Applying => "the last run was interrupted, or is still running".to_owned(),
+        Progress::Uninstalling => "an uninstall is running, or was interrupted".to_owned(),
         Progress::Failed => {
             let why = status.message.as_deref().unwrap_or("unknown reason");
             format!("the last run failed: {}", why.lines().next().unwrap_or_default())
@@ -124,7 +124,7 @@ fn text(status: &Status, exported: bool) -> String {
         }
     }
     if !status.drift.is_empty() {
-        let are = objects(status.drift.len(), "is not as it was installed", "are not as they were installed");
+        let are = objects(status.drift.len(), "was changed since the installation", "were changed since the installation");
         let _ = writeln!(out, "drift: {are}");
         status.drift.iter().for_each(|change| out.push_str(&change.to_string()));
     }

@@ -23,7 +23,7 @@ pub(super) async fn run(args: UnadoptArgs, global: &Global) -> Result<(), Failur
     let cluster = open_briefly(global).await?;
     match install::unadopt(&cluster, &args.namespace).await {
         Ok(names) if args.output.output == Output::Json => report::print_json(&serde_json::json!({"secrets": names})),
-        Ok(names) => report::print(&format!("Helm knows again: {}", names.join(", "))),
+        Ok(names) => report::print(&format!("restored in Helm: {}", names.join(", "))),
         Err(InstallError::Adopt(error @ AdoptError::NoCopy(_))) => {
             Err(Failure::new(Code::Failed, error).hint("name the namespace of the release with --namespace"))
         }

@@ -22,7 +22,7 @@ pub struct UninstallArgs {
     /// What may be lost.
     #[command(flatten)]
     pub consents: Consents,
-    /// Print what would go, and write nothing; exit code 3 when there is anything
+    /// Print what would be deleted, and write nothing; exit code 3 when there is anything to delete
     #[arg(long)]
     pub dry_run: bool,
     /// Kill the process there: intent or apply:N
@@ -87,7 +87,7 @@ async fn found(
     if namespace.is_none() && source.exported().await?.is_some() {
         report::message(
             global,
-            "an export is left as it is: delete it where it was applied, or let `cluster init` take it over first",
+            "an export is not uninstalled: delete it where it was applied, or let `cluster init` take it over first",
         );
     }
     Ok(namespace.map(|namespace| (cluster, namespace)))

@@ -21,7 +21,7 @@ pub(super) fn resolve(args: &ExportArgs, earlier: &Earlier, global: &Global) -> 
         release: None,
     };
     if let (None, Some(profile)) = (&args.bundle.profile, &recorded.profile) {
-        let hint = format!("the earlier export has the profile \"{profile}\": pass its present path as --profile");
+        let hint = format!("the earlier export has the profile \"{profile}\": pass its current path as --profile");
         bundle::profile_text(profile).map_err(|failure| failure.hint(hint))?;
     }
     let (profile, values) = args.bundle.resolve(global, recorded, &args.bundle.default_image()?)?;
@@ -42,7 +42,7 @@ fn recipe<'a>(args: &ExportArgs, earlier: &'a Earlier, global: &Global) -> Resul
         if !names_values(&args.bundle) {
             return Err(refused(problem).hint(REPEAT_VALUES));
         }
-        report::message(global, &format!("warning: {problem}: those not given now return to their defaults"));
+        report::message(global, &format!("warning: {problem}: values that you do not pass now are reset to their defaults"));
     }
     Ok(recipe)
 }
@@ -56,7 +56,7 @@ fn check_image(recipe: &Recipe, values: &Values, global: &Global) -> Result<(), 
     let remembered = format!("image \"{}\" is remembered from the earlier export", recipe.settings.image);
     if recipe.version != VERSION {
         let error = format!("{remembered} of version {}, and may not work with this executable", recipe.version);
-        let hint = "name this executable's image with `--image REF`; to keep the remembered one, name that again";
+        let hint = "pass this executable's image with `--image REF`; to keep the remembered image, pass that explicitly";
         return Err(refused(error).hint(hint));
     }
     report::message(global, &format!("warning: {remembered}: pass --image if this is another executable"));
@@ -68,7 +68,7 @@ fn report_remembered(recipe: &Recipe, profile: &Profile, values: &Values, global
         report::message(global, &format!("warning: {warning}"));
     }
     for name in values.forgotten() {
-        report::message(global, &format!("warning: recorded value \"{name}\" is unknown to this version and left out"));
+        report::message(global, &format!("warning: recorded value \"{name}\" is unknown to this version, and is ignored"));
     }
     let names: Vec<&str> = values.remembered().keys().map(String::as_str).filter(|name| *name != IMAGE).collect();
     if !names.is_empty() {
@@ -86,7 +86,7 @@ pub(super) fn guard(args: &ExportArgs, dropped: &Dropped, global: &Global) -> Re
     let objects = format!("objects of these components from {:?}: {}", args.dir, counts.join(", "));
     if !dropped.guards.is_empty() && !args.confirm_prune {
         let error = format!("this would drop {objects}\n  {}", dropped.guards.join("\n  "));
-        return Err(refused(error).hint("nothing was written; run again with --confirm-prune if that is meant"));
+        return Err(refused(error).hint("nothing was written; if you intend this, run again with --confirm-prune"));
     }
     report::message(global, &format!("warning: this drops {objects}"));
     Ok(())

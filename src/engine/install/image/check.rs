@@ -20,8 +20,8 @@ pub fn outdated(wanted: &Installation, installed: Option<&Record>) -> Option<Fin
     (is_remembered && is_other).then(|| {
         Check::IMAGE.fail(
             format!("image \"{image}\" is remembered from {source}, and may not work with this executable"),
-            "push this executable's image with `--push-image REPOSITORY`, or name it with `--image REF`; \
-             to keep the remembered one, name that again",
+            "push this executable's image with `--push-image REPOSITORY`, or pass it with `--image REF`; to \
+                 keep the remembered image, pass that explicitly",
         )
     })
 }
@@ -37,29 +37,29 @@ pub async fn on_nodes(cluster: &Cluster, wanted: &Installation, is_bound: bool) 
     }
     let holders = nodes.iter().filter(|node| holds(node, image)).count();
     let is_cloud = nodes.iter().any(|node| !["", "k3s", "rke2"].contains(&provider(text(node, "/spec/providerID"))));
-    let push = "`cluster init --push-image REPOSITORY` pushes it to a registry that the nodes reach";
+    let push = "`cluster init --push-image REPOSITORY` pushes the image to a registry that the nodes can reach";
     let mut findings = vec![match (&wanted.options.image, Tool::of(&nodes)) {
         (ImageOrigin::Executable, Some(tool)) => on_local_node(cluster, wanted, &tool, holders > 0).await,
         (ImageOrigin::Executable, None) if holders < nodes.len() => {
             let lacking = nodes.len() - holders;
-            let message = format!("{image} is in no registry, and {lacking} of {} nodes do not list it", nodes.len());
-            Check::IMAGE.warn(message, format!("pods that need it cannot start on such a node: {push}"))
+            let message = format!("{image} is not in a registry, and is missing on {lacking} of {} nodes", nodes.len());
+            Check::IMAGE.warn(message, format!("pods that need the image cannot start on those nodes: {push}"))
         }
         (ImageOrigin::Executable, None) if is_cloud => {
-            Check::IMAGE.warn(format!("{image} is in no registry, so a node that the cloud adds will lack it"), push)
+            Check::IMAGE.warn(format!("{image} is not in a registry, so it will be missing on new nodes that the cloud adds"), push)
         }
         _ if holders > 0 => Check::IMAGE.ok(format!("{holders} of {} nodes have {image}", nodes.len())),
         (ImageOrigin::Pushed { .. }, _) => Check::IMAGE.ok(format!("`init` pushes {image}, and lets a node pull it")),
         _ => Check::IMAGE.warn(
             format!("no node lists {image}, so it is not known whether they can pull it"),
-            "`cluster init` lets a node pull it before it changes anything",
+            "`cluster init` tests a pull on one node before it changes anything",
         ),
     }];
     let architectures: BTreeSet<&str> = nodes.iter().map(|node| text(node, "/status/nodeInfo/architecture")).collect();
     if !is_bound && architectures.len() > 1 {
         findings.push(Check::IMAGE.warn(
             format!(
-                "our pods may run on nodes of {}, whatever {image} is for",
+                "the platform's pods may be scheduled on {} nodes, whichever architecture {image} is built for",
                 Vec::from_iter(architectures).join(" and ")
             ),
             "name the image's architectures, for example with --set 'images.architectures=[amd64]'",
@@ -86,7 +86,7 @@ async fn on_local_node(cluster: &Cluster, wanted: &Installation, tool: &Tool, is
         return will_load;
     }
     let message = format!("the node has lost {image}, so the platform's pods cannot restart");
-    Check::IMAGE.warn(message, "`bko-install cluster init` loads it again")
+    Check::IMAGE.warn(message, "`bko-install cluster init` loads the image again")
 }
 
 fn provider(id: &str) -> &str {

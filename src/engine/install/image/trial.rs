@@ -68,7 +68,7 @@ async fn attempt(cluster: &Cluster, trial: &Trial, image: &str) -> Result<(), In
         Verdict::Pulled => {}
         Verdict::Failed { node, why } => return Err(InstallError::Pull { node, image: image.to_owned(), why }),
         Verdict::Unknown(why) => {
-            cluster.report(Event::Warning { message: format!("image: not known whether nodes can pull it: {why}") });
+            cluster.report(Event::Warning { message: format!("image: cannot determine whether the nodes can pull it: {why}") });
         }
     }
     Ok(())
@@ -144,7 +144,7 @@ impl Trial {
                 ApiAnswer::Yes(list) => list,
                 ApiAnswer::No { message, .. } => return Ok(Verdict::Unknown(message)),
             };
-            let Some(pod) = list["items"].get(0) else { return Ok(Verdict::Unknown("its pod was deleted".into())) };
+            let Some(pod) = list["items"].get(0) else { return Ok(Verdict::Unknown("the test pod was deleted".into())) };
             let (node, state) = (text(pod, "/spec/nodeName"), &pod["status"]["containerStatuses"][0]["state"]);
             let found = trouble(pod);
             match found.as_ref().map(|found| (&found.why, &found.detail)) {
@@ -162,7 +162,7 @@ impl Trial {
                 _ => {}
             }
             if began.elapsed() > if node.is_empty() { SCHEDULING } else { PULLING } {
-                let why = found.map_or_else(|| "its pod did not start".to_owned(), |found| found.detail);
+                let why = found.map_or_else(|| "the test pod did not start".to_owned(), |found| found.detail);
                 return Ok(Verdict::Unknown(why));
             }
             cluster.within_limits("pull the image", tokio::time::sleep(POLL)).await?;

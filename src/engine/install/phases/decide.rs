@@ -60,12 +60,12 @@ pub(super) fn dns(name: &str, answer: &Answer, service: &Addresses, balancer: &B
             let others: Vec<_> =
                 addresses.iter().filter(|address| !service.ips.contains(*address)).map(record).collect();
             let others = others.join(" and ");
-            let message = format!("{name} also leads to an address that is not known to be served: remove {others}");
+            let message = format!("{name} also resolves to an address that the platform does not seem to serve: remove {others}");
             Some(DnsFault { message, is_surplus: true })
         }
         (None, false) => {
             let addresses: Vec<_> = addresses.iter().map(IpAddr::to_string).collect();
-            wrong(format!("{name} leads to {}", addresses.join(", ")))
+            wrong(format!("{name} resolves to {}", addresses.join(", ")))
         }
     }
 }
@@ -76,7 +76,7 @@ pub(super) fn certificate(record: &Value, names: &[String]) -> Option<String> {
     let host = text("host");
     let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}"));
     if !names.iter().any(|name| name == host || Some(name) == wildcard.as_ref()) {
-        return Some("the controller has not begun".to_owned());
+        return Some("the controller has not started on it yet".to_owned());
     }
     let (state, message) = (text("state"), text("message"));
     let why = if message.is_empty() { state } else { message };
@@ -136,11 +136,11 @@ mod tests {
             ("own.test 192.0.2.1 2001:db8::1", ""),
             (
                 "192.0.2.1 2001:db8::9",
-                "*.a.test also leads to an address that is not known to be served: remove AAAA 2001:db8::9",
+                "*.a.test also resolves to an address that the platform does not seem to serve: remove AAAA 2001:db8::9",
             ),
             (
                 "192.0.2.9 192.0.2.1",
-                "*.a.test also leads to an address that is not known to be served: remove A 192.0.2.9",
+                "*.a.test also resolves to an address that the platform does not seem to serve: remove A 192.0.2.9",
             ),
             ("192.0.2.9 2001:db8::9", "*.a.test leads to 192.0.2.9, 2001:db8::9"),
             ("cdn.test 192.0.2.7", "*.a.test is an alias of cdn.test"),
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn a_certificate_counts_when_it_is_ready_and_of_these_names() {
-        let not_begun = Some("the controller has not begun");
+        let not_begun = Some("the controller has not started on it yet");
         for (data, want) in [
             (Value::Null, not_begun),
             (json!({"host": "x.old.test", "state": "ready"}), not_begun),

@@ -41,7 +41,7 @@ impl<'a> Follower<'a> {
             addresses: Addresses::default(),
             balancer: BTreeSet::new(),
             confirmed: None,
-            pending: (wait != Wait::No).then(|| (Phase::Address, "not looked at yet".to_owned())),
+            pending: (wait != Wait::No).then(|| (Phase::Address, "not checked yet".to_owned())),
             has_surplus_record: false,
             told: None,
             told_records: Vec::new(),
@@ -126,14 +126,14 @@ impl<'a> Follower<'a> {
             return String::new();
         }
         let value = format!("{}.publicAddress", self.entry.component);
-        format!("; the node's address is private: if the server has a public one, use that, and name it by {value}")
+        format!("; the node's address is private: if the server has a public address, use that, and set it in {value}")
     }
 
     /// A cloud says in Events why it makes no load balancer.
     async fn without_address(&self, cluster: &Cluster, service: &Value) -> String {
         let (id, uid) = (&self.entry.service, Live(service).uid().unwrap_or_default());
         let mut warnings = cluster.last_events(id.namespace.as_deref().unwrap_or_default(), &id.name, uid).await;
-        warnings.pop().unwrap_or_else(|| "its load balancer has none yet".to_owned())
+        warnings.pop().unwrap_or_else(|| "the load balancer has no address yet".to_owned())
     }
 
     /// What DNS answers for the names that do not lead to the Service yet.

@@ -96,7 +96,7 @@ mod tests {
     fn nobody_is_told_to_wait_for_the_address_of_a_node_port() {
         let of = |kind: &str| advice("*.b.test", "n/g", 1234, &Addresses::of(&json!({"spec": {"type": kind}})));
         assert!(of("LoadBalancer").ends_with("once it has one"));
-        assert!(of("NodePort").contains("whose port 1234 leads to Service n/g"));
+        assert!(of("NodePort").contains("whose port 1234 is forwarded to Service n/g"));
     }
 
     #[test]

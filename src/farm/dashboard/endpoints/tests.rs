@@ -169,7 +169,7 @@ async fn a_canceled_target_names_the_failure_of_another_only_if_that_is_of_its_r
     for (is_ambiguous, is_named) in [(false, true), (true, false)] {
         let history = farm(&[json!(found(json!({"build": stored("canceled")}))), bake(is_ambiguous)]);
         let view = text(call(&history, "getFarmBuild", "").await).await.unwrap();
-        assert_eq!(view.contains("Another build of its route has failed"), is_named, "{view}");
+        assert_eq!(view.contains("Another build of the same route failed"), is_named, "{view}");
     }
 }
 

@@ -14,7 +14,7 @@ const KUBELET_SETTINGS: [&str; 3] = ["systemReserved", "imageGCHighThresholdPerc
 pub(super) async fn prepare_adds_what_check_misses(world: &World) -> Result<()> {
     let before = world.sh("", "! bko-install cluster check --profile server").await?;
     mentions(&before, &KUBELET_SETTINGS)?;
-    mentions(&before, &["no file of k3s disables its Traefik", "bko-install cluster prepare"])?;
+    mentions(&before, &["k3s's own Traefik is not disabled", "bko-install cluster prepare"])?;
 
     world.prepare_server().await?;
     let running = world.get("/api/v1/nodes/node1/proxy/configz").await?;

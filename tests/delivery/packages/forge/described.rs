@@ -109,7 +109,7 @@ async fn of_a_bad_answer_a_tenant_learns_the_status_alone() {
     for (name, token, words, is_temporary) in [
         ("shop", "expired", "the token is wrong or has expired", false),
         ("moved", TOKEN, "301 Moved Permanently", false),
-        ("page", TOKEN, "does not answer as GitHub does", false),
+        ("page", TOKEN, "does not respond like GitHub does", false),
         ("huge", TOKEN, "more than 8 MiB", false),
         ("down", TOKEN, "503 Service Unavailable", true),
         ("limited", TOKEN, "limits requests", true),
@@ -121,7 +121,7 @@ async fn of_a_bad_answer_a_tenant_learns_the_status_alone() {
         assert_eq!(trouble.is_temporary, is_temporary, "{name}");
     }
     let page = open(Kind::GitHub, &server.url("team/page"), TOKEN).await;
-    assert!(archived(&page, &"a".repeat(40), 1000).await.unwrap_err().message.contains("does not answer as"));
+    assert!(archived(&page, &"a".repeat(40), 1000).await.unwrap_err().message.contains("does not respond like"));
     assert_eq!(server.state()["followed"], 0);
 
     let closed = Repository::open(Kind::GitHub, &server.url("team/shop"), TOKEN, b"", &Guard::default()).await;

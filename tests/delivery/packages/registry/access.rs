@@ -66,7 +66,7 @@ async fn a_token_that_only_pulls_is_renewed_once() {
 async fn a_quoted_secret_is_scrubbed_and_a_missing_token_service_frees_no_tag() {
     let (proxy, to) = proxied(Kind::Referrers, "quoted");
     let (client, reference) = (logged_in(&proxy), to.tagged("1").unwrap());
-    for (status, want) in [(403, "(DENIED: Basic … is …)"), (404, "its token service answered 404")] {
+    for (status, want) in [(403, "(DENIED: Basic … is …)"), (404, "the registry's token service answered 404")] {
         let challenge = format!("Bearer realm=\"{}/token\"", proxy.url());
         proxy.set(move |seen| match authorization(seen) {
             "" => answer(401, "www-authenticate", &challenge),

@@ -239,7 +239,7 @@ async fn adopted(cluster: Arc<Cluster>, wanted: &Release<'_>) -> anyhow::Result<
 
     let plan = farm.run("plan", &["--adopt"]).await?.expect(3);
     assert!(plan.out.contains("taking over from helm"), "{}", plan.out);
-    assert!(plan.out.contains("Helm is made to forget it"), "{}", plan.out);
+    assert!(plan.out.contains("removed from Helm's release history"), "{}", plan.out);
     // What somebody had set of the release holds, and what has no equal is named.
     for line in [
         &format!("values of Helm release {}/{release}", farm.names.operator),

@@ -253,7 +253,7 @@ pub(crate) async fn a_lease_of_another_clock_is_judged_by_ours(cluster: Arc<Clus
             anyhow::Ok(())
         };
         tokio::select! {
-            run = farm.init(&[]) => run?.expect(5).says("another installer is at work: crashed"),
+            run = farm.init(&[]) => run?.expect(5).says("another installer is running: crashed"),
             result = renew => { result?; anyhow::bail!("the run does not end") }
         }
     }
@@ -309,7 +309,7 @@ pub(crate) async fn a_claim_that_waits_for_its_pod_is_deferred(cluster: Arc<Clus
     farm.init(&["--timeout=1h", "--optional-timeout=1h"]).await?.expect(0).says("is bound when a pod uses it");
     // Data is never pruned without consent.
     farm.without("data")?;
-    farm.init(&[]).await?.expect(5).says("holds data");
+    farm.init(&[]).await?.expect(5).says("contains data");
     Ok(())
 }
 
@@ -337,9 +337,9 @@ pub(crate) async fn a_webhook_that_is_down_is_named_once(cluster: Arc<Cluster>) 
     let words = ["trying again", "error: webhook"];
     let run = run_out_of_time(5, &words, async |limit: String| farm.init(&[&limit]).await).await?.expect(4);
     farm.kubectl(&["delete", "validatingwebhookconfiguration", &name], "").await?;
-    let named = format!("webhook \"down.example.org\" of ValidatingWebhookConfiguration \"{name}\" does not answer");
+    let named = format!("webhook \"down.example.org\" of ValidatingWebhookConfiguration \"{name}\" does not respond");
     run.says(&format!(
-        "error: {named}, and the API server refuses the requests that it must check: Post \"https://127.0.0.1:1/x"
+        "error: {named}, so the API server rejects the requests that this webhook must check: Post \"https://127.0.0.1:1/x"
     ));
     run.says("failurePolicy");
     assert_eq!(run.err.matches("trying again").count(), 1, "{}", run.err);

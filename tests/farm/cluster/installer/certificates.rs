@@ -94,7 +94,7 @@ pub(crate) async fn an_authority_is_replaced_stage_by_stage(cluster: Arc<Cluster
     let farm = Farm::new(cluster, "rotate");
     farm.init(&[&format!("--set=certs.extraClientNamespaces={lost},{kept}")]).await?.expect(0);
     let first = farm.daemon().await?;
-    farm.certs(&["rotate", "--continue"]).await?.expect(5).says("no rotation has begun");
+    farm.certs(&["rotate", "--continue"]).await?.expect(5).says("no rotation has been started");
     farm.certs(&["rotate"]).await?.expect(0).says("stage 1 of 3");
     let second = farm.daemon().await?;
     assert_eq!((trusted(&second), farm.stage().await?.as_str()), (2, "stage 1"));
@@ -114,7 +114,7 @@ pub(crate) async fn an_authority_is_replaced_stage_by_stage(cluster: Arc<Cluster
     assert_eq!((trusted(&third), farm.stage().await?.as_str()), (2, "stage 2"));
     let signers = |data: &SecretData| LiveCertificate::read_leaf(data).unwrap().trusted[0].clone();
     assert_ne!(signers(&second), signers(&third), "the new one comes first");
-    farm.certs(&["rotate", "--abort"]).await?.expect(5).says("the new authority signs already");
+    farm.certs(&["rotate", "--abort"]).await?.expect(5).says("the new authority is already signing");
     farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("no rotation is under way");
     let last = farm.daemon().await?;
     assert_eq!((trusted(&last), farm.stage().await?.as_str()), (1, ""));

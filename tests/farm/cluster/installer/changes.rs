@@ -89,7 +89,7 @@ pub(crate) async fn what_is_immutable_is_made_anew_only_where_that_is_allowed(
     farm.component("rc3", "app", "", &deployment("b"))?;
     let before = farm.writes().await?.len();
     let refused = farm.init(&[]).await?.expect(5);
-    refused.says("spec.selector cannot be changed, and making it anew is not allowed here: downtime");
+    refused.says("spec.selector cannot be changed, and the installer does not recreate this object: downtime");
     assert_eq!(farm.writes().await?.len(), before);
     farm.component("rc3", "app", "policy: {recreate: downtime}\n", &deployment("b"))?;
     farm.init(&[]).await?.expect(0);
@@ -113,7 +113,7 @@ pub(crate) async fn a_stateful_set_with_caches_is_never_made_anew(cluster: Arc<C
     farm.init(&[]).await?.expect(0);
     farm.component("rc3", "app", "policy: {recreate: downtime}\n", &set("2Gi"))?;
     let run = farm.init(&[]).await?.expect(5);
-    run.says("making it anew is not allowed here: data would be lost");
+    run.says("the installer does not recreate this object: data would be lost");
     Ok(())
 }
 
@@ -147,7 +147,7 @@ pub(crate) async fn a_broken_stateful_set_is_mended_and_its_stuck_pod_named(
 
     farm.component("rc3", "app", "", &set("good"))?;
     let run = farm.init(&[]).await?.expect(4);
-    run.says("a StatefulSet that goes in order never replaces a broken pod");
+    run.says("an ordered StatefulSet never replaces a broken pod");
     run.says(&format!("`kubectl -n {} delete pod app-0` lets it go on", farm.namespace()));
     pods.delete("app-0", &DeleteParams::default().grace_period(0)).await?;
     play.switch_on();
@@ -207,7 +207,7 @@ pub(crate) async fn a_stored_version_is_left_only_when_nothing_is_lost(cluster: 
 
     set(&[version("v1", true, size)])?;
     let before = farm.writes().await?.len();
-    farm.init(&[]).await?.expect(1).says("version v1alpha1 is the one that is stored");
+    farm.init(&[]).await?.expect(1).says("the storage version v1alpha1 is missing");
     assert_eq!(farm.writes().await?.len(), before);
 
     set(&[version("v1alpha1", false, size), version("v1", true, size)])?;
@@ -265,7 +265,7 @@ pub(crate) async fn a_rollback_drops_status_fields_and_asks_before_it_drops_sett
     let before = farm.writes().await?.len();
     let refused = farm.run("rollback", &[]).await?.expect(5);
     refused.says("/one: .spec.colour is no longer a field");
-    refused.says("go on with --confirm-prune");
+    refused.says("continue with --confirm-prune");
     assert!(!refused.err.contains(".status.callers"), "{}", refused.err);
     assert_eq!(farm.writes().await?.len(), before);
     farm.run("rollback", &["--confirm-prune", "--dry-run"]).await?.expect(3).says("lose 1 values");

@@ -101,7 +101,7 @@ pub(crate) async fn interrupted_it_stops_cleanly_and_goes_on_later(cluster: Arc<
     wait_for_event(&mut child, "waiting").await?;
     rustix::process::kill_process(pid, rustix::process::Signal::INT)?;
     let run = Run::of(child.wait_with_output()).await?.expect(130);
-    run.says("stopping after the requests in flight");
+    run.says("stopping after the current requests");
     run.says("hint: run the same command again");
     let record = farm.record().await?.context("no record")?;
     assert_eq!((&record["state"], &record["message"]), (&"failed".into(), &"interrupted".into()));

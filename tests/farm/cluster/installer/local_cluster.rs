@@ -132,7 +132,7 @@ async fn the_authority_is_printed_without_its_key(machine: &Machine) -> anyhow::
         secrets.patch("bko-edge-ca", &PatchParams::default(), &data).await
     };
     fill(key.clone()).await?;
-    machine.ca("text").await?.expect(1).says("holds no PEM certificate");
+    machine.ca("text").await?.expect(1).says("contains no PEM certificate");
     fill(format!("{key}{certificate}")).await?;
 
     let mut openssl = Command::new("openssl");

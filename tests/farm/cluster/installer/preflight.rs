@@ -61,7 +61,7 @@ pub(crate) async fn a_cluster_is_checked_and_then_what_is_installed_too(cluster:
 
     farm.init(&[]).await?.expect(0);
     let after = farm.findings(&[], 0).await?;
-    assert!(of(&after, "installation")[0].1.contains("are ready and as they were installed"), "{after:?}");
+    assert!(of(&after, "installation")[0].1.contains("are ready and unchanged since the installation"), "{after:?}");
     assert_eq!(of(&after, "certificates").len(), 4, "{after:?}");
     assert!(
         of(&after, "certificates").iter().all(|(verdict, said)| *verdict == "ok" && said.contains("days")),
@@ -242,7 +242,7 @@ pub(crate) async fn a_check_finds_what_init_would_refuse(cluster: Arc<Cluster>) 
                      labels: {pod-security.kubernetes.io/enforce: privileged}\n";
     farm.component("rc0", "base", "", namespace)?;
     let check = farm.run("check", &[]).await?.expect(0);
-    assert!(check.out.contains("ok    plan: the API server takes it: 1 to create"), "{}", check.out);
+    assert!(check.out.contains("ok    plan: the API server accepts the plan: 1 to create"), "{}", check.out);
     let init = farm.init(&[]).await?.expect(0);
     assert!(init.out.contains("plan: 1 to create, 0 to configure, 0 unchanged"), "what plan counts: {}", init.out);
     let name = farm.namespace().to_owned();

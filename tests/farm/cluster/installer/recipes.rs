@@ -45,7 +45,7 @@ pub(crate) async fn status_knows_an_export_and_init_keeps_its_values_or_refuses(
     farm.kubectl(&["-n", operator, "delete", "configmap", "bko-install-export"]).await?.expect(0);
     farm.found("status", &[]).await?.expect(4).says("an export is installed that does not record");
     let before = farm.writes().await?.len();
-    farm.bare("init", &[]).await?.expect(5).says("pass the --profile, --values and --set that it was made with");
+    farm.bare("init", &[]).await?.expect(5).says("pass the --profile, --values and --set that the export was created with");
     assert_eq!(texts(&farm.writes().await?[before..]), [""; 0]);
 
     farm.apply(&["--force-conflicts", "-k", &root]).await?;
@@ -96,7 +96,7 @@ pub(crate) async fn commands_follow_the_later_of_the_record_and_an_export(cluste
     let status: Value = serde_json::from_str(&farm.found("status", &["--output=json"]).await?.out)?;
     assert_eq!((&status["exported"], &status["drift"]), (&json!(true), &json!([])));
     let checked = farm.bare("check", &[]).await?.out;
-    ensure!(checked.contains("ready and as they were installed"), "{checked}");
+    ensure!(checked.contains("ready and unchanged since the installation"), "{checked}");
     farm.found("history", &[]).await?.expect(0).says("is not in this history");
     for verb in ["rollback", "uninstall"] {
         farm.found(verb, &["--dry-run"]).await?.expect(5).says("an export was applied after the last run");

@@ -97,7 +97,7 @@ pub(crate) async fn an_installer_at_work_is_named_to_the_other(cluster: Arc<Clus
     let mut first = farm.spawn("init", &["--lock-duration=30s"])?;
     wait_for_pod(&farm, SERVER).await?;
     let second = farm.init(&[]).await?.expect(5);
-    second.says("another installer is at work: ");
+    second.says("another installer is running: ");
     second.says(&format!(", process {}, ", first.id().context("no process")?));
     farm.play.switch_on();
     assert!(in_time("the first ends", first.wait()).await??.success());
@@ -117,7 +117,7 @@ pub(crate) async fn an_image_that_is_missing_ends_the_run_before_its_deadline(
     run.says(&format!("Deployment {}/{SERVER} will not become ready", farm.names.operator));
     run.says(&format!("pod \"{}\": container \"", pod.name_any()));
     run.says("ImagePullBackOff: Back-off pulling image");
-    run.says(&format!("hint: the nodes cannot get image \"{IMAGE}\""));
+    run.says(&format!("hint: the nodes cannot pull image \"{IMAGE}\""));
     run.says("--push-image REPOSITORY");
     let record = farm.record().await?.context("no record")?;
     assert_eq!(record["state"], "failed");
@@ -134,7 +134,7 @@ pub(crate) async fn what_is_not_ready_in_time_is_exit_code_4(cluster: Arc<Cluste
     let run = run_out_of_time(12, &words, async |limit: String| farm.run("init", &[&limit]).await).await?.expect(4);
     run.says("is not ready in time: 0 of 1 replicas available");
     run.says("\n  pod \"");
-    run.says(&format!("hint: look closer with `kubectl -n {} describe pod ", farm.names.operator));
+    run.says(&format!("hint: for details, run `kubectl -n {} describe pod ", farm.names.operator));
     assert!(farm.lease().await?.is_none());
     farm.play.switch_on();
     farm.init(&[]).await?.expect(0);
@@ -151,10 +151,10 @@ pub(crate) async fn a_quota_that_is_used_up_is_the_reason_told(cluster: Arc<Clus
     let counted = |quota: Option<&ResourceQuota>| quota.and_then(|it| it.status.as_ref()?.used.as_ref()).is_some();
     until_object(quotas, "none", "counted", counted).await?;
     let run = farm.init(&[]).await?.expect(1);
-    run.says("takes no such pod: pods \"buildkit-operator-buildd-");
+    run.says("rejects the pod: pods \"buildkit-operator-buildd-");
     run.says("exceeded quota: none");
     run.says(&format!(
-        "quota \"none\" of namespace \"{}\" leaves 0 of pods; our pods there need 2",
+        "quota \"none\" of namespace \"{}\" leaves 0 of pods; the platform's pods there need 2",
         farm.names.operator
     ));
     assert_eq!(texts(&farm.writes().await?), [""; 0]);

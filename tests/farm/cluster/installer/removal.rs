@@ -37,7 +37,7 @@ pub(crate) async fn what_is_no_longer_wanted_is_deleted_when_all_is_ready(cluste
     // More than a third needs consent, and nothing is written without.
     farm.component("rc1", "maps", "", &maps[..2].concat())?;
     let refused = farm.init(&[]).await?.expect(5);
-    refused.says("4 of 8 objects would go");
+    refused.says("4 of 8 objects would be deleted");
     assert_eq!(farm.writes().await?.len(), before);
     farm.init(&["--confirm-prune"]).await?.expect(0);
     assert!(!farm.exists("configmap", "m4").await?);
@@ -56,7 +56,7 @@ pub(crate) async fn a_namespace_with_foreign_objects_is_not_pruned(cluster: Arc<
     farm.kubectl(&["create", "--namespace", other, "--filename=-"], &foreign).await?;
     farm.without("other")?;
     let refused = farm.init(&[]).await?.expect(5);
-    refused.says(&format!("Namespace {other} holds what is not ours: Secret theirs"));
+    refused.says(&format!("Namespace {other} contains objects that do not belong to the installation: Secret theirs"));
     farm.kubectl(&["delete", "secret", "theirs", "--namespace", other], "").await?;
     farm.init(&[]).await?.expect(0);
     assert!(!farm.exists("namespace", other).await?);
@@ -86,7 +86,7 @@ pub(crate) async fn a_delete_that_admission_denies_stays_recorded(cluster: Arc<C
     until_denied(&farm, true).await?;
     farm.component("rc1", "maps", "", &maps[..3].concat())?;
     let run = farm.init(&[]).await?.expect(1);
-    run.says("could not be deleted, and stay recorded");
+    run.says("could not be deleted, and remain in the installation record");
     run.says("nobody deletes this");
     let record = farm.record().await?;
     let is_recorded =
@@ -190,7 +190,7 @@ pub(crate) async fn a_farm_is_rolled_back_with_its_keys_and_history_tells_it(
     let lines: Vec<&str> = history.out.lines().collect();
     assert_eq!(lines.len(), 4, "{}", history.out);
     assert!(lines[3].starts_with("3 ") && lines[3].contains("rollback to 1"), "{}", history.out);
-    farm.found("rollback", &["9"]).await?.expect(1).says("there is no revision 9: the recorded ones are 1, 2, 3");
+    farm.found("rollback", &["9"]).await?.expect(1).says("revision 9 does not exist: the recorded revisions are 1, 2, 3");
     // What the rolled back one was asked for is what a plain run carries over.
     farm.run("plan", &[]).await?.expect(0);
     Ok(())
@@ -289,7 +289,7 @@ pub(crate) async fn going_back_under_a_build_is_refused_unless_it_may_be_cut(
     for dry in [&["--dry-run"][..], &[]] {
         let run = farm.found("rollback", dry).await?.expect(5);
         run.says(&format!("1 builds run: BuildProject {}/p1", farm.names.builds));
-        run.says("hint: wait until they have ended, or cut them with --cut-builds");
+        run.says("hint: wait until they have ended, or interrupt them with --cut-builds");
     }
     assert_eq!(farm.writes().await?.len(), before);
     farm.found("rollback", &["--cut-builds"]).await?.expect(0);
@@ -319,8 +319,8 @@ pub(crate) async fn running_builds_and_finalizers_are_told_before_anything_is_re
     projects.patch_status("p1", &PatchParams::default(), &Patch::Merge(inflight)).await?;
     farm.found("uninstall", &[]).await?.expect(5).says("1 builds run: BuildProject ");
     let cut = async |limit: String| farm.found("uninstall", &["--cut-builds", &limit]).await;
-    let run = run_out_of_time(12, &["of which no pod is running"], cut).await?.expect(1);
-    run.says("finalizer \"example.org/guard\" of \"guardian\", of which no pod is running");
+    let run = run_out_of_time(12, &["which has no running pod"], cut).await?.expect(1);
+    run.says("finalizer \"example.org/guard\" of \"guardian\", which has no running pod");
     let server: Api<Deployment> = Api::namespaced(farm.client(), &farm.names.operator);
     assert!(server.get_opt("buildkit-operator-buildd").await?.is_some(), "its controller must live as long");
     let record = farm.record().await?.context("no record")?;

@@ -62,7 +62,7 @@ pub(crate) async fn what_was_asked_for_once_is_carried_over_and_status_tells_it(
     let plan = Run::of(bare.output()).await?.expect(0);
     let plan: Value = serde_json::from_str(&plan.out)?;
     assert_eq!(plan.get("record"), None);
-    Run::of(bare.arg("--unset=namespaces").output()).await?.expect(5).says("this would be a second one");
+    Run::of(bare.arg("--unset=namespaces").output()).await?.expect(5).says("this run would create a second installation");
     let server =
         plan["levels"].as_array().into_iter().flatten().flat_map(|l| l["changes"].as_array().into_iter().flatten());
     let server: Vec<_> = server.filter(|change| change["kind"] == "Deployment").collect();
@@ -198,17 +198,17 @@ pub(crate) async fn what_changed_before_the_lock_ends_the_run_before_its_intent(
 pub(crate) async fn a_load_balancer_that_never_comes_is_a_warning(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "balancer");
     let init = farm.init(&["--set=gateway.service.type=LoadBalancer", "--optional-timeout=1s"]).await?.expect(0);
-    init.says("is not ready yet, and is not waited for: waits for a load balancer address");
+    init.says("is not ready yet, and is not waited for: waiting for a load balancer address");
     Ok(())
 }
 
 pub(crate) async fn a_load_balancer_is_waited_for_as_long_as_it_is_set(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "patient");
     for wrong in ["--optional-timeout=0s", "--optional-timeout=61m", "--lock-duration=0s", "--lock-duration=61s"] {
-        farm.init(&[wrong]).await?.expect(2).says("want ");
+        farm.init(&[wrong]).await?.expect(2).says("expected ");
     }
     let mut init = farm.spawn("init", &["--set=gateway.service.type=LoadBalancer", "--optional-timeout=1h"])?;
-    wait_for_output(&mut init, "waits for a load balancer address").await?;
+    wait_for_output(&mut init, "waiting for a load balancer address").await?;
     // Longer than the default.
     tokio::time::sleep(Duration::from_secs(18)).await;
     assert!(init.try_wait()?.is_none(), "it has given up");

@@ -52,7 +52,7 @@ pub(crate) async fn runs_draw_on_a_terminal_and_leave_their_last_state(cluster: 
         ("rollback", &["── everything is ready", "✓ server", "rolled back: "][..]),
         (
             "uninstall",
-            &["── everything is gone", "✓ everything that was applied, in reverse", "✓ namespaces", "uninstalled"],
+            &["── everything is deleted", "✓ everything that was applied, in reverse", "✓ namespaces", "uninstalled"],
         ),
     ] {
         let shown = scratch.path().join(verb);

@@ -33,9 +33,9 @@ pub(super) async fn of_a_release(node: &Node, helm: &'static str) -> anyhow::Res
 
     let plan = output(adopt(node, "plan")?).await?;
     ensure!(plan.status.code() == Some(3), "{}", text(&plan));
-    ensure!(text(&plan).contains("Helm is made to forget it"), "{}", text(&plan));
+    ensure!(text(&plan).contains("removed from Helm's release history"), "{}", text(&plan));
     let said = process::combined_output(adopt(node, "init")?).await?;
-    ensure!(said.contains("Helm no longer knows"), "{said}");
+    ensure!(said.contains("Helm no longer manages"), "{said}");
     ensure!(leader_is_ours(node).await?, "success was told before ours led");
 
     // Helm's own way to remove it finds nothing any more.

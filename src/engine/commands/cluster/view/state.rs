@@ -201,21 +201,21 @@ impl View {
         if lines.len() > room {
             let more = lines.len() - (room - 1);
             lines.truncate(room - 1);
-            lines.push(clip(&format!("  and {more} lines more"), width));
+            lines.push(clip(&format!("  and {more} more lines"), width));
         }
         lines
     }
 
     fn head(&self, width: usize, at: Duration) -> String {
         let text = match (self.plan, self.end) {
-            (Some(Planned::Remove(_)), Some((End::Well, _))) if self.kept.is_empty() => "everything is gone".to_owned(),
-            (Some(Planned::Remove(_)), Some((End::Well, _))) => "everything is gone but what is kept".to_owned(),
+            (Some(Planned::Remove(_)), Some((End::Well, _))) if self.kept.is_empty() => "everything is deleted".to_owned(),
+            (Some(Planned::Remove(_)), Some((End::Well, _))) => "everything is deleted, except what is kept".to_owned(),
             (Some(Planned::Remove(_)), Some((End::Badly, _))) => {
-                "the run has ended before everything was gone".to_owned()
+                "the run stopped before everything was deleted".to_owned()
             }
             (_, Some((End::Well, _))) => "everything is ready".to_owned(),
-            (_, Some((End::Badly, _))) => "the run has ended before everything was ready".to_owned(),
-            (None, None) => "looking at the cluster".to_owned(),
+            (_, Some((End::Badly, _))) => "the run stopped before everything was ready".to_owned(),
+            (None, None) => "inspecting the cluster".to_owned(),
             (Some(Planned::Apply(counts)), None) => counts.to_string(),
             (Some(Planned::Remove(count)), None) => format!("{count} to delete, {} kept", self.kept.len()),
         };
@@ -229,7 +229,7 @@ impl View {
             None => (Mark::Later, "later"),
             Some(_) if level.ready => (Mark::Ready, "ready"),
             Some(_) if ended_early => (Mark::Failed, "not ready"),
-            Some(_) => (Mark::Working, "at work"),
+            Some(_) => (Mark::Working, "in progress"),
         };
         let time = level.began.map(|began| level.ended.unwrap_or(at).saturating_sub(began));
         let head = format!("{}  {word}", level.runlevel);

@@ -103,7 +103,7 @@ fn the_last_state_tells_how_it_ended() {
 
 #[test]
 fn before_there_is_a_plan_it_says_what_it_does() {
-    assert_eq!(drawn(&View::new(false), 40, 24, 3), "── looking at the cluster          3.0 s");
+    assert_eq!(drawn(&View::new(false), 40, 24, 3), "── inspecting the cluster          3.0 s");
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn a_removal_at_80_and_120_columns() {
 #[test]
 fn what_is_pruned_and_kept_is_below_the_levels() {
     let mut view = View::new(false);
-    let gone = vec![planned_step("what is no longer wanted", &[("ConfigMap", "old"), ("Service", "old")])];
+    let gone = vec![planned_step("objects that are no longer needed", &[("ConfigMap", "old"), ("Service", "old")])];
     let Event::Planned { counts, levels, .. } = planned() else { panic!("no plan") };
     let counts = Counts { delete: 2, ..counts };
     let kept = Event::Kept { object: id("ConfigMap", "mine"), why: "annotation bko-install/keep asks for it".into() };
@@ -236,7 +236,7 @@ fn what_is_pruned_and_kept_is_below_the_levels() {
         view.take(&Event::Level { runlevel, writes: 1, objects: 4 }, Duration::from_secs(60));
         view.take(&Event::LevelReady { runlevel, duration_ms: 900 }, Duration::from_secs(61));
     }
-    let title = "what is no longer wanted".to_owned();
+    let title = "objects that are no longer needed".to_owned();
     view.take(&Event::Step { title, deletions: 2 }, Duration::from_secs(70));
     view.take(&Event::Deleted { object: id("Service", "old") }, Duration::from_secs(71));
     insta::assert_snapshot!("80_pruned", drawn(&view, 80, 40, 75));

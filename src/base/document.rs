@@ -54,7 +54,9 @@ pub fn parse_mapping(place: &str, text: &str) -> Result<(Map<String, Value>, Doc
     };
     match &document.value {
         Value::Object(map) => Ok((map.clone(), document)),
-        other => Err(Fault::at(place, document.line::<&str>(&[]), format!("expected a mapping, found {}", kind_of(other)))),
+        other => {
+            Err(Fault::at(place, document.line::<&str>(&[]), format!("expected a mapping, found {}", kind_of(other))))
+        }
     }
 }
 
@@ -213,7 +215,10 @@ mod tests {
     #[test]
     fn a_byte_order_mark_is_skipped_and_a_tab_is_named() {
         assert_eq!(parse("f.yaml", "\u{feff}a: 1\nb: 2\n").0[0].value["b"], 2);
-        assert_eq!(fault("a: 1\n---\nb:\n\tc: 2\n"), "f.yaml:4: this line is indented with a tab; YAML requires spaces");
+        assert_eq!(
+            fault("a: 1\n---\nb:\n\tc: 2\n"),
+            "f.yaml:4: this line is indented with a tab; YAML requires spaces"
+        );
     }
 
     #[test]

@@ -45,11 +45,15 @@ pub const OPERATOR_NAMESPACE: &str = INSTALLATION;
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ParseDnsName {
     /// Not a label: a namespace, for example.
-    #[error("\"{0}\" is not a DNS label: expected 1 to 63 of a-z, 0-9 and -, starting and ending with a letter or digit")]
+    #[error(
+        "\"{0}\" is not a DNS label: expected 1 to 63 of a-z, 0-9 and -, starting and ending with a letter or digit"
+    )]
     Label(String),
     /// Not the name of an object.
-    #[error("\"{0}\" is not a valid Kubernetes name: expected a-z, 0-9, - and ., starting and ending with a letter or \
-         digit")]
+    #[error(
+        "\"{0}\" is not a valid Kubernetes name: expected a-z, 0-9, - and ., starting and ending with a letter or \
+         digit"
+    )]
     Object(String),
     /// Not labels with dots between them.
     #[error(

@@ -307,7 +307,8 @@ impl Reader {
             }
             let needed = component.needs.iter().filter_map(|name| self.components.get(name));
             for other in needed.filter(|other| other.family.is_some() && other.family != component.family) {
-                self.faults.push(Fault::of(&path, format!("needs \"{}\", which belongs to another family", other.name)));
+                self.faults
+                    .push(Fault::of(&path, format!("needs \"{}\", which belongs to another family", other.name)));
             }
         }
     }

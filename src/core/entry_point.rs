@@ -152,8 +152,10 @@ impl Addresses {
 /// Where to point `names` while their Service has no address to make records of.
 pub fn advice(names: &str, service: &str, port: i64, addresses: &Addresses) -> String {
     if addresses.unasked {
-        format!("point {names} at an address whose port {port} is forwarded to Service {service}, which is not a load \
-             balancer")
+        format!(
+            "point {names} at an address whose port {port} is forwarded to Service {service}, which is not a load \
+             balancer"
+        )
     } else {
         format!("point {names} at the address of Service {service}, once it has one")
     }

@@ -45,7 +45,8 @@ pub(crate) async fn act(visit: &Visit, action: &Action, form: &Form, values: &mu
     }
     // What the person has confirmed is the state that the form was made for.
     let version = form.get("version").map(HeaderValue::try_from).transpose();
-    let version = version.map_err(|_| Problem::new(Reason::Invalid, "version: expected the value that the page provided"))?;
+    let version =
+        version.map_err(|_| Problem::new(Reason::Invalid, "version: expected the value that the page provided"))?;
     let answer = visit.ask(&action.call, values, version).await?;
     values.insert("answer".into(), answer);
     Ok(visit.evaluate(&action.then, values)?.as_str().map(str::to_owned))

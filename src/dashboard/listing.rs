@@ -20,10 +20,7 @@ pub(crate) fn listing(list: &Value, query: &Value, options: Kwargs) -> Result<Va
     let mut sort = asked("sort");
     let is_unknown = |sort: &mut String| rows.iter().all(|row| field(row, sort.trim_start_matches('-')).is_none());
     if let Some(unknown) = sort.take_if(is_unknown) {
-        ignored.push(format!(
-            "cannot sort by `{}`, so the default order is used",
-            unknown.trim_start_matches('-')
-        ));
+        ignored.push(format!("cannot sort by `{}`, so the default order is used", unknown.trim_start_matches('-')));
     }
     let sort = sort.or(usual).unwrap_or_default();
     rows.retain(|row| {

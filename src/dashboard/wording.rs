@@ -7,7 +7,9 @@ const BAD_QUERY: &str = "Failed to deserialize query string: ";
 
 pub(crate) fn for_people(problem: Problem) -> Problem {
     match problem.error.strip_prefix(BAD_QUERY) {
-        Some(said) => Problem::new(problem.reason, bad_query(said)).hint("correct the parameter, or remove it from the URL"),
+        Some(said) => {
+            Problem::new(problem.reason, bad_query(said)).hint("correct the parameter, or remove it from the URL")
+        }
         None => Problem { hint: problem.hint.filter(|hint| !hint.starts_with("GET /api/")), ..problem },
     }
 }

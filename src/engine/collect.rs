@@ -258,7 +258,8 @@ impl<'a> Asker<'a> {
                     let demand = self.demand(namespace).await?;
                     let found = namespaces::quotas(namespace, &quotas, &demand);
                     if found.is_empty() {
-                        let message = format!("the quota of namespace \"{namespace}\" is large enough for the installation");
+                        let message =
+                            format!("the quota of namespace \"{namespace}\" is large enough for the installation");
                         findings.push(Check::QUOTA.ok(message));
                     }
                     findings.extend(found);

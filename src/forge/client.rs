@@ -184,7 +184,9 @@ impl Forge {
     fn hint(&self, status: StatusCode, path: &str, said: &str) -> Option<String> {
         let (variable, right) = (self.kind.token_variable(), self.kind.right(path));
         Some(match status.as_u16() {
-            code if code == 429 || said.contains("rate limit") => "the Git server's rate limit is exceeded: try again later".into(),
+            code if code == 429 || said.contains("rate limit") => {
+                "the Git server's rate limit is exceeded: try again later".into()
+            }
             300..=399 => "the repository has moved: correct the remote's URL".into(),
             401 => format!("the token in {variable} is wrong or has expired"),
             403 if said.contains("GitHub Actions is not permitted") => {

@@ -43,7 +43,10 @@ impl Guard {
         found.retain(|address| self.permits(address.ip()));
         if found.is_empty() {
             let cure = "an administrator can allow its network with the value apps.credentials.allowedNetworks";
-            return Err(Trouble::new(format!("{host} has a private or in-cluster address, so the platform does not connect to it"), cure));
+            return Err(Trouble::new(
+                format!("{host} has a private or in-cluster address, so the platform does not connect to it"),
+                cure,
+            ));
         }
         Ok(found)
     }

@@ -76,8 +76,9 @@ impl Repository {
         if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(Trouble::new("the token contains a space or an unusual character", "copy the token again"));
         }
-        let tls = tls::config(authorities)
-            .map_err(|error| Trouble::new(error.to_string(), "an administrator must fix the value registries.caBundle"))?;
+        let tls = tls::config(authorities).map_err(|error| {
+            Trouble::new(error.to_string(), "an administrator must fix the value registries.caBundle")
+        })?;
         let (host, http) = (url.host_str().unwrap_or_default().to_owned(), client(&url, tls.clone(), guard).await?);
         let account = Key::new(&token, &url.origin().ascii_serialization());
         Ok(Self { kind, host, url: url.into(), token, http, tls, guard: guard.clone(), cache: Arc::default(), account })
@@ -174,7 +175,8 @@ impl Repository {
     async fn all(&self, need: Need, path: &str, pointer: &str) -> Result<Vec<Value>, Trouble> {
         let listing = self.list(need, path, pointer, MOST_PAGES).await?;
         if !listing.is_whole {
-            let message = format!("{} returned more than {MOST_PAGES} pages when asked to {}", self.host, need.action());
+            let message =
+                format!("{} returned more than {MOST_PAGES} pages when asked to {}", self.host, need.action());
             return Err(Trouble::new(message, "no further pages are read"));
         }
         Ok(listing.items)

@@ -97,7 +97,9 @@ impl Open {
     pub(crate) async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
         let chunk = timeout(STALLED, self.response.chunk()).await;
         let host = self.response.url().authority();
-        chunk.map_err(|_| Error::unreachable(host, "the response stalled"))?.map_err(|error| Error::network(host, error))
+        chunk
+            .map_err(|_| Error::unreachable(host, "the response stalled"))?
+            .map_err(|error| Error::network(host, error))
     }
 
     /// The body, unless it is longer than `limit`.
@@ -136,7 +138,8 @@ impl Client {
         Box::pin(async move {
             let open = self.open(request).await?;
             let (url, headers) = (open.response.url().clone(), open.response.headers().clone());
-            let large = || Error::invalid(&format!("{}/{}", request.repository, request.path), &"the response is over 4 MiB");
+            let large =
+                || Error::invalid(&format!("{}/{}", request.repository, request.path), &"the response is over 4 MiB");
             Ok(Answer { url, headers, body: open.body(DOCUMENT).await?.ok_or_else(large)? })
         })
     }

@@ -5,7 +5,10 @@ use std::time::Duration;
 /// A duration from a millisecond to an hour.
 pub fn at_most_an_hour(text: &str) -> Result<Duration, &'static str> {
     let limits = Duration::from_millis(1)..=Duration::from_secs(3600);
-    humantime::parse_duration(text).ok().filter(|time| limits.contains(time)).ok_or("expected a duration from 1ms to 1h")
+    humantime::parse_duration(text)
+        .ok()
+        .filter(|time| limits.contains(time))
+        .ok_or("expected a duration from 1ms to 1h")
 }
 
 /// From one to `MOST` whole seconds, which is what a Lease can state.

@@ -53,7 +53,8 @@ pub async fn listen(port: Option<u16>, usual: u16) -> Result<TcpListener, Failur
         bound => bound,
     };
     listener.map_err(|error| {
-        failed(format!("cannot listen on 127.0.0.1:{}: {error}", port.unwrap_or(0))).hint("choose another port with --port")
+        failed(format!("cannot listen on 127.0.0.1:{}: {error}", port.unwrap_or(0)))
+            .hint("choose another port with --port")
     })
 }
 

@@ -153,7 +153,9 @@ impl<'a> Search<'a> {
             }
             Place::Layer(form, layer) => {
                 let read = match self.client.blob(self.repository, &layer, MOST_BYTES).await {
-                    Err(error) if error.is_not_found() => Err(Refusal::unreadable("its blob is missing from the registry")),
+                    Err(error) if error.is_not_found() => {
+                        Err(Refusal::unreadable("its blob is missing from the registry"))
+                    }
                     bytes => Signature::read(form, &layer, &bytes?),
                 };
                 match read {

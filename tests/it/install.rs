@@ -293,7 +293,11 @@ fn a_context_of_nobody_is_refused() {
     for (what, from, to) in [("user", "user: u}", "user: ghost}"), ("cluster", "cluster: c,", "cluster: ghost,")] {
         std::fs::write(path, good.replace(from, to)).unwrap();
         let expected = format!("has no {what} \"ghost\"");
-        fails(&["cluster", "plan", "--kubeconfig", path], 1, &[&expected, "context \"first\"", &format!("available {what}s: ")]);
+        fails(
+            &["cluster", "plan", "--kubeconfig", path],
+            1,
+            &[&expected, "context \"first\"", &format!("available {what}s: ")],
+        );
     }
 }
 

@@ -14,3 +14,18 @@ fn every_operation_that_a_page_names_exists() {
     let unknown = Vec::from_iter(named.iter().filter(|operation| !known.contains(operation.as_str())));
     assert!(unknown.is_empty(), "{unknown:?}");
 }
+
+#[test]
+fn the_builder_of_a_preview_is_not_called_a_fork() {
+    let mut templates = minijinja::Environment::new();
+    templates.add_template("ui.html", "").unwrap();
+    templates.add_template("parts.html", include_str!("../../src/farm/dashboard/pages/parts.html")).unwrap();
+    let tags = |repo: &str| {
+        let project = minijinja::context! { repo => repo, target => "default", fork => true };
+        let page = r#"{% import "parts.html" as parts %}{{ parts.tags(project) }}"#;
+        templates.render_str(page, minijinja::context! { project => project }).unwrap()
+    };
+    let (of_app, of_repository) = (tags("apps/app-shop/build-1"), tags("github.com/acme/shop"));
+    assert!(of_app.contains(">preview<") && !of_app.contains("fork"), "{of_app}");
+    assert!(of_repository.contains(">fork<") && !of_repository.contains("preview"), "{of_repository}");
+}

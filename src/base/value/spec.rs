@@ -102,7 +102,9 @@ impl ValueSpec {
     pub fn accept(&self, raw: &Value) -> Result<Value, String> {
         let spelt = matches!(self.rule, Some(Rule::Number(..) | Rule::Quantities(_))).then(|| numbers_as_text(raw));
         self.accept_as(self.kind, spelt.as_ref().unwrap_or(raw)).map_err(|problem| match (self.secret, problem) {
-            (true, _) => format!("expected {}, found something else (the value is secret and not shown)", self.wanted()),
+            (true, _) => {
+                format!("expected {}, found something else (the value is secret and not shown)", self.wanted())
+            }
             (false, Problem(message)) => message,
         })
     }

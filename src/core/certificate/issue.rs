@@ -100,9 +100,9 @@ impl IssueError {
     /// How to mend it, where there is a way.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::AuthorityKeyMissing { command, .. } => {
-                Some(format!("add the authority's certificate and key to the cluster, then run this again:\n  {command}"))
-            }
+            Self::AuthorityKeyMissing { command, .. } => Some(format!(
+                "add the authority's certificate and key to the cluster, then run this again:\n  {command}"
+            )),
             _ => None,
         }
     }

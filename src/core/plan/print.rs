@@ -134,7 +134,9 @@ fn ownership(f: &mut fmt::Formatter<'_>, before: Option<&Value>, after: Option<&
     if let (Some(Value::String(before)), Some(Value::String(after))) = (before, after) {
         return writeln!(f, "             {before} become {after}");
     }
-    for (what, paths) in [("no longer managed by the installer", before), ("managed by the installer from now on", after)] {
+    for (what, paths) in
+        [("no longer managed by the installer", before), ("managed by the installer from now on", after)]
+    {
         let paths: Vec<&str> =
             paths.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect();
         let (shown, more) = paths.split_at(paths.len().min(FIELDS));

@@ -61,7 +61,9 @@ impl PruneGuard {
 impl fmt::Display for PruneGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Foreign { objects } => write!(f, "contains objects that do not belong to the installation: {}", objects.join(", ")),
+            Self::Foreign { objects } => {
+                write!(f, "contains objects that do not belong to the installation: {}", objects.join(", "))
+            }
             Self::Instances { count } => write!(f, "{count} objects of this kind exist"),
             Self::Volume => write!(f, "contains data"),
             Self::Share { deleted, of } => write!(f, "{deleted} of {of} objects would be deleted"),

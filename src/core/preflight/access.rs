@@ -214,7 +214,10 @@ fn findings(
     let grants = missing(&needs.grants);
     let unbound: BTreeSet<Permission> = grants.iter().filter(|grant| !may_escalate(grant, lacking)).cloned().collect();
     if !unbound.is_empty() {
-        let message = format!("the platform's Roles grant permissions that the installing user must also have: {}", list(&unbound));
+        let message = format!(
+            "the platform's Roles grant permissions that the installing user must also have: {}",
+            list(&unbound)
+        );
         findings.push(Check::PERMISSIONS.fail(message, hint));
     }
     let checks = missing(&needs.checks);

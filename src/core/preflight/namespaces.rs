@@ -106,8 +106,10 @@ pub fn quotas(namespace: &str, quotas: &[Value], demand: &BTreeMap<String, Quant
             if wanted.saturating_add(used) > limit {
                 let left = limit.saturating_sub(used);
                 findings.push(Check::QUOTA.fail(
-                    format!("quota \"{name}\" of namespace \"{namespace}\" leaves {left} of {resource}; the platform's \
-                         pods there need {wanted}"),
+                    format!(
+                        "quota \"{name}\" of namespace \"{namespace}\" leaves {left} of {resource}; the platform's \
+                         pods there need {wanted}"
+                    ),
                     format!("raise the quota, or ask for less: `kubectl -n {namespace} describe resourcequota {name}`"),
                 ));
             }
@@ -144,6 +146,9 @@ mod tests {
         }
         let spec_only = json!({"metadata": {"name": "q"}, "spec": {"hard": {"pods": "1"}}});
         let found = quotas("farm", &[spec_only], &demand);
-        assert_eq!(found[0].message, "quota \"q\" of namespace \"farm\" leaves 1 of pods; the platform's pods there need 2");
+        assert_eq!(
+            found[0].message,
+            "quota \"q\" of namespace \"farm\" leaves 1 of pods; the platform's pods there need 2"
+        );
     }
 }

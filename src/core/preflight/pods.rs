@@ -132,7 +132,10 @@ pub fn refused(trial: &DryRunPod, code: u16, message: &str, room: Room) -> Findi
     if room.stand_in {
         let message =
             format!("{what}: tried in namespace \"{STAND_IN}\", since \"{namespace}\" does not exist yet: {message}");
-        return check.warn(message, "make sure that the same policy does not apply to the pod's real namespace, or exempt that namespace");
+        return check.warn(
+            message,
+            "make sure that the same policy does not apply to the pod's real namespace, or exempt that namespace",
+        );
     }
     let hint = if security {
         format!("kubectl label namespace {namespace} pod-security.kubernetes.io/enforce={level} --overwrite")
@@ -145,8 +148,10 @@ pub fn refused(trial: &DryRunPod, code: u16, message: &str, room: Room) -> Findi
     } else if code == 404 || message.contains("not found") {
         "create the missing object first, or set the value to an existing one".to_owned()
     } else {
-        format!("exempt namespace \"{namespace}\" from the policy that rejects the pod, or change the values that the \
-             policy complains about")
+        format!(
+            "exempt namespace \"{namespace}\" from the policy that rejects the pod, or change the values that the \
+             policy complains about"
+        )
     };
     check.fail(format!("{what}: namespace \"{namespace}\" rejects the pod: {message}"), hint)
 }

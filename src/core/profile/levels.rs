@@ -216,7 +216,9 @@ impl Link {
         };
         for (name, components) in given {
             let Some(level) = Runlevel::ALL.into_iter().find(|level| level.to_string() == *name) else {
-                faults.push(self.fault(&["runlevels", name], format!("unknown runlevel \"{name}\": expected rc0 to rc4")));
+                faults.push(
+                    self.fault(&["runlevels", name], format!("unknown runlevel \"{name}\": expected rc0 to rc4")),
+                );
                 continue;
             };
             let Some(components) = components.as_array() else {

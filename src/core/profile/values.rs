@@ -326,9 +326,10 @@ impl<'a> Layers<'a> {
                         for key in
                             raw.as_object().into_iter().flat_map(Map::keys).filter(|key| value.get(*key).is_none())
                         {
-                            let message =
-                                format!("value \"{name}\": \"{key}\" is null and is ignored; write \"\" for an empty \
-                                     string");
+                            let message = format!(
+                                "value \"{name}\": \"{key}\" is null and is ignored; write \"\" for an empty \
+                                     string"
+                            );
                             self.values.warnings.push(Fault::at(reading.place, line, message));
                         }
                         let source = Source::File { path: reading.place.to_owned(), line };

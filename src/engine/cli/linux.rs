@@ -11,7 +11,8 @@ use super::exit::Failure;
 pub const IS_LINUX: bool = cfg!(target_os = "linux");
 
 /// The hint for what our pods run.
-pub const IN_PODS: &str = "this command runs in a cluster's pods; you can install those from this machine with `bko-install cluster init`";
+pub const IN_PODS: &str =
+    "this command runs in a cluster's pods; you can install those from this machine with `bko-install cluster init`";
 
 /// The arguments of a verb that this system lacks. Any are taken, so that the verb's refusal is the only error.
 #[derive(Debug, Args)]

@@ -96,9 +96,10 @@ pub fn failure(error: InstallError) -> Failure {
         InstallError::Record(error) => record(error),
         InstallError::Lock(error) => lock(error),
         InstallError::Wait(error) => wait(error),
-        error @ InstallError::NeedsConsent(_) => Failure::new(Code::Refused, error)
-            .hint("review the deletions with `bko-install cluster plan` and the same flags, then run again with \
-                 --confirm-prune"),
+        error @ InstallError::NeedsConsent(_) => Failure::new(Code::Refused, error).hint(
+            "review the deletions with `bko-install cluster plan` and the same flags, then run again with \
+                 --confirm-prune",
+        ),
         error @ InstallError::InUse { work, advice, .. } => {
             Failure::new(Code::Refused, error).hint(format!("{advice}, or interrupt them with --cut-{work}"))
         }
@@ -130,8 +131,10 @@ fn lock(error: LockError) -> Failure {
     match error {
         LockError::Interrupted => Failure::new(Code::Interrupted, error),
         LockError::Held { .. } => {
-            let hint = format!("wait until the other installer has finished; lease \"{NAME}\" in the operator namespace shows who \
-                 holds the lock");
+            let hint = format!(
+                "wait until the other installer has finished; lease \"{NAME}\" in the operator namespace shows who \
+                 holds the lock"
+            );
             Failure::new(Code::Refused, error).hint(hint)
         }
         LockError::Deadline { .. } => {
@@ -212,7 +215,9 @@ fn hint(error: &RequestError) -> Option<String> {
                 .into()
         }
         RequestError::Immutable { loss, .. } => match loss {
-            Loss::Data => "delete the object manually if you no longer need its data, or choose another name or value".into(),
+            Loss::Data => {
+                "delete the object manually if you no longer need its data, or choose another name or value".into()
+            }
             _ => "delete the object manually, and run again to recreate it".into(),
         },
         RequestError::Unfit { .. } => {
@@ -235,7 +240,9 @@ fn hint(error: &RequestError) -> Option<String> {
             let value = if is_wildcard { "edge.certificates.dns01" } else { "certs.mode=cert-manager" };
             format!("install cert-manager first, or unset {value}, which requires it")
         }
-        RequestError::NotServed { .. } => "install the CRD of this kind first, or choose a profile that does not use it".into(),
+        RequestError::NotServed { .. } => {
+            "install the CRD of this kind first, or choose a profile that does not use it".into()
+        }
         RequestError::Malformed { .. } => {
             "this version of the API server does not know the field: upgrade the cluster, or correct the profile or \
              value that it comes from (`bko-install profile show`)"

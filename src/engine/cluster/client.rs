@@ -180,7 +180,8 @@ impl ConnectError {
         };
         match self {
             Self::ReadFile { source, .. } if source.kind() == std::io::ErrorKind::PermissionDenied => {
-                "run this as a user who can read the kubeconfig, for example with sudo, or pass --kubeconfig FILE".into()
+                "run this as a user who can read the kubeconfig, for example with sudo, or pass --kubeconfig FILE"
+                    .into()
             }
             Self::NoConfiguration | Self::ReadFile { .. } => {
                 "pass --kubeconfig FILE, or set KUBECONFIG to a file that exists".into()
@@ -196,10 +197,12 @@ impl ConnectError {
             Self::Field { .. } => "correct that field, or fetch a new kubeconfig".into(),
             Self::Variable { .. } => "correct the variable, or add the API server's host to NO_PROXY".into(),
             Self::Proxy { origin: proxy::FIELD, .. } => {
-                "check that the proxy is running and allows the connection, or remove proxy-url from the kubeconfig".into()
+                "check that the proxy is running and allows the connection, or remove proxy-url from the kubeconfig"
+                    .into()
             }
             Self::Proxy { .. } => {
-                "check that the proxy is running and allows the connection, or add the API server's host to NO_PROXY".into()
+                "check that the proxy is running and allows the connection, or add the API server's host to NO_PROXY"
+                    .into()
             }
             Self::Plugin { plugin, .. } => {
                 format!(
@@ -312,7 +315,8 @@ fn no_credentials(address: String, plugin: Option<String>, error: &kube::Error) 
     let why = match of_credentials(error) {
         Some(AuthError::AuthExecRun { out, .. }) => {
             let said = String::from_utf8_lossy(&out.stderr);
-            let said = said.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("the plugin printed no message");
+            let said =
+                said.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("the plugin printed no message");
             format!("{}: {}", out.status, first_line(said.trim()))
         }
         Some(AuthError::AuthExec(why)) => first_line(why),

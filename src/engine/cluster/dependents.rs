@@ -45,7 +45,8 @@ impl Cluster {
             }
         }
         for (_, id) in lists {
-            let message = format!("the garbage collector has not deleted {id}, whose owner is gone; delete it manually");
+            let message =
+                format!("the garbage collector has not deleted {id}, whose owner is gone; delete it manually");
             self.report(Event::Warning { message });
         }
         Ok(())

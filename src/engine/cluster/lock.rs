@@ -183,8 +183,9 @@ async fn wait_for_expiry(cluster: &Cluster, leases: &Api<Lease>, namespace: &str
             Some(Ok(Some(lease))) => match &first {
                 None => {
                     let holder = holder(&lease);
-                    let message =
-                        format!("another installer holds the lock: {holder}; waiting until the lock is renewed or expires");
+                    let message = format!(
+                        "another installer holds the lock: {holder}; waiting until the lock is renewed or expires"
+                    );
                     cluster.report(super::Event::Warning { message });
                     let duration = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or(10);
                     let duration = Duration::from_secs(u64::try_from(duration).unwrap_or(10))

@@ -367,7 +367,10 @@ mod tests {
         let ready = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
         assert_eq!(of_slow_service(ready).await, (Vec::new(), 3));
         let (reported, seconds) = of_slow_service(json!({})).await;
-        assert!(reported.last().unwrap().contains("not waited for: waiting for a load balancer address"), "{reported:?}");
+        assert!(
+            reported.last().unwrap().contains("not waited for: waiting for a load balancer address"),
+            "{reported:?}"
+        );
         assert_eq!(seconds, 3);
     }
 

@@ -70,19 +70,16 @@ fn certificate(spec: &CertificateSpec, decision: &Decision, live: &LiveSecrets, 
     });
     let name = format!("\"{}\" in Secret {}", spec.name, spec.secret_path());
     match (decision, days) {
-        (_, Some(days)) if days < 0 => {
-            Check::CERTIFICATES.fail(format!("{name} has expired: {decision}"), "renew the certificate: `bko-install cluster init`")
-        }
+        (_, Some(days)) if days < 0 => Check::CERTIFICATES
+            .fail(format!("{name} has expired: {decision}"), "renew the certificate: `bko-install cluster init`"),
         (Decision::Keep, Some(days)) => Check::CERTIFICATES.ok(format!("{name} is valid for {days} days")),
         (Decision::Provided(faults), Some(days)) if faults.is_empty() && days > SOON => {
             Check::CERTIFICATES.ok(format!("{name} was supplied by you, and is valid for {days} days"))
         }
-        (Decision::Blocked(_), None) if spec.optional => {
-            Check::CERTIFICATES.ok(format!("{name} is skipped: the key of its certificate authority is not in the cluster"))
-        }
-        (Decision::Issue(_), None) => {
-            Check::CERTIFICATES.fail(format!("{name}: {decision}"), "create the certificate: `bko-install cluster init`")
-        }
+        (Decision::Blocked(_), None) if spec.optional => Check::CERTIFICATES
+            .ok(format!("{name} is skipped: the key of its certificate authority is not in the cluster")),
+        (Decision::Issue(_), None) => Check::CERTIFICATES
+            .fail(format!("{name}: {decision}"), "create the certificate: `bko-install cluster init`"),
         _ => Check::CERTIFICATES.warn(
             format!("{name}: {decision}"),
             "`bko-install certs list` shows details; `bko-install cluster init` fixes the certificates that it \

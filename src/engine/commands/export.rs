@@ -193,7 +193,8 @@ fn earlier_files(root: &Path, dir: &Path, paths: &mut Vec<PathBuf>) -> Result<()
         let ours = kind.is_file()
             && std::fs::read(&path).is_ok_and(|bytes| export::is_exported(&String::from_utf8_lossy(&bytes)));
         if !ours {
-            let error = format!("\"{}\" contains \"{}\", which is not part of an export", root.display(), path.display());
+            let error =
+                format!("\"{}\" contains \"{}\", which is not part of an export", root.display(), path.display());
             return Err(refused(error).hint("choose an empty folder, a new folder, or the folder of an earlier export"));
         }
         paths.push(path);

@@ -34,7 +34,9 @@ impl PushError {
                 format!("--registry-ca FILE trusts a private authority, and --plain-http {host} turns TLS off")
             }
             (_, Some(401)) => format!("log in with `docker login {host}`, as an account that may push there"),
-            (_, Some(404)) => "create the repository first: some registries do not create repositories on push".to_owned(),
+            (_, Some(404)) => {
+                "create the repository first: some registries do not create repositories on push".to_owned()
+            }
             (_, Some(429)) => "try again later".to_owned(),
             _ => return source.hint(),
         })

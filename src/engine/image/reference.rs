@@ -12,7 +12,9 @@ pub enum ReferenceError {
     #[error("image reference \"{0}\" has no tag; expected name:tag")]
     TagMissing(String),
     /// It has a character or a shape that references do not have.
-    #[error("image reference \"{0}\" is malformed; expected name:tag, such as registry.example.org/tools/bko-install:1.2.3")]
+    #[error(
+        "image reference \"{0}\" is malformed; expected name:tag, such as registry.example.org/tools/bko-install:1.2.3"
+    )]
     Malformed(String),
 }
 

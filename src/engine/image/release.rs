@@ -36,7 +36,10 @@ impl ReleaseError {
     /// How to mend it.
     pub(super) fn hint(&self) -> String {
         match self {
-            Self::Unpack(_) => "compare the archive with its .sha256 file, and check that the temporary folder has enough disk space".into(),
+            Self::Unpack(_) => {
+                "compare the archive with its .sha256 file, and check that the temporary folder has enough disk space"
+                    .into()
+            }
             Self::Version(found) => format!("name the archive of {VERSION}, or run bko-install {found}"),
             Self::Foreign | Self::TooLarge => {
                 format!("name a release's archive for Linux, such as {}, or a Linux executable", example())

@@ -69,7 +69,12 @@ fn components(it: &Inspection, own: &str) -> Vec<Concern> {
     let skewed = it.components.iter().flat_map(|one| &one.workloads).filter(|one| !one.skew.is_empty());
     if let Some(names) = some(skewed.map(|one| &one.object)) {
         let hint = format!("wait if a rollout is in progress; otherwise {mend}");
-        all.push(concern(Warn, "components", format!("pods are running a different image from the installed one: {names}"), &hint));
+        all.push(concern(
+            Warn,
+            "components",
+            format!("pods are running a different image from the installed one: {names}"),
+            &hint,
+        ));
     }
     if let Some(images) = some(it.managed.iter().filter(|one| one.is_skewed).map(|one| &one.image)) {
         let message = format!("pods that a server manages still run {images}");
@@ -94,7 +99,8 @@ fn components(it: &Inspection, own: &str) -> Vec<Concern> {
 }
 
 fn certificates(it: &Inspection) -> Vec<Concern> {
-    let hint = "`bko-install certs list` shows details; `bko-install cluster init` renews the certificates that it manages";
+    let hint =
+        "`bko-install certs list` shows details; `bko-install cluster init` renews the certificates that it manages";
     let told = |(state, verdict, what)| {
         let names = some(it.certificates.iter().filter(|one| one.state == state).map(|one| &one.secret))?;
         Some(concern(verdict, "certificates", format!("{what}: {names}"), hint))
@@ -111,8 +117,20 @@ fn surroundings(it: &Inspection) -> Vec<Concern> {
     let ill = some(it.nodes.iter().filter(|one| !one.ready || !one.pressures.is_empty()).map(|one| &one.name));
     let lost = some(it.volumes.iter().filter(|one| one.lost > 0).map(|one| &one.namespace));
     let all = [
-        (unled, Warn, "leaders", "no server is renewing these Leases:", "read the log of the server that should hold the Lease"),
-        (ill, Warn, "nodes", "nodes are not ready, or are low on memory, disk or process IDs:", "`kubectl describe node NAME` shows why"),
+        (
+            unled,
+            Warn,
+            "leaders",
+            "no server is renewing these Leases:",
+            "read the log of the server that should hold the Lease",
+        ),
+        (
+            ill,
+            Warn,
+            "nodes",
+            "nodes are not ready, or are low on memory, disk or process IDs:",
+            "`kubectl describe node NAME` shows why",
+        ),
         (lost, Fail, "volumes", "claims have lost their volumes in", "`kubectl get pvc -n NAMESPACE` lists them"),
     ];
     let told = |(names, verdict, section, what, hint): (Option<String>, _, _, _, _)| {

@@ -26,10 +26,13 @@ fn recorded(spec: &CertificateSpec, end: Option<Timestamp>, now: Timestamp) -> C
     let (state, note) = match end {
         None => (Validity::Unchecked, "the expiry date is only in its Secret"),
         Some(end) if !is_due(end) => (Validity::Valid, "as of the last installer run"),
-        Some(_) if spec.is_authority() => (Validity::Due, "as of the last installer run; certificate authorities are not renewed automatically"),
-        Some(_) => {
-            (Validity::Unchecked, "renewal was due after the last installer run; the new expiry date is only in its Secret")
+        Some(_) if spec.is_authority() => {
+            (Validity::Due, "as of the last installer run; certificate authorities are not renewed automatically")
         }
+        Some(_) => (
+            Validity::Unchecked,
+            "renewal was due after the last installer run; the new expiry date is only in its Secret",
+        ),
     };
     let not_after = end.filter(|_| state != Validity::Unchecked);
     Certificate { secret: spec.secret_path(), authority: spec.is_authority(), not_after, state, note: note.into() }
@@ -49,7 +52,12 @@ fn managed(live: &Value, now: Timestamp) -> Certificate {
         authority: live["spec"]["isCA"] == true,
         not_after,
         state,
-        note: if not_after.is_some() { "as reported by cert-manager" } else { "cert-manager has not issued the certificate" }.into(),
+        note: if not_after.is_some() {
+            "as reported by cert-manager"
+        } else {
+            "cert-manager has not issued the certificate"
+        }
+        .into(),
     }
 }
 

@@ -108,7 +108,11 @@ fn list_guards(guards: &[(Option<ObjectId>, PruneGuard)]) -> String {
 
 fn undeleted(failed: &[(ObjectId, RequestError)]) -> String {
     let lines = failed.iter().map(|(object, error)| format!("\n  {object}: {error}"));
-    format!("{} of the objects could not be deleted, and remain in the installation record:{}", failed.len(), lines.collect::<String>())
+    format!(
+        "{} of the objects could not be deleted, and remain in the installation record:{}",
+        failed.len(),
+        lines.collect::<String>()
+    )
 }
 
 fn joined(errors: &[RequestError]) -> String {

@@ -25,7 +25,8 @@ pub(super) async fn pruned(
     for (entry, orphan) in &mut orphans {
         let is_namespace = entry.id.kind == "Namespace" && matches!(orphan, Orphan::Ours { .. });
         if is_namespace && desired.objects.iter().any(|object| object.id.namespace.as_ref() == Some(&entry.id.name)) {
-            *orphan = Orphan::Foreign("the installation still has objects in it, so it is kept and no longer managed".into());
+            *orphan =
+                Orphan::Foreign("the installation still has objects in it, so it is kept and no longer managed".into());
         }
         let why = match orphan {
             Orphan::Foreign(why) => why.clone(),

@@ -108,7 +108,9 @@ fn choose(record: &Record, number: Option<u32>) -> Result<&Revision, InstallErro
     let chosen = record.revision(number).filter(|revision| !revision.objects.is_empty());
     chosen.ok_or_else(|| {
         InstallError::Nothing(match number {
-            Some(number) => format!("revision {number} does not exist: the recorded revisions are {}", known.join(", ")),
+            Some(number) => {
+                format!("revision {number} does not exist: the recorded revisions are {}", known.join(", "))
+            }
             None => "there is no earlier successful revision".into(),
         })
     })

@@ -65,7 +65,9 @@ pub(crate) fn kubelet(node: &Value, config: Option<&Value>) -> Vec<Finding> {
     }
     let Some(config) = config else {
         let message = format!("the kubelet of node {name} does not show its image thresholds and singleProcessOOMKill");
-        findings.push(KUBELET.warn(message, "check again while the node is running, with the permission `get nodes/proxy`"));
+        findings.push(
+            KUBELET.warn(message, "check again while the node is running, with the permission `get nodes/proxy`"),
+        );
         return findings;
     };
     if let Some(percent) = config["imageGCHighThresholdPercent"].as_u64().filter(|percent| *percent >= PRUNE_PERCENT) {
@@ -109,8 +111,10 @@ fn missing_on_host(files: &Files, is_timer_active: bool, now: Timestamp) -> Resu
     let missing = |message: &str| HOST.warn(message, "run `bko-install cluster prepare` as root on this machine");
     let mut findings = Vec::new();
     if !config.is_agent && !config.disables_traefik {
-        findings.push(missing("k3s's own Traefik is not disabled in its configuration, and can take over ports 80 and 443 after an \
-             upgrade"));
+        findings.push(missing(
+            "k3s's own Traefik is not disabled in its configuration, and can take over ports 80 and 443 after an \
+             upgrade",
+        ));
     }
     for sysctl in sysctls::read(files)?.iter().filter(|sysctl| sysctl.is_restricted) {
         findings.push(missing(&format!("{} is not {}, so {}", sysctl.name, sysctl.wanted, sysctl.effect())));

@@ -127,7 +127,9 @@ impl UserSettings {
         let config = Value::Object(mapping(path, &text)?);
         if !config["apiVersion"].is_string() || config["kind"] != "KubeletConfiguration" {
             let hint = "add the lines `apiVersion: kubelet.config.k8s.io/v1beta1` and `kind: KubeletConfiguration`";
-            return Err(failed(format!("{path}: this is not a KubeletConfiguration, so k3s would not start")).hint(hint));
+            return Err(
+                failed(format!("{path}: this is not a KubeletConfiguration, so k3s would not start")).hint(hint)
+            );
         }
         self.high_threshold = config["imageGCHighThresholdPercent"].as_u64().or(self.high_threshold);
         self.low_threshold = config["imageGCLowThresholdPercent"].as_u64().or(self.low_threshold);

@@ -28,7 +28,8 @@ fn of_the_farm() -> Vec<Endpoint> {
 }
 
 fn of_projects() -> Vec<Endpoint> {
-    let (manage, act) = (Need::Platform(Right::ManagePlatform), "Runs an action on a project of the farm, with a reason.");
+    let (manage, act) =
+        (Need::Platform(Right::ManagePlatform), "Runs an action on a project of the farm, with a reason.");
     vec![
         get("/api/farm/projects", "listFarmProjects", "Lists the farm's projects, 500 on a page.")
             .with_query::<projects::After>()
@@ -38,8 +39,12 @@ fn of_projects() -> Vec<Endpoint> {
         get("/api/farm/search", "searchFarmProjects", "Searches and sorts the farm's projects, with their figures.")
             .with_query::<projects::Search>()
             .gives(projects::search),
-        get("/api/farm/projects/{key}/insight", "explainFarmProject", "Explains why a project is warm, is waiting or misses the cache.")
-            .gives(projects::explain),
+        get(
+            "/api/farm/projects/{key}/insight",
+            "explainFarmProject",
+            "Explains why a project is warm, is waiting or misses the cache.",
+        )
+        .gives(projects::explain),
         Route::new(Method::POST, "/api/farm/projects/{key}/acts", "actOnFarmProject", manage, act)
             .audited_as("Act on a build daemon")
             .takes(acts::act),

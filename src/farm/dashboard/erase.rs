@@ -44,8 +44,11 @@ pub async fn erase_log(state: &State, id: &str, because: &str) -> Outcome<Erased
     let found = one_build::find(state, one_build::checked(id)?).await?;
     let Found { build, builds, is_ambiguous, .. } = found.ok_or_else(one_build::unknown)?;
     if is_ambiguous {
-        return Err(Problem::new(Reason::Refused, "routes overlapped, so some builds of this route may belong to another route")
-            .hint("the route's page lists the builds; erase each one by its own id"));
+        return Err(Problem::new(
+            Reason::Refused,
+            "routes overlapped, so some builds of this route may belong to another route",
+        )
+        .hint("the route's page lists the builds; erase each one by its own id"));
     }
     let rows = Vec::from_iter(build.map(|build| build.row).into_iter().chain(builds));
     let key = rows.first().ok_or_else(one_build::unknown)?.key.clone();

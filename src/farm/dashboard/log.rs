@@ -71,7 +71,11 @@ pub(crate) async fn as_text(call: Call) -> Outcome<Response> {
     let (file, is_merged) = (format!("{}.log", log.build), log.step.is_none());
     let parts = windows(state, log, false).and_then(move |window| async move {
         if window.is_dropped {
-            let why = if window.is_erased { "erased by an administrator" } else { "deleted because it expired or the history was full" };
+            let why = if window.is_erased {
+                "erased by an administrator"
+            } else {
+                "deleted because it expired or the history was full"
+            };
             return Err(Problem::new(Reason::NotFound, format!("this log was {why}")));
         }
         Ok(window.lines.iter().map(|line| text(line, is_merged)).collect())

@@ -170,9 +170,10 @@ pub(crate) fn is_live(found: &Found, now: Timestamp) -> bool {
 fn without_build(found: &Found) -> (&'static str, Option<String>) {
     let is_released = found.route.as_ref().is_none_or(|route| route.released.is_some());
     let (status, why) = match &found.project {
-        _ if found.is_ambiguous => {
-            ("several", "Routes of this project overlapped, so some of these builds may belong to another route.".into())
-        }
+        _ if found.is_ambiguous => (
+            "several",
+            "Routes of this project overlapped, so some of these builds may belong to another route.".into(),
+        ),
         _ if first_failure(found).is_some() => {
             let failed = found.builds.iter().filter(|row| row.status == Status::Failed).count();
             ("several", format!("{failed} of the {} builds over this route failed.", found.builds.len()))

@@ -10,7 +10,9 @@ pub(crate) fn standing(project: &Project, kept_by: Option<KeptBy>) -> String {
     match (project.phase, project.position, project.reason.as_deref(), fault) {
         (Phase::Warm, ..) => warm(project.in_flight, kept_by),
         (Phase::Failed, .., fault) => format!("The daemon cannot start: {}.", fault.unwrap_or("no reason is known")),
-        (_, Some(1), ..) => "The daemon is next in the queue, and starts as soon as another daemon has finished starting.".into(),
+        (_, Some(1), ..) => {
+            "The daemon is next in the queue, and starts as soon as another daemon has finished starting.".into()
+        }
         (_, Some(place), ..) => format!("The daemon is number {place} in the queue, since only a few start at once."),
         (_, _, Some("Queued"), _) => "The daemon is in the queue, since only a few start at once.".into(),
         (Phase::Pending, ..) => "The builder is new, and its daemon is about to start.".into(),
@@ -36,8 +38,10 @@ fn warm(in_flight: u32, kept_by: Option<KeptBy>) -> String {
 pub(crate) fn cure(project: &Project) -> Option<String> {
     let cure = match project.reason.as_deref()? {
         "DaemonNotStarted" => return Some(format!("Read its log with `bko-install logs {}`.", project.key)),
-        "Unschedulable" => "Add a node of the daemon's architecture with enough free capacity, or lower the daemon's resource \
-             requests.",
+        "Unschedulable" => {
+            "Add a node of the daemon's architecture with enough free capacity, or lower the daemon's resource \
+             requests."
+        }
         "QuotaExceeded" => "Raise the ResourceQuota of the daemons' namespace, or delete unused builders.",
         "PodNotCreated" => "Let the admission policy that the message names accept the daemons' pods.",
         "SafeguardDropped" => "Upgrade the cluster, or choose a security profile that it supports.",
@@ -72,9 +76,7 @@ pub(crate) fn miss(name: &str, reason: &str, input: Option<&str>) -> String {
         ("NoCache", _) => "The client asked for no cache".into(),
         ("FirstBuild", _) => "First build on this cache".into(),
         ("NewStep", Some(_)) => "The step's heredoc changed".into(),
-        ("NewStep", None) => {
-            "This step has not been cached with this command, base image and earlier steps".into()
-        }
+        ("NewStep", None) => "This step has not been cached with this command, base image and earlier steps".into(),
         ("Variable", Some(names)) => format!("An argument or a variable changed: {names}"),
         ("Variable", None) => "An argument or a variable was removed".into(),
         ("Content", _) if is_run(name) => "The mounted files changed, or the step was evicted from the cache".into(),

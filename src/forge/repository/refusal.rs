@@ -70,7 +70,8 @@ pub(super) fn of(kind: Kind, host: &str, need: Need, status: StatusCode) -> Trou
         404 => format!("check the address and the kind of forge; the token needs {}", need.right(kind)),
         400 | 422 if matches!(need, Need::Hooks) => {
             "the Git server may refuse the webhook's URL as a private address, or the repository has too many \
-                 webhooks".into()
+                 webhooks"
+                .into()
         }
         _ => "check the address and the kind of forge".into(),
     };

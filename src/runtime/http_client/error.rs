@@ -116,7 +116,9 @@ pub(super) fn broken(host: &str, source: impl Into<Box<dyn Error + Send + Sync>>
         Some(rustls::Error::AlertReceived(Alert::CertificateRequired | Alert::BadCertificate)) => {
             Some("the server requires a client certificate, which the platform's APIs never do".to_owned())
         }
-        Some(rustls::Error::AlertReceived(Alert::UnrecognisedName)) => Some("the server does not recognise that name".to_owned()),
+        Some(rustls::Error::AlertReceived(Alert::UnrecognisedName)) => {
+            Some("the server does not recognise that name".to_owned())
+        }
         Some(rustls::Error::InvalidMessage(_)) => {
             Some("the server does not speak TLS: is this an http:// address?".to_owned())
         }

@@ -70,7 +70,9 @@ fn dropping_a_family_needs_consent_in_every_format() {
         let dir = tempfile::tempdir().unwrap();
         export(0, dir.path(), &format!("--image={IMAGE} {format} --set=delivery.enabled=true"));
         let said = export(5, dir.path(), "--profile=delivery");
-        for part in ["server (", "Namespace buildkit-builds may contain data", "objects would be deleted", "--confirm-prune"] {
+        for part in
+            ["server (", "Namespace buildkit-builds may contain data", "objects would be deleted", "--confirm-prune"]
+        {
             assert!(said.contains(part), "{part}: {said}");
         }
         export(0, dir.path(), "--profile=delivery --confirm-prune");

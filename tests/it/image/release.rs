@@ -83,10 +83,15 @@ fn an_archive_that_is_not_this_release_s_is_refused() {
     huge.set_size(2 << 30);
     huge.set_cksum();
     let file = |name: &str, content: &[u8]| fixture.file(&format!("{name}.tar.gz"), content);
-    let earlier = format!("the archive is release 0.0.1, but this executable is release {VERSION}\n\nhint: name the archive of");
+    let earlier =
+        format!("the archive is release 0.0.1, but this executable is release {VERSION}\n\nhint: name the archive of");
     for (named, code, want) in [
         (vec![file("earlier", &gzip(&release("0.0.1", &platform)))], 1, &*earlier),
-        (vec![file("foreign", &gzip(&tar_of(&[("README".into(), b"x")])))], 1, "the archive has no file bko-install-VERSION"),
+        (
+            vec![file("foreign", &gzip(&tar_of(&[("README".into(), b"x")])))],
+            1,
+            "the archive has no file bko-install-VERSION",
+        ),
         (vec![file("short", &whole[..4000])], 1, "the archive cannot be unpacked"),
         (vec![file("damaged", &damaged)], 1, "hint: compare the archive with its .sha256 file"),
         (vec![file("huge", &gzip(huge.as_bytes()))], 1, "it unpacks to more than 1024 MiB"),

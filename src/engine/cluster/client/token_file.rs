@@ -23,8 +23,8 @@ impl TokenFile {
         let text = bko_runtime::file::read(path).and_then(bko_base::text::of_file);
         let text = text.map_err(|error| fault(&format!("cannot be read: {error}")))?;
         let token = Some(text.trim()).filter(|token| !token.is_empty()).ok_or_else(|| fault("is empty"))?;
-        let mut header =
-            HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| fault("contains more than one line of text"))?;
+        let mut header = HeaderValue::try_from(format!("Bearer {token}"))
+            .map_err(|_| fault("contains more than one line of text"))?;
         header.set_sensitive(true);
         Ok(Self { path: path.to_owned(), header, read_at: Instant::now() })
     }

@@ -100,7 +100,9 @@ async fn probed(cluster: &Cluster, probe: &Probe) -> Result<(), WebhookState> {
     if let Some(object) = &probe.reject {
         match dry_run(cluster, object).await {
             // The API server may not know the configuration yet.
-            Ok(()) => return Err(WebhookState::NotYet(format!("the webhook accepted {}, which it must reject", object.id))),
+            Ok(()) => {
+                return Err(WebhookState::NotYet(format!("the webhook accepted {}, which it must reject", object.id)));
+            }
             Err(error @ RequestError::Refused { code: 500.., .. }) => {
                 return Err(WebhookState::NotYet(error.to_string()));
             }

@@ -26,8 +26,7 @@ use crate::{collect, install};
 pub(super) const UNKNOWN_EXPORT: &str = "an export is installed that does not record its profile and values";
 
 /// The hint for an export that does not record its profile and values.
-pub(crate) const REPEAT_VALUES: &str =
-    "pass the --profile, --values and --set that the export was created with, or `--profile default` if there \
+pub(crate) const REPEAT_VALUES: &str = "pass the --profile, --values and --set that the export was created with, or `--profile default` if there \
          were none";
 
 /// Said where the record is out of date.
@@ -99,7 +98,8 @@ impl<'a> Source<'a> {
         match self.exported().await? {
             Some(Exported::From(recipe)) => Ok(Some(recipe.into_record())),
             Some(Exported::Unknown) => {
-                Err(not_ready(UNKNOWN_EXPORT).hint("export the installation again with this version, and apply the export"))
+                Err(not_ready(UNKNOWN_EXPORT)
+                    .hint("export the installation again with this version, and apply the export"))
             }
             None => Ok(None),
         }
@@ -264,9 +264,10 @@ impl<'a> Source<'a> {
             && !values.overrides().contains_key(OPERATOR)
             && *home != rendered.operator_namespace
         {
-            let error =
-                format!("the installation is in namespace \"{home}\": without value \"{OPERATOR}\" this run would \
-                     create a second installation");
+            let error = format!(
+                "the installation is in namespace \"{home}\": without value \"{OPERATOR}\" this run would \
+                     create a second installation"
+            );
             return Err(refused(error).hint("keep that value; to move the installation, uninstall it first"));
         }
         let settings = Settings {
@@ -298,9 +299,7 @@ pub(crate) fn replacement(installed: &str, asked: &str) -> Option<String> {
     let adds = installed.split(',').all(|old| asked.split(',').any(|new| new == old));
     let advice = if adds { String::new() } else { format!(", or add another with `--profile {installed},NAME`") };
     (installed != asked).then(|| {
-        format!(
-            "--profile {asked} replaces the installed profile \"{installed}\": omit --profile to keep it{advice}"
-        )
+        format!("--profile {asked} replaces the installed profile \"{installed}\": omit --profile to keep it{advice}")
     })
 }
 

@@ -210,7 +210,9 @@ fn unread(error: &InstallError, printed: &[String]) -> Finding {
         InstallError::Observe(errors) if errors.iter().all(is_told) => {
             Check::INSTALLATION.warn("not examined, because the plan fails", "fix the failed checks, and check again")
         }
-        _ => Check::INSTALLATION.fail(error.to_string(), "`bko-install cluster plan` shows what blocks the installation"),
+        _ => {
+            Check::INSTALLATION.fail(error.to_string(), "`bko-install cluster plan` shows what blocks the installation")
+        }
     }
 }
 

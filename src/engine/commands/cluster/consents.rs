@@ -14,9 +14,17 @@ const DELETE: &str = "delete-";
 pub(crate) fn add(cluster: Command, families: &[Family]) -> Command {
     // In a help text, `*` stands for the family's word.
     let verbs = [
-        ("init", "Disable a family even while * are running, which interrupts them", "Delete the * of a family that is disabled"),
+        (
+            "init",
+            "Disable a family even while * are running, which interrupts them",
+            "Delete the * of a family that is disabled",
+        ),
         ("rollback", "Roll back even while * are running", "Delete the * of a family that the revision does not have"),
-        ("uninstall", "Continue even while * are running, which interrupts them", "Delete all * too; this cannot be undone"),
+        (
+            "uninstall",
+            "Continue even while * are running, which interrupts them",
+            "Delete all * too; this cannot be undone",
+        ),
     ];
     verbs.into_iter().fold(cluster, |cluster, (name, cut, delete)| {
         let delete = families.iter().filter_map(|family| Some(flag(DELETE, family.data?.plural, delete)));

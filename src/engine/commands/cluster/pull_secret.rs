@@ -50,8 +50,10 @@ pub(super) async fn add(
         (Some(data), _) => data.clone(),
         (None, Some(_)) if !renew => {
             let error = format!("Secret {PULL_SECRET} has no login for \"{}\"", image.repository.host());
-            let hint = format!("add Docker's login with --make-pull-secret, or disable the pull Secret: --set \
-                 {MAKE_PULL_SECRET}=false");
+            let hint = format!(
+                "add Docker's login with --make-pull-secret, or disable the pull Secret: --set \
+                 {MAKE_PULL_SECRET}=false"
+            );
             return Err(refused(error).hint(hint));
         }
         (None, earlier) => with_login(cluster, docker, &image.repository, earlier).await?,

@@ -124,7 +124,8 @@ fn text(status: &Status, exported: bool) -> String {
         }
     }
     if !status.drift.is_empty() {
-        let are = objects(status.drift.len(), "was changed since the installation", "were changed since the installation");
+        let are =
+            objects(status.drift.len(), "was changed since the installation", "were changed since the installation");
         let _ = writeln!(out, "drift: {are}");
         status.drift.iter().for_each(|change| out.push_str(&change.to_string()));
     }

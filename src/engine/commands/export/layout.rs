@@ -20,7 +20,10 @@ pub(super) fn choose(args: &ExportArgs, earlier: Result<Format, String>, global:
             if !args.given.0.contains("format") {
                 return Err(refused(problem).hint("restore that file, or pass --format and its options again"));
             }
-            report::message(global, &format!("warning: {problem}: options that you do not pass now are reset to their defaults"));
+            report::message(
+                global,
+                &format!("warning: {problem}: options that you do not pass now are reset to their defaults"),
+            );
             Format::Plain
         }
     };

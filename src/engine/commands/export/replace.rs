@@ -42,7 +42,10 @@ fn recipe<'a>(args: &ExportArgs, earlier: &'a Earlier, global: &Global) -> Resul
         if !names_values(&args.bundle) {
             return Err(refused(problem).hint(REPEAT_VALUES));
         }
-        report::message(global, &format!("warning: {problem}: values that you do not pass now are reset to their defaults"));
+        report::message(
+            global,
+            &format!("warning: {problem}: values that you do not pass now are reset to their defaults"),
+        );
     }
     Ok(recipe)
 }
@@ -56,7 +59,8 @@ fn check_image(recipe: &Recipe, values: &Values, global: &Global) -> Result<(), 
     let remembered = format!("image \"{}\" is remembered from the earlier export", recipe.settings.image);
     if recipe.version != VERSION {
         let error = format!("{remembered} of version {}, and may not work with this executable", recipe.version);
-        let hint = "pass this executable's image with `--image REF`; to keep the remembered image, pass that explicitly";
+        let hint =
+            "pass this executable's image with `--image REF`; to keep the remembered image, pass that explicitly";
         return Err(refused(error).hint(hint));
     }
     report::message(global, &format!("warning: {remembered}: pass --image if this is another executable"));
@@ -68,7 +72,10 @@ fn report_remembered(recipe: &Recipe, profile: &Profile, values: &Values, global
         report::message(global, &format!("warning: {warning}"));
     }
     for name in values.forgotten() {
-        report::message(global, &format!("warning: recorded value \"{name}\" is unknown to this version, and is ignored"));
+        report::message(
+            global,
+            &format!("warning: recorded value \"{name}\" is unknown to this version, and is ignored"),
+        );
     }
     let names: Vec<&str> = values.remembered().keys().map(String::as_str).filter(|name| *name != IMAGE).collect();
     if !names.is_empty() {

@@ -45,9 +45,10 @@ pub async fn on_nodes(cluster: &Cluster, wanted: &Installation, is_bound: bool) 
             let message = format!("{image} is not in a registry, and is missing on {lacking} of {} nodes", nodes.len());
             Check::IMAGE.warn(message, format!("pods that need the image cannot start on those nodes: {push}"))
         }
-        (ImageOrigin::Executable, None) if is_cloud => {
-            Check::IMAGE.warn(format!("{image} is not in a registry, so it will be missing on new nodes that the cloud adds"), push)
-        }
+        (ImageOrigin::Executable, None) if is_cloud => Check::IMAGE.warn(
+            format!("{image} is not in a registry, so it will be missing on new nodes that the cloud adds"),
+            push,
+        ),
         _ if holders > 0 => Check::IMAGE.ok(format!("{holders} of {} nodes have {image}", nodes.len())),
         (ImageOrigin::Pushed { .. }, _) => Check::IMAGE.ok(format!("`init` pushes {image}, and lets a node pull it")),
         _ => Check::IMAGE.warn(

@@ -68,7 +68,9 @@ async fn attempt(cluster: &Cluster, trial: &Trial, image: &str) -> Result<(), In
         Verdict::Pulled => {}
         Verdict::Failed { node, why } => return Err(InstallError::Pull { node, image: image.to_owned(), why }),
         Verdict::Unknown(why) => {
-            cluster.report(Event::Warning { message: format!("image: cannot determine whether the nodes can pull it: {why}") });
+            cluster.report(Event::Warning {
+                message: format!("image: cannot determine whether the nodes can pull it: {why}"),
+            });
         }
     }
     Ok(())
@@ -144,7 +146,9 @@ impl Trial {
                 ApiAnswer::Yes(list) => list,
                 ApiAnswer::No { message, .. } => return Ok(Verdict::Unknown(message)),
             };
-            let Some(pod) = list["items"].get(0) else { return Ok(Verdict::Unknown("the test pod was deleted".into())) };
+            let Some(pod) = list["items"].get(0) else {
+                return Ok(Verdict::Unknown("the test pod was deleted".into()));
+            };
             let (node, state) = (text(pod, "/spec/nodeName"), &pod["status"]["containerStatuses"][0]["state"]);
             let found = trouble(pod);
             match found.as_ref().map(|found| (&found.why, &found.detail)) {

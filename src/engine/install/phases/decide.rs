@@ -60,7 +60,8 @@ pub(super) fn dns(name: &str, answer: &Answer, service: &Addresses, balancer: &B
             let others: Vec<_> =
                 addresses.iter().filter(|address| !service.ips.contains(*address)).map(record).collect();
             let others = others.join(" and ");
-            let message = format!("{name} also resolves to an address that the platform does not seem to serve: remove {others}");
+            let message =
+                format!("{name} also resolves to an address that the platform does not seem to serve: remove {others}");
             Some(DnsFault { message, is_surplus: true })
         }
         (None, false) => {

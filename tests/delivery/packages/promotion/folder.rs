@@ -167,7 +167,8 @@ fn a_malformed_store_and_an_object_without_values_are_faults() {
         let text = format!("{HEAD}kind: {kind}\nmetadata: {{name: more}}\nspec: {{{spec}}}\n");
         tree.write(&format!("gitops/envs/dev/cells/c0/stores/{kind}.yaml"), &text);
     };
-    for (field, said) in [("connection: {port: [1]}", "port: expected a string"), ("prob: tcp", "prob: unknown field")] {
+    for (field, said) in [("connection: {port: [1]}", "port: expected a string"), ("prob: tcp", "prob: unknown field")]
+    {
         write("Store", &format!("connector: postgres, {field}"));
         for line in [promote, "export --env dev"] {
             tree.pkg(line).fails(2, &["Store.yaml:4", said]);

@@ -45,7 +45,9 @@ fn a_copy_is_the_same_package_with_both_forms_of_signature() {
 #[tokio::test]
 async fn each_refusal_has_its_own_words() {
     let (from, (proxy, to)) = (seeded("words").await, proxied(Kind::Referrers, "words-copy"));
-    for (status, words) in [(401, "docker login"), (403, "does not have permission"), (404, "check the name"), (429, "later")] {
+    for (status, words) in
+        [(401, "docker login"), (403, "does not have permission"), (404, "check the name"), (429, "later")]
+    {
         proxy.set(move |_| Fault::Answer(status, vec![("retry-after", "3600".into())], String::new()));
         copy(&mut bko(), &from, &to.to_string(), &[]).fails(1, &[&format!("answered {status}"), to.path(), words]);
     }

@@ -45,7 +45,10 @@ pub(crate) async fn status_knows_an_export_and_init_keeps_its_values_or_refuses(
     farm.kubectl(&["-n", operator, "delete", "configmap", "bko-install-export"]).await?.expect(0);
     farm.found("status", &[]).await?.expect(4).says("an export is installed that does not record");
     let before = farm.writes().await?.len();
-    farm.bare("init", &[]).await?.expect(5).says("pass the --profile, --values and --set that the export was created with");
+    farm.bare("init", &[])
+        .await?
+        .expect(5)
+        .says("pass the --profile, --values and --set that the export was created with");
     assert_eq!(texts(&farm.writes().await?[before..]), [""; 0]);
 
     farm.apply(&["--force-conflicts", "-k", &root]).await?;

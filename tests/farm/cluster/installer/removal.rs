@@ -190,7 +190,10 @@ pub(crate) async fn a_farm_is_rolled_back_with_its_keys_and_history_tells_it(
     let lines: Vec<&str> = history.out.lines().collect();
     assert_eq!(lines.len(), 4, "{}", history.out);
     assert!(lines[3].starts_with("3 ") && lines[3].contains("rollback to 1"), "{}", history.out);
-    farm.found("rollback", &["9"]).await?.expect(1).says("revision 9 does not exist: the recorded revisions are 1, 2, 3");
+    farm.found("rollback", &["9"])
+        .await?
+        .expect(1)
+        .says("revision 9 does not exist: the recorded revisions are 1, 2, 3");
     // What the rolled back one was asked for is what a plain run carries over.
     farm.run("plan", &[]).await?.expect(0);
     Ok(())

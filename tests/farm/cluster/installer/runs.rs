@@ -62,7 +62,10 @@ pub(crate) async fn what_was_asked_for_once_is_carried_over_and_status_tells_it(
     let plan = Run::of(bare.output()).await?.expect(0);
     let plan: Value = serde_json::from_str(&plan.out)?;
     assert_eq!(plan.get("record"), None);
-    Run::of(bare.arg("--unset=namespaces").output()).await?.expect(5).says("this run would create a second installation");
+    Run::of(bare.arg("--unset=namespaces").output())
+        .await?
+        .expect(5)
+        .says("this run would create a second installation");
     let server =
         plan["levels"].as_array().into_iter().flatten().flat_map(|l| l["changes"].as_array().into_iter().flatten());
     let server: Vec<_> = server.filter(|change| change["kind"] == "Deployment").collect();

@@ -208,7 +208,9 @@ impl View {
 
     fn head(&self, width: usize, at: Duration) -> String {
         let text = match (self.plan, self.end) {
-            (Some(Planned::Remove(_)), Some((End::Well, _))) if self.kept.is_empty() => "everything is deleted".to_owned(),
+            (Some(Planned::Remove(_)), Some((End::Well, _))) if self.kept.is_empty() => {
+                "everything is deleted".to_owned()
+            }
             (Some(Planned::Remove(_)), Some((End::Well, _))) => "everything is deleted, except what is kept".to_owned(),
             (Some(Planned::Remove(_)), Some((End::Badly, _))) => {
                 "the run stopped before everything was deleted".to_owned()

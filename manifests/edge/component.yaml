@@ -47,6 +47,10 @@ values:
     type: bool
     default: false
     description: Whether the edge logs each request, with the client's address and the URL
+  edge.logQueries:
+    type: bool
+    default: true
+    description: Whether the requests in the edge's own log have their query strings; false needs Traefik 3.7.2 or later. The logs of apps never have them
   edge.trustedProxies:
     type: list
     items: string

@@ -94,6 +94,7 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
             let account = ("edge.certificates.acme.acceptTerms", json!(true));
             [apps(name), vec![("apps.routing.domain", json!("apps.example.org")), account]].concat()
         }
+        "edge.logQueries" => [apps(name), vec![("edge.accessLog", json!(true))]].concat(),
         "edge.hostPorts" => [apps(name), vec![("edge.replicas", json!(1))]].concat(),
         "edge.publicAddress" => [context("edge.hostPorts"), vec![("edge.hostPorts", json!(true))]].concat(),
         _ if name.starts_with("edge.") => [apps(name), edge()].concat(),

@@ -12,7 +12,7 @@ pub mod definitions;
 mod domain;
 mod drain;
 mod edge;
-mod exit;
+pub(crate) mod exit;
 mod image;
 mod preview;
 mod process;

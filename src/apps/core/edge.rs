@@ -174,7 +174,12 @@ pub fn certificate_name(app: &str, host: &str) -> String {
 
 /// The name of an app's service in Traefik's counters and routers.
 pub fn service_name(app: &str) -> String {
-    let whole = format!("{NAMESPACE}-{}-80", route_name(app));
+    service_of_route(&route_name(app))
+}
+
+/// The same name, from the [`route_name`].
+pub(crate) fn service_of_route(route: &str) -> String {
+    let whole = format!("{NAMESPACE}-{route}-80");
     format!("{}@kubernetes", Vec::from_iter(whole.split('-').filter(|word| !word.is_empty())).join("-"))
 }
 

@@ -28,6 +28,7 @@
 //! | [`image`], [`validate`] | an image's process types; what is wrong with a spec |
 //! | `command`, [`root`] | how a line is started; as whom an image runs |
 //! | [`launcher`] | how commands start in an image that buildpacks have made |
+//! | `log_lines` | the lines that the platform adds to an app's log |
 //! | [`mounts`] | volumes that lie where the program does not write |
 //! | [`procfile`] | a Procfile's bytes → process types |
 //! | [`settings_file`] | `shpyrd.yaml` → the settings of an App |
@@ -69,6 +70,8 @@ pub mod image;
 pub mod job;
 pub mod kinds;
 pub mod launcher;
+#[doc(hidden)]
+pub mod log_lines;
 #[doc(hidden)]
 pub mod marker;
 pub mod mounts;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bko_apps_core::api::{DrainStatus, LogDrain, READY, label};
+use bko_apps_core::log_lines;
 use bko_apps_core::project::FORWARDER;
 use bko_base::{condition, dns};
 use bko_runtime::events::{self, Event};
@@ -31,9 +32,10 @@ use crate::guard::Guard;
 use crate::ledger::{Ledger, Part, Trouble};
 use crate::metrics::Metrics;
 use crate::position::{Origin, Position, Positions};
-use crate::reader::{Drain, Reader};
+use crate::reader::Drain;
 use crate::receiver::Receiver;
 use crate::store::Store;
+use crate::story::{self, Sources};
 use crate::target::{MOST_DRAINS, Target, shown};
 
 const TICK: Duration = Duration::from_secs(1);
@@ -95,7 +97,7 @@ impl Forwarder {
         let positions = lock(ledger).open()?;
         let reserved = if target.format.is_syslog() && object.spec.headers_from.is_some() { LONGEST_DATA } else { 0 };
         let since = object.creation_timestamp().map(|time| time.0).unwrap_or_default();
-        let drain = self.new_drain(project, target.format, reserved, since, ledger.clone());
+        let drain = self.new_drain(project, target.format, reserved, since, ledger.clone(), None);
         let secrets = self.requests().of::<Secret>(Some(&namespace));
         let secret = object.spec.headers_from.clone().map(|name| (secrets, name));
         let receiver = Receiver::new(target, self.guard.clone(), self.tls.clone(), secret)?;
@@ -112,8 +114,10 @@ impl Forwarder {
         reserved: usize,
         since: Timestamp,
         ledger: Arc<Mutex<Ledger>>,
+        story: Option<Arc<Sources>>,
     ) -> Arc<Drain> {
-        let labels = Some(format!("{}={project},{}", label::APP, label::PROCESS));
+        // The servers of add-ons have neither label, and a selector has no "or".
+        let labels = story.is_none().then(|| format!("{}={project},{}", label::APP, label::PROCESS));
         let drain = Arc::new(Drain {
             project: project.into(),
             format,
@@ -125,6 +129,7 @@ impl Forwarder {
             changes: tokio::sync::watch::Sender::new(()),
             buffer: Buffer::new(format),
             ledger,
+            story,
         });
         drain.pods.subscribe(&drain, |drain, _, _| drain.changes.send_replace(()));
         drain
@@ -144,7 +149,8 @@ impl Forwarder {
         if let Some(gap) = self.absence.and_then(|absence| absence.gap(drain.since, last_gap)) {
             drain.buffer.add(|batch| drain.announce(batch, &Origin::forwarder(), gap));
         }
-        tokio::join!(follow(drain, positions, processes), watch.by_ref().count());
+        let project_lines = story::follow_project(drain, &positions);
+        tokio::join!(follow(drain, &positions, processes), project_lines, watch.by_ref().count());
     }
 
     async fn keep_storing(&self, object: &LogDrain, ledger: &Mutex<Ledger>, stored: &mut DrainStatus) {
@@ -200,29 +206,29 @@ fn news(old: &DrainStatus, new: &DrainStatus) -> Vec<(bool, String, String)> {
 }
 
 /// Keeps a reader for each pod of these process types, and for each that has a stored position.
-async fn follow(drain: &Arc<Drain>, stored: Positions, processes: &[String]) {
-    let is_wanted = |process: &String| processes.is_empty() || processes.contains(process);
+async fn follow(drain: &Arc<Drain>, stored: &Positions, processes: &[String]) {
+    let is_wanted = |process: &str| processes.is_empty() || processes.iter().any(|wanted| wanted == process);
     let (mut readers, mut origins, mut changes) = (JoinSet::new(), BTreeMap::new(), drain.changes.subscribe());
-    for (uid, position) in stored {
+    for (uid, position) in stored.iter().filter(|(key, _)| !story::owns(key)) {
         if is_wanted(&position.origin.process) {
             origins.insert(uid.clone(), position.origin.clone());
-            readers.spawn(Reader::new(drain.clone(), uid, position).run());
+            readers.spawn(story::follow_pod(drain, uid.clone(), position.clone(), stored));
         } else {
-            drain.buffer.add(|batch| batch.positions.insert(uid, None));
+            drain.buffer.add(|batch| batch.positions.insert(uid.clone(), None));
         }
     }
     loop {
         let mut pods = drain.pods.all();
         pods.sort_by_key(|pod| pod.creation_timestamp());
         for pod in pods {
-            let (uid, process) = (Arc::<str>::from(pod.uid().unwrap_or_default()), pod.labels().get(label::PROCESS));
+            let (uid, process) = (Arc::<str>::from(pod.uid().unwrap_or_default()), log_lines::process(&pod));
             let Some(process) = process.filter(|it| is_wanted(it) && !origins.contains_key(&uid)) else { continue };
             // An instance keeps its name while it lives.
             let mut names = (1..=origins.len() + 1).map(|number| format!("{process}.{number}"));
             let instance = names.find(|name| origins.values().all(|taken| taken.instance != *name)).unwrap_or_default();
-            let origin = Arc::new(Origin { pod: pod.name_any(), process: process.clone(), instance });
+            let origin = Arc::new(Origin { pod: pod.name_any(), process: process.into(), instance });
             origins.insert(uid.clone(), origin.clone());
-            readers.spawn(Reader::new(drain.clone(), uid, Position { origin, ..Position::default() }).run());
+            readers.spawn(story::follow_pod(drain, uid, Position { origin, ..Position::default() }, stored));
         }
         tokio::select! {
             Some(Ok(uid)) = readers.join_next() => drop(origins.remove(&uid)),

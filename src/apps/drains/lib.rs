@@ -19,6 +19,7 @@
 //! | [`target`], `guard` | what a drain may name, and which addresses may be dialled |
 //! | `ledger`, `position`, `metrics` | what a receiver has taken |
 //! | `store` | the log store, which gets the lines of every app, and its searches |
+//! | `story` | what only the store gets: crashes, releases, the logs of add-ons, and failed requests |
 
 mod absence;
 mod advice;
@@ -39,6 +40,7 @@ mod receiver;
 mod server;
 #[doc(hidden)]
 pub mod store;
+mod story;
 mod syslog;
 pub mod target;
 mod verdict;

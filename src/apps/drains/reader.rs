@@ -5,6 +5,7 @@ mod answer;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bko_apps_core::log_lines::addons::PasswordMask;
 use bko_base::clock::Clock;
 use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
@@ -20,6 +21,7 @@ use crate::containers::{self, Container};
 use crate::format::{Encoder, Format};
 use crate::ledger::{Ledger, Part, Trouble};
 use crate::position::{Mark, Origin, Position};
+use crate::story::Sources;
 
 /// Longer than the kubelet takes to tell the API server of a new container.
 const DOUBT: Duration = Duration::from_secs(2);
@@ -42,6 +44,8 @@ pub(crate) struct Drain {
     pub(crate) changes: watch::Sender<()>,
     pub(crate) buffer: Buffer,
     pub(crate) ledger: Arc<Mutex<Ledger>>,
+    /// The further sources of the log store. A user's drain has none.
+    pub(crate) story: Option<Arc<Sources>>,
 }
 
 impl Drain {
@@ -54,7 +58,7 @@ impl Drain {
         batch.gaps.push(gap);
     }
 
-    fn pod(&self, name: &str, uid: &str) -> Option<Arc<Pod>> {
+    pub(crate) fn pod(&self, name: &str, uid: &str) -> Option<Arc<Pod>> {
         let pod = self.pods.get(&bko_apps_core::project::namespace(&self.project), name);
         pod.filter(|pod| pod.metadata.uid.as_deref() == Some(uid))
     }
@@ -66,6 +70,8 @@ pub(crate) struct Reader {
     /// As it was last seen.
     pod: Arc<Pod>,
     encoder: Encoder,
+    /// Only the log of an add-on is masked.
+    mask: Option<PasswordMask>,
     /// How far its lines are in the buffer.
     position: Position,
     /// Whether the last answer came to the end of the log. If the container goes now, nothing is missing.
@@ -88,12 +94,24 @@ impl Reader {
             uid,
             pod,
             encoder,
+            mask: None,
             position,
             is_caught_up: false,
             rest: None,
             is_in_doubt: false,
             failures: 0,
             probed: None,
+        }
+    }
+
+    pub(crate) fn with_mask(self, mask: Option<PasswordMask>) -> Self {
+        Self { mask, ..self }
+    }
+
+    fn push(&self, batch: &mut Batch, time: Timestamp, text: &[u8]) {
+        match &self.mask {
+            Some(mask) => batch.push(&self.encoder, time, mask.apply(&String::from_utf8_lossy(text)).as_bytes()),
+            None => batch.push(&self.encoder, time, text),
         }
     }
 
@@ -217,7 +235,7 @@ impl Reader {
         let gap = (!std::mem::take(&mut self.is_caught_up)).then(|| format!("{after} and up to its end"));
         if let Some((time, text)) = self.rest.take() {
             self.drain.buffer.add(|batch| {
-                batch.push(&self.encoder, time, &text);
+                self.push(batch, time, &text);
                 self.store(batch);
             });
         }

@@ -55,6 +55,9 @@ pub(crate) struct StoreArgs {
     /// Bytes that the store may keep on its disk
     #[arg(long, value_name = "BYTES", default_value_t = 1536 << 20)]
     store_disk_bytes: u64,
+    /// Also store the failed and slow requests that the edge logs
+    #[arg(long, requires = "store")]
+    store_requests: bool,
     /// Address on which searches of the store are answered
     #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(8082))]
     pub(crate) search_addr: ListenAddress,
@@ -72,6 +75,7 @@ impl StoreArgs {
             password: password.trim().to_owned(),
             app_bytes: self.store_app_bytes,
             disk_bytes: self.store_disk_bytes,
+            has_edge: self.store_requests,
             apps: AtomicU64::new(1),
         })))
     }
@@ -83,6 +87,8 @@ pub(crate) struct Store {
     password: String,
     app_bytes: u64,
     disk_bytes: u64,
+    /// Whether the edge's access log is read.
+    has_edge: bool,
     /// How many apps share the disk.
     apps: AtomicU64,
 }

@@ -6,6 +6,7 @@ mod history;
 mod listing;
 mod merged;
 mod search;
+mod sources;
 pub(crate) mod stored;
 
 use bko_apps_core::api::label;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::label;
 
-const OUT_OF_MEMORY: &str = "OOMKilled";
+pub(crate) const OUT_OF_MEMORY: &str = "OOMKilled";
 const EVICTED: &str = "Evicted";
 /// A runtime reports a process that a signal has killed with this exit code plus the signal's number.
 const SIGNAL_BASE: i32 = 128;
@@ -80,7 +80,7 @@ impl InstanceExit {
     }
 }
 
-fn reason(exit: &ContainerStateTerminated) -> String {
+pub(crate) fn reason(exit: &ContainerStateTerminated) -> String {
     // With a very low limit, the runtime's own process is killed before the command starts.
     if bko_workload::pod::start_error(exit).is_some_and(|error| error.contains("OOM-killed")) {
         return OUT_OF_MEMORY.to_owned();
@@ -88,12 +88,12 @@ fn reason(exit: &ContainerStateTerminated) -> String {
     printable::line(exit.reason.as_deref().unwrap_or("Error"), 60)
 }
 
-fn memory_limit(pod: &Pod) -> Option<String> {
+pub(crate) fn memory_limit(pod: &Pod) -> Option<String> {
     let limits = pod.spec.as_ref()?.containers.first()?.resources.as_ref()?.limits.as_ref()?;
     Some(limits.get("memory")?.0.clone())
 }
 
-fn signal(exit_code: i32) -> Option<String> {
+pub(crate) fn signal(exit_code: i32) -> Option<String> {
     let index = usize::try_from(exit_code.checked_sub(SIGNAL_BASE + 1)?).ok()?;
     SIGNALS.get(index).map(|name| format!("SIG{name}"))
 }

@@ -116,7 +116,7 @@ impl Reader {
         let now = self.drain.clock.now();
         let taken = loop {
             match cursor.next(bytes, now) {
-                Some(Step::Line(time, text)) => batch.push(&self.encoder, time, text),
+                Some(Step::Line(time, text)) => self.push(batch, time, text),
                 Some(Step::Missing(time)) => break Err(End::Missing(time)),
                 Some(Step::Leap) => break Err(End::Cut),
                 None => break Ok(true),

@@ -20,6 +20,7 @@ use crate::format::{Format, LONGEST_OBJECT};
 use crate::ledger::Ledger;
 use crate::metrics::Metrics;
 use crate::reader::Drain;
+use crate::story::Sources;
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(15));
 /// A forwarder that is killed stores the lines of this long again.
@@ -36,7 +37,7 @@ pub(super) struct FedApp {
 }
 
 /// Feeds the store until the forwarder shuts down, and then writes a last checkpoint.
-pub(super) async fn run(forwarder: Forwarder, store: Arc<Store>, app: FedApp) {
+pub(super) async fn run(forwarder: Forwarder, store: Arc<Store>, sources: Arc<Sources>, app: FedApp) {
     let stop = &forwarder.server.shutdown.leaving;
     let Some(last) = stop.run_until_cancelled(last_checkpoint(&store, &app)).await else { return };
     let checkpoint = resume(last, &app, forwarder.server.clock.now());
@@ -45,7 +46,7 @@ pub(super) async fn run(forwarder: Forwarder, store: Arc<Store>, app: FedApp) {
     let ledger = Arc::new(Mutex::new(Ledger::new(status, None, Metrics::default().of(&app.name, ""))));
     let positions = lock(&ledger).open().unwrap_or_default();
     let reserved = LONGEST_OBJECT - MAX_RECORD_BYTES;
-    let drain = forwarder.new_drain(&app.name, Format::Json, reserved, checkpoint.since, ledger);
+    let drain = forwarder.new_drain(&app.name, Format::Json, reserved, checkpoint.since, ledger, Some(sources));
     let recorder = Recorder::new(&app.uid, &app.name, checkpoint.budget);
     let mut writer = Writer { store: &store, drain: &drain, recorder, last_checkpoint: Timestamp::UNIX_EPOCH };
     let work = async { tokio::join!(forwarder.read_sources(&drain, positions, &[]), writer.run()) };

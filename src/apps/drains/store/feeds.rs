@@ -14,6 +14,7 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use super::feed::{self, FedApp};
 use crate::drain::Forwarder;
+use crate::story::Sources;
 
 /// The store needs about a second before it returns the previous leader's last checkpoints.
 const START_DELAY: Duration = Duration::from_secs(2);
@@ -23,6 +24,7 @@ pub(crate) async fn run(forwarder: &Forwarder, tasks: &TaskTracker) {
     let Some(store) = &forwarder.store else { return };
     tokio::time::sleep(START_DELAY).await;
     let apps = Cache::<Metadata>::new(Source { metadata_only: true, ..Source::of::<App>() });
+    let sources = Sources::new(forwarder.server.client.clone(), store.has_edge);
     let changed = Arc::new(Notify::new());
     apps.subscribe(&changed, |changed, _, _| changed.notify_one());
     let watch = apps.watch(&forwarder.server.client, None).for_each(async |signal| {
@@ -39,12 +41,17 @@ pub(crate) async fn run(forwarder: &Forwarder, tasks: &TaskTracker) {
             running.retain(|uid, _| current.iter().any(|app| app.uid == *uid));
             for app in current {
                 running.entry(app.uid.clone()).or_insert_with(|| {
-                    AbortOnDropHandle::new(tasks.spawn(feed::run(forwarder.clone(), store.clone(), app)))
+                    AbortOnDropHandle::new(tasks.spawn(feed::run(
+                        forwarder.clone(),
+                        store.clone(),
+                        sources.clone(),
+                        app,
+                    )))
                 });
             }
         }
     };
-    tokio::join!(watch, supervise);
+    tokio::join!(watch, supervise, sources.run());
 }
 
 /// Only the App that is named after its project counts.

@@ -1,9 +1,10 @@
 //! The logs of instances as one, in the order of time. Shell.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
 use std::sync::Arc;
 
+use bko_apps_core::log_lines::{self, addons};
 use bko_apps_core::validate::WEB;
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, FuturesUnordered};
@@ -17,9 +18,10 @@ use serde::{Deserialize, Serialize};
 use super::history::{History, Line};
 use super::lines;
 use super::listing::Listing;
+use super::sources::{self, Mask};
 use crate::ops::context::{Context, Outcome, POLL_INTERVAL, instant};
 use crate::ops::event::Event;
-use crate::ops::instances::{self, container, has_ended, process};
+use crate::ops::instances::{self, container, has_ended};
 
 /// Logs that are read at once.
 const AT_ONCE: usize = 8;
@@ -51,7 +53,7 @@ impl Entry {
 /// Which lines are wanted.
 #[derive(Debug, Default)]
 pub struct Query {
-    /// Only those of this process type.
+    /// Only those of this process type or add-on.
     pub process: Option<String>,
     /// Also those to come, from new instances too.
     pub follow: bool,
@@ -74,11 +76,13 @@ struct Cursor {
     latest: Option<Timestamp>,
     /// The time of the last new line of the present answer.
     reading: Option<Timestamp>,
+    /// The step of the last crash that was shown.
+    crash: u64,
 }
 
 impl Cursor {
     fn after(latest: Option<Timestamp>) -> Self {
-        Self { latest, reading: None }
+        Self { latest, reading: None, crash: 0 }
     }
 
     /// Where the next answer is to begin.
@@ -114,11 +118,17 @@ pub async fn of_instances<F: Future<Output = Outcome>>(
     emit: impl Fn(Entry) -> F,
 ) -> Outcome {
     let asleep = instances::asleep(&ctx.app().await?).filter(|_| query.process.as_deref().is_none_or(|it| it == WEB));
-    let pods = instances::list(ctx, query.process.as_deref()).await?;
+    let pods = sources::list(ctx, query.process.as_deref()).await?;
+    let mask = Mask::of(ctx, &pods).await?;
+    let emit = |entry| emit(mask.apply(entry));
     if let Some(why) = asleep {
         ctx.emit(Event::Notice(format!("Note: {why}")));
     } else if pods.is_empty() {
         ctx.emit(Event::Notice(match &query.process {
+            Some(process) if process == log_lines::router::PROCESS => {
+                "Failed and slow requests are only in the stored logs. Search them with a start time, such as --since 2h."
+                    .into()
+            }
             Some(process) => format!("No instance of \"{process}\" runs. `bko-install app ps` lists those that do."),
             None => "No instance runs. If a release has failed, `bko-install app info` shows its last lines.".into(),
         }));
@@ -144,7 +154,9 @@ pub(super) async fn resume<F: Future<Output = Outcome>>(
     after: impl Fn(&str) -> Option<Timestamp>,
     emit: impl Fn(Entry) -> F,
 ) -> Outcome {
-    let pods = instances::list(ctx, query.process.as_deref()).await?;
+    let pods = sources::list(ctx, query.process.as_deref()).await?;
+    let mask = Mask::of(ctx, &pods).await?;
+    let emit = |entry| emit(mask.apply(entry));
     let cursors = Vec::from_iter(pods.iter().map(|(_, pod)| Cursor::after(after(&pod.name_any()))));
     follow(ctx, query, pods, cursors, &emit).await
 }
@@ -167,17 +179,24 @@ async fn history(ctx: &Context, name: &str, pod: &Pod, query: &Query, room: usiz
     let params = LogParams { tail_lines, since_time: cursor.second(), ..LogParams::default() };
     let mut statuses = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     let has_restarted = statuses.any(|status| status.restart_count > 0);
+    let crashes = sources::crashes(ctx, pod, 0, query.since).await;
+    cursor.crash = crashes.last().map_or(0, |note| note.step);
+    let mut crashes = VecDeque::from_iter(crashes.into_iter().map(|note| (note.time, note.text)));
     for &previous in if has_restarted { &[true, false][..] } else { &[false] } {
         let mut log = cursor.read(ctx, pod, LogParams { previous, ..params.clone() });
         while let Some(line) = log.next().await {
             match line.map_err(|failure| failure.error) {
-                Ok(line) => kept.push(line),
+                Ok(line) => {
+                    let earlier = crashes.iter().take_while(|(time, _)| *time <= line.0).count();
+                    crashes.drain(..earlier).chain([line]).for_each(|line| kept.push(line));
+                }
                 Err(Some(why)) if !previous => ctx.warn(format!("{name}: {why}")),
                 // The node may have removed it.
                 Err(_) => {}
             }
         }
     }
+    crashes.into_iter().for_each(|line| kept.push(line));
     if kept.is_cut {
         ctx.warn(format!("{name}: the lines before the last {} KiB are left out", room >> 10));
     }
@@ -193,14 +212,15 @@ async fn follow<F: Future<Output = Outcome>>(
     emit: &impl Fn(Entry) -> F,
 ) -> Outcome {
     let (mut names, mut streams) = (BTreeMap::<String, String>::new(), FuturesUnordered::new());
+    let addon = pods.first().and_then(|(_, pod)| addons::name(pod)).map(str::to_owned);
     loop {
         names.retain(|known, _| pods.iter().any(|(_, pod)| pod.name_any() == *known));
         for (at, (_, pod)) in pods.iter().enumerate() {
             if !names.contains_key(&pod.name_any()) {
                 // An instance keeps its name while it lives.
                 let taken: BTreeSet<_> = names.values().cloned().collect();
-                let free =
-                    (1..=taken.len() + 1).map(|at| format!("{}.{at}", process(pod))).find(|name| !taken.contains(name));
+                let process = log_lines::process(pod).unwrap_or_default();
+                let free = (1..=taken.len() + 1).map(|at| format!("{process}.{at}")).find(|name| !taken.contains(name));
                 let (name, pod) = (free.unwrap_or_default(), pod.clone());
                 let cursor = cursors.get(at).copied().unwrap_or_default();
                 names.insert(pod.name_any(), name.clone());
@@ -211,7 +231,10 @@ async fn follow<F: Future<Output = Outcome>>(
         let mut next = pin!(async {
             let last = instant();
             tokio::time::sleep(4 * POLL_INTERVAL).await;
-            query.listing.after(last, ctx, query.process.as_deref()).await
+            match &addon {
+                Some(name) => sources::servers(ctx, name).await,
+                None => query.listing.after(last, ctx, query.process.as_deref()).await,
+            }
         });
         pods = loop {
             tokio::select! {
@@ -226,24 +249,28 @@ async fn follow<F: Future<Output = Outcome>>(
 async fn while_it_lives<F: Future<Output = Outcome>>(
     ctx: &Context,
     name: String,
-    pod: Pod,
+    mut pod: Pod,
     mut cursor: Cursor,
     emit: &impl Fn(Entry) -> F,
 ) -> Outcome {
-    let mut is_last = has_ended(&pod);
+    let since = cursor.latest;
     loop {
+        for note in sources::crashes(ctx, &pod, cursor.crash, since).await {
+            cursor.crash = note.step;
+            emit(Entry::new(&name, &pod, (note.time, note.text))).await?;
+        }
         let since_time = cursor.second();
         let mut log = cursor.read(ctx, &pod, LogParams { follow: true, since_time, ..LogParams::default() });
         while let Some(Ok(line)) = log.next().await {
             emit(Entry::new(&name, &pod, line)).await?;
         }
-        if is_last {
+        if has_ended(&pod) {
             return Ok(());
         }
         tokio::time::sleep(4 * POLL_INTERVAL).await;
         match ctx.get::<Pod>(&pod.name_any()).await {
             Ok(None) => return Ok(()),
-            Ok(Some(pod)) => is_last = has_ended(&pod),
+            Ok(Some(live)) => pod = live,
             Err(_) => {}
         }
     }

@@ -147,7 +147,7 @@ fn apps_soak() -> Vec<Stage> {
         ["apps_node-dumps", "apps_node-proofs", "apps_node-wayback", "apps_node-archives",
          "apps_node-browser", "apps_node-journey", "apps_node-django", "apps_node-schedules", "apps_node-uploads",
          "apps_node-verify", "apps_node-notify", "apps_node-previews",
-         "apps_node-preview_data"],
+         "apps_node-preview_data", "apps_node-causes"],
     );
     let main = Tier { environment: vec![("BKO_HALF", "shared")], ..tier("apps_node") };
     let mut first = Vec::from(first.map(alone));

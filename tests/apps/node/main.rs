@@ -8,6 +8,7 @@ mod addons;
 mod archives;
 mod browser;
 mod calls;
+mod causes;
 mod checks;
 mod console;
 mod crowd;
@@ -99,6 +100,7 @@ fn main() -> ExitCode {
         test!(sites::the_edge_does_what_sites_need).limit(limit).guard().serial().only_in(Part::Soak),
         test!(django::an_app_from_heroku_signs_a_user_in).limit(limit).guard().serial().only_in(Part::Soak),
         test!(schedules::no_run_hangs_or_fails_unseen).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(causes::a_developer_finds_six_faults_after_a_deploy).limit(limit).guard().serial().only_in(Part::Soak),
         test!(uploads::a_browser_uses_a_bucket).limit(limit).guard().serial().only_in(Part::Soak),
         test!(checks::a_check_looks_like_a_visitor).limit(limit).guard().serial().only_in(Part::Soak),
         test!(console::people_sign_in_to_the_console_and_to_apps).guard().serial().only_in(Part::Soak),

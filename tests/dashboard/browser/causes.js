@@ -1,0 +1,30 @@
+// A developer finds the causes of past faults on the log page. `tests/apps/node/causes.rs` has planted them.
+
+import { given, mentions, tell } from "./kit/story.js";
+import { Visitor } from "./kit/visitor.js";
+
+/** @type {Visitor} */
+let dana;
+
+/** PostgreSQL puts two spaces after a line's severity. @param {string} text */
+const squeezed = (text) => text.replace(/\s+/g, " ");
+
+await tell({
+  async "the last hour has every cause"() {
+    // The certificate is of the test's own authority.
+    dana = await Visitor.of(given.url, { ignoreHTTPSErrors: true });
+    await dana.open(`/apps/${given.app}/logs`);
+    await dana.submit("Sign in", { email: given.email, password: given.password });
+    await dana.follow("Last hour");
+    const log = squeezed(await dana.text());
+    for (const [, texts] of given.causes) mentions(log, ...texts.map(squeezed));
+    await dana.check();
+  },
+
+  async "each source has its own causes"() {
+    for (const [source, texts] of given.causes) {
+      await dana.open(`/apps/${given.app}/logs?since=1h&of=${source}`);
+      mentions(squeezed(await dana.text()), ...texts.map(squeezed));
+    }
+  },
+});

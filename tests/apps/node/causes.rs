@@ -28,13 +28,7 @@ const CAUSES: [(&str, &[&str]); 5] = [
             "Instance crashed: ran out of memory (limit 64Mi)",
         ],
     ),
-    (
-        "router",
-        &[
-            "path=\"/cgi-bin/checkout\" status=502",
-            "path=\"/cgi-bin/report\" status=200",
-        ],
-    ),
+    ("router", &["path=\"/cgi-bin/checkout\" status=502", "path=\"/cgi-bin/report\" status=200"]),
     ("db", &["ERROR:  deadlock detected", "STATEMENT:  SELECT no_such_function"]),
     ("nightly", &["Cron run started", "no space left in the archive", "exited with code 7"]),
     ("release", &["Release v1 started", "Release v1 is live", "Release v2 started", "Release v2 is live"]),
@@ -91,6 +85,7 @@ async fn begin(world: &World) -> Result<()> {
     let script =
         format!("bko-install app create {APP}; bko-install members set {DEVELOPER}@example.org developer -a {APP}");
     as_admin(world, &script).await?;
+    as_developer(world, "bko-install app pg create db --size shared-m").await?;
     deploy(world).await?;
     prints(world, &request("/"), &["status 200"]).await.map(drop)
 }
@@ -117,7 +112,10 @@ async fn plant_faults(world: &World) -> Result<()> {
 async fn database_password(world: &World) -> Result<String> {
     let script = format!("kubectl -n app-{APP} get secret db-app -o jsonpath='{{.data.password}}' | base64 -d");
     let password = world.sh("", &script).await?;
-    mentions(&world.sh("", &format!("kubectl -n app-{APP} logs -l shpyrd.io/postgres=db --tail=-1")).await?, &[&password])?;
+    mentions(
+        &world.sh("", &format!("kubectl -n app-{APP} logs -l shpyrd.io/postgres=db --tail=-1")).await?,
+        &[&password],
+    )?;
     Ok(password)
 }
 
@@ -138,10 +136,15 @@ async fn replace_forwarder(world: &World) -> Result<()> {
 }
 
 async fn stored_logs(world: &World) -> Result<()> {
+    let exits = ["web of v1 exited with code 3", "web of v1 ran out of memory (limit 64Mi)"];
+    mentions(&as_developer(world, "bko-install app releases 1").await?, &exits)?;
     for (process, texts) in CAUSES {
         let log = prints(world, &format!("bko-install app logs --since 1h -p {process}"), texts).await?;
         let is_once = texts.iter().all(|text| log.matches(text).count() == 1);
-        ensure!(is_once && texts.iter().is_sorted_by_key(|text| log.find(text)), "want {texts:?} once, in order:\n{log}");
+        ensure!(
+            is_once && texts.iter().is_sorted_by_key(|text| log.find(text)),
+            "want {texts:?} once, in order:\n{log}"
+        );
     }
     let log = as_developer(world, "bko-install app logs --since 1h").await?;
     ensure!(!log.contains(&database_password(world).await?), "the stored log has the database's password");

@@ -616,7 +616,7 @@ spec:
               x-kubernetes-validations:
                 - message: "set source or image, not both"
                   rule: "!(has(self.source) && has(self.image))"
-                - message: "id cannot change: it names the project's images"
+                - message: "id cannot be changed, because the project's images are named after it"
                   rule: "has(self.id) ? has(oldSelf.id) && self.id == oldSelf.id : !has(oldSelf.id)"
             status:
               description: "The state of an App."
@@ -796,6 +796,50 @@ spec:
                   format: "int64"
                   minimum: 0
                   type: "integer"
+                exits:
+                  items:
+                    description: "One exit of an instance."
+                    properties:
+                      at:
+                        description: "When it exited."
+                        format: "date-time"
+                        type: "string"
+                      exitCode:
+                        description: "The exit code."
+                        format: "int32"
+                        type: "integer"
+                      memoryLimit:
+                        description: "The instance's memory limit, if it ran out of memory."
+                        type: "string"
+                      message:
+                        description: "The cause for people, such as `exited with code 3`."
+                        type: "string"
+                      pod:
+                        description: "The instance's pod."
+                        type: "string"
+                      process:
+                        description: "The instance's process type."
+                        type: "string"
+                      reason:
+                        description: "Kubernetes' reason, such as `OOMKilled`, `Evicted`, `Error` or `Completed`."
+                        type: "string"
+                      release:
+                        description: "The release that the instance ran."
+                        format: "int64"
+                        minimum: 0
+                        type: "integer"
+                      signal:
+                        description: "The signal that the exit code stands for, such as `SIGSEGV`."
+                        type: "string"
+                    required:
+                      - "at"
+                      - "exitCode"
+                      - "message"
+                      - "pod"
+                      - "process"
+                      - "reason"
+                    type: "object"
+                  type: "array"
                 failure:
                   description: "The last release that failed."
                   properties:
@@ -829,7 +873,7 @@ spec:
                     - "release"
                   type: "object"
                 hint:
-                  description: "What to do about instances of the live release that fail."
+                  description: "What to do about instances of the live release that fail, or about new ones that do not open their port."
                   type: "string"
                 image:
                   description: "What `spec.image` was resolved to."
@@ -1171,6 +1215,9 @@ spec:
                             description: "When the next run is due."
                             format: "date-time"
                             type: "string"
+                          paused:
+                            description: "Whether the schedule is paused, so that only `app schedules run` starts a run."
+                            type: "boolean"
                           running:
                             description: "The run that is under way."
                             properties:
@@ -1408,7 +1455,7 @@ spec:
                   type: "string"
                   maxLength: 32
                   x-kubernetes-validations:
-                    - message: "want a size of at least 1Mi, such as 5Gi"
+                    - message: "expected a size of at least 1Mi, such as 5Gi"
                       rule: "isQuantity(self) && quantity(self).isGreaterThan(quantity('1000000'))"
                 storageClass:
                   description: "Its StorageClass. Default: the cluster's."
@@ -1417,11 +1464,11 @@ spec:
                 - "size"
               type: "object"
               x-kubernetes-validations:
-                - message: "storageClass cannot change: make a new volume"
+                - message: "storageClass cannot be changed: create a new volume"
                   rule: "has(self.storageClass) ? has(oldSelf.storageClass) && self.storageClass == oldSelf.storageClass : !has(oldSelf.storageClass)"
-                - message: "accessMode cannot change: make a new volume"
+                - message: "accessMode cannot be changed: create a new volume"
                   rule: "has(self.accessMode) ? has(oldSelf.accessMode) && self.accessMode == oldSelf.accessMode : !has(oldSelf.accessMode)"
-                - message: "fromSnapshot cannot change: make a new volume"
+                - message: "fromSnapshot cannot be changed: create a new volume"
                   rule: "has(self.fromSnapshot) ? has(oldSelf.fromSnapshot) && self.fromSnapshot == oldSelf.fromSnapshot : !has(oldSelf.fromSnapshot)"
             status:
               description: "The state of a volume."
@@ -1522,11 +1569,11 @@ spec:
           title: "Volume"
           type: "object"
           x-kubernetes-validations:
-            - message: "the name has at most 59 characters"
+            - message: "the name must have at most 59 characters"
               rule: "size(self.metadata.name) <= 59"
             - message: "a volume cannot shrink"
               rule: "!isQuantity(self.spec.size) || !quantity(self.spec.size).isLessThan(quantity(oldSelf.spec.size)) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase == 'Failed'"
-            - message: "recovery cannot be added or changed, nor removed while it is under way: restore under a new name"
+            - message: "recovery cannot be added or changed, or removed during a restore: restore under a new name"
               rule: "has(self.spec.recovery) ? self.spec.recovery.from == self.metadata.name || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase != 'Restoring'"
       served: true
       storage: true
@@ -1692,7 +1739,7 @@ spec:
                 - "source"
               type: "object"
               x-kubernetes-validations:
-                - message: "the spec cannot change: deploy again"
+                - message: "the spec cannot be changed: deploy again"
                   rule: "self == oldSelf"
             status:
               description: "The state of a build."
@@ -1702,6 +1749,23 @@ spec:
                   format: "int64"
                   minimum: 0
                   type: "integer"
+                commit:
+                  description: "The commit that was built, if the source is a Git repository or was pushed."
+                  properties:
+                    author:
+                      description: "The author's name as the commit states it, up to 100 characters. It is not verified."
+                      type: "string"
+                    id:
+                      description: "The commit's hash."
+                      type: "string"
+                    subject:
+                      description: "The first line of the commit's message, up to 200 characters."
+                      type: "string"
+                  required:
+                    - "author"
+                    - "id"
+                    - "subject"
+                  type: "object"
                 conditions:
                   description: "`Ready`."
                   items:
@@ -2496,7 +2560,7 @@ spec:
                 - "reason"
               type: "object"
               x-kubernetes-validations:
-                - message: "the spec cannot change: deploy again"
+                - message: "the spec cannot be changed: deploy again"
                   rule: "self == oldSelf"
             status:
               description: "The state of a release."
@@ -3164,7 +3228,7 @@ spec:
                 - "number"
               type: "object"
               x-kubernetes-validations:
-                - message: "the spec cannot change: deploy again"
+                - message: "the spec cannot be changed: deploy again"
                   rule: "self == oldSelf"
             status:
               description: "The state of a rehearsal."
@@ -3754,13 +3818,13 @@ spec:
           title: "Postgres"
           type: "object"
           x-kubernetes-validations:
-            - message: "the name has at most 40 small letters, digits and inner hyphens, with a letter first"
+            - message: "the name must start with a letter and have at most 40 lowercase letters, digits and inner hyphens"
               rule: "self.metadata.name.matches('^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$')"
-            - message: "the major version cannot change here: name the one in status.version, or run `app pg upgrade NAME --version N`"
+            - message: "the major version cannot be changed here: use the version in status.version, or run `app pg upgrade NAME --version N`"
               rule: "!has(self.spec.version) || self.spec.version == '' || !has(oldSelf.status) || !has(oldSelf.status.version) || self.spec.version == oldSelf.status.version"
-            - message: "the provider cannot change: run `app pg backup NAME`, then `app pg restore NAME --as NEW`"
+            - message: "the provider cannot be changed: run `app pg backup NAME`, then `app pg restore NAME --as NEW`"
               rule: "!has(self.spec.provider) || self.spec.provider == 'auto' || !has(oldSelf.status) || !has(oldSelf.status.provider) || self.spec.provider == oldSelf.status.provider"
-            - message: "recovery cannot be added or changed, nor removed while it is under way: a restore makes a new database"
+            - message: "recovery cannot be added or changed, or removed during a restore: a restore creates a new database"
               rule: "has(self.spec.recovery) ? self.spec.recovery.from == self.metadata.name || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase in ['Ready', 'Failed']"
       served: true
       storage: true
@@ -3848,9 +3912,9 @@ spec:
                   type: "string"
               type: "object"
               x-kubernetes-validations:
-                - message: "engine cannot change: make a new one"
+                - message: "engine cannot be changed: create a new Redis"
                   rule: "(has(self.engine) && self.engine == 'redis') == (has(oldSelf.engine) && oldSelf.engine == 'redis')"
-                - message: "persistent cannot change: make a new one"
+                - message: "persistent cannot be changed: create a new Redis"
                   rule: "(has(self.persistent) && self.persistent) == (has(oldSelf.persistent) && oldSelf.persistent)"
               default: {}
             status:
@@ -3965,9 +4029,9 @@ spec:
           title: "Redis"
           type: "object"
           x-kubernetes-validations:
-            - message: "the name has at most 40 small letters, digits and inner hyphens, with a letter first"
+            - message: "the name must start with a letter and have at most 40 lowercase letters, digits and inner hyphens"
               rule: "self.metadata.name.matches('^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$')"
-            - message: "recovery cannot be added or changed, nor removed while it is under way: restore under a new name"
+            - message: "recovery cannot be added or changed, or removed during a restore: restore under a new name"
               rule: "has(self.spec.recovery) ? self.spec.recovery.from == self.metadata.name || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase != 'Restoring'"
       served: true
       storage: true
@@ -4063,9 +4127,9 @@ spec:
                   type: "boolean"
               type: "object"
               x-kubernetes-validations:
-                - message: "Garage keeps no old versions: remove versioning"
+                - message: "buckets do not support versioning: remove versioning"
                   rule: "!has(self.versioning) || !self.versioning"
-                - message: "secretName cannot change"
+                - message: "secretName cannot be changed"
                   rule: "has(self.secretName) ? has(oldSelf.secretName) && self.secretName == oldSelf.secretName : !has(oldSelf.secretName)"
               default: {}
             status:
@@ -4203,9 +4267,9 @@ spec:
           title: "ObjectBucket"
           type: "object"
           x-kubernetes-validations:
-            - message: "the name has at most 40 small letters, digits and inner hyphens, with a letter first"
+            - message: "the name must start with a letter and have at most 40 lowercase letters, digits and inner hyphens"
               rule: "self.metadata.name.matches('^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$')"
-            - message: "recovery cannot be added or changed, nor removed while it is under way: restore under a new name"
+            - message: "recovery cannot be added or changed, or removed during a restore: restore under a new name"
               rule: "has(self.spec.recovery) ? self.spec.recovery.from == self.metadata.name || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase != 'Restoring'"
       served: true
       storage: true
@@ -4262,9 +4326,9 @@ spec:
                 - "url"
               type: "object"
               x-kubernetes-validations:
-                - message: "url has no user or password: put a header Authorization into headersFrom"
+                - message: "url must not contain a user or password: put an Authorization header into headersFrom"
                   rule: "!self.url.matches('^[^/]*//[^/?#]*@')"
-                - message: "format is json, loki or betterstack for HTTP, and syslog or syslog-lines for syslog"
+                - message: "format must be json, loki or betterstack for HTTP, and syslog or syslog-lines for syslog"
                   rule: "!has(self.format) || self.format.startsWith('syslog') == self.url.startsWith('syslog')"
             status:
               description: "The state of a drain."

@@ -104,10 +104,10 @@ async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Resu
     let hook = format!("{}/api/hooks/{NAME}", console.url);
     ensure!(connected["connection"]["branch"] == "trunk" && connected["webhook"] == hook, "{connected}");
     ensure!(connected["submitted"]["handle"].is_string() && !connected.to_string().contains(token), "{connected}");
-    let status = shows(&first, "Build 1 is under way").await?;
+    let status = shows(&first, "Build 1 is in progress").await?;
     ensure!(status["status"] == "pending", "{status}");
     cancel().await?;
-    shows(&first, "Build 1 was cancelled or overtaken").await?;
+    shows(&first, "Build 1 was cancelled or superseded").await?;
 
     becomes(console, &push("api/main.go").await?, "Unchanged").await?;
     let is_heard = async || dana.get(PATH).await?["notifiedAt"].as_str().map(str::to_owned).context("it is not");
@@ -125,7 +125,7 @@ async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Resu
     let run = async |code: i32, words: &str| {
         terminal.exits(code, &format!("app {words} -a {NAME} --kubeconfig {kubeconfig}")).await
     };
-    mentions(&run(0, "connect").await?, &["trunk", &hook, "is not built: its check \"test\" has not passed"])?;
+    mentions(&run(0, "connect").await?, &["trunk", &hook, "is not built: the commit's check \"test\" did not pass"])?;
     ensure!(project.list("Build", "").await?.len() == 1, "a commit was built that should not be");
     gitea("POST", &format!("statuses/{second}"), json!({"context": "test", "state": "success"})).await?;
     project.until("Build", "monorepo-b2", "/spec/revision", json!(second)).await?;
@@ -133,9 +133,9 @@ async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Resu
     let image = project.image("1").await?;
     mentions(&run(0, &format!("deploy --image {image}")).await?, &["no longer deploy the app"])?;
     ensure!(dana.get(PATH).await?["status"]["state"] == "Paused");
-    mentions(&run(0, "info").await?, &["pushes do not deploy the app"])?;
+    mentions(&run(0, "info").await?, &["automatic deploys are paused"])?;
     mentions(&run(0, "connect --resume --no-wait").await?, &["Each push to trunk deploys"])?;
-    shows(&second, "Build 3 is under way").await?;
+    shows(&second, "Build 3 is in progress").await?;
     cancel().await?;
     let hooks = gitea("GET", "hooks", Value::Null).await?;
     ensure!(hooks.as_array().map(Vec::len) == Some(1) && hooks[0]["config"]["url"] == hook, "{hooks}");
@@ -147,7 +147,7 @@ async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Resu
     gitea("POST", "branches", json!({"new_branch_name": "release/1.0"})).await?;
     let linked =
         run(0, &format!("connect {url} --forge forgejo --branch release/1.0 --stored-token --no-deploy")).await?;
-    mentions(&linked, &["(forgejo)", "release/1.0", "pushes do not deploy the app", &hook])?;
+    mentions(&linked, &["(forgejo)", "release/1.0", "automatic deploys are paused", &hook])?;
     ensure!(dana.get(PATH).await?["follows"] == false && project.list("Build", "").await?.len() == 3);
     let trail = console.admin.get("/api/projects/monorepo/audit?action=connect").await?;
     ensure!(column(&trail, "outcome").contains(&"ok"), "{trail}");
@@ -166,7 +166,7 @@ async fn a_connection_is_refused_with_its_cause(cluster: Arc<Cluster>) -> Result
     for (asked, why, want) in [
         (json!({"url": url, "token": "canary-wrong"}), (400, "Invalid"), "forge: "),
         (json!({"url": url, "forge": "gitea"}), (400, "Invalid"), "has no token"),
-        (json!({"url": url, "forge": "gitea", "watch": ["../outside"]}), (400, "Invalid"), "is no pattern"),
+        (json!({"url": url, "forge": "gitea", "watch": ["../outside"]}), (400, "Invalid"), "is not a valid pattern"),
         (json!({"url": url, "forge": "gitea", "previews": true}), (403, "Forbidden"), "only an admin"),
         (json!({"url": url, "forge": "gitea", "token": "canary-wrong"}), (409, "Refused"), "answered 401"),
         (json!({"url": far, "forge": "gitea", "token": "canary-wrong"}), (409, "Refused"), "private"),

@@ -269,9 +269,9 @@ fn what_is_missing_or_wrong_is_refused_with_its_fix() {
         ("apps.registry.clusterIP=10.96.0.0/24", "an address such as 10.96.0.50"),
         ("apps.nodes.crioPath=/", "a folder such as"),
         ("apps.sizes={big: {cpu: '4'}}", "memory"),
-        ("apps.defaultSize=huge", "apps.defaultSize: there is no size \"huge\""),
-        ("apps.quota={pods: many}", "apps.quota.pods: want a quantity"),
-        ("apps.routing.mode=ingress", "apps.routing.domain: is needed"),
+        ("apps.defaultSize=huge", "apps.defaultSize: the size \"huge\" does not exist"),
+        ("apps.quota={pods: many}", "apps.quota.pods: expected a quantity"),
+        ("apps.routing.mode=ingress", "apps.routing.domain: is required"),
     ] {
         let said = embedded("apps", &[value]).and_then(|rendered| (FAMILY.validate)(&rendered)).unwrap_err();
         assert!(said.to_string().contains(fix), "{value}: {said}");
@@ -286,8 +286,8 @@ fn a_closed_default_needs_the_sign_in() {
     };
     assert!(checked("apps.routing.mode=edge").is_ok());
     for (other, fix) in [
-        ("apps.routing.mode=none", "apps.defaultAccess: only the edge has a sign-in"),
-        ("console.database.enabled=false", "apps.defaultAccess: nobody can sign in"),
+        ("apps.routing.mode=none", "apps.defaultAccess: sign-in requires the platform's edge"),
+        ("console.database.enabled=false", "apps.defaultAccess: sign-in requires a database"),
         ("console.enabled=false", "console.enabled"),
     ] {
         let said = checked(other).unwrap_err();
@@ -307,13 +307,13 @@ fn the_address_is_inside_the_service_range_and_free_or_a_free_one_is_named() {
     for (ranges, services, verdict, says) in [
         (usual(), headless(), Ok, "and free"),
         (ranges(&["fd00::/108", "10.96.0.0/24"]), headless(), Ok, "and free"),
-        (Listed::Unserved, held("bko-apps", "registry", "10.96.0.50"), Ok, "is the registry's"),
+        (Listed::Unserved, held("bko-apps", "registry", "10.96.0.50"), Ok, "belongs to the registry"),
         (usual(), held("shop", "registry", "10.96.0.50"), Fail, "--set apps.registry.clusterIP=10.96.0.51"),
         (ranges(&["10.43.0.0/16"]), headless(), Fail, "--set apps.registry.clusterIP=10.43.0.50"),
         (ranges(&["10.43.0.0/16"]), held("bko-apps", "registry", "10.43.7.7"), Fail, "clusterIP=10.43.7.7"),
         (ranges(&["10.96.0.0/27"]), headless(), Fail, "clusterIP=10.96.0.11"),
         (ranges(&["fd00::/108"]), headless(), Fail, "clusterIP=fd00::32"),
-        (Listed::Unserved, headless(), Warn, "shows no ServiceCIDR"),
+        (Listed::Unserved, headless(), Warn, "has no ServiceCIDR"),
         (Listed::Forbidden, headless(), Warn, "list servicecidrs"),
         (usual(), Listed::Forbidden, Warn, "list services"),
     ] {

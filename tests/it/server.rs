@@ -59,7 +59,7 @@ fn a_domain_gets_acme_and_an_address_alone_gets_names_and_the_platforms_authorit
         (&[ADDRESS, DOMAIN, "edge.certificates.acme.acceptTerms=false"], own, Issuer::Platform, "cluster ca"),
         (&[ADDRESS, DOMAIN, "edge.certificates.certManager.name=corp"], own, Issuer::CertManager, "80 and 443"),
         (&[ADDRESS], spelled, Issuer::Platform, "browsers warn"),
-        (&[ADDRESS, "edge.certificates.issuer=acme"], spelled, Issuer::Acme, "a free service of others"),
+        (&[ADDRESS, "edge.certificates.issuer=acme"], spelled, Issuer::Acme, "a free third-party service"),
         (&["edge.publicAddress=10.0.0.7"], "10-0-0-7.sslip.io", Issuer::Platform, "--set edge.publicAddress="),
         (&["edge.publicAddress=2001:db8::"], "2001-db8-0-0-0-0-0-0.sslip.io", Issuer::Platform, "browsers warn"),
         (&[ADDRESS, "edge.hostPorts=false"], "apps.localhost", Issuer::Platform, "port-forward"),

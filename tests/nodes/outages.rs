@@ -229,5 +229,5 @@ async fn init_without(world: &World, dead: &str) -> Result<()> {
     // Its one complaint names the node.
     let checked = world.exits(1, "", "bko-install cluster check").await?;
     let (silent, unchecked) = (format!("node \"{dead}\""), format!("not checked on node {dead}"));
-    mentions(&checked, &["available on 3 of 4 nodes", &silent, &unchecked, "answers the pulls of nodes", ", 1 failed"])
+    mentions(&checked, &["available on 3 of 4 nodes", &silent, &unchecked, "can pull from", ", 1 failed"])
 }

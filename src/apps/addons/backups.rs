@@ -148,12 +148,16 @@ impl Metrics {
         let metrics = Self { data: crate::volume_backups::Metrics::register(registry), ..Self::default() };
         let Self { last_success, failed, due, last_base, log_failed, .. } = metrics.clone();
         let name = "bko_apps_database_backup_last_success_timestamp_seconds";
-        registry.register(name, "When the newest proved backup of a database was begun", last_success);
-        registry.register("bko_apps_database_backup_failed", "Whether its last backup has failed", failed);
-        registry.register("bko_apps_database_backup_due_timestamp_seconds", "When its next good one is due", due);
+        registry.register(name, "When the newest verified backup of a database started", last_success);
+        registry.register("bko_apps_database_backup_failed", "Whether the last backup of a database failed", failed);
+        registry.register(
+            "bko_apps_database_backup_due_timestamp_seconds",
+            "When the next successful backup of a database is due",
+            due,
+        );
         let name = "bko_apps_database_base_last_success_timestamp_seconds";
-        registry.register(name, "When the newest proved base of its log was begun", last_base);
-        let help = "Whether its log is not being stored, has an open gap, or its last base has failed";
+        registry.register(name, "When the newest verified base backup of a database started", last_base);
+        let help = "Whether the write-ahead log is not being archived or has a gap, or the last base backup failed";
         registry.register("bko_apps_database_log_failed", help, log_failed);
         metrics
     }

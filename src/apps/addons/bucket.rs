@@ -66,7 +66,11 @@ async fn serve(pass: &mut Pass<'_>, wanted: &ObjectBucket, status: &mut BucketSt
             let made = store.create().await?;
             status.measured_at = None;
             if secret.is_some() && awaited.is_none() {
-                pass.event(true, "MadeAgain", "Garage did not have this bucket any more, so it was made again, empty");
+                pass.event(
+                    true,
+                    "MadeAgain",
+                    "the bucket was missing from the storage server (Garage), so it was recreated empty",
+                );
             }
             made
         }
@@ -80,7 +84,7 @@ async fn serve(pass: &mut Pass<'_>, wanted: &ObjectBucket, status: &mut BucketSt
     browsers::unserved(&wanted.spec, pass.config).map_or(Ok(()), Err)?;
     bucket::publish(pass, wanted, status, &key, store.endpoint())?;
     bucket::measure(status, found.usage, wanted.metadata.generation, pass.now);
-    Ok(awaited.unwrap_or(State::new(Phase::Ready, "Ready", "its key opens it")))
+    Ok(awaited.unwrap_or(State::new(Phase::Ready, "Ready", "the bucket is accessible with its key")))
 }
 
 /// Whether the project has kept a key of the bucket. A later project of its name has none.
@@ -113,7 +117,7 @@ async fn leave(pass: &mut Pass<'_>, deleted: &ObjectBucket) -> Option<State> {
     match is_done {
         Ok(false) => {
             pass.again(Duration::from_secs(1));
-            Some(State::new(Phase::Deleting, "Emptying", "its objects are being deleted"))
+            Some(State::new(Phase::Deleting, "Emptying", "the bucket's objects are being deleted"))
         }
         Err(problem) if was_made && may_wait => Some(State { phase: Phase::Deleting, ..problem }),
         Err(State { message: error, .. }) => {

@@ -22,11 +22,12 @@ use crate::context::Context;
 const LIST_TIMEOUT: Duration = Duration::from_secs(120);
 
 const LOCKED: (&str, &str) =
-    ("Locked", "the project's key does not open it; the private key of backup.recipients does");
-const DAMAGED: (&str, &str) = ("Damaged", "it is gone or has another size, or its record cannot be read");
-const UNFINISHED: (&str, &str) = ("Unfinished", "its upload is under way, or was cut off");
-const UNRECORDED: (&str, &str) = ("Unrecorded", "it has no record, so it cannot be restored");
-const NEWER: (&str, &str) = ("Newer", "a later release wrote it");
+    ("Locked", "the project's key cannot decrypt this backup; use the private key of backup.recipients");
+const DAMAGED: (&str, &str) =
+    ("Damaged", "the backup's file is missing or has the wrong size, or its record cannot be read");
+const UNFINISHED: (&str, &str) = ("Unfinished", "the backup's upload is in progress, or was interrupted");
+const UNRECORDED: (&str, &str) = ("Unrecorded", "the backup has no record, so it cannot be restored");
+const NEWER: (&str, &str) = ("Newer", "the backup was written by a newer version of the platform");
 
 /// The dumps and the log of each database that the project has or had, and the backups of its other data.
 pub(crate) async fn dumps(context: &Context, namespace: &str, seed: &[u8]) -> Result<Listing> {
@@ -45,7 +46,7 @@ pub(crate) async fn dumps(context: &Context, namespace: &str, seed: &[u8]) -> Re
 
 async fn open(context: &Context) -> Result<Place> {
     let config = &context.settings.config.backup;
-    ensure!(!config.url.is_empty(), hinted("the installation has none", "an administrator sets the value backup.url"));
+    ensure!(!config.url.is_empty(), hinted("none is configured", "ask an administrator to set the value backup.url"));
     let name = format!("the Secret {BACKUP_NAMESPACE}/{}", config.secret);
     let secret = context.requests.of::<Secret>(Some(BACKUP_NAMESPACE)).get::<Secret>(&config.secret).await?;
     let data = secret.with_context(|| format!("{name} with the bucket's key is missing"))?.data.unwrap_or_default();
@@ -67,8 +68,8 @@ async fn open(context: &Context) -> Result<Place> {
     let (folder, url) = (Place::s3(&format!("s3://{FOLDER_BUCKET}"), settings)?, &config.url);
     let is_mounted =
         folder.has(MARKER).await.inspect_err(|error| tracing::warn!("cannot read {url}: {}", one_line(error)));
-    let unmounted = format!("the folder {url} is not mounted, or the pod that reads it does not run");
-    ensure!(is_mounted.unwrap_or(false), hinted(unmounted, "`bko-install cluster check` says which"));
+    let unmounted = format!("the folder {url} is not mounted, or the pod that reads it is not running");
+    ensure!(is_mounted.unwrap_or(false), hinted(unmounted, "`bko-install cluster check` shows which"));
     Ok(folder)
 }
 
@@ -139,7 +140,7 @@ async fn judge(place: &Place, record: &Record, secret: &str) -> Result<(&'static
     let how = if about.is_proved {
         "restored into a scratch server and read back"
     } else {
-        "whole, but its proof has failed"
+        "complete, but its verification failed"
     };
     Ok(if opens { (about.state(), format!("{}, {how}", about.proof.contents())) } else { owned(LOCKED) })
 }

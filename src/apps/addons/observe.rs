@@ -27,16 +27,17 @@ pub(crate) async fn observe(context: &Context, kind: AddonKind, addon: &ObjectMe
     };
     let app = space.labels.as_ref().and_then(|labels| labels.get(label::APP));
     let Some(app) = app.filter(|app| namespace(app) == key.namespace) else {
-        let cure = "make the add-on in app-NAME, after `bko-install app create NAME`";
-        let message = format!("the namespace \"{}\" is no project: {cure}", key.namespace);
+        let cure = "run `bko-install app create NAME`, and create the add-on in the namespace app-NAME";
+        let message = format!("the namespace \"{}\" is not a project: {cure}", key.namespace);
         return Err(Stop::Refused(State::failed("NoAccess", message)));
     };
     let reader = Reader { context, namespace: &key.namespace };
     match reader.project(kind, addon, app).await {
         Ok(project) => Ok(Project { new_password: password()?, is_preview, ..project }),
         Err(error) if error.code() == Some(403) => {
-            let cure = format!("run `bko-install app create {app}`, which changes nothing that runs");
-            let message = format!("the controller lacks rights in the namespace \"{}\": {cure}", key.namespace);
+            let cure = format!("run `bko-install app create {app}`, which does not affect anything that is running");
+            let message =
+                format!("the controller is missing permissions in the namespace \"{}\": {cure}", key.namespace);
             Err(Stop::Refused(State::failed("NoAccess", message)))
         }
         Err(error) => Err(error.into()),
@@ -46,7 +47,7 @@ pub(crate) async fn observe(context: &Context, kind: AddonKind, addon: &ObjectMe
 #[expect(clippy::disallowed_methods, reason = "shell: a password is random")]
 pub(crate) fn password() -> Result<String, Stop> {
     let mut bytes = [0; 24];
-    getrandom::fill(&mut bytes).map_err(|error| Stop::Failed(format!("cannot make a password: {error}")))?;
+    getrandom::fill(&mut bytes).map_err(|error| Stop::Failed(format!("cannot generate a password: {error}")))?;
     Ok(hex::encode(bytes))
 }
 

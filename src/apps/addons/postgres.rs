@@ -31,6 +31,6 @@ impl Addon for Postgres {
 fn certificate(key: &Key) -> Result<Certificate, Stop> {
     let service = names::postgres_service(&key.name);
     let made = rcgen::generate_simple_self_signed([names::host(&service, &key.namespace), service]);
-    let made = made.map_err(|error| Stop::Failed(format!("cannot make a certificate: {error}")))?;
+    let made = made.map_err(|error| Stop::Failed(format!("cannot generate a certificate: {error}")))?;
     Ok(Certificate { chain: made.cert.pem(), key: made.signing_key.serialize_pem() })
 }

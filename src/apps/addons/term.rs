@@ -88,7 +88,9 @@ async fn follow(server: &Server, caches: &[&Cache<Metadata>]) {
     let mut watch = watches::merge(caches.iter().map(|cache| cache.watch(&server.client, None)).collect());
     while let Some(signal) = watch.next().await {
         if signal == Signal::Forbidden {
-            tracing::error!("the controller lacks rights for add-ons; `bko-install cluster init` restores its roles");
+            tracing::error!(
+                "the controller is missing permissions for add-ons; `bko-install cluster init` restores its roles"
+            );
         }
     }
 }

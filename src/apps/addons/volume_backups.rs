@@ -111,7 +111,7 @@ async fn pass<K: SourceObject>(context: Arc<Context>, key: Key) -> Next {
     reconcile::<K>(&context, &key).await.unwrap_or_else(|stop| {
         if let Stop::Failed(error) | Stop::Refused(State { message: error, .. }) = stop {
             let kind = kind_name(K::KIND);
-            tracing::warn!(object.kind = kind, object.name = %key, error, "cannot see to its backups, trying again");
+            tracing::warn!(object.kind = kind, object.name = %key, error, "cannot manage backups, trying again");
         }
         Next::Retry
     })
@@ -174,7 +174,7 @@ async fn decide(
             Some((write, error)) => observed.refusal = Some(write.failure(error)),
         }
     }
-    Err(Stop::Failed("the API server refuses every plan".into()))
+    Err(Stop::Failed("the API server rejected every update".into()))
 }
 
 /// The first object of a Job that the API server would refuse.

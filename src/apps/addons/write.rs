@@ -82,7 +82,7 @@ fn judge(write: &Request, error: &Error) -> Stop {
     };
     Stop::Refused(match why.split_once(" is forbidden: exceeded quota: ") {
         Some((_, amounts)) => {
-            let why = format!("exceeded quota {amounts}; ask for less, or have the project's quota raised");
+            let why = format!("exceeded quota {amounts}; request less, or ask for a higher project quota");
             State::failed("QuotaExceeded", write.failure(why))
         }
         None => State::failed("WriteRefused", write.failure(why)),

@@ -71,9 +71,9 @@ fn subjects<'a>(restore: &'a Restore<'a>) -> Result<Vec<Subject<'a>>> {
 pub(super) fn closing<'a>(restore: &'a Restore<'a>) -> Option<Closing<'a>> {
     let subjects = subjects(restore);
     let line = match (restore.waits, restore.accepts_empty) {
-        (false, _) => "see how the apps stand",
-        (true, true) => "wait until the apps answer; data that has no backup begins empty",
-        (true, false) => "wait until the apps answer; one whose data has no backup waits for a person",
+        (false, _) => "check the state of the apps",
+        (true, true) => "wait until the apps respond; data that has no backup starts empty",
+        (true, false) => "wait until the apps respond; an app whose data has no backup stays on hold until you decide",
     };
     // The location may have projects although the archive has none.
     let is_needed = !subjects.as_ref().is_ok_and(Vec::is_empty) || restore.contents.location().is_some();
@@ -143,14 +143,14 @@ async fn accept(client: &Client, kind: DataKind, live: &Value) -> Result<bool> {
 impl Subject<'_> {
     /// The subject's progress, from its live object and the states of its project's data.
     fn judge(&self, live: Option<&Value>, data: &[State], has_app: bool) -> Result<Progress> {
-        let Some(live) = live else { return Ok((State::Up, "it was deleted meanwhile".into())) };
+        let Some(live) = live else { return Ok((State::Up, "deleted in the meantime".into())) };
         if let Some(live) = &DataObject::decode(live)? {
             return Ok(if has_app { progress::data(live) } else { progress::data_without_app(live, self.project) });
         }
         let archived: ArchivedStatus = section(self.saved, "status")?;
         Ok(match progress::app(&decode(live)?, data) {
             (state, _) if state != State::Up && archived.live_release.is_none() => {
-                (State::Up, "no release was live when the archive was made".into())
+                (State::Up, "no release was live when the archive was created".into())
             }
             progress => progress,
         })
@@ -159,7 +159,7 @@ impl Subject<'_> {
     /// The subject's line in the report. Data that this restore has left alone gets none.
     fn verdict(self) -> Option<Verdict> {
         let (name, (state, message)) = (self.name, self.progress);
-        let message = if self.is_accepted { "it had no backup, and is empty".to_owned() } else { message };
+        let message = if self.is_accepted { "had no backup, and is empty".to_owned() } else { message };
         (state != State::Up || !message.is_empty()).then_some(Verdict { name, up: state == State::Up, message })
     }
 }

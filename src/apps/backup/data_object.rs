@@ -134,6 +134,6 @@ pub(super) mod tests {
     fn a_malformed_object_is_an_error_and_not_an_object_without_data() {
         let mut volume = in_use(DataKind::Volume);
         volume["status"]["phase"] = 1.into();
-        assert_eq!(DataObject::decode(&volume).err().unwrap().to_string(), "cannot understand the Volume one");
+        assert_eq!(DataObject::decode(&volume).err().unwrap().to_string(), "cannot parse the Volume one");
     }
 }

@@ -85,7 +85,7 @@ impl<'a> Dumps<'a> {
                 _ if database.is_external() => all.not_held.push(format!("{what}, which is external")),
                 (Ok(None), _) => all.not_held.push(format!("{what}, since no database is dumped without backup.url")),
                 (_, None) if self.is_saved_elsewhere => all.failed.push(undumped),
-                (_, None) => all.missed.push(format!("{what}, which has no proved dump yet")),
+                (_, None) => all.missed.push(format!("{what}, which has no verified dump yet")),
                 (Err(why), _) => all.failed.push(format!("{what}, {why}")),
                 (Ok(Some(root)), Some(seed)) => {
                     let folder = dump::folder(namespace, seed, name);
@@ -96,7 +96,9 @@ impl<'a> Dumps<'a> {
                             all.failed.push(undumped);
                         }
                         Ok(Chosen { flaw: None, damage: None, has_proved: false, .. }) if has_log => {
-                            all.not_held.push(format!("{what}, which has no dump yet and comes back from its log"));
+                            all.not_held.push(format!(
+                                "{what}, which has no dump yet and is restored from its write-ahead log"
+                            ));
                         }
                         Ok(chosen) => chosen.add(&location, &folder, project, &what, all)?,
                         // While the whole location is down, the archive cannot be written there either.
@@ -131,7 +133,7 @@ impl<'a> Dumps<'a> {
             let Some(record) = backup.record() else { continue };
             let name = record.name.strip_suffix(DUMP).unwrap_or(&record.name);
             let Ok(about) = About::parse(&record.about) else {
-                chosen.flaw.get_or_insert(format!("this release does not understand its dump {name}"));
+                chosen.flaw.get_or_insert(format!("this version cannot read its dump {name}"));
                 continue;
             };
             if !about.is_proved && !chosen.records.is_empty() {
@@ -140,7 +142,7 @@ impl<'a> Dumps<'a> {
             match verify(location, record, identity).await {
                 Ok(true) => {}
                 Ok(false) => {
-                    chosen.flaw.get_or_insert(format!("the installation's key does not open its dump {name}"));
+                    chosen.flaw.get_or_insert(format!("the installation's key cannot decrypt its dump {name}"));
                     continue;
                 }
                 // After a second failure the location is the likely cause, and each further dump would wait for it.
@@ -156,7 +158,7 @@ impl<'a> Dumps<'a> {
             if about.is_proved {
                 break;
             }
-            chosen.flaw.get_or_insert(format!("its dump {name}, which the archive holds, is unproved"));
+            chosen.flaw.get_or_insert(format!("its dump {name}, which the archive contains, is not verified"));
         }
         Ok(chosen)
     }
@@ -194,10 +196,10 @@ impl Chosen {
         match (self.flaw, self.records.last().filter(|_| self.has_proved)) {
             (None, Some(_)) => {}
             (None, None) if self.damage.is_some() => {}
-            (None, None) => all.missed.push(format!("{what}, which has no proved dump yet")),
-            (Some(flaw), None) => all.missed.push(format!("{what} in a proved dump: {flaw}")),
+            (None, None) => all.missed.push(format!("{what}, which has no verified dump yet")),
+            (Some(flaw), None) => all.missed.push(format!("{what} in a verified dump: {flaw}")),
             (Some(flaw), Some(proved)) => {
-                all.missed.push(format!("{what} in a proved dump later than {:.0}: {flaw}", begun(proved)));
+                all.missed.push(format!("{what} in a verified dump later than {:.0}: {flaw}", begun(proved)));
             }
         }
         for record in self.records {
@@ -234,7 +236,7 @@ pub(super) async fn archived_at(contents: &dyn Contents, project: &str, database
 /// The record of a dump in the archive, and its text.
 async fn record(contents: &dyn Contents, name: &str) -> Result<(Vec<u8>, Record)> {
     let text = entry::read(contents, &format!("{name}{RECORD}"), 1 << 20).await?;
-    let record = json::from_slice(&text).with_context(|| format!("cannot understand the record of {name}"))?;
+    let record = json::from_slice(&text).with_context(|| format!("cannot parse the record of {name}"))?;
     Ok((text, record))
 }
 
@@ -245,13 +247,13 @@ pub(super) async fn put_back(restore: &Restore<'_>, project: &str, name: &str) -
     let named = name.rsplit_once('/').filter(|_| name.starts_with(&own));
     let (folder, file) =
         named.with_context(|| format!("{name:?} is not the name of a dump of the project {project}"))?;
-    let nowhere = hinted("a database is filled from the backup location, and there is none", "set backup.url");
+    let nowhere = hinted("restoring a database needs a backup location, and none is configured", "set backup.url");
     let location = installation.writable_place().await?.ok_or(nowhere)?.below(folder)?;
     let (text, record) = record(contents, name).await?;
     if location.has(file).await? {
         let found = location.read(file).await?.copy_to(&mut tokio::io::sink()).await?;
         let path = location.locate(file);
-        let mismatch = hinted(format!("{path} is not the dump that the archive holds"), "move it away");
+        let mismatch = hinted(format!("{path} differs from the dump in the archive"), "move that file elsewhere");
         ensure!(found == record.digest, mismatch);
         if location.has(&format!("{file}{RECORD}")).await? {
             return Ok(());

@@ -32,6 +32,9 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], known_format: u32) -> Re
         format: u32,
     }
     let Header { format } = json::from_slice(bytes)?;
-    ensure!(format == known_format, hinted("a later release wrote it", "use that release, or a later one"));
+    ensure!(
+        format == known_format,
+        hinted("it was written by a newer version of the platform", "use that version or a later one")
+    );
     Ok(json::from_slice(bytes)?)
 }

@@ -25,7 +25,7 @@ pub(super) const IMAGES: &str = "images/";
 const FORMAT: u32 = 1;
 const LONGEST_LIST: u64 = 16 << 20;
 
-const OFF: &str = "the images of apps: that of each live release is built again from its source";
+const OFF: &str = "the images of apps: each live release is rebuilt from its source";
 const FOREIGN: &str = "the images of other registries, which are pulled again by their digests";
 
 /// The archive's entry with the images of one project.
@@ -109,7 +109,7 @@ pub(super) async fn save(
         };
         match registry.parts(repository, sha256).await.map_err(into_error)? {
             Some(parts) => images.push(Image { what, repository: repository.into(), sha256: sha256.into(), parts }),
-            None => all.missed.push(format!("{what}, which is not whole in the registry")),
+            None => all.missed.push(format!("{what}, which is incomplete in the registry")),
         }
     }
     for image in &images {
@@ -131,19 +131,18 @@ pub(super) async fn save(
 pub(super) async fn steps<'a>(restore: &'a Restore<'a>, name: &str) -> Result<Vec<Step<'a>>> {
     let (installation, contents) = (restore.installation, restore.contents);
     let text = entry::read(contents, name, LONGEST_LIST).await?;
-    let list: List =
-        entry::decode(&text, FORMAT).with_context(|| format!("cannot understand {name} in the archive"))?;
+    let list: List = entry::decode(&text, FORMAT).with_context(|| format!("cannot parse {name} in the archive"))?;
     let step = |image: Image| {
         let (what, stage) = (&image.what, Stage::Stored);
         let why = if !has_registry(installation) {
             "the installation has an external registry"
         } else if !image.blobs().all(|blob| contents.has_blob(&blob)) {
-            "not all its parts lie in blobs/ beside the archive"
+            "some of its parts are missing from blobs/ next to the archive"
         } else {
             let line = format!("put {what} into the registry");
             return Step { line, stage, run: Box::pin(put_back(&installation.client, contents, image)) };
         };
-        let line = format!("leave {what} to be built again if it is gone, since {why}");
+        let line = format!("skip {what}, which is rebuilt if it is missing, because {why}");
         Step { line, stage, run: Box::pin(async { Ok(()) }) }
     };
     Ok(list.images.into_iter().map(step).collect())
@@ -155,12 +154,15 @@ async fn put_back(client: &Client, contents: &dyn Contents, image: Image) -> Res
     let mut lacking = BTreeSet::from_iter(enter().await.map_err(into_error)?);
     for blob in image.blobs().filter(|blob| lacking.remove(&blob.sha256)) {
         let sha256 = &blob.sha256;
-        let without = format!("if blobs/{sha256}-* is damaged, move it away, and the image is built again");
+        let without = format!("if blobs/{sha256}-* is damaged, move it elsewhere, and the image will be rebuilt");
         let put = registry.put(sha256, contents.blob(&blob).await?).await;
         put.map_err(|failure| if failure.hint.is_some() { failure } else { failure.hint(without) })
             .map_err(into_error)?;
     }
-    ensure!(enter().await.map_err(into_error)?.is_empty(), "the registry has collected a part of it meanwhile");
+    ensure!(
+        enter().await.map_err(into_error)?.is_empty(),
+        "the registry's garbage collection removed a part of it in the meantime"
+    );
     Ok(())
 }
 
@@ -211,6 +213,8 @@ mod tests {
     fn the_list_of_a_later_release_is_refused() {
         let parse = |text: &[u8]| entry::decode::<List>(text, FORMAT).map(|list| list.images);
         assert!(parse(br#"{"format": 1, "images": []}"#).unwrap().is_empty());
-        assert!(parse(br#"{"format": 2, "images": []}"#).is_err_and(|error| error.to_string().contains("later")));
+        assert!(
+            parse(br#"{"format": 2, "images": []}"#).is_err_and(|error| error.to_string().contains("newer version"))
+        );
     }
 }

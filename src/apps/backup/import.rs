@@ -47,7 +47,7 @@ pub(crate) struct Importer {
 impl Importer {
     pub(crate) async fn new(installation: &Installation, project: &str, identities: Vec<Identity>) -> Result<Self> {
         let root = installation.writable_place().await?;
-        let root = root.ok_or_else(|| hinted("there is no backup location", "set backup.url"))?;
+        let root = root.ok_or_else(|| hinted("no backup location is configured", "set backup.url"))?;
         let seed = seed(&installation.client, project).await?;
         let secret = dump::secret(&sources::key(&installation.client).await?, &project::namespace(project), &seed);
         let listed = installation.values.get("backup.recipients").and_then(Value::as_array).into_iter().flatten();
@@ -128,7 +128,7 @@ impl Importer {
     /// The repository of the newest backup, and then the records of its snapshots.
     async fn copy_snapshots(&self, source: &Place, target: &Place, password: &str) -> Result<()> {
         let backups = source.backups().await?;
-        let newest = bko_backup::newest_good(&backups).context("none of its backups is whole")?;
+        let newest = bko_backup::newest_good(&backups).context("none of its backups is complete")?;
         let old = restic::About::parse(&newest.about).map_err(anyhow::Error::msg)?.repository;
         let old_password = source.open(&newest.name).await?.decrypted(&self.identities).bytes(1024).await?;
         let new = restic::repository(&self.secret);

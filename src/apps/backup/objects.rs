@@ -30,7 +30,7 @@ pub(super) fn section<T: DeserializeOwned + Default>(object: &Value, name: &str)
 
 fn not_understood(object: &Value) -> String {
     let object = Live(object);
-    format!("cannot understand the {} {}", object.kind().unwrap_or_default(), object.name().unwrap_or_default())
+    format!("cannot parse the {} {}", object.kind().unwrap_or_default(), object.name().unwrap_or_default())
 }
 
 /// The archived objects that belong to one project.

@@ -18,7 +18,7 @@ const FAILURE_TIMEOUT: Duration = Duration::from_secs(120);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The longest time that `cluster restore` waits for an app or its data.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
-const UNOBSERVED: &str = "the controller has not looked at it yet";
+const UNOBSERVED: &str = "the controller has not processed it yet";
 
 /// How far an app or its data has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,8 +87,8 @@ pub(super) fn app(app: &App, data: &[State]) -> Progress {
     if let Some(live) = status.live_release.filter(|_| is_up && !is_held) {
         let has_web = status.processes.get("web").is_some_and(|web| web.ready > 0);
         let mut message = match status.url.as_ref().filter(|_| has_web) {
-            _ if phase == AppPhase::Sleeping => format!("v{live} sleeps until its next request"),
-            Some(url) => format!("v{live} answers at {url}"),
+            _ if phase == AppPhase::Sleeping => format!("v{live} is asleep until its next request"),
+            Some(url) => format!("v{live} is responding at {url}"),
             None => format!("v{live} runs"),
         };
         let others = [ready].into_iter().chain(condition::find(&status.conditions, DOMAINS_READY));
@@ -182,10 +182,10 @@ mod tests {
     #[test]
     fn an_app_is_up_when_its_live_release_serves_whatever_became_of_later_ones() {
         let up = |text: &str| (Up, text.to_owned());
-        assert_eq!(of("Running", "Running", running("web", 2), &[]), up("v3 answers at https://shop.test"));
+        assert_eq!(of("Running", "Running", running("web", 2), &[]), up("v3 is responding at https://shop.test"));
         assert_eq!(of("Running", "Running", running("worker", 2), &[Missing]), up("v3 runs"));
-        assert_eq!(of("Sleeping", "Sleeping", json!({}), &[]), up("v3 sleeps until its next request"));
-        assert_eq!(of("Failed", "Later", running("web", 2), &[]), up("v3 answers at https://shop.test; later"));
+        assert_eq!(of("Sleeping", "Sleeping", json!({}), &[]), up("v3 is asleep until its next request"));
+        assert_eq!(of("Failed", "Later", running("web", 2), &[]), up("v3 is responding at https://shop.test; later"));
         assert_eq!(of("Failed", "Later", running("web", 1), &[]).0, Failing);
         assert_eq!(of("Deploying", "Deploying", running("web", 2), &[]).0, Pending);
         assert_eq!(of("Pending", "", json!({"conditions": []}), &[]).0, Pending);

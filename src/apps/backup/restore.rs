@@ -27,7 +27,7 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
     let (client, stage) = (&installation.client, Stage::Stored);
     let objects = || contents.objects().iter().filter_map(|saved| Some((saved.project.as_deref()?, &saved.object)));
     for (project, _) in objects().filter(|(_, object)| is::<Namespace>(object)) {
-        let line = format!("give the project {project} its rights, quota and network policy");
+        let line = format!("give the project {project} its permissions, quota and network policy");
         steps.push(Step { line, stage, run: Box::pin(furnish(installation, project)) });
     }
     for held in contents.data() {
@@ -40,7 +40,7 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
         } else if name.starts_with(IMAGES) {
             steps.extend(images::steps(restore, name).await?);
         } else if let Some(name) = name.strip_suffix(RECORD).filter(|_| !installation.is_drill()) {
-            let line = format!("put {name} into the backup location, if that lacks it");
+            let line = format!("copy {name} to the backup location, if it is missing there");
             steps.push(Step { line, stage, run: Box::pin(dumps::put_back(restore, project, name)) });
         }
     }
@@ -49,10 +49,10 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
         let Some(database) = DataObject::decode(object)?.filter(needs_dump) else { continue };
         let what = format!("the {}", database.describe(project));
         let line = match dumps::archived_at(contents, project, &database.name).await {
-            Some(created) => format!("let {what} be filled; the archive has its data {}", dumps::dated(created)),
+            Some(created) => format!("restore {what}; the archive has its data {}", dumps::dated(created)),
             None => format!(
-                "let {what} be filled from its log or a later dump, since the archive has no proved dump of it; \
-                 without either, an app that is bound to it waits"
+                "restore {what} from its write-ahead log or a later dump, because the archive has no verified \
+                     dump of it; without either, an app that uses it stays on hold"
             ),
         };
         // This step is only a line in the plan. The controller fills the database, and `closing` waits for that.

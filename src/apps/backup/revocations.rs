@@ -16,8 +16,9 @@ pub(super) fn warnings(contents: &dyn Contents) -> Vec<String> {
     let bindings = || objects().filter(|object| is::<RoleBinding>(object));
     let mut warnings = Vec::from_iter(objects().any(is::<Namespace>).then(|| {
         format!(
-            "what is restored of a project has its state of {}; repeat what has since closed an app or replaced a \
-             secret, such as `bko-install app access`, `app config set`, `app domains remove` and `app drains remove`",
+            "projects are restored to their state of {}; repeat any later command that restricted an app or \
+                 replaced a secret, such as `bko-install app access`, `app config set`, `app domains remove` and \
+                 `app drains remove`",
             contents.id()
         )
     }));
@@ -35,7 +36,8 @@ pub(super) fn warnings(contents: &dyn Contents) -> Vec<String> {
         ));
     }
     if let Some(more @ 1..) = bindings().count().checked_sub(SHOWN) {
-        warnings.push(format!("{more} more RoleBindings come back; see `kubectl get rolebindings --all-namespaces`"));
+        warnings
+            .push(format!("{more} more RoleBindings are restored; see `kubectl get rolebindings --all-namespaces`"));
     }
     warnings
 }

@@ -64,7 +64,7 @@ pub(super) async fn contribution(installation: &Installation, scope: Scope) -> R
             Ok(planned) => planned,
             Err(error) => {
                 let why = printable::line(&one_line(&error), 500);
-                all.failed.push(format!("{}, which cannot be read: {why}", of_project(&"the present state", &name)));
+                all.failed.push(format!("{}, which cannot be read: {why}", of_project(&"the current state", &name)));
                 all.left_out.push(name);
                 continue;
             }
@@ -129,8 +129,8 @@ async fn inventory(installation: &Installation) -> Result<Inventory> {
         all.projects.push((name, objects.map(Iterator::collect)));
     }
     all.shared.extend(certificates);
-    all.not_held.extend(has_previews.then(|| "the previews of pull requests, which are made again".to_owned()));
-    all.not_held.extend(spaces.keys().map(|space| format!("the objects of apps in {space}, which is no project")));
+    all.not_held.extend(has_previews.then(|| "the previews of pull requests, which are recreated".to_owned()));
+    all.not_held.extend(spaces.keys().map(|space| format!("the objects of apps in {space}, which is not a project")));
     Ok(all)
 }
 
@@ -175,7 +175,7 @@ async fn certificates(installation: &Installation) -> Result<Vec<Value>> {
 /// All Secrets of a project but those that are made again.
 async fn secrets(installation: &Installation, name: &str) -> Result<Vec<Value>> {
     let (client, space) = (installation.acting_as(NAMESPACE, MANAGER), project::namespace(name));
-    let unread = || format!("if its rights are lost, `bko-install app create {name}` fixes them");
+    let unread = || format!("if its permissions are missing, `bko-install app create {name}` restores them");
     let mut secrets = api::list(&client, &format!("/api/v1/namespaces/{space}/secrets")).await.with_context(unread)?;
     secrets.retain(is_saved);
     Ok(secrets)

@@ -52,10 +52,9 @@ pub(super) async fn step<'a>(restore: &'a Restore<'a>, project: &str, name: &'a 
     let (contents, stage) = (restore.contents, Stage::Stored);
     let text = entry::read(contents, &format!("{SHARED}{name}"), LONGEST_POINTER).await?;
     let Pointer { blob, .. } =
-        entry::decode(&text, FORMAT).with_context(|| format!("cannot understand {SHARED}{name} in the archive"))?;
+        entry::decode(&text, FORMAT).with_context(|| format!("cannot parse {SHARED}{name} in the archive"))?;
     if !contents.has_blob(&blob) {
-        let line =
-            format!("leave out a source of the project {project}, since it is not in blobs/ beside the archives");
+        let line = format!("skip a source of the project {project}, because it is not in blobs/ next to the archives");
         return Ok(Step { line, stage, run: Box::pin(async { Ok(()) }) });
     }
     let run = async move { sources::upload(&restore.installation.client, name, contents.blob(&blob)).await };

@@ -64,7 +64,8 @@ pub(super) async fn save(
         let sources = Sources::with_key(client, &id, key);
         let stream = format!("{SOURCES}{id}/{sha256}");
         if !sources.holds(&sha256).await.map_err(into_error)? {
-            all.missed.push(format!("the source {}, which the source store lacks", of_project(&sha256, name)));
+            all.missed
+                .push(format!("the source {}, which is missing from the source store", of_project(&sha256, name)));
             all.borrowed.extend((scope == Scope::Changes).then_some(stream));
             continue;
         }
@@ -95,7 +96,8 @@ pub(super) async fn require_same_key(restore: &Restore<'_>) -> Result<()> {
         return Ok(());
     }
     let saved = entry::read(contents, &held.name, 256).await?;
-    let why = "the archive is of an installation with another key, so its releases and dumps do not open here";
+    let why = "the archive comes from an installation with a different key, so its releases and dumps cannot be decrypted \
+         here";
     let hint = "restore it on an empty cluster, or with --overwrite after an uninstall";
     ensure!(saved == check(&key(client).await?).as_bytes(), hinted(why, hint));
     Ok(())
@@ -114,7 +116,7 @@ pub(super) async fn upload(client: &Client, name: &str, open: impl Future<Output
     if sources.holds(sha256).await.map_err(into_error)? {
         return Ok(());
     }
-    let mut file = tokio::fs::File::from_std(tempfile::tempfile().context("cannot make a temporary file")?);
+    let mut file = tokio::fs::File::from_std(tempfile::tempfile().context("cannot create a temporary file")?);
     let bytes = tokio::io::copy(&mut open.await?, &mut file).await?;
     file.flush().await?;
     let mut file = file.into_std().await;

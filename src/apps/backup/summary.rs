@@ -22,7 +22,9 @@ pub(super) fn add(project: &ProjectState, why_off: Option<&str>, summary: &mut C
             BackupMethod::Restic => add_contents(project, data, why_off, summary),
             BackupMethod::Dump => {
                 let has_log = data.status.log.last_good_base.is_some();
-                summary.beside.extend(has_log.then(|| format!("the log of the {}", data.describe(&project.name))));
+                summary
+                    .beside
+                    .extend(has_log.then(|| format!("the write-ahead log of the {}", data.describe(&project.name))));
             }
         }
     }
@@ -32,9 +34,9 @@ pub(super) fn add(project: &ProjectState, why_off: Option<&str>, summary: &mut C
 fn add_contents(project: &ProjectState, data: &DataObject, why_off: Option<&str>, summary: &mut Contribution<'_>) {
     let what = format!("the contents of the {}", data.describe(&project.name));
     if is_opted_out(project, data) {
-        summary.not_held.push(format!("{what}, which is opted out of backups and comes back empty"));
+        summary.not_held.push(format!("{what}, which is opted out of backups and is restored empty"));
     } else if data.is_cache() {
-        summary.not_held.push(format!("{what}, which is not persistent and comes back empty"));
+        summary.not_held.push(format!("{what}, which is not persistent and is restored empty"));
     } else if let Some(time) = &data.status.last_good_backup {
         summary.beside.push(format!("{what} as of {time}"));
     } else if let Some(time) = restored_backup(data).filter(|_| why_off.is_none()) {
@@ -42,7 +44,7 @@ fn add_contents(project: &ProjectState, data: &DataObject, why_off: Option<&str>
     } else if let Some(why) = why_off.filter(|_| data.has_storage()) {
         summary.not_held.push(format!("{what}, since {why}"));
     } else if data.has_storage() {
-        summary.missed.push(format!("{what}, which has no proved backup yet"));
+        summary.missed.push(format!("{what}, which has no verified backup yet"));
     }
 }
 
@@ -97,7 +99,7 @@ mod tests {
         let filled = "it began from the backup 20260301-020000 of \"files\": 1 file with 1 byte";
         let held = "the contents of the volume files of the project shop as of 2026-03-01T02:00:00Z";
         assert_eq!(saved("files", filled), (held.into(), 0));
-        let unproved = format!("{filled}; warning: that backup was not proved, and may lack something");
+        let unproved = format!("{filled}; warning: that backup was not verified, and may be incomplete");
         for (from, message) in [("other", filled), ("files", "it began empty"), ("files", &unproved)] {
             assert_eq!(saved(from, message), (String::new(), 1), "{from}: {message}");
         }
@@ -123,15 +125,18 @@ mod tests {
             on.beside,
             [
                 "the contents of the volume kept of the project shop as of T",
-                "the log of the database db of the project shop"
+                "the write-ahead log of the database db of the project shop"
             ]
         );
-        assert_eq!(on.missed, ["the contents of the bucket files of the project shop, which has no proved backup yet"]);
+        assert_eq!(
+            on.missed,
+            ["the contents of the bucket files of the project shop, which has no verified backup yet"]
+        );
         assert_eq!(
             off.not_held,
             [
-                "the contents of the volume cache of the project shop, which is opted out of backups and comes back empty",
-                "the contents of the Redis pages of the project shop, which is not persistent and comes back empty",
+                "the contents of the volume cache of the project shop, which is opted out of backups and is restored empty",
+                "the contents of the Redis pages of the project shop, which is not persistent and is restored empty",
                 "the contents of the bucket files of the project shop, since it is off",
             ]
         );

@@ -54,14 +54,16 @@ impl Unknown {
         } else {
             format!("`{}`", self.data.restore_command())
         });
-        let mut text = format!("it has a backup of {:.0}; to get it back, run {}", self.until, commands.join(" and "));
+        let mut text = format!("it has a backup from {:.0}; to restore it, run {}", self.until, commands.join(" and "));
         if self.has_app && self.has_key && self.data.storage.is_none() {
             text += &format!(
-                "; to move the app to it, `bko-install app attach {restored} --replace OLD --no-wait --app {project}`"
+                "; to move the app to it, run `bko-install app attach {restored} --replace OLD --no-wait --app \
+                     {project}`"
             );
         }
         if self.has_app {
-            text += &format!("; to start the app, with or without it, `bko-install cluster recover start {project}`");
+            text +=
+                &format!("; to start the app, with or without it, run `bko-install cluster recover start {project}`");
         }
         text
     }
@@ -130,7 +132,7 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
     let step = |of_project: &[Unknown]| {
         let project = of_project[0].data.project.clone();
         let names = Vec::from_iter(of_project.iter().map(|unknown| unknown.data.to_string())).join(", ");
-        let line = format!("hold the app {project}, since the archive does not know its {names}");
+        let line = format!("put the app {project} on hold, because the archive does not list its {names}");
         Step { line, stage: Stage::Stored, run: Box::pin(hold(&restore.installation.client, project, names)) }
     };
     Ok(all.chunk_by(|one, next| one.data.project == next.data.project).map(step).collect())
@@ -154,7 +156,7 @@ pub(super) async fn warnings(restore: &Restore<'_>) -> Vec<String> {
         (!names.is_empty()).then(|| format!("the backup location has {what}: {}", names.join(", ")))
     };
     let deleted = "backups of data that was deleted before the archive, which is not restored";
-    [(false, deleted), (true, "newer data that the archive does not know")].into_iter().filter_map(line).collect()
+    [(false, deleted), (true, "newer data that the archive does not list")].into_iter().filter_map(line).collect()
 }
 
 /// What a person must decide, with the commands.

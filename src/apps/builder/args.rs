@@ -14,7 +14,7 @@ use bko_engine::image;
 /// Copy this executable into a folder, for a container of another image
 #[derive(Debug, clap::Args)]
 pub struct InstallArgs {
-    /// Folder that gets the file bko-install
+    /// Folder to copy bko-install into
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
@@ -46,7 +46,7 @@ pub struct BuildArgs {
     /// Token for the farm
     #[arg(long, hide = true, default_value = job::TOKEN)]
     pub(crate) token_file: PathBuf,
-    /// Folder with the push credentials, the authority and the source store's token
+    /// Folder with the push credentials, the CA certificate and the source store's token
     #[arg(long, hide = true, default_value = job::CREDENTIALS)]
     pub(crate) credentials_dir: PathBuf,
     /// Folder with the config vars that the build may mount
@@ -67,7 +67,7 @@ pub struct BuildArgs {
     /// The source store
     #[arg(long, hide = true, default_value = config::STORE)]
     pub(crate) store_url: url::Url,
-    /// How long to wait for a registry or a source store that is away
+    /// How long to wait for a registry or a source store that is unavailable
     #[arg(long, hide = true, default_value = "5m", value_parser = humantime::parse_duration)]
     pub(crate) patience: Duration,
 }

@@ -19,16 +19,16 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Wait until each address accepts a connection, or the time is over
 #[derive(Debug, clap::Args)]
 pub struct AwaitArgs {
-    /// The most that it waits for all of them
+    /// Maximum time to wait for all addresses
     #[arg(long, value_name = "N")]
     seconds: u64,
     /// First wait until the network policies close this address
     #[arg(long, value_name = "HOST:PORT")]
     closed: Option<String>,
-    /// The most that it waits for that
+    /// Maximum time to wait for the network policies
     #[arg(long, value_name = "N", default_value_t = 30)]
     closed_seconds: u64,
-    /// Where to connect; one without a port is passed over
+    /// Addresses to connect to; one without a port is skipped
     #[arg(value_name = "HOST:PORT")]
     addresses: Vec<String>,
 }
@@ -45,11 +45,14 @@ impl Run for AwaitArgs {
                     "{address} is still open or cannot be resolved after {} s, so the network policies may not apply",
                     self.closed_seconds
                 );
-                let hint = "if the cluster enforces none, set apps.policyWaitSeconds=0";
+                let hint = "if the cluster does not enforce network policies, set apps.policyWaitSeconds=0";
                 report::message(global, &Problem::new(Reason::Unavailable, text).hint(hint).line());
             }
             if timeout(Duration::from_secs(self.seconds), accepted(&self.addresses)).await.is_err() {
-                let text = format!("an add-on accepts no connection after {} s; the command starts now", self.seconds);
+                let text = format!(
+                    "an add-on is still not accepting connections after {} s; starting the command anyway",
+                    self.seconds
+                );
                 report::message(global, &text);
             }
             Ok(())

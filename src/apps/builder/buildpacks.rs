@@ -45,7 +45,7 @@ pub(crate) async fn prepare(
     report: &mut Report,
 ) -> Result<Vec<OsString>, BuildFailure> {
     if !is_image(builder) {
-        return Err(failure("InvalidSpec", format!("the builder \"{builder}\" is no name of an image")));
+        return Err(failure("InvalidSpec", format!("the builder \"{builder}\" is not a valid image name")));
     }
     farm.log.say(&format!("with the buildpacks of {builder}"));
     platform(farm)?;
@@ -80,11 +80,11 @@ pub(crate) async fn prepare(
     ended.result().map_err(|failed| match chooser {
         _ if !is_undetected(&ended.progress) => explain(failed),
         Some(place) => {
-            let cure = "the log names those that fail: add the files that they look for, or choose others";
-            failure("NothingToBuild", format!("not every buildpack of {place} detects the source; {cure}"))
+            let cure = "the log shows which ones failed: add the files that they look for, or choose other buildpacks";
+            failure("NothingToBuild", format!("not every buildpack in {place} recognises the source; {cure}"))
         }
         None => {
-            let cause = "none of the buildpacks detects the source; commit a Dockerfile, or set another build.builder";
+            let cause = "no buildpack recognises the source; commit a Dockerfile, or set another build.builder";
             failure("NothingToBuild", cause)
         }
     })?;

@@ -34,7 +34,7 @@ pub(crate) fn choose(order: &Order, tree: &Tree) -> Result<Choice, BuildFailure>
     let has = |name| tree.file(&tree.own(name)).map(|file| file.is_some());
     let file = |default| {
         let name = named.map_or_else(|| tree.own(default), str::to_owned);
-        let cause = format!("the source has no file \"{name}\"; commit it, or name another in build.dockerfile");
+        let cause = format!("the source has no file \"{name}\"; commit it, or set another file in build.dockerfile");
         tree.file(&name)?.ok_or_else(|| failure("NothingToBuild", cause))
     };
     let frontend = |file| Ok(Choice::Frontend { image: pinned(settings.builder.as_deref())?, file });
@@ -46,7 +46,7 @@ pub(crate) fn choose(order: &Order, tree: &Tree) -> Result<Choice, BuildFailure>
     match settings.strategy.unwrap_or_default() {
         Strategy::Dockerfile => file("Dockerfile").map(Choice::Dockerfile),
         Strategy::Frontend => frontend(file(if has(PLAN)? { PLAN } else { "Dockerfile" })?),
-        Strategy::Buildpacks => buildpacks("buildpacks need a builder; name its image in build.builder"),
+        Strategy::Buildpacks => buildpacks("buildpacks need a builder; set build.builder to its image"),
         Strategy::Auto if named.is_some_and(|name| name.ends_with(PLAN)) => frontend(file(PLAN)?),
         Strategy::Auto if named.is_some() || has("Dockerfile")? => file("Dockerfile").map(Choice::Dockerfile),
         Strategy::Auto if settings.builder.is_some() && has(PLAN)? => frontend(file(PLAN)?),
@@ -62,7 +62,8 @@ fn pinned(image: Option<&str>) -> Result<String, BuildFailure> {
         let digest = image.split_once("@sha256:").map(|(_, digest)| hex::decode(digest));
         matches!(digest, Some(Ok(bytes)) if bytes.len() == 32) && !image.contains(char::is_whitespace)
     };
-    let cause = "a frontend decides all that is built, so it is named by digest; set build.builder to IMAGE@sha256:…";
+    let cause =
+        "a frontend controls the whole build, so it must be pinned by digest; set build.builder to IMAGE@sha256:…";
     image.filter(by_digest).map(str::to_owned).ok_or_else(|| failure("InvalidSpec", cause))
 }
 

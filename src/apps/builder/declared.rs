@@ -28,7 +28,7 @@ pub(crate) fn read(order: &Order, tree: &Tree, warn: impl Fn(&str)) -> Result<Op
         return Ok(None);
     }
     let mut files = find(order, tree, &warn).map_err(|fault| {
-        failure("InvalidSource", format!("{fault}; fix that file, since it may say who can open the app"))
+        failure("InvalidSource", format!("{fault}; fix that file, because it may restrict who can open the app"))
     })?;
     if order.file_use == FileUse::Unread {
         files.iter().filter_map(unread).for_each(|warning| warn(&warning));
@@ -56,7 +56,7 @@ fn find(order: &Order, tree: &Tree, warn: &impl Fn(&str)) -> Result<Vec<Found>, 
             Ok(file) => files.extend(file.filter(|file| files.is_empty() || names_app(file))),
             Err(fault) if files.is_empty() => return Err(fault),
             // In a monorepo, the broken file of one app must not stop all others.
-            Err(fault) => warn(&format!("warning: {fault}; it is taken for the file of another app")),
+            Err(fault) => warn(&format!("warning: {fault}; assuming that the file belongs to another app")),
         }
     }
     Ok(files)
@@ -91,8 +91,8 @@ fn unread(Found { place, outline }: &Found) -> Option<String> {
     let keys = outline.unread[..outline.unread.len().min(MOST_NAMED)].join(", ");
     (!keys.is_empty()).then(|| {
         format!(
-            "warning: this deploy does not read these settings of {place}: {keys}; the app keeps its own until a \
-             deploy asks for that file, as `bko-install app deploy` in its folder does"
+            "warning: this deploy ignores these settings in {place}: {keys}; the app keeps its current settings \
+                 until a deploy applies that file, as `bko-install app deploy` in its folder does"
         )
     })
 }
@@ -156,8 +156,8 @@ mod tests {
         let long = "#".repeat(1 << 20);
         for (file, want) in [
             (("shpyrd.yaml", "access: ["), "shpyrd.yaml:"),
-            (("shpyrd.yaml", "-> missing"), "a link to no file"),
-            (("shpyrd.yaml", "-> ../outside"), "leads out"),
+            (("shpyrd.yaml", "-> missing"), "a link that does not point to a file"),
+            (("shpyrd.yaml", "-> ../outside"), "points outside"),
             (("shpyrd.yaml/inner", ""), "is a folder"),
             (("shpyrd.yaml", long.as_str()), "1 MiB"),
         ] {

@@ -37,7 +37,7 @@ impl Download {
     /// `token` goes to `store` and to nobody else.
     pub(crate) fn new(url: &str, store: &Url, token: &str, authorities: &[u8]) -> Result<Self, BuildFailure> {
         let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        let url = url.ok_or_else(|| invalid("source.blob.url is no http or https URL".into()))?;
+        let url = url.ok_or_else(|| invalid("source.blob.url is not an http or https URL".into()))?;
         let unfit = |error: &dyn std::error::Error| failure("JobFailed", format!("cannot set up HTTP: {error}"));
         let tls = tls::config(authorities).map_err(|error| unfit(&error))?;
         let (ours, host) = (url.origin() == store.origin(), url.origin().ascii_serialization());
@@ -59,7 +59,7 @@ impl Download {
         let lost = |error: reqwest::Error| {
             Missed::ForNow(unavailable(format!("{:#}", anyhow::Error::new(error.without_url()))))
         };
-        let unwritten = |error| Missed::ForGood(broken("keep the archive", &error));
+        let unwritten = |error| Missed::ForGood(broken("save the archive", &error));
         let request = self.client.get(self.request.url().clone()).headers(self.request.headers().clone());
         let mut response = request.send().await.map_err(lost)?;
         let status = response.status();
@@ -73,7 +73,7 @@ impl Download {
         while let Some(chunk) = response.chunk().await.map_err(lost)? {
             size += chunk.len() as u64;
             if size.max(announced) > LARGEST {
-                let cause = "the archive has more than 512 MiB; leave out what the build does not need";
+                let cause = "the archive is larger than 512 MiB; exclude files that the build does not need";
                 return Err(Missed::ForGood(invalid(cause.into())));
             }
             hash.update(&chunk);
@@ -82,7 +82,7 @@ impl Download {
         match hex::encode(hash.finalize()) {
             found if found == sha256 => Ok(size),
             found => Err(Missed::ForGood(invalid(format!(
-                "the archive has the SHA-256 {found}, and source.blob.sha256 is {sha256}"
+                "the archive has the SHA-256 {found}, but source.blob.sha256 is {sha256}"
             )))),
         }
     }

@@ -251,7 +251,7 @@ impl<'a> Farm<'a> {
 }
 
 fn stopped(stop: Stop) -> BuildFailure {
-    failure("Interrupted", format!("{}: the build's time was up, or its pod was removed", stop.word()))
+    failure("Interrupted", format!("{}: the build timed out, or its pod was removed", stop.word()))
 }
 
 pub(crate) fn read(path: &Path) -> Result<String, BuildFailure> {
@@ -268,7 +268,7 @@ fn docker_config(pull: &str, push: &str) -> Result<String, BuildFailure> {
     }
     // The parser's message could quote a password.
     let parse = |text, what| {
-        let cause = format!("the {what} is not valid; want a .dockerconfigjson with \"auths\"");
+        let cause = format!("the {what} is not valid; expected a .dockerconfigjson with \"auths\"");
         serde_json::from_str::<Config>(text).map_err(|_| failure("InvalidSpec", cause))
     };
     let mut config = parse(pull, "pull secret")?;

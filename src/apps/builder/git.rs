@@ -57,11 +57,12 @@ fn login(farm: &mut Farm<'_>) -> Result<String, BuildFailure> {
 
 fn hint(address: &str, cause: &str) -> &'static str {
     if cause.contains("failed to update submodules") {
-        "a submodule must be public, or on github.com with its repository; otherwise deploy from a clone"
+        "a submodule must be public, or be on github.com like its parent repository; otherwise deploy from a clone"
     } else if cause.contains("certificate") {
-        "the build's git trusts only the authorities in the daemon's image: add a private one to daemon.image"
+        "the build's git trusts only the CAs in the daemon's image: add your private CA to daemon.image"
     } else if address.contains("/_git/") {
-        "Azure DevOps knows no repository by a name with .git added, and BuildKit needs that; deploy from a clone"
+        "Azure DevOps does not accept repository names with .git appended, which BuildKit requires; deploy from \
+             a clone"
     } else {
         "check the URL, the revision, and the token of `app credentials` or of source.git.credentialsSecret"
     }
@@ -74,13 +75,14 @@ fn address(url: &str, revision: Option<&str>) -> Result<String, BuildFailure> {
         bare && matches!(url.scheme(), "http" | "https")
     };
     let url = Url::parse(url).ok().filter(plain);
-    let url = url.ok_or_else(|| invalid("source.git.url: want http or https, without credentials, ? and #".into()))?;
+    let url =
+        url.ok_or_else(|| invalid("source.git.url: expected http or https, without credentials, ? and #".into()))?;
     let url = url.as_str().trim_end_matches('/');
     let url = url.strip_suffix(".git").unwrap_or(url);
     match revision {
         None => Ok(format!("{url}.git")),
         Some(revision) if revision.contains(':') || revision.starts_with('-') => {
-            Err(invalid(format!("source.git.revision \"{revision}\" is no branch, tag or commit")))
+            Err(invalid(format!("source.git.revision \"{revision}\" is not a branch, tag or commit")))
         }
         Some(revision) => Ok(format!("{url}.git#{revision}")),
     }

@@ -29,8 +29,9 @@ pub(crate) async fn build(
         let made = architecture(&entry);
         if made != arch.as_str() {
             farm.log.say(&format!(
-                "warning: the build for {arch} has made an image for {}, as it does from a base image that has no \
-                 other, or with FROM --platform; mend that, or leave {arch} out with build.arch",
+                "warning: the build for {arch} produced an image for {}, which happens with a \
+                     single-architecture base image or with FROM --platform; fix that, or exclude {arch} with \
+                     build.arch",
                 printable::line(made, 32)
             ));
         }
@@ -63,7 +64,7 @@ fn index(manifests: Vec<Descriptor>) -> Manifest {
 
 /// What fails only after others were built is most likely a matter of the architecture.
 fn explain(failed: BuildFailure, arch: &str, built: &[String]) -> BuildFailure {
-    let cure = format!(", which `build.arch: [{}]` leaves out", built.join(", "));
+    let cure = format!(", which `build.arch: [{}]` excludes", built.join(", "));
     let cause = format!("for {arch}{}: {}", if built.is_empty() { "" } else { cure.as_str() }, failed.cause);
     BuildFailure { cause, ..failed }
 }

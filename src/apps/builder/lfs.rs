@@ -20,7 +20,7 @@ pub(crate) fn warning(root: &Path) -> Option<String> {
         _ => "are Git LFS pointers",
     };
     names.extend((found.len() > MOST_NAMED).then(|| format!("{} more", found.len() - MOST_NAMED)));
-    let fix = "a Git source comes without LFS objects, so deploy from a clone that has them";
+    let fix = "LFS objects are not fetched from a Git source, so deploy from a clone that has them";
     Some(format!("warning: {} {what}; {fix}", names.join(", ")))
 }
 

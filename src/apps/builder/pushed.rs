@@ -55,17 +55,17 @@ impl Repository {
         most: Size,
     ) -> Result<Unpacked, BuildFailure> {
         if !Packs::is_hash(commit) {
-            return Err(invalid("source.blob.ref: want the whole hash of the commit that was pushed".into()));
+            return Err(invalid("source.blob.ref: expected the full hash of the commit that was pushed".into()));
         }
         self.create(commit)?;
         for length in packs.earlier.iter().copied().chain([u64::MAX]) {
             self.add((&mut source).take(length))?;
         }
-        let lost = |said| invalid(format!("the push lacks its commit {commit}; push again: {said}"));
+        let lost = |said| invalid(format!("the push does not contain its commit {commit}; push again: {said}"));
         let kind = self.end(self.start(&["cat-file", "-t", commit])?).map_err(lost)?;
         if kind != "commit" {
             let cure = "for the commit of a tag, push 'TAG^{commit}:refs/heads/main'";
-            return Err(invalid(format!("a {kind} was pushed, and no commit; {cure}")));
+            return Err(invalid(format!("a {kind} was pushed instead of a commit; {cure}")));
         }
         let described = self.describe(commit);
         let subject = described.as_ref().map_or("", |described| described.subject.as_str());
@@ -75,7 +75,7 @@ impl Repository {
         let mut notes = vec![format!("commit {commit}: {subject}")];
         if root.join(".gitmodules").symlink_metadata().is_ok() {
             let cure = "if the build needs them, run `bko-install app deploy` in a clone";
-            notes.push(format!("warning: a push brings no submodules, so their folders are empty; {cure}"));
+            notes.push(format!("warning: a push does not include submodules, so their folders are empty; {cure}"));
         }
         notes.extend(crate::lfs::warning(root));
         Ok(Unpacked { size, notes, commit: described })
@@ -105,17 +105,17 @@ impl Repository {
         let info = self.0.join("info");
         // These come before the source's own attributes, so the archive is what a checkout would be.
         let write = |()| std::fs::write(info.join("attributes"), "* -export-ignore -export-subst\n");
-        std::fs::create_dir_all(&info).and_then(write).map_err(|error| broken("make a repository", &error))?;
+        std::fs::create_dir_all(&info).and_then(write).map_err(|error| broken("create a repository", &error))?;
         let format = if commit.len() == 64 { "--object-format=sha256" } else { "--object-format=sha1" };
         let made = self.end(self.start(&["init", "--quiet", "--bare", "--template=", format])?);
-        made.map(drop).map_err(|said| failure("JobFailed", format!("cannot make a repository: {said}")))
+        made.map(drop).map_err(|said| failure("JobFailed", format!("cannot create a repository: {said}")))
     }
 
     fn add(&self, mut pack: impl Read) -> Result<(), BuildFailure> {
         let mut child = self.start(&["index-pack", "--stdin", "--fix-thin"])?;
         // Git says why it has not got or not taken all.
         drop(child.stdin.take().map(|mut input| io::copy(&mut pack, &mut input)));
-        let cure = "if it was damaged on its way, push again after `git config http.version HTTP/1.1`";
+        let cure = "if the push was corrupted in transit, push again after `git config http.version HTTP/1.1`";
         self.end(child).map(drop).map_err(|said| unreadable(&said, cure))
     }
 

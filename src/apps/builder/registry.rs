@@ -51,7 +51,7 @@ async fn patiently<T, F: Future<Output = anyhow::Result<T>>>(
         let why = match farm.unless_stopped(tokio::time::timeout(TIMEOUT, request())).await? {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => "the registry gave no answer in time".into(),
+            Err(_) => "the registry did not respond in time".into(),
         };
         let failed = failure("RegistryUnavailable", format!("cannot {what}: {why}"));
         if !is_bundled(&farm.image) {

@@ -55,7 +55,7 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
     }
     if let Some(file) = report.file.as_ref().filter(|file| !file.is_built_by(&order.source, &order.settings)) {
         // Secrets and the time limit are part of the Job, so only a new one can have the file's.
-        farm.log.say(&format!("{} asks for other build settings, so the next build has those", file.place));
+        farm.log.say(&format!("{} changes the build settings, so a new build will use them", file.place));
         return Ok(());
     }
     let (secrets, tree) = (secrets(&mut farm)?, open(&farm, whole.root())?);
@@ -97,7 +97,8 @@ fn secrets(farm: &mut Farm<'_>) -> Result<Vec<OsString>, BuildFailure> {
             .map_err(|fault| failure("InvalidVariable", format!("build.secrets: {fault}")))?;
         let path = farm.args.secrets_dir.join(name);
         if !path.exists() {
-            let cause = format!("build.secrets names \"{name}\", which is no config var; set it with `app config set`");
+            let cause =
+                format!("build.secrets lists \"{name}\", but that config var is not set; set it with `app config set`");
             return Err(failure("SecretMissing", cause));
         }
         farm.secret(&path)?;
@@ -108,11 +109,11 @@ fn secrets(farm: &mut Farm<'_>) -> Result<Vec<OsString>, BuildFailure> {
 
 async fn fetch(farm: &mut Farm<'_>) -> Result<(Tree, Option<Commit>), BuildFailure> {
     let (source, root) = (&farm.order.source, farm.path("source"));
-    tree::make_folder(&root).map_err(|error| broken("make the folder of the source", &error))?;
+    tree::make_folder(&root).map_err(|error| broken("create the source folder", &error))?;
     let commit = match (&source.blob, &source.git) {
         (Some(blob), None) => archive(farm, blob, &root).await?,
         (None, Some(git)) => git::fetch(farm, git, &root).await?,
-        _ => return Err(tree::invalid("want one of source.git and source.blob".into())),
+        _ => return Err(tree::invalid("expected one of source.git and source.blob".into())),
     };
     // The revision of an annotated tag may be the tag's own hash, and a release finds its commit by the revision.
     let commit = commit.map(|commit| Commit { id: farm.order.revision.clone().unwrap_or(commit.id), ..commit });

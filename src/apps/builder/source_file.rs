@@ -39,7 +39,7 @@ pub(crate) fn load(whole: &Tree, path: &Path) -> Option<io::Result<String>> {
     whole.root().join(path).symlink_metadata().ok()?;
     Some(match whole.bytes(&path.to_string_lossy()) {
         Ok(Some(bytes)) => text::of_file(bytes),
-        Ok(None) => Err(io::Error::other("it is a folder, or a link to no file of the source")),
+        Ok(None) => Err(io::Error::other("it is a folder, or a link that does not point to a file in the source")),
         Err(failure) => Err(io::Error::other(failure.cause)),
     })
 }

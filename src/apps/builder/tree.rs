@@ -26,7 +26,7 @@ impl Tree {
     pub(crate) fn open(root: &Path, sub_path: &str) -> Result<Self, BuildFailure> {
         let folder = resolve(root, Path::new(sub_path)).ok_or_else(|| leaves(&format!("subPath \"{sub_path}\"")))?;
         if !root.join(&folder).is_dir() {
-            return Err(invalid(format!("subPath \"{sub_path}\" is no folder of the source; is it committed?")));
+            return Err(invalid(format!("subPath \"{sub_path}\" is not a folder in the source; is it committed?")));
         }
         Ok(Self { root: root.to_owned(), folder, app: String::new() })
     }
@@ -36,7 +36,7 @@ impl Tree {
         let context = self.context();
         let app = resolve(&context, Path::new(app_path)).ok_or_else(|| leaves(&format!("appPath \"{app_path}\"")))?;
         if !context.join(&app).is_dir() {
-            return Err(invalid(format!("appPath \"{app_path}\" is no folder of the source; is it committed?")));
+            return Err(invalid(format!("appPath \"{app_path}\" is not a folder in the source; is it committed?")));
         }
         Ok(Self { app: app.to_string_lossy().into_owned(), ..self })
     }
@@ -96,7 +96,7 @@ impl Tree {
         let mut bytes = Vec::new();
         match std::fs::File::open(path).and_then(|file| file.take(LONGEST_TEXT).read_to_end(&mut bytes)) {
             Ok(size) if (size as u64) < LONGEST_TEXT => Ok(Some(bytes)),
-            Ok(_) => Err(invalid(format!("\"{name}\" has 1 MiB or more"))),
+            Ok(_) => Err(invalid(format!("\"{name}\" is too large (1 MiB or more)"))),
             Err(error) => Err(invalid(format!("cannot read \"{name}\": {error}"))),
         }
     }
@@ -113,7 +113,7 @@ pub(crate) fn invalid(cause: String) -> BuildFailure {
 }
 
 fn leaves(what: &str) -> BuildFailure {
-    invalid(format!("{what} leads out of the source, or in a circle; want a relative path inside it"))
+    invalid(format!("{what} points outside the source, or is a link loop; expected a relative path inside the source"))
 }
 
 /// The path without links and `..`, relative to the root. None if it leaves the root on its way, or never ends.
@@ -205,7 +205,7 @@ mod tests {
         assert_eq!(tree.text("inside").unwrap().as_deref(), Some("text"));
         assert_eq!((tree.text("missing"), tree.text("up")), (Ok(None), Ok(None)));
         for name in ["absolute", "chain", "loop", "../../token", "/etc/passwd", "missing/../chain"] {
-            assert!(tree.text(name).unwrap_err().cause.contains("leads out"), "{name}");
+            assert!(tree.text(name).unwrap_err().cause.contains("points outside"), "{name}");
         }
         for sub_path in ["..", "/", "app/up/..", "shared", "missing"] {
             assert!(Tree::open(&root, sub_path).is_err(), "{sub_path}");

@@ -33,7 +33,7 @@ pub(crate) const LARGEST: Size = Size { bytes: 2 << 30, entries: 200_000 };
 pub(crate) enum Error {
     #[error("\"{}\" in the archive {why}", path.display())]
     Refuse { path: PathBuf, why: &'static str },
-    #[error("the archive unpacks to more than {} bytes or {} entries; leave out what the build does not need", .0.bytes, .0.entries)]
+    #[error("the archive unpacks to more than {} bytes or {} entries; exclude files that the build does not need", .0.bytes, .0.entries)]
     Exceed(Size),
     #[error("cannot read the archive as a tar file compressed with gzip: {0}")]
     Read(io::Error),
@@ -81,14 +81,14 @@ impl Writer<'_> {
         }
         let name = entry.path().map_err(Error::Read)?.into_owned();
         let refuse = |why| Error::Refuse { path: name.clone(), why };
-        let path = plain(&name).ok_or_else(|| refuse("is absolute or has \"..\""))?;
+        let path = plain(&name).ok_or_else(|| refuse("is absolute or contains \"..\""))?;
         self.make_parents(&path, &name)?;
         let path = self.root.join(path);
         let mode = entry.header().mode().map_err(Error::Read)? & 0o777;
         let target = entry.link_name().map_err(Error::Read)?.unwrap_or_default().into_owned();
         let written = match (kind, path.symlink_metadata()) {
             (EntryType::Directory, Ok(there)) if there.is_dir() => set_mode(&path, mode | 0o700),
-            (_, Ok(_)) => return Err(refuse("is there twice")),
+            (_, Ok(_)) => return Err(refuse("appears twice")),
             (EntryType::Directory, _) => make_folder(&path).and_then(|()| set_mode(&path, mode | 0o700)),
             (EntryType::Regular | EntryType::Continuous, _) => {
                 let size = entry.size();
@@ -99,11 +99,12 @@ impl Writer<'_> {
             }
             (EntryType::Symlink, _) => symlink(target, &path),
             (EntryType::Link, _) => {
-                let (original, size) = self.file(&target).ok_or_else(|| refuse("is a hard link to no file in it"))?;
+                let (original, size) =
+                    self.file(&target).ok_or_else(|| refuse("is a hard link to a file that is not in the archive"))?;
                 self.count(size)?;
                 std::fs::copy(original, &path).map(drop)
             }
-            _ => return Err(refuse("is a device, a pipe or a sparse file; want files, folders and links")),
+            _ => return Err(refuse("is a device, a pipe or a sparse file; expected files, folders and links")),
         };
         written.map_err(|error| Error::Write { path: name, error })
     }

@@ -28,14 +28,14 @@ pub(crate) async fn give(farm: &mut Farm<'_>, digest: String) -> Result<String, 
         Ok((_, config)) => Owner::of(&config["config"], root),
         // Only the daemon has to reach an external registry, and an image with a user needs nothing from here.
         Err(unread) if unread.reason == "RegistryUnavailable" && root.is_none() && !is_bundled(&image) => {
-            farm.log.say(&format!("warning: the image keeps the user that it has: {}", unread.cause));
+            farm.log.say(&format!("warning: the image's user is left unchanged: {}", unread.cause));
             None
         }
         Err(failure) => return Err(failure),
     };
     let Some(owner) = owner else { return Ok(digest) };
     if owner.has_triggers {
-        let cause = "an image with ONBUILD cannot be given a user; end its Dockerfile with USER, or remove ONBUILD";
+        let cause = "cannot set a user for an image with ONBUILD; end its Dockerfile with USER, or remove ONBUILD";
         return Err(failure("BuildFailed", cause));
     }
     farm.log.say(&owner.describe());
@@ -45,7 +45,7 @@ pub(crate) async fn give(farm: &mut Farm<'_>, digest: String) -> Result<String, 
     given.map_err(|failed| match failed.reason.as_str() {
         "BuildFailed" => {
             let fix = "end its Dockerfile with USER, or set build.root";
-            failure("BuildFailed", format!("cannot give the image a user; {fix}: {}", failed.cause))
+            failure("BuildFailed", format!("cannot set a user for the image; {fix}: {}", failed.cause))
         }
         _ => failed,
     })

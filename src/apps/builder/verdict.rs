@@ -15,8 +15,8 @@ const FULL: [&str; 6] = ["no space left", "insufficient storage", "quota", "\"er
 /// When the disk fills in mid-upload, BuildKit sends again, and only the answer to that is told: these, by
 /// Distribution 3 and 2.8. A cut connection gives the same, but not every time.
 const BROKEN_OFF: [&str; 3] = ["invalid content range", "blob upload invalid", "blob upload unknown"];
-const LIKELY_FULL: &str =
-    "uploads break off, as they do when the registry has no room; collect its garbage or give it more";
+const LIKELY_FULL: &str = "uploads are being interrupted, which happens when the registry is out of disk space; run `bko-install app \
+         registry collect`, or enlarge its volume";
 const REFUSED: [&str; 7] = [
     "401 unauthorized",
     "unauthorized:",
@@ -29,7 +29,7 @@ const REFUSED: [&str; 7] = [
 /// What a builder says when its daemon is gone.
 const LOST: [&str; 4] = ["code = Unavailable", "Unavailable: ", "error reading from server", "failed to dial"];
 /// The kernel says nothing when it kills a step, or the daemon with it.
-const LIKELY_MEMORY: &str = "as happens when a build runs out of memory (daemon.limits.memory)";
+const LIKELY_MEMORY: &str = "which happens when a build runs out of memory (daemon.limits.memory)";
 
 /// The failure of a build that did not succeed. `clean` hides the secrets of a text.
 pub(crate) fn judge(progress: &Progress, clean: impl Fn(&str) -> String) -> BuildFailure {
@@ -41,13 +41,16 @@ pub(crate) fn judge(progress: &Progress, clean: impl Fn(&str) -> String) -> Buil
     let lost = progress.line.is_none() && LOST.iter().any(|sign| error.contains(sign));
     let Some(culprit) = progress.culprit() else {
         if error.is_empty() {
-            return failure("JobFailed", "the builder ended without a word; the Job may have run out of memory");
+            return failure("JobFailed", "the builder exited without output; the Job may have run out of memory");
         }
         if lost && !progress.vertexes.is_empty() {
-            return failure("FarmUnavailable", format!("the daemon went away, {LIKELY_MEMORY}: {error}"));
+            return failure(
+                "FarmUnavailable",
+                format!("lost the connection to the build daemon, {LIKELY_MEMORY}: {error}"),
+            );
         }
         if lost || !solved {
-            return failure("FarmUnavailable", format!("the farm did not build: {error}"));
+            return failure("FarmUnavailable", format!("the build farm did not run the build: {error}"));
         }
         return BuildFailure { line: progress.line, ..failure("BuildFailed", error) };
     };
@@ -61,7 +64,7 @@ pub(crate) fn judge(progress: &Progress, clean: impl Fn(&str) -> String) -> Buil
     }
     // The command is in the step's name, and may be long.
     let exit = culprit.error.rsplit_once("\" did not complete successfully: ");
-    let mut cause = exit.map_or_else(|| error.to_owned(), |(_, code)| format!("the command ended with {code}"));
+    let mut cause = exit.map_or_else(|| error.to_owned(), |(_, code)| format!("the command failed with {code}"));
     if exit.is_some_and(|(_, code)| code == "exit code: 137") {
         cause = format!("{cause}: it was killed, {LIKELY_MEMORY}");
     }
@@ -75,7 +78,7 @@ pub(crate) fn judge(progress: &Progress, clean: impl Fn(&str) -> String) -> Buil
 
 /// Adds an app's remedy to the farm's refusal of a build for `arch`. The farm's own message is for its administrator.
 pub(crate) fn advise_architecture(refusal: BuildFailure, arch: &str) -> BuildFailure {
-    let remedy = format!("If the platform runs on no node of {arch}, change `build.arch`, or ask for such nodes");
+    let remedy = format!("If the cluster has no {arch} nodes, change `build.arch`, or ask for such nodes");
     BuildFailure { cause: format!("{}. {remedy}", refusal.cause), ..refusal }
 }
 
@@ -117,10 +120,15 @@ impl PushFault {
     /// The failure to report, which quotes BuildKit's error.
     fn failure(self, error: &str) -> BuildFailure {
         let (reason, summary) = match self {
-            Self::Full => ("RegistryFull", "the registry has no room; collect its garbage or give it more"),
+            Self::Full => (
+                "RegistryFull",
+                "the registry is out of disk space; run `bko-install app registry collect`, or enlarge its volume",
+            ),
             Self::BrokenOff => ("RegistryFull", LIKELY_FULL),
-            Self::Refused => ("PushRefused", "the registry's credentials or certificate do not fit"),
-            Self::Unavailable => ("RegistryUnavailable", "the registry does not take the image"),
+            Self::Refused => {
+                ("PushRefused", "the registry rejected the credentials, or its certificate is not trusted")
+            }
+            Self::Unavailable => ("RegistryUnavailable", "the registry is not accepting the image"),
         };
         failure(reason, format!("{summary}: {error}"))
     }
@@ -170,7 +178,7 @@ mod tests {
     fn a_failed_step_is_named_with_its_line_and_last_words() {
         let failure = judge(&after(FAILED_STEP).0);
         assert_eq!((failure.reason.as_str(), failure.line), ("BuildFailed", Some(5)));
-        assert_eq!(failure.cause, "the command ended with exit code: 3\nno such module");
+        assert_eq!(failure.cause, "the command failed with exit code: 3\nno such module");
         assert!(
             failure.step.as_ref().unwrap().starts_with("[3/3] RUN") && PushFault::of(&after(FAILED_STEP).0).is_none()
         );
@@ -212,7 +220,7 @@ mod tests {
     fn an_architecture_that_the_farm_refuses_names_the_app_s_setting() {
         let refusal = judge(&after("error: the routing API answers 403: any wording").0);
         let failure = advise_architecture(refusal, "arm64");
-        let want = "403: any wording. If the platform runs on no node of arm64, change `build.arch`";
+        let want = "403: any wording. If the cluster has no arm64 nodes, change `build.arch`";
         assert!(failure.reason == "FarmUnavailable" && failure.cause.contains(want), "{}", failure.cause);
     }
 

@@ -132,7 +132,7 @@ fn without_attempt(
     } else if !account::is_configured(settings) {
         unusable("the installation has no ACME account", "set edge.certificates.acme.email")
     } else if host.starts_with("*.") {
-        unusable("the challenge HTTP-01 cannot prove a wildcard", "set edge.certificates.wildcardSecret")
+        unusable("the HTTP-01 challenge cannot validate a wildcard", "set edge.certificates.wildcardSecret")
     } else {
         record.shown.retry_at.filter(|at| now < *at).map(|at| Offer { until: Some(at), ..Offer::trying() })
     }

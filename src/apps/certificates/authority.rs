@@ -37,7 +37,7 @@ pub(crate) struct Authority {
 }
 
 fn invalid(what: impl Display) -> Failure {
-    Failure::new(Reason::InvalidAuthority, what, "put another authority there, or remove the data to get a new one")
+    Failure::new(Reason::InvalidAuthority, what, "put another CA there, or remove the data to generate a new one")
 }
 
 fn params(names: Vec<String>, from: Timestamp, to: Timestamp) -> Result<CertificateParams, Failure> {
@@ -66,11 +66,14 @@ impl Authority {
         let pair = Pair::read(certificate, key)?;
         let own = pair::parse(&pair.chain[0])?;
         if !own.is_ca() || own.key_usage().ok().flatten().is_some_and(|usage| !usage.value.key_cert_sign()) {
-            return Err(invalid("the certificate may not sign others: want CA:TRUE and the usage keyCertSign"));
+            return Err(invalid(
+                "the certificate is not allowed to sign others: expected CA:TRUE and the usage keyCertSign",
+            ));
         }
         let signer = Key::new(pair.signer.clone()).filter(|key| key.algorithm() != &rcgen::PKCS_ED25519);
-        let signer =
-            signer.ok_or_else(|| invalid("browsers accept no signature of this key: want RSA, P-256 or P-384"))?;
+        let signer = signer.ok_or_else(|| {
+            invalid("browsers do not accept signatures from this key type: expected RSA, P-256 or P-384")
+        })?;
         let issuer = Issuer::from_ca_cert_der(&pair.chain[0].as_slice().into(), signer).map_err(invalid)?;
         let is_intermediate = |der: &&Vec<u8>| pair::parse(der).is_ok_and(|it| it.subject() != it.issuer());
         let intermediates = pair.chain.iter().filter(is_intermediate);
@@ -82,7 +85,7 @@ impl Authority {
     pub(crate) fn sign(&self, host: &str, now: Timestamp) -> Result<Pair, Failure> {
         if self.pair.is_valid(now).is_err() {
             let Pair { not_before, not_after, .. } = self.pair;
-            return Err(invalid(format!("the authority is valid from {not_before} to {not_after}")));
+            return Err(invalid(format!("the CA is valid only from {not_before} to {not_after}")));
         }
         let mut params = params(vec![host.to_owned()], now, (now + LEAF_LIFETIME).min(self.pair.not_after))?;
         if host.len() <= LONGEST_COMMON_NAME {
@@ -94,9 +97,8 @@ impl Authority {
         params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate().map_err(invalid)?;
         let leaf = params.signed_by(&key, &self.issuer).map_err(invalid)?;
-        self.verify(leaf.der(), now).map_err(|error| {
-            invalid(format!("clients would refuse the authority's certificate for {host:?}: {error}"))
-        })?;
+        self.verify(leaf.der(), now)
+            .map_err(|error| invalid(format!("clients would reject the CA's certificate for {host:?}: {error}")))?;
         Pair::read((leaf.pem() + self.intermediates.as_str()).as_bytes(), key.serialize_pem().as_bytes())
     }
 
@@ -163,6 +165,6 @@ mod tests {
         let only = NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() };
         let authority = made(|params| params.name_constraints = Some(only)).unwrap();
         assert!(authority.sign("a.corp.example", now()).is_ok());
-        assert!(authority.sign("a.example", now()).err().unwrap().message.contains("clients would refuse"));
+        assert!(authority.sign("a.example", now()).err().unwrap().message.contains("clients would reject"));
     }
 }

@@ -98,15 +98,15 @@ pub(crate) async fn announce_challenges(store: &Store) -> Result<(), Error> {
 pub(crate) async fn offer(store: &Store, issuer: &CertManager, ask: &Ask, now: Timestamp) -> Result<Offer, Error> {
     let unusable = |what: &str, hint: &str| Ok(Failure::new(Reason::NotConfigured, what, hint).into());
     if issuer.name.is_empty() {
-        return unusable("the installation names no issuer of cert-manager", "set edge.certificates.certManager.name");
+        return unusable("no cert-manager issuer is configured", "set edge.certificates.certManager.name");
     }
     let certificate = match declare(store, issuer, ask).await {
         Ok(certificate) => certificate,
         Err(error) if error.code() == Some(404) => {
-            return unusable("the cluster does not serve cert-manager's Certificates", "install cert-manager");
+            return unusable("cert-manager is not installed in the cluster", "install cert-manager");
         }
         Err(error @ Error::Refused { .. }) => {
-            let failure = Failure::new(Reason::WriteFailed, error, "see whether cert-manager's webhook runs");
+            let failure = Failure::new(Reason::WriteFailed, error, "check that cert-manager's webhook is running");
             return Ok(Offer { until: Some(now + jiff::SignedDuration::from_secs(15)), ..failure.into() });
         }
         Err(error) => return Err(error),
@@ -130,9 +130,12 @@ pub(crate) async fn offer(store: &Store, issuer: &CertManager, ask: &Ask, now: T
     let checked =
         secret.map(|it| check(store::entry(&it, CERTIFICATE), store::entry(&it, KEY), &ask.request.host, now));
     let mut offer = match checked {
-        Some(Ok(pair)) => Offer::copy(pair, "cert-manager", "see why cert-manager does not renew it", now),
+        Some(Ok(pair)) => Offer::copy(pair, "cert-manager", "check why cert-manager is not renewing it", now),
         Some(Err(failure)) if note == Note::Fine || failure.retry_at.is_some() => failure.in_secret(&name).into(),
-        _ => Offer { note: Note::Waiting("cert-manager has not filled its Secret".into()), ..Offer::default() },
+        _ => Offer {
+            note: Note::Waiting("cert-manager has not written the certificate's Secret yet".into()),
+            ..Offer::default()
+        },
     };
     // A warning says more than that cert-manager is at work.
     if matches!((&note, &offer.note), (Note::Failed(_), _) | (Note::Waiting(_), Note::Fine | Note::Waiting(_))) {

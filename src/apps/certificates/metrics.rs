@@ -26,9 +26,9 @@ impl Metrics {
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
         let Self { expiry, failing, failures } = metrics.clone();
-        registry.register("bko_apps_certificate_expiry_seconds", "Time until the first certificate ends", expiry);
-        registry.register("bko_apps_certificates_failing", "Certificates whose record has a reason", failing);
-        registry.register("bko_apps_certificate_failures", "Failures that a record was given", failures);
+        registry.register("bko_apps_certificate_expiry_seconds", "Time until the first certificate expires", expiry);
+        registry.register("bko_apps_certificates_failing", "Certificates that are failing", failing);
+        registry.register("bko_apps_certificate_failures", "Failures to issue or renew a certificate", failures);
         metrics
     }
 

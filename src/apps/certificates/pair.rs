@@ -21,7 +21,7 @@ use crate::pem::{self, Block};
 pub const LONGEST_FILE: usize = 64 << 10;
 const LONGEST_CHAIN: usize = 10;
 const CERTIFICATE: &str = "CERTIFICATE";
-const KEY_HINT: &str = "give the key that the certificate was requested with";
+const KEY_HINT: &str = "provide the private key that the certificate was requested with";
 
 /// A certificate, and the key that fits it.
 #[derive(Clone)]
@@ -59,7 +59,11 @@ pub fn check(certificate: &[u8], key: &[u8], host: &str, now: Timestamp) -> Resu
 impl Pair {
     pub(crate) fn read(certificate: &[u8], key: &[u8]) -> Result<Self, Failure> {
         let too_long = |reason, what| {
-            Failure::new(reason, format!("the {what} has more than {} KiB", LONGEST_FILE >> 10), "leave all else out")
+            Failure::new(
+                reason,
+                format!("the {what} is larger than {} KiB", LONGEST_FILE >> 10),
+                "remove everything else from the file",
+            )
         };
         if certificate.len() > LONGEST_FILE {
             return Err(too_long(Reason::InvalidCertificate, "certificate"));
@@ -91,12 +95,13 @@ impl Pair {
     pub(crate) fn serves(&self, host: &str) -> Result<(), Failure> {
         if !names::covering(&host.to_ascii_lowercase()).iter().any(|name| self.hosts.contains(name)) {
             let what = match self.hosts.as_slice() {
-                [] => format!("the certificate does not cover {host:?}: it has no DNS name, and its CN does not count"),
-                hosts => format!("the certificate does not cover {host:?}, but {hosts:?}"),
+                [] => format!("the certificate does not cover {host:?}: it has no DNS name, and its CN is ignored"),
+                hosts => format!("the certificate does not cover {host:?}, only {hosts:?}"),
             };
             return Err(Failure::new(Reason::WrongHost, what, "use one with the host as a subject alternative name"));
         }
-        let (what, hint) = ("the certificate is not for servers", "use one with the extended key usage serverAuth");
+        let (what, hint) =
+            ("the certificate is not a server certificate", "use one with the extended key usage serverAuth");
         if self.is_for_servers { Ok(()) } else { Err(Failure::new(Reason::InvalidCertificate, what, hint)) }
     }
 
@@ -106,7 +111,7 @@ impl Pair {
             let failure = Failure::new(Reason::NotYetValid, what, "wait until then, or use another");
             Err(Failure { retry_at: Some(self.not_before), ..failure })
         } else if now >= self.not_after {
-            Err(Failure::new(Reason::Expired, format!("the certificate ended at {}", self.not_after), "renew it"))
+            Err(Failure::new(Reason::Expired, format!("the certificate expired at {}", self.not_after), "renew it"))
         } else {
             Ok(())
         }
@@ -119,7 +124,7 @@ impl Pair {
 }
 
 fn damaged() -> Failure {
-    Failure::new(Reason::InvalidCertificate, "a certificate is damaged or cut off", "copy the whole file again")
+    Failure::new(Reason::InvalidCertificate, "a certificate is damaged or truncated", "copy the whole file again")
 }
 
 fn time(time: ASN1Time) -> Timestamp {
@@ -140,13 +145,13 @@ fn certificates<'a>(blocks: impl Iterator<Item = &'a Block>) -> Result<Vec<&'a [
     let invalid = |what: &str, hint| Err(Failure::new(Reason::InvalidCertificate, what, hint));
     match found.len() {
         0 => invalid(
-            "there is no certificate: want PEM with \"BEGIN CERTIFICATE\"",
+            "no certificate found: expected PEM with \"BEGIN CERTIFICATE\"",
             "convert DER with `openssl x509`, .p7b with `openssl pkcs7 -print_certs`, .pfx with `openssl pkcs12 -nodes`",
         ),
         1..=LONGEST_CHAIN => Ok(found),
         count => invalid(
-            &format!("there are {count} certificates, and a chain may have {LONGEST_CHAIN}"),
-            "keep the host's own and its intermediates",
+            &format!("there are {count} certificates, and a chain may have at most {LONGEST_CHAIN}"),
+            "keep only the host's certificate and its intermediates",
         ),
     }
 }
@@ -161,7 +166,7 @@ pub(crate) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, Failure> {
 /// The first key, in PEM and loaded.
 fn private_key<'a>(mut blocks: impl Iterator<Item = &'a Block>) -> Result<(String, Arc<dyn SigningKey>), Failure> {
     let invalid = |what: &str, hint: &str| Failure::new(Reason::InvalidKey, what, hint);
-    let missing = || invalid("there is no key: want PEM with \"PRIVATE KEY\"", KEY_HINT);
+    let missing = || invalid("no private key found: expected PEM with \"PRIVATE KEY\"", KEY_HINT);
     let block = blocks.find(|block| block.label.ends_with("PRIVATE KEY")).ok_or_else(missing)?;
     if block.is_encrypted {
         return Err(invalid("the key is encrypted", "decrypt it with `openssl pkey -in FILE -out NEW`"));
@@ -183,10 +188,10 @@ fn private_key<'a>(mut blocks: impl Iterator<Item = &'a Block>) -> Result<(Strin
 fn order(all: &[X509Certificate<'_>], public_key: &[u8]) -> Result<Vec<usize>, Failure> {
     let (own, mut others): (Vec<_>, Vec<_>) = (0..all.len()).partition(|&at| all[at].public_key().raw == public_key);
     let Some(mut last) = own.into_iter().max_by_key(|&at| all[at].validity().not_after.timestamp()) else {
-        return Err(Failure::new(Reason::KeyMismatch, "the key does not fit the certificate", KEY_HINT));
+        return Err(Failure::new(Reason::KeyMismatch, "the private key does not match the certificate", KEY_HINT));
     };
     if all[last].raw_serial().first().is_some_and(|byte| *byte >= 0x80) {
-        let what = "the certificate's serial number is negative, which Traefik refuses";
+        let what = "the certificate's serial number is negative, which Traefik rejects";
         return Err(Failure::new(Reason::InvalidCertificate, what, "have it issued again"));
     }
     let mut order = vec![last];

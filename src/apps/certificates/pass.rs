@@ -56,7 +56,7 @@ pub(crate) async fn run(context: Arc<Context>, name: String) -> Next {
     };
     outcome.unwrap_or_else(|error| {
         if !matches!(error, Error::Overtaken | Error::Exists) {
-            tracing::warn!(certificate = name, %error, "the pass over a certificate has failed");
+            tracing::warn!(certificate = name, %error, "cannot reconcile a certificate");
         }
         Next::Retry
     })
@@ -125,7 +125,8 @@ impl Context {
         lock(&self.index).hold(&ask.request.name, &names);
         if let Some(pair) = &offer.pair {
             let Some(host) = self.foreign_host(ask, pair).await? else { return Ok(false) };
-            let what = format!("the certificate also covers {host:?}, which is the platform's or another project's");
+            let what =
+                format!("the certificate also covers {host:?}, which belongs to the platform or to another project");
             let hint = "use a certificate without that name, or give the same one to that host";
             (offer.pair, offer.note) = (None, Note::Failed(Failure::new(Reason::ForeignHost, what, hint)));
         }
@@ -214,6 +215,9 @@ async fn delete(all: &Collection, name: &str) -> Result<(), Error> {
 
 /// Projects read records, and the API server's words may quote the Secret.
 fn not_stored(error: &Error) -> Note {
-    let what = format!("the API server answers {} to the certificate's Secret", error.code().unwrap_or_default());
+    let what = format!(
+        "the API server responded with {} when writing the certificate's Secret",
+        error.code().unwrap_or_default()
+    );
     Note::Failed(Failure::new(Reason::WriteFailed, what, "see the controller's log"))
 }

@@ -41,7 +41,7 @@ impl Platform {
                 *lock(&self.0) = Some(reading);
                 return false;
             }
-            tracing::warn!(error = %failure, "the platform's authority cannot sign");
+            tracing::warn!(error = %failure, "the platform's CA cannot sign");
         }
         *lock(&self.0) = Some(reading);
         true
@@ -68,7 +68,7 @@ async fn read(store: &Store, known: Option<&str>, now: Timestamp) -> Result<Opti
         store::set(&mut secret, CERTIFICATE, &certificate);
         store::set(&mut secret, KEY, &key);
         secret = store.own_secrets.update(AUTHORITY_SECRET, &secret).await?.decode()?;
-        tracing::info!("made the platform's authority");
+        tracing::info!("created the platform's CA");
     }
     let authority = Authority::read(store::entry(&secret, CERTIFICATE), store::entry(&secret, KEY));
     Ok(Some(Reading { version: secret.metadata.resource_version, authority: authority.map(Arc::new).map_err(invalid) }))
@@ -84,7 +84,7 @@ fn offer(authority: &Authority, host: &str, held: Option<&Held>, now: Timestamp)
         Some(held) if now < held.renew_at() => Offer::rest(held.renew_at()),
         // A new one would end no later.
         Some(held) if held.pair.not_after >= end && now < end => {
-            Offer::expiring("platform's authority", end, &format!("replace it in the Secret {AUTHORITY_SECRET:?}"))
+            Offer::expiring("platform's CA", end, &format!("replace it in the Secret {AUTHORITY_SECRET:?}"))
         }
         _ => match authority.sign(host, now) {
             Ok(pair) => Offer { pair: Some(pair), origin, ..Offer::default() },

@@ -44,8 +44,10 @@ pub(crate) async fn offer(store: &Store, ask: &Ask, name: &str, now: Timestamp) 
         }
         None => {
             let namespace = ask.route.app.as_deref().map_or_else(|| config::NAMESPACE.into(), project::namespace);
-            let what = format!("there is no Secret {name:?} in {namespace} that the controller may read");
-            let failure = Failure::new(Reason::SecretMissing, what, "make it with `kubectl create secret tls`");
+            let what = format!(
+                "the Secret {name:?} does not exist in {namespace}, or the controller is not allowed to read it"
+            );
+            let failure = Failure::new(Reason::SecretMissing, what, "create it with `kubectl create secret tls`");
             Offer { until: Some(now + POLL_MISSING), ..failure.into() }
         }
     };

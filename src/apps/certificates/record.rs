@@ -71,7 +71,7 @@ impl Offer {
     }
 
     pub(crate) fn expiring(what: &str, end: Timestamp, hint: &str) -> Self {
-        Self { until: Some(end), ..Failure::new(Reason::Expiring, format!("the {what} ends at {end}"), hint).into() }
+        Self { until: Some(end), ..Failure::new(Reason::Expiring, format!("the {what} expires at {end}"), hint).into() }
     }
 }
 

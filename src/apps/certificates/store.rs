@@ -51,7 +51,7 @@ impl Store {
 
     /// A Secret that the installer makes empty, and the loop fills.
     pub(crate) async fn installed(&self, name: &str) -> Result<Secret, Error> {
-        let missing = || Error::Failed(format!("there is no Secret {name:?} in {}", config::NAMESPACE));
+        let missing = || Error::Failed(format!("the Secret {name:?} does not exist in {}", config::NAMESPACE));
         self.own_secrets.get(name).await?.ok_or_else(missing)
     }
 
@@ -99,7 +99,7 @@ impl Store {
 
 /// The failure of a request about a Secret that the installer makes.
 pub(crate) fn not_installed(error: &Error) -> Failure {
-    Failure::new(Reason::NotConfigured, error, "`bko-install cluster init` restores the Secret and the rights to it")
+    Failure::new(Reason::NotConfigured, error, "`bko-install cluster init` restores the Secret and its permissions")
 }
 
 /// Creates an object, or replaces the version that it names.

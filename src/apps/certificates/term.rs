@@ -41,7 +41,9 @@ pub async fn run(server: &Server, config: &Config, metrics: Metrics) {
     let (secrets, records) = (term.context.secrets.watch(client, edge), term.records.watch(client, edge));
     let mut watch = watches::merge(vec![routes.watch(client, edge), secrets, records]);
     while watch.next().await == Some(Signal::Forbidden) {
-        tracing::error!("the controller lacks rights at the edge; `bko-install cluster init` restores its roles");
+        tracing::error!(
+            "the controller is missing permissions for the edge; `bko-install cluster init` restores its roles"
+        );
     }
     term.context.platform.refresh(&term.context.store, &term.authority, server.clock.now()).await;
     term.queue.add(key(edge::ACCOUNT_CONFIG_MAP));

@@ -221,7 +221,10 @@ mod tests {
     #[test]
     fn only_a_run_that_has_started_points_to_its_log() {
         let hint = |how| hint(how, "typo", "the log");
-        assert!(hint("could not start its command: the image has no \"nodee\"").contains("processes.typo.command"));
+        assert!(
+            hint("could not start its command: the image does not contain \"nodee\"")
+                .contains("processes.typo.command")
+        );
         assert!(hint("timed out, and may have lacked a node or a quota").contains("app resize typo=SIZE"));
         assert_eq!(hint("failed with exit code 3"), "see the log");
     }

@@ -44,12 +44,12 @@ pub(crate) const WAKING: Page = Page {
 pub(crate) const LATE: Page = Page::unavailable(
     30,
     "The app did not wake up",
-    "It was asleep, and no instance became ready in time. Its owner sees why with bko-install app info.",
+    "The app was asleep, and no instance became ready in time. Its owner can see why with bko-install app info.",
 );
 pub(crate) const UNREACHABLE: Page = Page::unavailable(
     30,
     "The app did not wake up",
-    "It is asleep, and the platform cannot reach its cluster to start it. Please try again later.",
+    "The app is asleep, and the platform cannot reach its cluster to start it. Please try again later.",
 );
 pub(crate) const CROWDED: Page =
     Page::unavailable(10, "Too many requests are waiting", "This app is waking up. Please try again in a moment.");

@@ -41,7 +41,7 @@ pub fn with_edge(part: Running, server: &Server, registry: &mut Registry) -> Run
             }
             Signal::Forbidden => {
                 tracing::error!(
-                    "the console lacks rights in the cluster; `bko-install cluster init` restores its role"
+                    "the console is missing permissions in the cluster; `bko-install cluster init` restores its role"
                 );
             }
         }

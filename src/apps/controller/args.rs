@@ -35,19 +35,19 @@ pub struct ServerArgs {
     /// Configuration in JSON, as `cluster init` renders it
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Key of credentials and hashes; at least 16 bytes
+    /// Key from which credentials and hashes are derived; at least 16 bytes
     #[arg(long, value_name = "FILE")]
     key_file: PathBuf,
-    /// The platform's authority in PEM; read again every few seconds
+    /// The platform's CA certificate in PEM; reloaded every few seconds
     #[arg(long, value_name = "FILE")]
     ca_file: PathBuf,
-    /// Docker configuration for the external registry; read again every few seconds
+    /// Docker configuration for the external registry; reloaded every few seconds
     #[arg(long, value_name = "FILE")]
     registry_credentials: Option<PathBuf>,
-    /// Ask the nodes' agents for their disks, and stop an app that fills one
+    /// Monitor the nodes' disks, and stop an app that fills one
     #[arg(long)]
     measure_disks: bool,
-    /// Tell the receivers of `cluster notify` of faults
+    /// Report problems to the receivers of `cluster notify`
     #[arg(long)]
     notify: bool,
     /// Delete the evicted pods of apps every five minutes

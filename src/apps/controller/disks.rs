@@ -81,7 +81,9 @@ async fn guard(server: &Server, requests: &Requests) -> Result<()> {
 }
 
 fn lacks_rights() {
-    tracing::error!("the controller lacks the rights to measure disks; `bko-install cluster init` restores its roles");
+    tracing::error!(
+        "the controller is missing the permissions to measure disks; `bko-install cluster init` restores its roles"
+    );
 }
 
 async fn resume_all(requests: &Requests) -> Result<()> {

@@ -128,5 +128,5 @@ pub trait Environment: Send + Sync {
 }
 
 fn unanswered<'a, T: 'a>() -> Lookup<'a, T> {
-    Box::pin(async { Err(Unavailable::Away("there is nobody to ask".into())) })
+    Box::pin(async { Err(Unavailable::Away("this lookup is not available here".into())) })
 }

@@ -245,7 +245,11 @@ fn read(settings: Settings, authority: &Path, credentials: Option<&Path>) -> any
     let read = |path: &Path| {
         let flag = || format!("--registry-credentials {}", path.display());
         let text = bko_runtime::file::read(path).and_then(bko_base::text::of_file).with_context(flag)?;
-        ensure!(Credentials::from_pull_secret(text.as_bytes()).is_some(), "{}: want a Docker configuration", flag());
+        ensure!(
+            Credentials::from_pull_secret(text.as_bytes()).is_some(),
+            "{}: expected a Docker configuration",
+            flag()
+        );
         Ok(text)
     };
     Ok(Settings { authority, external_credentials: credentials.map(read).transpose()?, ..settings })

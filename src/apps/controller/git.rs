@@ -45,7 +45,7 @@ pub(crate) async fn head(
     }
     let url = Url::parse(&format!("{}/info/refs?service=git-upload-pack", git.url.trim_end_matches('/'))).ok();
     let url = url.filter(|url| matches!(url.scheme(), "https" | "http"));
-    let url = url.ok_or_else(|| Missing("source.git.url: want https://HOST/PATH".into()))?;
+    let url = url.ok_or_else(|| Missing("source.git.url: expected https://HOST/PATH".into()))?;
     let server = format!("the Git server \"{}\"", url.host_str().unwrap_or_default());
     let away = |error| unreached(&server, error);
     let mut request = clients.client(&url).await?.get(url);
@@ -57,13 +57,13 @@ pub(crate) async fn head(
     judge(&server, answer.status())?;
     let body = read_bounded(&mut answer, LARGEST).await.map_err(away)?;
     if body.len() > LARGEST {
-        return Err(Missing(format!("{server} lists too many references: name a whole commit hash")));
+        return Err(Missing(format!("{server} lists too many references: specify a full commit hash")));
     }
     let listed =
-        refs::parse(&body).ok_or_else(|| Missing(format!("{server} has no repository there: check the URL")))?;
+        refs::parse(&body).ok_or_else(|| Missing(format!("{server} has no repository at that path: check the URL")))?;
     refs::find(&listed, revision).ok_or_else(|| {
         let revision = printable::line(revision, 100);
-        Missing(format!("the repository has no \"{revision}\": want a branch, a tag or a whole commit hash"))
+        Missing(format!("the repository has no \"{revision}\": expected a branch, a tag or a full commit hash"))
     })
 }
 
@@ -71,10 +71,11 @@ fn judge(server: &str, status: StatusCode) -> Result<(), Unavailable> {
     let fix = match status.as_u16() {
         200 => return Ok(()),
         408 | 429 | 500.. => return Err(Away(format!("{server} answered {status}"))),
-        300..=399 => "name the URL that it redirects to",
+        300..=399 => "use the URL that it redirects to",
         _ => {
-            "check the URL; a private repository needs a token that may read it: store one on the page Deploy or with \
-             `bko-install app credentials set git URL`, or mend the Secret of source.git.credentialsSecret"
+            "check the URL; a private repository needs a token with read access: store one on the Deploy page \
+                 or with `bko-install app credentials set git URL`, or fix the Secret of \
+                 source.git.credentialsSecret"
         }
     };
     Err(Missing(format!("{server} answered {status}: {fix}")))
@@ -83,8 +84,8 @@ fn judge(server: &str, status: StatusCode) -> Result<(), Unavailable> {
 /// Waiting does not mend a certificate, so that fails the deploy.
 fn unreached(server: &str, error: reqwest::Error) -> Unavailable {
     if of_tls(&error).is_some_and(|why| why.to_string().contains("certificate")) {
-        let cure = "if it has a private authority, an administrator adds that to the value registries.caBundle";
-        return Missing(format!("cannot trust {server}: {}; {cure}", cause(error)));
+        let cure = "if the server uses a private CA, ask an administrator to add it to the value registries.caBundle";
+        return Missing(format!("cannot verify the certificate of {server}: {}; {cure}", cause(error)));
     }
     Away(format!("cannot reach {server}: {}", cause(error)))
 }

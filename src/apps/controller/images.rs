@@ -31,7 +31,7 @@ pub(crate) async fn look_up(
     let credentials = credentials.find(|credentials| credentials.covers(&reference.repository));
     let client = registries.with_credentials(credentials.unwrap_or_default());
     let late =
-        |_| Unavailable::Away(format!("the registry \"{}\" gave no answer in time", reference.repository.host()));
+        |_| Unavailable::Away(format!("the registry \"{}\" did not respond in time", reference.repository.host()));
     tokio::time::timeout(TIMEOUT, read(&client, &reference, nodes)).await.map_err(late)?
 }
 
@@ -50,11 +50,11 @@ async fn read(client: &Client, reference: &Reference, nodes: &[String]) -> Resul
         let entry = repository.at(&entry.ok_or_else(|| unusable("has no image for Linux"))?.digest);
         manifest = client.manifest(&entry).await.map_err(classify)?.manifest;
     }
-    let config = manifest.config.ok_or_else(|| unusable("is no image"))?;
+    let config = manifest.config.ok_or_else(|| unusable("is not a container image"))?;
     let config = client.blob(repository, &config, LARGEST_CONFIG).await.map_err(classify)?;
-    let config: Value = json::from_slice(&config).map_err(|_| unusable("is no image"))?;
+    let config: Value = json::from_slice(&config).map_err(|_| unusable("is not a container image"))?;
     if architectures.is_empty() {
-        architectures.push(architecture(&config).ok_or_else(|| unusable("is no image for Linux"))?);
+        architectures.push(architecture(&config).ok_or_else(|| unusable("is not a Linux image"))?);
     }
     let pinned = repository.at(&named.descriptor.digest).to_string();
     let mut image = image::describe(pinned, &config, used(architectures, nodes));
@@ -85,8 +85,8 @@ fn architecture(platform: &Value) -> Option<String> {
 
 pub(crate) fn classify(error: Error) -> Unavailable {
     if matches!(error.status(), Some(401 | 403)) {
-        let cure = "store one on the page Deploy or with `bko-install app credentials set registry HOST`";
-        Unavailable::Missing(format!("{error}; a private image needs a login that may pull it: {cure}"))
+        let cure = "store one on the Deploy page or with `bko-install app credentials set registry HOST`";
+        Unavailable::Missing(format!("{error}; a private image needs a login with pull access: {cure}"))
     } else if error.class() == Class::Passing {
         Unavailable::Away(error.to_string())
     } else {

@@ -55,12 +55,12 @@ pub(crate) async fn file(
         }
         Ok(String::new())
     };
-    let slow = |_| Unavailable::Away("its layers are still being read, to find the number of its USER".into());
+    let slow = |_| Unavailable::Away("the image's layers are still being read to find the ID of its USER".into());
     tokio::time::timeout(WAIT, search).await.map_err(slow)?
 }
 
 fn unusable(why: &str) -> Unavailable {
-    Unavailable::Missing(format!("its USER cannot be looked up, since {why}: name the user by number"))
+    Unavailable::Missing(format!("cannot look up the image's USER, because {why}: use a numeric user ID"))
 }
 
 fn reading(name: &str, client: &Client, repository: &Repository, layer: &Descriptor) -> Reading {
@@ -90,5 +90,5 @@ async fn read(client: Client, repository: Repository, layer: Descriptor) -> Resu
     let download = client.resume_blob(&repository, &layer, file.try_clone().map_err(|error| away(&error))?, &|_| {});
     tokio::time::timeout(DOWNLOAD, download).await.map_err(|error| away(&error))?.map_err(images::classify)?;
     let changes = tokio::task::spawn_blocking(|| scan::layer(file)).await.map_err(|error| away(&error))?;
-    changes.map_err(|_| unusable(&format!("layer {} is no tar archive of at most 8 GiB", layer.digest)))
+    changes.map_err(|_| unusable(&format!("layer {} is not a tar archive of at most 8 GiB", layer.digest)))
 }

@@ -31,9 +31,9 @@ impl Metrics {
             drop(metrics.errors.get_or_create(&vec![("cause", cause.to_owned())]));
         }
         registry.register("bko_apps_leader", "Whether this replica reconciles", metrics.leader.clone());
-        registry.register("bko_apps_passes", "Passes over an App that have ended", metrics.passes.clone());
-        registry.register("bko_apps_pass_errors", "Passes that ended early", metrics.errors.clone());
-        registry.register("bko_apps_writes", "Writes that the API server took", metrics.writes.clone());
+        registry.register("bko_apps_passes", "Completed reconciliations of an App", metrics.passes.clone());
+        registry.register("bko_apps_pass_errors", "Reconciliations that failed", metrics.errors.clone());
+        registry.register("bko_apps_writes", "Writes that the API server accepted", metrics.writes.clone());
         let unreadable = metrics.unreadable.clone();
         registry.register("bko_apps_edge_pods_unreadable", "Pods of the edge that could not be read", unreadable);
         metrics.schedules.register(registry);

@@ -23,6 +23,6 @@ pub(crate) async fn run(notifier: &Notifier, server: &Server, files: Arc<Files>)
 }
 
 async fn token_expiry(files: Arc<Files>, repository: Repository) -> Result<Option<Timestamp>> {
-    let Ok(forge) = files.forge(&repository).await else { bail!("the forge cannot be reached") };
+    let Ok(forge) = files.forge(&repository).await else { bail!("cannot reach the Git host") };
     Ok(forge.token_expiry().await?)
 }

@@ -29,8 +29,8 @@ const LONGEST: Duration = Duration::from_secs(10);
 pub(crate) async fn run(server: &Server) {
     match tokio::time::timeout(LONGEST, hand_back_all(server)).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::warn!(%error, "routes with affinity may keep the addresses of instances"),
-        Err(_) => tracing::warn!("routes with affinity may keep the addresses of instances: no answer"),
+        Ok(Err(error)) => tracing::warn!(%error, "routes with sticky sessions may still point to old instances"),
+        Err(_) => tracing::warn!("routes with sticky sessions may still point to old instances: no response"),
     }
 }
 
@@ -72,7 +72,10 @@ async fn hand_back(requests: &Requests, slice: Value) -> Result<(), Error> {
     let plan = reconcile::follow_instances(&app, &[Arc::new(slice)], objects);
     for write in plan.unwrap_or_default().writes {
         match Writer::new(requests, &kinds::WRITTEN).send(&write).await {
-            Ok(_) => tracing::info!(app = app.as_str(), "the route leads to the Service until a controller leads"),
+            Ok(_) => tracing::info!(
+                app = app.as_str(),
+                "the route points to the Service until a controller is elected leader"
+            ),
             // Another controller has written it, which either leads or ends too.
             Err(Error::Overtaken) => {}
             Err(error) => return Err(error),

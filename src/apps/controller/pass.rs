@@ -132,7 +132,7 @@ impl Pass<'_> {
                 }
                 let Key { namespace, name } = key;
                 let fix = format!("run `bko-install app create {name}`");
-                let message = format!("the controller has no rights in the namespace \"{namespace}\": {fix}");
+                let message = format!("the controller has no permissions in the namespace \"{namespace}\": {fix}");
                 self.refuse("NoAccess", None, &message).await;
                 Next::After(WHILE_DENIED)
             }
@@ -219,6 +219,6 @@ impl Pass<'_> {
                 Err(question) => self.answer(*question, observed).await?,
             }
         }
-        Err(Stop::Failed(format!("the plan has asked {QUESTIONS} questions")))
+        Err(Stop::Failed(format!("planning did not finish after {QUESTIONS} lookups")))
     }
 }

@@ -46,11 +46,14 @@ pub(crate) async fn store_commit(
     id: &str,
     key: &[u8],
 ) -> Result<String, Unavailable> {
-    let mut fetched = tempfile::tempfile().map_err(|error| Away(format!("cannot make a temporary file: {error}")))?;
+    let mut fetched = tempfile::tempfile().map_err(|error| Away(format!("cannot create a temporary file: {error}")))?;
     forge.archive(commit, &mut fetched, LARGEST).await.map_err(unavailable)?;
     let packed = tokio::task::spawn_blocking(move || repack(fetched)).await.unwrap_or_else(|error| Err(error.into()));
     let (file, sha256) = packed.map_err(|error| {
-        Missing(format!("cannot use the forge's archive of the commit: {}", printable::line(&error.to_string(), 200)))
+        Missing(format!(
+            "cannot use the Git host's archive of the commit: {}",
+            printable::line(&error.to_string(), 200)
+        ))
     })?;
     let request = client.put(format!("{STORE}{}", project::source_path(id, &sha256))).timeout(UPLOAD_TIMEOUT);
     let request = request.header("x-shpyrd-token", User::Push(id.into()).token(key));
@@ -60,7 +63,7 @@ pub(crate) async fn store_commit(
         return Ok(sha256);
     }
     let (status, text) = (answer.status(), answer.text().await.unwrap_or_default());
-    Err(Missing(format!("the source store answered {status}: {}", printable::line(&text, 200))))
+    Err(Missing(format!("the source store responded with {status}: {}", printable::line(&text, 200))))
 }
 
 /// The new file at its start, and its SHA-256.
@@ -101,13 +104,13 @@ fn without_top(from: impl Read, to: impl Write) -> io::Result<()> {
         match kind {
             EntryType::XGlobalHeader => {}
             _ if *top.get_or_insert_with(|| first.clone()) != first || (is_top && kind != EntryType::Directory) => {
-                return Err(io::Error::other("want all of it in one top folder"));
+                return Err(io::Error::other("expected a single top-level folder"));
             }
             EntryType::Directory if is_top => {}
             EntryType::Directory => packed.append_data(&mut header, path, io::empty())?,
             EntryType::Regular => packed.append_data(&mut header, path, &mut entry)?,
             EntryType::Symlink => packed.append_link(&mut header, path, entry.link_name()?.unwrap_or_default())?,
-            _ => return Err(io::Error::other("want only files, folders and symbolic links in it")),
+            _ => return Err(io::Error::other("expected only files, folders and symbolic links")),
         }
     }
     packed.into_inner()?.finish().map(drop)
@@ -158,8 +161,10 @@ mod tests {
     fn an_archive_of_another_shape_is_refused() {
         let file = |path| (EntryType::Regular, path, "");
         for entries in [&[file("Dockerfile")][..], &[file("a/one"), file("b/other")]] {
-            assert_eq!(repacked(entries).unwrap_err().to_string(), "want all of it in one top folder");
+            assert_eq!(repacked(entries).unwrap_err().to_string(), "expected a single top-level folder");
         }
-        assert!(repacked(&[(EntryType::Fifo, "a/pipe", "")]).unwrap_err().to_string().starts_with("want only files"));
+        assert!(
+            repacked(&[(EntryType::Fifo, "a/pipe", "")]).unwrap_err().to_string().starts_with("expected only files")
+        );
     }
 }

@@ -105,7 +105,9 @@ impl Drop for Filling<'_> {
 }
 
 fn lacks_rights() {
-    tracing::error!("the controller lacks rights in the cluster; `bko-install cluster init` restores its roles");
+    tracing::error!(
+        "the controller is missing permissions in the cluster; `bko-install cluster init` restores its roles"
+    );
 }
 
 async fn reload(context: &Context) {
@@ -113,10 +115,12 @@ async fn reload(context: &Context) {
         match context.environment.reload() {
             Ok(false) => {}
             Ok(true) => {
-                tracing::info!("the authority or the registry's credentials have changed");
+                tracing::info!("the CA or the registry's credentials have changed");
                 context.queue_all();
             }
-            Err(error) => tracing::warn!(error = format!("{error:#}"), "keeping what a file said before"),
+            Err(error) => {
+                tracing::warn!(error = format!("{error:#}"), "cannot reload a file, keeping its previous contents")
+            }
         }
         context.readings.expire();
         tokio::time::sleep(RELOAD_INTERVAL).await;

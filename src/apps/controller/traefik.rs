@@ -29,7 +29,8 @@ pub(crate) fn client() -> anyhow::Result<Client> {
 
 pub(crate) async fn requests(client: &Client, pod: IpAddr) -> Result<BTreeMap<String, u64>, Unavailable> {
     let text = get(client, pod, "/metrics").await?;
-    counters(&String::from_utf8_lossy(&text)).ok_or_else(|| Away("/metrics: these are not Traefik's".into()))
+    counters(&String::from_utf8_lossy(&text))
+        .ok_or_else(|| Away("/metrics: the response does not contain Traefik's metrics".into()))
 }
 
 pub(crate) async fn checked(client: &Client, pod: IpAddr) -> Result<BTreeSet<String>, Unavailable> {
@@ -43,7 +44,7 @@ async fn get(client: &Client, pod: IpAddr, path: &str) -> Result<Vec<u8>, Unavai
     let sent = client.get(format!("http://{}{path}", SocketAddr::new(pod, ADMIN_PORT))).send().await;
     let mut response = sent.and_then(reqwest::Response::error_for_status).map_err(away)?;
     let body = read_bounded(&mut response, LARGEST).await.map_err(away)?;
-    if body.len() > LARGEST { Err(Away(format!("{path}: the answer is over 64 MiB"))) } else { Ok(body) }
+    if body.len() > LARGEST { Err(Away(format!("{path}: the response is over 64 MiB"))) } else { Ok(body) }
 }
 
 /// The requests of each service, over all its codes and methods. A service without any has no line.

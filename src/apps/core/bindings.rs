@@ -22,7 +22,7 @@ pub const PUBLIC_VARS: &str = "shpyrd.io/public-vars";
 /// Bindings of one app.
 const MOST: usize = 32;
 const LONGEST_PREFIX: usize = 31;
-const WANT_KIND: &str = "want Postgres, Redis or ObjectBucket";
+const WANT_KIND: &str = "expected Postgres, Redis or ObjectBucket";
 
 /// A kind of add-on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema)]
@@ -185,7 +185,7 @@ impl Display for Binding {
 /// The first that is wrong, or that gives a variable of an earlier one.
 pub fn check(bindings: &[Binding]) -> Result<(), String> {
     if bindings.len() > MOST {
-        return Err(format!("want at most {MOST}"));
+        return Err(format!("expected at most {MOST}"));
     }
     let mut givers = BTreeMap::new();
     for binding in bindings {
@@ -194,15 +194,15 @@ pub fn check(bindings: &[Binding]) -> Result<(), String> {
             return Err(format!("kind: {WANT_KIND}, found \"{}\"", shown(&binding.kind)));
         }
         if !dns::is_label(&binding.name) {
-            return Err(format!("\"{}\" is no name of an add-on: use a-z, 0-9 and -", shown(&binding.name)));
+            return Err(format!("\"{}\" is not a valid add-on name: use a-z, 0-9 and -", shown(&binding.name)));
         }
         if let Some(prefix) = binding.prefix.as_ref().filter(|prefix| !is_prefix(prefix)) {
-            let want = format!("use up to {LONGEST_PREFIX} letters, digits and _, with a letter first");
-            return Err(format!("\"{}\" is no prefix: {want}", shown(prefix)));
+            let want = format!("use up to {LONGEST_PREFIX} letters, digits and _, starting with a letter");
+            return Err(format!("\"{}\" is not a valid prefix: {want}", shown(prefix)));
         }
         for name in binding.variables() {
             if let Some(other) = givers.insert(name.clone(), binding) {
-                return Err(format!("{other} and {binding} both give {name}: give one of them another prefix"));
+                return Err(format!("{other} and {binding} both set {name}: give one of them another prefix"));
             }
         }
     }
@@ -233,11 +233,11 @@ mod tests {
     fn what_is_misspelt_or_given_twice_is_refused() {
         let db = binding("Postgres", "db", None);
         for (second, want) in [
-            (binding("Postgres", "other", None), "Postgres db and Postgres other both give DATABASE_URL"),
-            (binding("Redis", "cache", Some("database")), "Postgres db and Redis cache both give DATABASE_URL"),
-            (binding("postgres", "other", None), "kind: want Postgres"),
-            (binding("Redis", "../db", None), "\"../db\" is no name"),
-            (binding("Redis", "cache", Some("")), "\"\" is no prefix"),
+            (binding("Postgres", "other", None), "Postgres db and Postgres other both set DATABASE_URL"),
+            (binding("Redis", "cache", Some("database")), "Postgres db and Redis cache both set DATABASE_URL"),
+            (binding("postgres", "other", None), "kind: expected Postgres"),
+            (binding("Redis", "../db", None), "\"../db\" is not a valid add-on name"),
+            (binding("Redis", "cache", Some("")), "\"\" is not a valid prefix"),
         ] {
             let fault = check(&[db.clone(), second]).unwrap_err();
             assert!(fault.starts_with(want), "{fault}");

@@ -55,16 +55,20 @@ fn published(address: &str) -> Option<String> {
 /// What is wrong. No reference is repeated, since an address may hold a token.
 pub fn check(references: &[String]) -> Result<(), String> {
     if references.len() > MOST {
-        return Err(format!("want at most {MOST} buildpacks"));
+        return Err(format!("expected at most {MOST} buildpacks"));
     }
     for (number, reference) in (1..).zip(references) {
         if !(1..=LONGEST).contains(&reference.len()) || !reference.bytes().all(|byte| byte.is_ascii_graphic()) {
-            let want = format!("want one such as heroku/nodejs, of up to {LONGEST} characters and without spaces");
-            return Err(format!("item {number} is no name of a buildpack: {want}"));
+            let want =
+                format!("expected a name such as heroku/nodejs, of up to {LONGEST} characters and without spaces");
+            return Err(format!("item {number} is not a valid buildpack name: {want}"));
         }
         let host = reference.split_once("://").and_then(|(_, rest)| rest.split('/').next());
         if host.is_some_and(|host| host.contains('@')) {
-            return Err(format!("item {number} has a login, and no buildpack is fetched: name one of the builder"));
+            return Err(format!(
+                "item {number} contains credentials, but buildpacks are never downloaded: use a buildpack that the \
+                 builder includes"
+            ));
         }
     }
     Ok(())

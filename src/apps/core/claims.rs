@@ -70,21 +70,21 @@ pub fn stop_message(Stop { claim, .. }: &Stop) -> String {
     };
     let limit = match claim.size_bytes.map(size) {
         Some(limit) if claim.exceeds_size() => format!("beyond its size of {limit}"),
-        Some(limit) => format!("with a size of {limit} that the disk cannot hold"),
+        Some(limit) => format!("although the disk cannot hold its size of {limit}"),
         None => "beyond its size".to_owned(),
     };
     format!(
-        "the app is stopped, because the server's disk was nearly full and its {noun} \"{name}\" had grown to {}, \
-         {limit}",
+        "the app was stopped because the server's disk was nearly full and its {noun} \"{name}\" had grown to \
+             {}, {limit}",
         size(claim.used_bytes)
     )
 }
 
 /// The commands that bring a stopped app back.
 pub fn stop_hint(app: &str, Stop { claim, .. }: &Stop) -> String {
-    let then = "the app then starts by itself, and waiting deploys and changes go on";
+    let then = "the app then starts automatically, and pending deploys and changes continue";
     let Some((kind, name)) = owner_by_name(&claim.name) else {
-        return format!("free space as `bko-install cluster usage` shows; {then}");
+        return format!("free up disk space (see `bko-install cluster usage`); {then}");
     };
     let resize = match kind.addon() {
         None => format!("bko-install app volumes resize {name} SIZE -a {app}"),
@@ -120,6 +120,6 @@ mod tests {
     fn a_stop_within_the_size_is_explained_by_the_disk() {
         let claim = Claim { used_bytes: 3 << 30, size_bytes: Some(500 << 30), ..Claim::default() };
         let text = stop_message(&Stop { claim, ..Stop::default() });
-        assert!(text.ends_with("3.0 GiB, with a size of 500.0 GiB that the disk cannot hold"), "{text}");
+        assert!(text.ends_with("3.0 GiB, although the disk cannot hold its size of 500.0 GiB"), "{text}");
     }
 }

@@ -159,7 +159,7 @@ impl Size {
         let most = Amounts::parse(&self.cpu, &self.memory)?.cpu;
         match &self.cpu_request {
             Some(text) if millis(text).is_none_or(|cpu| !(1..=most).contains(&cpu)) => {
-                Err(format!("cpuRequest: want 1m to {}, which is its cpu, found \"{text}\"", self.cpu))
+                Err(format!("cpuRequest: expected 1m to {}, which is its cpu, found \"{text}\"", self.cpu))
             }
             _ => Ok(()),
         }
@@ -299,45 +299,47 @@ impl std::str::FromStr for Config {
             size.check().map_err(|fault| format!("sizes.{name}.{fault}"))?;
         }
         if !config.sizes.contains_key(&config.default_size) {
-            return Err(format!("defaultSize: there is no size \"{}\"", config.default_size));
+            return Err(format!("defaultSize: the size \"{}\" does not exist", config.default_size));
         }
         if !(1..=86_400).contains(&config.git_poll_seconds) {
-            return Err("gitPollSeconds: want 1 to 86400".into());
+            return Err("gitPollSeconds: expected 1 to 86400".into());
         }
         if !(1..=100).contains(&config.default_cpu_percent) {
-            return Err("defaultCpuPercent: want 1 to 100".into());
+            return Err("defaultCpuPercent: expected 1 to 100".into());
         }
         if !(1..=100).contains(&config.default_memory_percent) {
-            return Err("defaultMemoryPercent: want 1 to 100".into());
+            return Err("defaultMemoryPercent: expected 1 to 100".into());
         }
         if !(0..=300).contains(&config.watch_seconds) {
-            return Err("watchSeconds: want 0 to 300".into());
+            return Err("watchSeconds: expected 0 to 300".into());
         }
         for name in config.globals.keys() {
             crate::validate::variable(name).map_err(|fault| format!("globals: {fault}"))?;
         }
         if let Some((name, _)) = config.quota.iter().find(|(_, text)| millis(text).is_none()) {
-            return Err(format!("quota.{name}: want a quantity, such as 4 or 8Gi"));
+            return Err(format!("quota.{name}: expected a quantity, such as 4 or 8Gi"));
         }
         if config.dns_peers.is_empty() {
-            return Err("dnsPeers: want at least one, since a rule without any allows every address".into());
+            return Err(
+                "dnsPeers: expected at least one peer, because a rule without peers allows every address".into()
+            );
         }
         let routing = &config.routing;
         if routing.mode != RoutingMode::None && routing.domain.is_empty() {
-            return Err("routing.domain: is needed for routing, such as apps.example.com".into());
+            return Err("routing.domain: is required for routing, such as apps.example.com".into());
         }
         if routing.mode == RoutingMode::GatewayApi && !routing.gateway.contains('/') {
-            return Err("routing.gateway: want NAMESPACE/NAME of a Gateway".into());
+            return Err("routing.gateway: expected NAMESPACE/NAME of a Gateway".into());
         }
         if routing.mode == RoutingMode::Edge {
             config.edge.check().map_err(|fault| format!("edge.{fault}"))?;
         }
         if config.default_access != Access::Public && routing.mode != RoutingMode::Edge {
-            return Err("defaultAccess: only the edge has a sign-in; set apps.routing.mode=edge".into());
+            return Err("defaultAccess: sign-in requires the platform's edge; set apps.routing.mode=edge".into());
         }
         if config.default_access != Access::Public && !config.edge.sign_in {
             let fix = "set console.database.enabled=true, or console.database.secret";
-            return Err(format!("defaultAccess: nobody can sign in, since the console has no database; {fix}"));
+            return Err(format!("defaultAccess: sign-in requires a database for the console; {fix}"));
         }
         Ok(config)
     }

@@ -141,14 +141,14 @@ pub fn obstacle(connection: &Connection, all: &[Check]) -> Option<(HeadState, St
     let counted = Vec::from_iter(all.iter().filter(counts));
     let quoted = |name: &str| format!("\"{}\"", printable::line(name, 100));
     if let Some(failed) = counted.iter().find(|check| matches!(check.state, Progress::Failure | Progress::Cancelled)) {
-        return Some((HeadState::ChecksFailed, format!("its check {} has not passed", quoted(&failed.name))));
+        return Some((HeadState::ChecksFailed, format!("the commit's check {} did not pass", quoted(&failed.name))));
     }
     let absent = named.iter().find(|name| counted.iter().all(|check| check.name != **name));
     let why = match (absent, counted.iter().find(|check| check.state == Progress::Pending)) {
-        (Some(name), _) => format!("it has no check {} yet", quoted(name)),
-        (None, Some(check)) => format!("it waits for its check {}", quoted(&check.name)),
+        (Some(name), _) => format!("the commit has no check {} yet", quoted(name)),
+        (None, Some(check)) => format!("waiting for the commit's check {}", quoted(&check.name)),
         // A push is told before any check has begun.
-        (None, None) if counted.is_empty() => "it has no check yet".into(),
+        (None, None) if counted.is_empty() => "the commit has no checks yet".into(),
         (None, None) => return None,
     };
     Some((HeadState::WaitingForChecks, why))

@@ -114,7 +114,7 @@ const REDIS: AddonRow = AddonRow {
         name: "Redis",
         plural: "redis",
         verb: "redis",
-        noun: "key-value store",
+        noun: "Redis",
         archive_noun: "Redis",
         backup_method: BackupMethod::Restic,
     },

@@ -57,7 +57,7 @@ fn listed(list: Option<&BTreeMap<String, Quantity>>, name: &str) -> Option<i128>
 }
 
 /// What a pod reserves of a resource. Init containers run one at a time, and sidecars beside everything.
-fn reserved(pod: &Pod, name: &str) -> Option<i128> {
+pub(crate) fn reserved(pod: &Pod, name: &str) -> Option<i128> {
     let spec = pod.spec.as_ref()?;
     let request = |container: &Container| listed(container.resources.as_ref()?.requests.as_ref(), name);
     let init = spec.init_containers.iter().flatten();
@@ -126,7 +126,9 @@ impl Capacity {
             let best = self.free.values().copied().max_by_key(|free| free.bytes).unwrap_or_default().describe();
             let which = if count > 1 { format!("instance {} of {what}", placed + 1) } else { what.to_owned() };
             let needed = needed.describe();
-            return Err(format!("{which} fits no node: it reserves {needed}, and the emptiest node has {best} free"));
+            return Err(format!(
+                "{which} does not fit on any node: it reserves {needed}, and the emptiest node has {best} free"
+            ));
         }
         Ok(())
     }
@@ -283,7 +285,7 @@ mod tests {
     fn only_pods_that_stay_and_cannot_be_preempted_count() {
         assert_eq!(
             resize("shared-2xl", pod("worker", 0, "1500Mi")).unwrap().unwrap_err(),
-            "web fits no node: it reserves 250m CPU and 2Gi of memory, and the emptiest node has 1900m CPU and 1572Mi \
+            "web does not fit on any node: it reserves 250m CPU and 2Gi of memory, and the emptiest node has 1900m CPU and 1572Mi \
              of memory free"
         );
         assert_eq!(resize("shared-xl", pod("preview", -10, "2Gi")), Some(Ok(None)));

@@ -65,7 +65,7 @@ fn is_another_tools(app_json: &str) -> bool {
 /// What a deploy says that has no `shpyrd.yaml`.
 pub fn warning(load: impl Fn(&str) -> Option<io::Result<String>>) -> Option<String> {
     let names = Vec::from_iter(find(load).into_iter().map(|(name, _)| name));
-    let advice = "`bko-install app init` carries such settings over to shpyrd.yaml";
+    let advice = "`bko-install app init` converts these settings to shpyrd.yaml";
     (!names.is_empty()).then(|| format!("warning: a deploy does not read {}; {advice}", names.join(", ")))
 }
 

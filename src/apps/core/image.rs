@@ -78,13 +78,15 @@ pub fn with_procfile(mut image: Image, procfile: &BTreeMap<String, String>) -> I
 pub fn check(image: &Image, nodes: &[String]) -> Result<(), Problem> {
     if let Some((name, file)) = user::unknown(image) {
         let message = format!(
-            "the image's USER names \"{name}\", which is not in its {file}: add it in the Dockerfile, or name a number"
+            "the image's USER refers to \"{name}\", which is not in its {file}: add it in the Dockerfile, or \
+                 use a numeric ID"
         );
         return Err(Problem::new("UnknownUser", message));
     }
     if !nodes.is_empty() && !nodes.iter().any(|node| image.architectures.contains(node)) {
         let (has, want) = (image.architectures.join(", "), nodes.join(", "));
-        let message = format!("the image is for {has}, and the nodes are {want}: build it for linux/{}", nodes[0]);
+        let message =
+            format!("the image is built for {has}, but the nodes are {want}: build it for linux/{}", nodes[0]);
         return Err(Problem::new("WrongArchitecture", message));
     }
     Ok(())

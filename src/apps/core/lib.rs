@@ -34,6 +34,7 @@
 //! | [`settings_file`] | `shpyrd.yaml` → the settings of an App |
 //! | [`switches`] | which variables a change of bindings would move to other data |
 //! | `fit` | whether a size fits the nodes |
+//! | `scheduler` | why the scheduler cannot place a pod |
 //! | [`render`] | a Release or a Build → Kubernetes objects |
 //! | [`queue`] | which builds may run |
 //! | [`reconcile`] | what was observed → the next writes |
@@ -93,6 +94,8 @@ pub mod render;
 pub mod restore_point;
 pub mod root;
 pub mod schedule;
+#[doc(hidden)]
+pub mod scheduler;
 pub mod scratch;
 pub mod settings_file;
 pub mod stores;

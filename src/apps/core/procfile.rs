@@ -36,14 +36,16 @@ pub fn parse(bytes: &[u8]) -> Result<Procfile, Problem> {
         let (written, command) = split(line).map_err(|fault| invalid(at(&fault)))?;
         let name = process_type(written).map_err(|fault| invalid(at(&fault)))?;
         if name != written {
-            let rule = format!("a name has up to {LONGEST_PROCESS} of a-z, 0-9 and -, with a letter first");
-            procfile.warnings.push(at(&format!("\"{written}\" is called \"{name}\" here, since {rule}")));
+            let rule = format!(
+                "a name must start with a letter and have up to {LONGEST_PROCESS} characters of a-z, 0-9 and -"
+            );
+            procfile.warnings.push(at(&format!("\"{written}\" is renamed to \"{name}\", because {rule}")));
         }
         if command.is_empty() {
             return Err(invalid(at(&format!("\"{written}\" has no command"))));
         }
         if procfile.processes.insert(name.clone(), command.to_owned()).is_some() {
-            procfile.warnings.push(at(&format!("\"{name}\" is there twice, and the later line counts")));
+            procfile.warnings.push(at(&format!("\"{name}\" is defined twice, and the later line is used")));
         }
     }
     fits(&procfile.processes)?;
@@ -80,7 +82,7 @@ pub fn fits(processes: &BTreeMap<String, String>) -> Result<(), Problem> {
     match json::to_value(processes).to_string().len() {
         ..=LONGEST => Ok(()),
         size => Err(invalid(format!(
-            "the commands of the process types have {size} bytes, and {LONGEST} is the most; move them into scripts"
+            "the commands of the process types total {size} bytes, and the limit is {LONGEST}; move them into scripts"
         ))),
     }
 }
@@ -101,9 +103,9 @@ fn decode(bytes: &[u8]) -> String {
 
 fn split(line: &str) -> Result<(&str, &str), String> {
     if line.contains(['\0', char::REPLACEMENT_CHARACTER]) {
-        return Err("this is no text; save the file as UTF-8".into());
+        return Err("the file is not valid text; save it as UTF-8".into());
     }
-    let (name, command) = line.split_once(':').ok_or("want TYPE: COMMAND, such as web: ./server")?;
+    let (name, command) = line.split_once(':').ok_or("expected TYPE: COMMAND, such as web: ./server")?;
     Ok((name.trim_end(), command.trim_start()))
 }
 
@@ -134,8 +136,8 @@ mod tests {
         let procfile = parse(b"web: a\nMail_Worker: b\nweb: c").unwrap();
         assert_eq!(json!(procfile.processes), json!({"web": "c", "mail-worker": "b"}));
         let [mapped, twice] = &procfile.warnings[..] else { panic!("{procfile:?}") };
-        assert!(mapped.starts_with("line 2 of the Procfile: \"Mail_Worker\" is called \"mail-worker\" here"));
-        assert_eq!(twice, "line 3 of the Procfile: \"web\" is there twice, and the later line counts");
+        assert!(mapped.starts_with("line 2 of the Procfile: \"Mail_Worker\" is renamed to \"mail-worker\""));
+        assert_eq!(twice, "line 3 of the Procfile: \"web\" is defined twice, and the later line is used");
         assert_eq!(["_a_", "2fa"].map(|name| process_type(name).unwrap()), ["a", "p-2fa"]);
     }
 
@@ -150,14 +152,14 @@ mod tests {
     fn a_mistake_is_told_with_its_line() {
         let long = format!("web: {}", "\"".repeat(2000));
         for (text, want) in [
-            (&b"# x\njust words"[..], "line 2 of the Procfile: want TYPE: COMMAND"),
+            (&b"# x\njust words"[..], "line 2 of the Procfile: expected TYPE: COMMAND"),
             (b"web:", "line 1 of the Procfile: \"web\" has no command"),
-            (b"My Worker: a", "line 1 of the Procfile: \"My Worker\" is no name"),
-            (b": a", "line 1 of the Procfile: \"\" is no name"),
-            (b"Run: a", "line 1 of the Procfile: the process type \"run\" is kept"),
-            (b"w\0e\0b\0:\0 \0a\0", "line 1 of the Procfile: this is no text"),
-            (b"web: caf\xe9", "line 1 of the Procfile: this is no text"),
-            (long.as_bytes(), "the commands of the process types have 4010 bytes"),
+            (b"My Worker: a", "line 1 of the Procfile: \"My Worker\" is not a valid name"),
+            (b": a", "line 1 of the Procfile: \"\" is not a valid name"),
+            (b"Run: a", "line 1 of the Procfile: the process type \"run\" is reserved"),
+            (b"w\0e\0b\0:\0 \0a\0", "line 1 of the Procfile: the file is not valid text"),
+            (b"web: caf\xe9", "line 1 of the Procfile: the file is not valid text"),
+            (long.as_bytes(), "the commands of the process types total 4010 bytes"),
         ] {
             let problem = parse(text).unwrap_err();
             assert!(problem.reason == "InvalidProcfile" && problem.message.starts_with(want), "{problem:?}");

@@ -105,18 +105,19 @@ impl Promotion {
     fn check_openness(&self, image: &Image, app: &App) -> Result<(), Problem> {
         let (present, least) = (app.spec.access.unwrap_or_default(), image.least_access());
         let (said, state, remedy) = if present.is_more_open_than(least) {
-            let remedy = format!("an admin runs `bko-install app access {} -a {}`", least.as_str(), app.name_any());
+            let remedy =
+                format!("ask an admin to run `bko-install app access {} -a {}`", least.as_str(), app.name_any());
             (format!("access: {}", least.as_str()), present.as_str(), remedy)
         } else if image.is_internal() && app.spec.exposure != Some(Exposure::Internal) {
-            let remedy = format!("an admin runs `bko-install app exposure internal -a {}`", app.name_any());
+            let remedy = format!("ask an admin to run `bko-install app exposure internal -a {}`", app.name_any());
             ("exposure: internal".into(), "external", remedy)
         } else {
             return Ok(());
         };
         let (from, file) = (&self.from, self.declared.as_ref().map_or("", |declared| &declared.file));
-        let what = format!("the {file} that {from} was built with says \"{said}\", and {} is {state}", app.name_any());
+        let what = format!("the {file} that {from} was built with sets \"{said}\", but {} is {state}", app.name_any());
         Err(Problem::new(Reason::Refused, what).hint(format!(
-            "to close it too, {remedy}; to leave it open, take the key out of that file and deploy {from} again"
+            "to restrict it too, {remedy}; to leave it open, remove the key from that file and deploy {from} again"
         )))
     }
 }

@@ -42,8 +42,8 @@ impl Amounts {
         let cores = millis(cpu).filter(|cpu| (1..=1_000_000).contains(cpu));
         let bytes = millis(memory).filter(|memory| *memory >= 4000 << 20);
         Ok(Self {
-            cpu: cores.ok_or_else(|| format!("cpu: want cores, such as 250m or 2, found \"{cpu}\""))?,
-            memory: bytes.ok_or_else(|| format!("memory: want at least 4Mi, such as 512Mi, found \"{memory}\""))?,
+            cpu: cores.ok_or_else(|| format!("cpu: expected cores, such as 250m or 2, found \"{cpu}\""))?,
+            memory: bytes.ok_or_else(|| format!("memory: expected at least 4Mi, such as 512Mi, found \"{memory}\""))?,
         })
     }
 }

@@ -38,7 +38,7 @@ impl Display for RestorePoint {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let database = &self.database;
         match (&self.time, &self.backup) {
-            (Some(time), None) => write!(f, "{database} at {:.0} from its log", time.0),
+            (Some(time), None) => write!(f, "{database} at {:.0} from its write-ahead log", time.0),
             (Some(time), Some(backup)) => write!(f, "{database} at {:.0} from the backup {backup}", time.0),
             (None, _) => {
                 write!(f, "{database} has no restore point ({})", self.missing.as_deref().unwrap_or("unknown"))
@@ -65,9 +65,9 @@ impl Moves {
         let mut parts = request.split('@').next().unwrap_or_default().split(',');
         let (release, mut moves) = (parts.next().unwrap_or_default(), BTreeMap::new());
         for part in parts {
-            let (old, new) = part.split_once('=').ok_or("want OLD=NEW after each comma, with two databases")?;
+            let (old, new) = part.split_once('=').ok_or("expected OLD=NEW after each comma, with two databases")?;
             if moves.insert(old.to_owned(), new.to_owned()).is_some() {
-                return Err("want each database once".into());
+                return Err("each database may be listed only once".into());
             }
         }
         if moves.values().any(|new| moves.contains_key(new)) {

@@ -88,11 +88,11 @@ pub(crate) fn grant(app: &str, image: &Image, offer: Offer) -> Result<RunAs, Pro
     let config = image.config.clone().unwrap_or_default();
     let why = match (config.uid, config.exposed.first().filter(|port| **port < 1024)) {
         (Some(0), _) => "its USER is root".into(),
-        (Some(_), _) => "build.root asks for it".into(),
+        (Some(_), _) => "build.root is true".into(),
         (None, Some(port)) => format!("it has no USER and exposes port {port}"),
         (None, None) => "it has no USER".into(),
     };
-    let allow = format!("An administrator allows that with `{}`", consent(app));
+    let allow = format!("An administrator can allow that with `{}`", consent(app));
     let message =
         format!("the image needs root, since {why}. {allow}. If it runs without root, set build.root to false");
     Err(Problem::new("RootImage", message))

@@ -119,7 +119,7 @@ fn choice<T: Default + DeserializeOwned>(place: &str, file: &Document, key: &str
     let value = &file.value[key];
     let wrong = |_| {
         let found = printable::line(&document::describe(value), 40);
-        Fault::at(place, file.line(&[key]), format!("{key}: want {want}, found {found}"))
+        Fault::at(place, file.line(&[key]), format!("{key}: expected {want}, found {found}"))
     };
     bko_base::json::from_value::<Option<T>>(value).map(Option::unwrap_or_default).map_err(wrong)
 }
@@ -176,8 +176,8 @@ mod tests {
     #[test]
     fn what_may_have_been_meant_to_close_the_app_is_a_fault() {
         for (text, want) in [
-            ("name: a\naccess: private", "f:2: access: want public, authenticated or identified, found"),
-            ("exposure: [internal]", "f:1: exposure: want external or internal, found a list"),
+            ("name: a\naccess: private", "f:2: access: expected public, authenticated or identified, found"),
+            ("exposure: [internal]", "f:1: exposure: expected external or internal, found a list"),
             ("acess: authenticated", "f:1: acess: unknown key; did you mean \"access\"?"),
             ("EXPOSURE: internal", "f:1: EXPOSURE: unknown key"),
             ("processes:\n  web:\n    exposure: internal", "f:3: processes.web.exposure: this key belongs at the top"),

@@ -112,8 +112,11 @@ fn refusal(place: Option<&str>, switches: &[Switch<'_>]) -> Problem {
         Some(place) => (place, format!("change `bindings` in {place}")),
         None => ("this deploy", "run `bko-install app attach NAME --replace OTHER`".into()),
     };
-    let problem = Problem::new(Reason::Refused, format!("{cause} would move {what}, so the app would use other data"))
-        .hint(format!("to keep the data that it uses now, {keep}; to switch, pass {flags} (in the API, `switchTo`)"));
+    let problem =
+        Problem::new(Reason::Refused, format!("{cause} would switch {what}, so the app would use different data"))
+            .hint(format!(
+                "to keep the data that it uses now, {keep}; to switch, pass {flags} (in the API, `switchTo`)"
+            ));
     Problem { names, ..problem }
 }
 

@@ -68,7 +68,9 @@ pub fn variable(name: &str) -> Result<(), String> {
     let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.".contains(&byte));
     if !is_word || name.len() > 253 || name.bytes().next().is_none_or(|byte| byte.is_ascii_digit() || byte == b'.') {
         let shown = printable::line(name.split_inclusive('=').next().unwrap_or_default(), 40);
-        return Err(format!("\"{shown}\" is no name of a variable: use letters, digits, _ and ., and no digit first"));
+        return Err(format!(
+            "\"{shown}\" is not a valid variable name: use letters, digits, _ and ., and do not start with a digit"
+        ));
     }
     if RESERVED.contains(&name) {
         let instead = if name == "PORT" { "; set processes.TYPE.port instead" } else { "" };
@@ -83,7 +85,7 @@ pub fn variable(name: &str) -> Result<(), String> {
 /// It is none, reserved, or has a dot.
 pub fn build_variable(name: &str) -> Result<(), String> {
     variable(name)?;
-    if name.contains('.') { Err(format!("{name} has a dot, so no shell would pass it on: use _")) } else { Ok(()) }
+    if name.contains('.') { Err(format!("{name} contains a dot, which shells do not pass on: use _")) } else { Ok(()) }
 }
 
 /// Checks the name of an app.
@@ -100,7 +102,7 @@ pub fn name(app: &str) -> Result<(), String> {
 /// What is wanted.
 pub fn process_type(name: &str) -> Result<(), String> {
     if name == "run" {
-        return Err("the process type \"run\" is kept for `app run`: choose another name".into());
+        return Err("the process type \"run\" is reserved for `app run`: choose another name".into());
     }
     short_label(name, LONGEST_PROCESS, "a process type")
 }
@@ -110,7 +112,10 @@ fn short_label(text: &str, longest: usize, what: &str) -> Result<(), String> {
         return Ok(());
     }
     let shown = printable::line(text, 64);
-    Err(format!("\"{shown}\" is no name of {what}: use up to {longest} of a-z, 0-9 and -, with a letter first"))
+    Err(format!(
+        "\"{shown}\" is not a valid name for {what}: use up to {longest} characters of a-z, 0-9 and -, starting \
+         with a letter"
+    ))
 }
 
 /// Checks all that can be checked without the image.
@@ -141,7 +146,7 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     rehearsal::check(&spec.rehearsal).or_else(|fault| invalid(format!("rehearsal.{fault}")))?;
     let deadline = quantity::seconds(spec.rollout.deadline.as_ref(), DEADLINE_SECONDS);
     if quantity::seconds(spec.rollout.watch.as_ref(), 0) >= deadline.max(1) {
-        return invalid(format!("rollout.watch: want less than rollout.deadline, which is {deadline}s"));
+        return invalid(format!("rollout.watch: expected less than rollout.deadline, which is {deadline}s"));
     }
     spec.processes.iter().try_for_each(|(name, process)| processes::check(name, process, config))
 }
@@ -153,15 +158,15 @@ fn source(source: &Source) -> Result<(), Problem> {
         let host = rest.and_then(|rest| rest.split('/').next()).unwrap_or_default();
         if host.is_empty() || host.contains('@') || url.contains(|c: char| c == '#' || c.is_whitespace()) {
             return invalid(
-                "source: want an https URL without user and password (not shown); a token goes into a Secret",
+                "source: expected an https URL without user and password (not shown); put the token into a Secret",
             );
         }
     }
     if source.git.as_ref().is_some_and(|git| git.url.contains('?')) {
-        return invalid("source.git.url: want a URL without a query");
+        return invalid("source.git.url: expected a URL without a query");
     }
     if source.sub_path.as_ref().is_some_and(|path| !is_inside(path)) {
-        return invalid("source.subPath: want a folder inside the source, without .. and without a leading /");
+        return invalid("source.subPath: expected a folder inside the source, without .. and without a leading /");
     }
     Ok(())
 }
@@ -174,25 +179,25 @@ fn build(spec: &AppSpec) -> Result<(), Problem> {
     let build = &spec.build;
     crate::buildpacks::check(&build.buildpacks).or_else(|fault| invalid(format!("build.buildpacks: {fault}")))?;
     if build.dockerfile.as_ref().is_some_and(|path| !is_inside(path)) {
-        return invalid("build.dockerfile: want a file inside the source, without .. and without a leading /");
+        return invalid("build.dockerfile: expected a file inside the source, without .. and without a leading /");
     }
     // They reach the build's Job in one variable, with the rest of its order.
     if json::to_value(&build.env).to_string().len() > LONGEST_VARIABLE - (8 << 10) {
-        return invalid("build.env: want at most 120 KiB in all; put long values into files of the source");
+        return invalid("build.env: expected at most 120 KiB in all; put long values into files of the source");
     }
     if build.env.iter().any(|one| one.value.contains('\0')) {
-        return invalid("build.env: a value has a null character, which no environment can hold");
+        return invalid("build.env: a value contains a null character, which environment variables cannot hold");
     }
     // A build holds one of the places that all projects share.
     if quantity::seconds(build.timeout.as_ref(), 0) > 7200 {
-        return invalid("build.timeout: want at most 2h");
+        return invalid("build.timeout: expected at most 2h");
     }
     if ARCHITECTURES.iter().filter(|known| build.arch.iter().any(|arch| arch == *known)).count() < build.arch.len() {
-        return invalid("build.arch: want [amd64], [arm64] or [amd64, arm64]");
+        return invalid("build.arch: expected [amd64], [arm64] or [amd64, arm64]");
     }
     let is_pinned = build.builder.as_ref().is_some_and(|image| image.parse::<bko_workload::pod::Image>().is_ok());
     if build.strategy == Some(Strategy::Frontend) && !is_pinned {
-        return invalid("build.builder: a frontend is named by its digest, as NAME@sha256:…");
+        return invalid("build.builder: a frontend must be pinned by digest, as NAME@sha256:…");
     }
     Ok(())
 }
@@ -202,7 +207,9 @@ fn reach(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
         return invalid(format!("allow: {fault}"));
     }
     if !spec.domains.is_empty() && config.routing.mode == RoutingMode::None {
-        return invalid("domains: this installation writes no routes; set apps.routing.mode, or remove them");
+        return invalid(
+            "domains: routing is disabled in this installation; set apps.routing.mode, or remove the domains",
+        );
     }
     // The edge has a condition of its own for hosts, so that a bad one holds back no deploy.
     spec.domains.iter().filter(|_| config.routing.mode != RoutingMode::Edge).try_for_each(|one| host(one, config))
@@ -215,7 +222,7 @@ fn reach(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
 pub fn host(host: &str, config: &Config) -> Result<(), Problem> {
     let domain = &config.routing.domain;
     if !dns::is_name(host) || dns::is_address(host) {
-        return invalid(format!("domains: \"{}\" is no host name", printable::line(host, 64)));
+        return invalid(format!("domains: \"{}\" is not a valid host name", printable::line(host, 64)));
     }
     let taken = |why: &str| Err(Problem::new("HostTaken", Subject::Host(host).message(why)));
     if config.routing.mode == RoutingMode::Edge && host == project::host(CONSOLE_LABEL, config) {
@@ -225,7 +232,7 @@ pub fn host(host: &str, config: &Config) -> Result<(), Problem> {
         return taken("is the host of buckets: remove it");
     }
     if host.ends_with(&format!(".{domain}")) {
-        return taken(&format!("is below {domain}, where each app has its name"));
+        return taken(&format!("is a subdomain of {domain}, which is reserved for the apps' default hosts"));
     }
     Ok(())
 }
@@ -248,17 +255,20 @@ mod tests {
             (json!({"env": [{"name": "PORT"}]}), "InvalidVariable: env: PORT is set"),
             (
                 json!({"env": [{"name": "A", "value": "x".repeat(300_000)}]}),
-                "InvalidVariable: env: A has more than 128",
+                "InvalidVariable: env: A is larger than 128",
             ),
-            (json!({"build": {"env": [{"name": "A", "value": "x".repeat(125_000)}]}}), "InvalidSpec: build.env: want"),
-            (json!({"build": {"arch": ["arm64", "arm64"]}}), "InvalidSpec: build.arch: want"),
-            (json!({"build": {"arch": ["amd64", "s390x"]}}), "InvalidSpec: build.arch: want"),
+            (
+                json!({"build": {"env": [{"name": "A", "value": "x".repeat(125_000)}]}}),
+                "InvalidSpec: build.env: expected",
+            ),
+            (json!({"build": {"arch": ["arm64", "arm64"]}}), "InvalidSpec: build.arch: expected"),
+            (json!({"build": {"arch": ["amd64", "s390x"]}}), "InvalidSpec: build.arch: expected"),
             (json!({"build": {"arch": ["arm64", "amd64"]}, "access": "authenticated"}), "Unsupported: access"),
-            (json!({"rollout": {"watch": "10m"}}), "InvalidSpec: rollout.watch: want less"),
+            (json!({"rollout": {"watch": "10m"}}), "InvalidSpec: rollout.watch: expected less"),
             (json!({"access": "authenticated"}), "Unsupported: access"),
             (json!({"review": {"enabled": true}}), "Unsupported: review needs a connected repository"),
             (json!({"source": {"subPath": "a/../.."}}), "InvalidSpec: source.subPath"),
-            (json!({"processes": {"web": {"size": "smal"}}}), "UnknownSize: processes.web.size: there is no size"),
+            (json!({"processes": {"web": {"size": "smal"}}}), "UnknownSize: processes.web.size: unknown size"),
             (json!({"processes": {"web": {"resources": {"limits": {"memory": 512}}}}}), "InvalidSpec: processes.web"),
             (json!({"processes": {"release": {"replicas": 2}}}), "InvalidSpec: processes.release: replicas"),
             (json!({"processes": {"job": {"healthCheck": {"path": "/"}}}}), "InvalidSpec: processes.job: health"),

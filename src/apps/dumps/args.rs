@@ -81,7 +81,7 @@ impl Args {
     }
 
     fn step(&self) -> anyhow::Result<Option<Report>> {
-        let order = serde_json::from_str(&self.order).context("the order cannot be read")?;
+        let order = serde_json::from_str(&self.order).context("cannot parse the Job's instructions")?;
         let job = Job { order, work: &self.work_dir, scratch: &self.scratch_dir, secrets: &self.secrets_dir };
         let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build();
         match self.step {

@@ -17,7 +17,7 @@ pub(crate) struct Counts(Vec<(String, String, u64)>);
 impl Counts {
     pub(crate) fn parse(printed: &str) -> anyhow::Result<Self> {
         let counts = printed.lines().map(serde_json::from_str).collect::<Result<Vec<_>, _>>();
-        let mut counts = counts.ok().context("psql has printed something other than counts")?;
+        let mut counts = counts.ok().context("unexpected output from psql: expected row counts")?;
         counts.sort();
         Ok(Self(counts))
     }

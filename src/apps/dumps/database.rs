@@ -110,7 +110,7 @@ impl Database {
     pub(crate) fn run<T: DeserializeOwned>(&self, script: &str, input: &impl Serialize) -> anyhow::Result<T> {
         let input = hex::encode(serde_json::to_vec(input)?);
         let printed = self.ask(&format!("\\set input {input}\n{}{script}", include_str!("sql/input.sql")))?;
-        serde_json::from_str(&printed).ok().context("psql has printed something other than its answer")
+        serde_json::from_str(&printed).ok().context("unexpected output from psql")
     }
 
     /// Waits until the server lets us in, or has said that it will not.
@@ -149,7 +149,7 @@ impl Connection {
         let (stdin, mut line) = (self.psql.child.stdin.as_mut().context("no pipe")?, String::new());
         if writeln!(stdin, "{statement}").is_err() || self.printed.read_line(&mut line)? == 0 {
             self.psql.finish().context(self.failure_context)?;
-            bail!("psql has ended without an answer");
+            bail!("psql exited without a result");
         }
         Ok(line)
     }

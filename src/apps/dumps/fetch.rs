@@ -63,7 +63,7 @@ async fn fetch(job: &Job<'_>) -> anyhow::Result<Option<Chosen>> {
     let hint = (!about.is_proved && !job.order.skips_errors).then(|| ways_out(&backups, &name, &job.order));
     let mut report = Report { name, bytes, proof: about.proof, warning, ..Report::default() };
     if let Some(remark) = remark {
-        warn(&mut report, format!("{remark}, so it has the rows of that dump"));
+        warn(&mut report, format!("{remark}, so the database has the rows of that dump"));
     }
     Ok(Some(Chosen { report, settings: about.settings, hint }))
 }
@@ -106,9 +106,9 @@ fn choose<'a>(backups: &'a [Backup], order: &Order) -> Result<(&'a Record, Optio
     // Under its own name a database goes back to its app, which must not start on older rows unasked.
     let wants_newest = order.keeps_data || order.skips_errors;
     match fitting().find(|backup| !backup.record().is_some_and(is_unproved)).filter(|_| !wants_newest) {
-        None => Ok((newest, Some("that backup is the newest, and was not proved".into()))),
+        None => Ok((newest, Some("that backup is the newest, and was not verified".into()))),
         older => {
-            let warning = format!("the backup {name} is newer, but not proved; `--backup {name}` restores that one");
+            let warning = format!("the backup {name} is newer, but not verified; `--backup {name}` restores that one");
             Ok((usable(older, backups)?, Some(warning)))
         }
     }
@@ -117,19 +117,22 @@ fn choose<'a>(backups: &'a [Backup], order: &Order) -> Result<(&'a Record, Optio
 fn usable<'a>(backup: Option<&'a Backup>, backups: &[Backup]) -> Result<&'a Record, Failure> {
     let good: Vec<&str> = proved(backups).take(15).collect();
     let hint = match good.is_empty() {
-        true => "none is proved, and `bko-install app pg backups` lists all".into(),
-        false => format!("the newest proved ones are {}", good.join(", ")),
+        true => "no backup is verified; `bko-install app pg backups` lists all backups".into(),
+        false => format!("the newest verified backups are {}", good.join(", ")),
     };
     let Some(backup) = backup.filter(|_| !is_empty(backups)) else {
         return Err(match is_empty(backups) {
             true => Failure::new(Reason::NoBackup, NO_BACKUP),
-            false => Failure::other("there is no backup of that name, or of that time or earlier").hint(hint),
+            false => Failure::other("no backup has that name, or is from that time or earlier").hint(hint),
         });
     };
     let name = short(&backup.name);
     match &backup.state {
         State::Good(record) => Ok(record),
-        State::Newer => Err(Failure::other(format!("a later release wrote the backup {name}")).of_backup(name)),
+        State::Newer => {
+            Err(Failure::other(format!("the backup {name} was written by a newer version of the platform"))
+                .of_backup(name))
+        }
         state => Err(Failure::other(format!("the backup {name} is {}", state.word())).hint(hint).of_backup(name)),
     }
 }
@@ -138,8 +141,8 @@ fn usable<'a>(backup: Option<&'a Backup>, backups: &[Backup]) -> Result<&'a Reco
 fn ways_out(backups: &[Backup], name: &str, order: &Order) -> String {
     let (skip, take) = match order.keeps_data {
         true => ("set spec.recovery.skipErrors to true".to_owned(), "set spec.recovery.backup to"),
-        false => (format!("restore with `--backup {name} --skip-errors`"), "give --backup"),
+        false => (format!("restore with `--backup {name} --skip-errors`"), "pass --backup"),
     };
-    let other = proved(backups).next().map(|proved| format!(", or {take} {proved}, which is proved"));
-    format!("it is unproved; {skip} to get all that can be restored{}", other.unwrap_or_default())
+    let other = proved(backups).next().map(|proved| format!(", or {take} {proved}, which is verified"));
+    format!("the backup is not verified; {skip} to recover as much as possible{}", other.unwrap_or_default())
 }

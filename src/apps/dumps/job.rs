@@ -39,7 +39,7 @@ impl Job<'_> {
     /// What it holds.
     pub(crate) fn decrypted(&self) -> anyhow::Result<impl Read + use<>> {
         let file = BufReader::with_capacity(CHUNK, File::open(self.file()).context("cannot open the dump")?);
-        bko_backup::decrypt(&[self.identity()?], file).context("the project's key does not open the dump")
+        bko_backup::decrypt(&[self.identity()?], file).context("the project's key cannot decrypt the dump")
     }
 
     /// Leaves what the next steps must know of the dump.
@@ -48,7 +48,9 @@ impl Job<'_> {
     }
 
     pub(crate) fn note<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
-        Ok(bko_base::json::from_slice(&std::fs::read(self.work.join(NOTE)).context("no step has left a dump")?)?)
+        Ok(bko_base::json::from_slice(
+            &std::fs::read(self.work.join(NOTE)).context("no earlier step produced a dump")?,
+        )?)
     }
 
     fn secret(&self, name: &str) -> anyhow::Result<String> {
@@ -110,7 +112,10 @@ impl<T: Read> Hashed<T> {
     /// Reads the rest, and fails unless all of it was the one file of this snapshot.
     pub(crate) fn expect_all_of(mut self, saved: &Saved) -> anyhow::Result<()> {
         io::copy(&mut self, &mut io::sink())?;
-        ensure!(self.sha256() == saved.sha256, "what came back has another SHA-256 than what was read");
+        ensure!(
+            self.sha256() == saved.sha256,
+            "the SHA-256 of the downloaded data differs from that of the saved data"
+        );
         Ok(())
     }
 }

@@ -23,7 +23,7 @@ fn writer() -> anyhow::Result<Option<Writer>> {
     let file = Path::new(WRITER_MOUNT).join("writer.json");
     match std::fs::read(&file) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        read => bko_base::json::from_slice(&read?).with_context(|| format!("cannot understand {file:?}")),
+        read => bko_base::json::from_slice(&read?).with_context(|| format!("cannot parse {file:?}")),
     }
 }
 

@@ -18,14 +18,14 @@ pub(crate) fn refuse(database: &Database) -> anyhow::Result<()> {
     let mut processes = [None; 2];
     for turn in [0, 0, 1, 1].repeat(ROUNDS) {
         let printed = clients[turn].ask("SELECT pg_catalog.pg_backend_pid();")?;
-        let process: i64 = printed.trim().parse().context("psql has printed no process id")?;
+        let process: i64 = printed.trim().parse().context("psql returned no process ID")?;
         let is_own = *processes[turn].get_or_insert(process) == process && processes[1 - turn] != Some(process);
         if !is_own {
-            let message = "the URL leads to a pooler that shares its connections, where a dump would break the app's \
-                           queries; nothing was changed";
+            let message = "the URL points to a connection pooler, where a dump would break the app's queries; nothing was \
+                 changed";
             let hint = format!(
-                "give the server's direct URL to `bko-install app pg update NAME --backup-url-file FILE`, \
-                 or as the key {BACKUP_URL} of the Secret in spec.urlFrom"
+                "pass the server's direct URL to `bko-install app pg update NAME --backup-url-file FILE`, or \
+                     set it as the key {BACKUP_URL} of the Secret in spec.urlFrom"
             );
             bail!(Failure::other(message).hint(hint));
         }

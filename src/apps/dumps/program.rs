@@ -72,7 +72,7 @@ impl Program {
         let errors = self.errors.take().and_then(|errors| errors.join().ok()).unwrap_or_default();
         match errors {
             _ if status.success() => Ok(()),
-            errors if errors.message.is_empty() => bail!("{} has ended with {status}", self.name),
+            errors if errors.message.is_empty() => bail!("{} exited with {status}", self.name),
             errors => bail!(errors),
         }
     }
@@ -102,7 +102,8 @@ fn errors(stream: impl Read) -> Errors {
         went_on = text.starts_with("pg_restore: warning: errors ignored on restore: ");
         line.clear();
     }
-    let message = if went_on { format!("errors have left out {}", listed(failed.iter())) } else { kept.join("; ") };
+    let message =
+        if went_on { format!("skipped because of errors: {}", listed(failed.iter())) } else { kept.join("; ") };
     Errors { message, were_skipped: went_on }
 }
 
@@ -117,7 +118,7 @@ pub(crate) fn listed<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> St
 pub(crate) fn major(name: &str) -> anyhow::Result<u32> {
     let said = Program::output(Command::new(name).arg("--version"), io::empty())?;
     let mut numbers = said.split(|c: char| !c.is_ascii_digit());
-    numbers.find_map(|number| number.parse().ok()).with_context(|| format!("{name} names no version"))
+    numbers.find_map(|number| number.parse().ok()).with_context(|| format!("{name} reports no version"))
 }
 
 #[cfg(test)]

@@ -71,7 +71,7 @@ enum Step {
     Take,
     /// Copy restic beside this program, for the steps in the image of rclone
     Bring,
-    /// Store a snapshot, prove it, and apply the retention
+    /// Store a snapshot, verify it, and apply the retention
     BackUp,
     /// Let a pod of the project read a backup
     Serve,
@@ -103,7 +103,7 @@ impl ResticArgs {
     fn step(&self) -> anyhow::Result<Option<Report>> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let job = Job {
-            order: serde_json::from_str(&self.order).context("the order cannot be read")?,
+            order: serde_json::from_str(&self.order).context("cannot parse the Job's instructions")?,
             root: &self.root_dir,
             scratch: &self.scratch_dir,
             secrets: &self.secrets_dir,

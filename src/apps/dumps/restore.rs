@@ -16,8 +16,8 @@ use crate::settings::Settings;
 
 /// In characters.
 const LONGEST_WARNING: usize = 900;
-const NO_ROLE_SETTINGS: &str =
-    "the backup is from a release that saved no `ALTER ROLE … SET`, so repeat any that the source had";
+const NO_ROLE_SETTINGS: &str = "the backup is from a version that did not save `ALTER ROLE … SET`, so repeat any such settings that the \
+         source had";
 /// The empty schema that tells a part of a dump from kept data, while a load that skips errors is under way.
 const MARKER: &str = "bko_restoring";
 
@@ -27,8 +27,11 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     let (before, here) = (count(&database)?, Settings::read(&database)?);
     ensure!(
         before.tables == 0 || database.ask(&format!("SELECT to_regnamespace('{MARKER}') IS NULL;"))?.trim() == "t",
-        Failure::other(format!("a try that skips errors was cut short, and has left {}", before.contents()))
-            .hint("drop its tables with `bko-install app pg psql`")
+        Failure::other(format!(
+            "an earlier restore with skipped errors was interrupted, and left {}",
+            before.contents()
+        ))
+        .hint("drop its tables with `bko-install app pg psql`")
     );
     let chosen = match job.note::<Fetched>()? {
         fetched if before.tables == 0 => fetched?,
@@ -42,7 +45,7 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
         }
         _ if job.order.keeps_data => return Ok(untouched(&before)),
         _ => bail!(
-            Failure::other(format!("the database holds {} already, and nothing was changed", before.contents()))
+            Failure::other(format!("the database already contains {}, so nothing was changed", before.contents()))
                 .hint("choose a name that has no kept data")
         ),
     };
@@ -59,7 +62,7 @@ fn count(database: &Database) -> anyhow::Result<Proof> {
 }
 
 fn untouched(before: &Proof) -> Report {
-    let warning = Some(format!("nothing was restored, since it holds {} already", before.contents()));
+    let warning = Some(format!("nothing was restored, because the database already contains {}", before.contents()));
     Report { warning, ..Report::default() }
 }
 
@@ -84,7 +87,7 @@ fn fill(job: &Job<'_>, database: &Database, chosen: &Chosen) -> anyhow::Result<V
     if job.order.keeps_data && job.order.skips_errors {
         database.ask(&format!("CREATE SCHEMA IF NOT EXISTS {MARKER};"))?;
     }
-    load::roles::make(job, database).context("cannot make the roles that the dump's policies name")?;
+    load::roles::make(job, database).context("cannot create the roles that the dump's policies refer to")?;
     let loaded = match job.order.skips_errors {
         true => load::skipping_errors(job, database),
         false => load::whole(job, database).map(|()| Vec::new()),

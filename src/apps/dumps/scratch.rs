@@ -58,7 +58,7 @@ pub(crate) fn serve<T>(
     }
     match (done, server.finish(), limit) {
         (Err(_), _, Some(limit)) => Err(limit.into()),
-        (Err(error), Err(cause), None) => Err(error.context(format!("the scratch server has ended: {cause}"))),
+        (Err(error), Err(cause), None) => Err(error.context(format!("the scratch server exited: {cause}"))),
         (done, ..) => done,
     }
 }
@@ -77,7 +77,7 @@ fn watch(job: &Job<'_>, taken: Option<Timestamp>, ended: &Receiver<()>) -> Optio
 /// The limit of disk space or time that the server has come too close to, if any.
 fn limit(job: &Job<'_>, taken: Option<Timestamp>) -> Option<Failure> {
     let is_late = taken.is_some_and(|taken| Timestamp::now().duration_since(taken) > PROOF_TIMEOUT);
-    let late = || format!("the backup and its proof have taken more than {} hours", PROOF_TIMEOUT.as_hours());
+    let late = || format!("the backup and its verification took more than {} hours", PROOF_TIMEOUT.as_hours());
     let written = size(job.scratch);
     lacks_room(job, "the scratch server", written)
         .or_else(|| space::check(job.scratch, priority(job, taken), written, 0).err())

@@ -19,7 +19,7 @@ use crate::{load, prove, scratch};
 
 /// The owner of the scratch database and its name, as in the preview.
 const OWNER: &str = "app";
-const MEND: &str = "an admin of the source gives the mended SQL to `bko-install app previews data allow`";
+const MEND: &str = "ask an admin of the source app to fix the SQL and pass it to `bko-install app previews data allow`";
 
 /// Where the scrubbed dump is left.
 pub(crate) fn folder(job: &Job<'_>) -> PathBuf {
@@ -27,10 +27,10 @@ pub(crate) fn folder(job: &Job<'_>) -> PathBuf {
 }
 
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
-    let order = job.order.scrub.as_ref().context("the order asks for no scrub")?;
-    let sql = std::fs::read_to_string(job.secrets.join(SCRUB)).context("cannot read the SQL that scrubs")?;
+    let order = job.order.scrub.as_ref().context("the Job's instructions specify no scrub")?;
+    let sql = std::fs::read_to_string(job.secrets.join(SCRUB)).context("cannot read the scrub SQL")?;
     // The Secret of an earlier Job of this name outlives it for a moment.
-    ensure!(Scrub::new(order.extensions.clone(), &sql) == *order, "its SQL was replaced meanwhile");
+    ensure!(Scrub::new(order.extensions.clone(), &sql) == *order, "the scrub SQL was replaced in the meantime");
     let (secrets, folder) = (job.secrets.join(SOURCE), folder(job));
     let source = Job { order: job.order.clone(), secrets: &secrets, ..*job };
     let output = Job { order: job.order.clone(), work: &folder, ..*job };
@@ -55,7 +55,7 @@ fn prepare(job: &Job<'_>, admin: &Database, order: &Scrub) -> anyhow::Result<Dat
     let mut psql = admin.psql();
     psql.arg(format!("--set=extensions={}", serde_json::json!(order.extensions)));
     let prepared = Program::output(&mut psql, io::Cursor::new(include_str!("sql/scrub_server.sql")));
-    prepared.context("the image of PostgreSQL cannot hold this database")?;
+    prepared.context("the PostgreSQL image does not support this database")?;
     // The source's settings may say otherwise.
     Ok(scratch::database(job, OWNER, OWNER, None)?.with([("default_transaction_read_only", "off")]))
 }
@@ -72,7 +72,7 @@ fn fill(source: &Job<'_>, database: &Database, fetched: &Chosen) -> anyhow::Resu
         let said = format!("{error:#}");
         let reason = if said.contains("extension \"") { Reason::MissingExtension } else { Reason::Other };
         let cause = lacking(&said).map(|what| format!(", since it needs the {what}"));
-        let hint = "`bko-install app pg restore` in its own app says more";
+        let hint = "run `bko-install app pg restore` in the source app for details";
         let message = format!("the backup {} cannot be loaded{}", fetched.report.name, cause.unwrap_or_default());
         Failure::new(reason, message).hint(hint).into()
     })
@@ -90,9 +90,9 @@ fn scrub(database: &Database, sql: &str) -> anyhow::Result<()> {
     match database.run::<Option<(String, String)>>(include_str!("sql/scrub.sql"), &sql) {
         Ok(None) => Ok(()),
         Ok(Some((code, message))) => {
-            bail!(Failure::other(format!("its SQL has failed with {}", told(&code, &message, sql))).hint(MEND))
+            bail!(Failure::other(format!("the scrub SQL failed with {}", told(&code, &message, sql))).hint(MEND))
         }
-        Err(_) => bail!(Failure::other("its SQL has not come to an end").hint(MEND)),
+        Err(_) => bail!(Failure::other("the scrub SQL did not finish").hint(MEND)),
     }
 }
 
@@ -103,14 +103,14 @@ fn told(code: &str, message: &str, sql: &str) -> String {
         "42P01" => "no such table",
         "42703" => "no such column",
         "42883" => "no such function or operator",
-        "42501" => "the owner of the database may not do that",
-        "23502" => "a NULL where none may be",
+        "42501" => "permission denied for the database's owner",
+        "23502" => "a NULL in a NOT NULL column",
         "23503" => "a violated foreign key",
         "23505" => "a duplicate key",
         "23514" => "a violated check",
         "0A000" => "not possible here, such as BEGIN, COMMIT or COPY",
-        "P0001" | "P0004" => "an exception of its own",
-        _ if code.starts_with("22") => "a value that does not fit",
+        "P0001" | "P0004" => "an exception raised by the SQL",
+        _ if code.starts_with("22") => "an invalid value",
         _ => "see PostgreSQL's list of error codes",
     };
     let sql = sql.to_lowercase();
@@ -130,7 +130,7 @@ mod tests {
         assert_eq!(said, "SQLSTATE 42703 (no such column) at \"emial\"");
         assert_eq!(told("42P01", "relation \"grace\" does not exist", sql), "SQLSTATE 42P01 (no such table)");
         let said = told("22P02", "invalid input syntax for type integer: \"ada\"", sql);
-        assert_eq!(said, "SQLSTATE 22P02 (a value that does not fit)");
+        assert_eq!(said, "SQLSTATE 22P02 (an invalid value)");
     }
 
     #[test]

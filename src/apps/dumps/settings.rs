@@ -73,7 +73,7 @@ pub(crate) struct LeftOut {
 impl Settings {
     pub(crate) fn read(database: &Database) -> anyhow::Result<Self> {
         let printed = database.ask(include_str!("sql/settings.sql")).context("cannot read the database's settings")?;
-        serde_json::from_str(&printed).ok().context("psql has printed something other than settings")
+        serde_json::from_str(&printed).ok().context("unexpected output from psql: expected settings")
     }
 
     /// Encrypted, in hex.
@@ -87,7 +87,7 @@ impl Settings {
         let damaged = "the settings in the dump's record are damaged";
         let bytes = hex::decode(sealed).context(damaged)?;
         let plain =
-            bko_backup::decrypt(&[key], bytes.as_slice()).context("the project's key does not open the dump")?;
+            bko_backup::decrypt(&[key], bytes.as_slice()).context("the project's key cannot decrypt the dump")?;
         serde_json::from_reader(plain).ok().context(damaged)
     }
 
@@ -157,7 +157,8 @@ impl Settings {
             Some(format!("{what} {was} (here {is})"))
         });
         let differences = Vec::from_iter(differences).join(", ");
-        (!differences.is_empty()).then(|| format!("queries may answer differently, since the source had {differences}"))
+        (!differences.is_empty())
+            .then(|| format!("queries may return different results, since the source had {differences}"))
     }
 }
 
@@ -166,11 +167,11 @@ impl LeftOut {
     pub(crate) fn warning(&self) -> Option<String> {
         let causes = [
             (&self.privileged, "which a superuser must set with ALTER DATABASE or ALTER ROLE"),
-            (&self.refused, "which this server does not take"),
+            (&self.refused, "which this server does not accept"),
         ];
         let causes = causes.iter().filter(|(names, _)| !names.is_empty());
         let told = Vec::from_iter(causes.map(|(names, why)| format!("{}, {why}", listed(names.iter()))));
-        (!told.is_empty()).then(|| format!("a restore leaves out the settings {}", told.join(", and ")))
+        (!told.is_empty()).then(|| format!("a restore skips the settings {}", told.join(", and ")))
     }
 }
 

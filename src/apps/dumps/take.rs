@@ -20,8 +20,9 @@ use crate::space::{self, Guarded, Priority};
 
 /// Begins a transaction that has locked every table, and has no snapshot yet.
 pub(crate) const LOCK: &str = include_str!("sql/lock.sql");
-const OTHER_URL: &str = "give a URL that psql takes to `bko-install app pg update NAME --backup-url-file FILE`";
-const OTHER_AUTHORITY: &str = "give the server's authority to `bko-install app pg update NAME --backup-ca-file FILE`";
+const OTHER_URL: &str = "pass a URL that psql accepts to `bko-install app pg update NAME --backup-url-file FILE`";
+const OTHER_AUTHORITY: &str =
+    "pass the server's CA certificate to `bko-install app pg update NAME --backup-ca-file FILE`";
 
 /// The note of a dump that was taken.
 #[derive(Deserialize, Serialize)]
@@ -59,7 +60,7 @@ pub(crate) fn take(job: &Job<'_>, database: &Database, recipients: &[Recipient])
     let script = format!("{SESSION}{LOCK}{}{COUNT}", include_str!("sql/snapshot.sql"));
     let (mut stdout, mut printed) = (BufReader::new(stdout), String::new());
     if stdin.write_all(script.as_bytes()).is_err() || stdout.read_line(&mut printed)? == 0 {
-        return Err(explain(session.finish().err().unwrap_or_else(|| anyhow!("psql has printed no snapshot"))));
+        return Err(explain(session.finish().err().unwrap_or_else(|| anyhow!("psql returned no snapshot"))));
     }
     let (at, snapshot) = (Timestamp::now(), serde_json::from_str::<Value>(&std::mem::take(&mut printed))?);
     let dumped = dump(job, database, snapshot["id"].as_str().unwrap_or_default(), recipients);
@@ -99,8 +100,8 @@ pub(crate) fn write_encrypted(
 
 pub(crate) fn explain(error: anyhow::Error) -> anyhow::Error {
     let hints = [
-        ("row-level security", "the database's user needs BYPASSRLS, or the dump would lack rows"),
-        ("due to lock timeout", "a table stayed locked for a minute; pg_locks names the transaction"),
+        ("row-level security", "the database's user needs BYPASSRLS, or the dump would be missing rows"),
+        ("due to lock timeout", "a table stayed locked for a minute; pg_locks shows the transaction"),
         ("version mismatch", "set spec.version to that of the server, or a later one"),
         ("certificate verify failed", OTHER_AUTHORITY),
         ("invalid URI query parameter", OTHER_URL),

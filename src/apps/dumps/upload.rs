@@ -21,7 +21,7 @@ const TOO_MANY_SETTINGS: &str = "the settings of the database and its role have 
 
 pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     let (taken, place) = (job.note::<Taken>()?, job.place()?);
-    let name = job.order.name.clone().context("the order names no backup")?;
+    let name = job.order.name.clone().context("the Job's instructions specify no backup")?;
     let Verdict { unproved, warning, .. } = Verdict::read(job, &taken.digest);
     let settings = Some(taken.settings).filter(|sealed| sealed.len() <= LONGEST_SETTINGS);
     let too_many = || hinted(TOO_MANY_SETTINGS, "keep long values in a table").line();
@@ -84,7 +84,7 @@ pub(crate) async fn store(
 pub(crate) fn note_expired(report: &mut Report, expired: anyhow::Result<Vec<String>>) {
     match expired {
         Ok(expired) => report.expired = expired,
-        Err(error) => warn(report, printable::line(&format!("old backups are left: {}", one_line(&error)), 300)),
+        Err(error) => warn(report, printable::line(&format!("cannot delete old backups: {}", one_line(&error)), 300)),
     }
 }
 

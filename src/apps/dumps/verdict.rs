@@ -10,21 +10,21 @@ use crate::job::{Job, LONGEST_CAUSE};
 const FILE: &str = "verdict.json";
 const MORE_SPACE: &str = "raise spec.backups.diskSpace, or free disk space on the nodes";
 pub(crate) const OTHER_IMAGE: &str =
-    "an administrator names an image that has it in the value apps.addons.images.scratch";
-const CHECK_IMAGE: &str = "an administrator checks the image in the value apps.addons.images.scratch";
-const NEEDS_SUPERUSER: &str = "only a superuser can make that object, so drop it if the app does not need it";
+    "ask an administrator to set the value apps.addons.images.scratch to an image that includes it";
+const CHECK_IMAGE: &str = "ask an administrator to check the image in the value apps.addons.images.scratch";
+const NEEDS_SUPERUSER: &str = "only a superuser can create that object, so drop it if the app does not need it";
 /// What PostgreSQL says when its disk is full.
 const DISK_FULL: [&str; 3] = ["No space left", "could not extend file", "could not write to"];
 /// Hints for the errors of PostgreSQL and the kubelet. The first whose words are in the message applies.
 const HINTS: [(&str, &str); 8] = [
-    ("OOMKilled", "a proof has 2 GiB of memory, so check this dump with `pg restore`"),
+    ("OOMKilled", "verification is limited to 2 GiB of memory, so check this dump with `pg restore`"),
     ("collation", OTHER_IMAGE),
     ("permission denied", NEEDS_SUPERUSER),
     ("must be superuser", NEEDS_SUPERUSER),
     ("must be owner", NEEDS_SUPERUSER),
-    ("violates", "rows break a constraint, so fix them or the constraint"),
-    ("could not create unique index", "rows break a unique index, so fix them and run REINDEX"),
-    ("does not exist", "if a function names it without its schema, run `ALTER FUNCTION … SET search_path = …`"),
+    ("violates", "some rows violate a constraint, so fix them or the constraint"),
+    ("could not create unique index", "some rows violate a unique index, so fix them and run REINDEX"),
+    ("does not exist", "if a function refers to it without its schema, run `ALTER FUNCTION … SET search_path = …`"),
 ];
 
 #[derive(Deserialize, Serialize)]
@@ -60,13 +60,14 @@ impl Verdict {
     /// Without a verdict on this very dump, it is unproved.
     pub(crate) fn read(job: &Job<'_>, digest: &Digest) -> Self {
         if let Some(cause) = &job.order.lost_proof {
-            let failure = Failure::decode(cause).context("the proof has ended the first Job");
+            let failure = Failure::decode(cause).context("the first Job was terminated during verification");
             return Self::new(digest.clone(), Err(failure.into()));
         }
         let found = std::fs::read(job.scratch.join(FILE)).ok().and_then(|text| bko_base::json::from_slice(&text).ok());
         found.filter(|verdict: &Self| verdict.digest == *digest).unwrap_or_else(|| {
-            let unproved =
-                Failure::other("the proof has left no result, as on a full disk").hint(MORE_SPACE).to_string();
+            let unproved = Failure::other("verification produced no result, which happens when the disk is full")
+                .hint(MORE_SPACE)
+                .to_string();
             Self { digest: digest.clone(), unproved: Some(unproved), warning: None, has_replayed_earlier: false }
         })
     }

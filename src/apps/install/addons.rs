@@ -101,20 +101,22 @@ impl Found {
     fn findings(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         if !self.failed.is_empty() {
-            let hint = "the status of each says the cure: `kubectl describe KIND NAME -n NAMESPACE`";
+            let hint = "the status of each shows how to fix it: `kubectl describe KIND NAME -n NAMESPACE`";
             findings.push(ADDONS.warn(format!("add-ons have failed: {}", excerpt(&self.failed)), hint));
         } else if self.all > 0 {
             findings.push(ADDONS.ok(format!("{} of {} add-ons are ready", self.ready, self.all)));
         }
         if let Some((_, command)) = self.undumped.first() {
             let names = Vec::from_iter(self.undumped.iter().map(|(name, _)| name.clone()));
-            let hint = format!("`{command}` says more, and `app pg backup` takes one now");
-            findings.push(DUMPS.fail(format!("databases lack a good backup: {}", excerpt(&names)), hint));
+            let hint = format!("`{command}` shows details, and `app pg backup` starts a backup now");
+            findings.push(DUMPS.fail(format!("databases have no recent successful backup: {}", excerpt(&names)), hint));
         } else if self.dumped > 0 {
-            findings.push(DUMPS.ok("no dump of a database has failed or is overdue"));
+            findings.push(DUMPS.ok("no database backup has failed or is overdue"));
         }
         if !self.kept.is_empty() {
-            findings.push(ADDONS.ok(format!("claims keep the data of deleted add-ons: {}", excerpt(&self.kept))));
+            findings.push(
+                ADDONS.ok(format!("volume claims still hold the data of deleted add-ons: {}", excerpt(&self.kept))),
+            );
         }
         findings
     }
@@ -141,10 +143,10 @@ mod tests {
             found.dumps(&[database], hour(now));
             found.findings().pop().map(|finding| format!("{:?}: {}", finding.verdict, finding.message))
         };
-        let lacks = |why: &str| Some(format!("Fail: databases lack a good backup: app-a/db ({why})"));
+        let lacks = |why: &str| Some(format!("Fail: databases have no recent successful backup: app-a/db ({why})"));
         assert_eq!(checked("BackupFailed", 3), lacks("wrong key"));
-        assert_eq!(checked("Scheduled", 39), lacks("a good backup is 13 hours overdue"));
-        assert_eq!(checked("Scheduled", 38).unwrap(), "Ok: no dump of a database has failed or is overdue");
+        assert_eq!(checked("Scheduled", 39), lacks("a successful backup is 13 hours overdue"));
+        assert_eq!(checked("Scheduled", 38).unwrap(), "Ok: no database backup has failed or is overdue");
         assert_eq!(checked("NoPlace", 999), None);
     }
 
@@ -176,7 +178,7 @@ mod tests {
         found.addons("postgres", &addons);
         found.claims(label::POSTGRES, &addons, &claims);
         let said = Vec::from_iter(found.findings().into_iter().map(|finding| finding.message));
-        let kept = "claims keep the data of deleted add-ons: app-b/c";
+        let kept = "volume claims still hold the data of deleted add-ons: app-b/c";
         assert_eq!(said, ["add-ons have failed: postgres app-a/db (Crashing)", kept]);
     }
 }

@@ -45,12 +45,13 @@ pub fn judge(address: IpAddr, observed: &Observed) -> Finding {
         None => "set apps.registry.clusterIP to a free address of the cluster's Service range".to_owned(),
     };
     match taken.get(&address) {
-        Some(holder) if *holder == ours => ADDRESS.ok(format!("{address} is the registry's")),
+        Some(holder) if *holder == ours => ADDRESS.ok(format!("{address} belongs to the registry")),
         Some(holder) => ADDRESS.fail(format!("the registry's address {address} belongs to Service {holder}"), hint()),
         None if matches!(observed.list(RANGES), Listed::Forbidden) => ADDRESS.unseen("list servicecidrs"),
         None if ranges.is_empty() => ADDRESS.warn(
-            format!("not checked whether {address} is inside the Service range: the cluster shows no ServiceCIDR"),
-            "if the API server refuses it, set apps.registry.clusterIP to a free address of the range that it names",
+            format!("cannot check whether {address} is inside the Service range: the cluster has no ServiceCIDR"),
+            "if the API server rejects the address, set apps.registry.clusterIP to a free one in the range that \
+                 the error shows",
         ),
         None if !ranges.iter().any(|range| range.holds(address)) => {
             let known: Vec<String> = ranges.iter().map(|range| range.0.to_string()).collect();

@@ -28,7 +28,7 @@ pub(super) async fn health(cluster: &Cluster, rendered: &Rendered) -> Result<Vec
                     && let ApiAnswer::Yes(list) = cluster.ask(&challenges).await?
                     && let Some(words) = dns_solver_message(&list, &request.host)
                 {
-                    *message = format!("cert-manager says of its DNS-01 challenge: {words}");
+                    *message = format!("cert-manager reports for its DNS-01 challenge: {words}");
                 }
                 findings.push(judge(&request, &record, Clock::default().now()));
             }
@@ -51,16 +51,16 @@ fn judge(request: &CertificateRequest, record: &CertificateRecord, now: Timestam
     let is_other = |id: &Option<String>| id.as_ref().is_some_and(|id| *id != request.source.id());
     if record.host != *host || is_other(&record.source) {
         let hint = "see `kubectl -n bko-apps logs deployment/bko-apps`";
-        return CERTIFICATE.warn(format!("the controller has not begun with the certificate of {host}"), hint);
+        return CERTIFICATE.warn(format!("the controller has not started issuing the certificate of {host}"), hint);
     }
     let end = record.not_after.filter(|end| *end > now);
     let has_failed = record.reason.is_some();
     let state = match end {
         Some(end) if is_other(&record.obtained_from) => {
-            format!("is not issued, and the earlier one serves until {end}")
+            format!("is not issued, and the previous one is valid until {end}")
         }
-        Some(end) if has_failed => format!("serves until {end}, and was not renewed"),
-        Some(end) => return CERTIFICATE.ok(format!("the certificate of {host} serves until {end}")),
+        Some(end) if has_failed => format!("is valid until {end}, but could not be renewed"),
+        Some(end) => return CERTIFICATE.ok(format!("the certificate of {host} is valid until {end}")),
         None => "is not issued".to_owned(),
     };
     let said = record.message.as_ref().map(|text| format!(": {}", printable::line(text, LONGEST_MESSAGE)));
@@ -85,13 +85,13 @@ mod tests {
         let request = CertificateRequest { host: "*.a.test".into(), name: "wildcard-tls".into(), source };
         let (past, soon) = ("1969-12-31T00:00:00Z", "1970-01-02T00:00:00Z");
         for (mut data, verdict, says) in [
-            (json!({"notAfter": soon}), CheckStatus::Ok, "serves until 1970-01-02"),
+            (json!({"notAfter": soon}), CheckStatus::Ok, "is valid until 1970-01-02"),
             (json!({"message": "no TXT"}), CheckStatus::Warn, "is not issued: no TXT"),
             (json!({"reason": "Stalled", "message": "bad key"}), CheckStatus::Fail, "is not issued: bad key"),
             (json!({"reason": "Stalled", "notAfter": past}), CheckStatus::Fail, "is not issued"),
-            (json!({"reason": "Stalled", "notAfter": soon}), CheckStatus::Warn, "was not renewed"),
-            (json!({"obtainedFrom": "platform", "notAfter": soon}), CheckStatus::Warn, "the earlier one serves"),
-            (json!({"source": "platform", "notAfter": soon}), CheckStatus::Warn, "has not begun"),
+            (json!({"reason": "Stalled", "notAfter": soon}), CheckStatus::Warn, "could not be renewed"),
+            (json!({"obtainedFrom": "platform", "notAfter": soon}), CheckStatus::Warn, "the previous one is valid"),
+            (json!({"source": "platform", "notAfter": soon}), CheckStatus::Warn, "has not started"),
         ] {
             data["host"] = "*.a.test".into();
             let record = CertificateRecord::from_data(&json::from_value(&data).unwrap());

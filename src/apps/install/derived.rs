@@ -76,14 +76,16 @@ pub(super) fn node_folder(rendered: &Rendered, observed: &Observed) -> Option<Fi
         // Once there is a registry, a pull shows it.
         Distribution::K0s if observed.items(address::SERVICES).iter().any(is_registry) => return None,
         Distribution::K0s => FOLDER.warn(
-            format!("the containerd of k0s reads {ours} only if a drop-in says so, and no app starts without"),
-            "add the drop-in of docs/operate/distributions.md#k0s on each worker, unless it is there",
+            format!(
+                "the containerd of k0s reads {ours} only if a drop-in configures it, and no app can start without that"
+            ),
+            "add the drop-in of docs/operate/distributions.md#k0s on each worker, if it is missing",
         ),
         _ if ours.trim_end_matches('/') == theirs => {
             FOLDER.ok(format!("the containerd of {distribution} reads {ours}"))
         }
         _ => FOLDER.warn(
-            format!("the containerd of {distribution} reads {theirs}, but the registry is made known in {ours}"),
+            format!("the containerd of {distribution} reads {theirs}, but the registry is configured in {ours}"),
             format!("unless you have changed its config_path: --set {CONTAINERD_PATH}={theirs}"),
         ),
     })

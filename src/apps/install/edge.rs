@@ -38,7 +38,7 @@ pub(super) const KIND: Format = Format::text("kind", "a kind such as ClusterIssu
 /// The address of apps, and how to reach and trust it. `service` is the edge's, where there is one.
 pub(super) fn next_steps(config: &Config, service: Option<&Service>) -> NextSteps {
     let Some(service) = service else {
-        let none = "apps have none outside the cluster; `--set apps.routing.mode=edge` gives each one";
+        let none = "apps have no URL outside the cluster; `--set apps.routing.mode=edge` gives each app one";
         let lines = (config.routing.mode == RoutingMode::None).then(|| ("address", none.to_owned()));
         return NextSteps { lines: lines.into_iter().collect(), fields: Vec::new() };
     };
@@ -53,11 +53,11 @@ pub(super) fn next_steps(config: &Config, service: Option<&Service>) -> NextStep
         lines.push(("signer", format!("{directory}, whose terms edge.certificates.acme.acceptTerms accepts")));
     }
     if config.edge.wildcard && !config.edge.cert_manager.name.is_empty() {
-        let how = format!("`bko-install cluster check` says whether *.{domain} has its certificate, and why not");
+        let how = format!("`bko-install cluster check` shows whether *.{domain} has its certificate, and if not, why");
         lines.push(("signer", how));
     }
     if config.edge.issuer == Issuer::Platform {
-        let how = "`bko-install cluster ca` prints the platform's authority, and how to trust it";
+        let how = "`bko-install cluster ca` prints the platform's CA certificate, and how to trust it";
         lines.push(("trust", how.to_owned()));
     }
     NextSteps { lines, fields: vec![("appsDomain", domain.as_str().into())] }
@@ -72,15 +72,20 @@ fn on_a_node(config: &Config, address: IpAddr) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     if is_private(address) {
         let cure = "if the server has a public address, run again with `--set edge.publicAddress=ADDRESS`";
-        lines.push(("reach", format!("{address} is private, so only its own network gets there; {cure}")));
+        lines.push((
+            "reach",
+            format!("{address} is a private address, so it is reachable only from its own network; {cure}"),
+        ));
     }
     if config.routing.domain.ends_with(SPELLED) {
-        let names = "sslip.io, a free service of others, resolves them, and they change with the server's address";
-        let cure = "for names of your own, run again with `--set apps.routing.domain=DOMAIN`";
+        let names =
+            "the host names are resolved by sslip.io, a free third-party service, and change with the server's address";
+        let cure = "to use your own domain, run again with `--set apps.routing.domain=DOMAIN`";
         lines.push(("names", format!("{names}; {cure}")));
         if config.edge.issuer == Issuer::Platform {
-            let why = "browsers warn of their certificates, since all of sslip.io shares one quota at Let's Encrypt";
-            lines.push(("names", format!("{why}; `--set edge.certificates.issuer=acme` tries it all the same")));
+            let why = "browsers warn about the apps' certificates, because all of sslip.io shares one rate limit at Let's \
+                 Encrypt";
+            lines.push(("names", format!("{why}; `--set edge.certificates.issuer=acme` tries Let's Encrypt anyway")));
         }
     }
     lines
@@ -89,16 +94,16 @@ fn on_a_node(config: &Config, address: IpAddr) -> Vec<(&'static str, String)> {
 fn way_in(config: &Config, service: &Service) -> String {
     let (domain, port) = (&config.routing.domain, config.edge.https_port);
     if let Some(address) = node_address(service) {
-        return format!("the edge has the ports 80 and {port} of {address}, which a firewall must leave open");
+        return format!("the edge listens on ports 80 and {port} of {address}, which must be open in the firewall");
     }
     let mut ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
     let node_port = ports.find(|one| one.name.as_deref() == Some("https")).and_then(|https| https.node_port);
     let show = format!("`kubectl -n {NAMESPACE} get service {NAME}`");
     match (service.spec.as_ref().and_then(|spec| spec.type_.as_deref()), node_port) {
-        (Some("LoadBalancer"), _) => format!("*.{domain} must lead to the load balancer that {show} shows"),
-        (_, Some(node_port)) => format!("port {port} of *.{domain} must lead to the node port {node_port}"),
+        (Some("LoadBalancer"), _) => format!("*.{domain} must point to the load balancer that {show} shows"),
+        (_, Some(node_port)) => format!("port {port} of *.{domain} must be forwarded to the node port {node_port}"),
         _ if !domain.ends_with(".localhost") => {
-            format!("port {port} of *.{domain} must lead to a port that {show} shows")
+            format!("port {port} of *.{domain} must be forwarded to a port that {show} shows")
         }
         _ => {
             let forward = format!("`kubectl -n {NAMESPACE} port-forward service/{NAME} {port}:https`");

@@ -89,14 +89,14 @@ pub const FAMILY: Family = Family {
     },
     kubernetes: Some((30, "a preStop hook that sleeps")),
     work: Some(Work { plural: "apps", is_running }),
-    how_work_ends: "remove each with `bko-install app destroy -a NAME`, and its add-ons with their verb `delete`",
+    how_work_ends: "remove each with `bko-install app destroy -a NAME`, and its add-ons with their `delete` commands",
     // It has nothing to do before an object goes, and no object can have the empty finalizer.
     controller: Some(Controller { manager: MANAGER, finalizer: "" }),
     data_finalizer: Some(ADDON_FINALIZER),
     kept_keys: &[KeptKey {
         namespace: NAMESPACE,
         name: KEY_SECRET,
-        why: "it opens the dumps of databases, and the next installation takes it up",
+        why: "it decrypts the database dumps, and the next installation reuses it",
     }],
     ..Family::new("apps", GROUP, &FOLDERS)
 };
@@ -170,7 +170,7 @@ fn nodes(observed: &Observed) -> Option<Vec<Node>> {
 
 /// The finding of a check whose objects cannot be decoded.
 fn undecodable(check: Check, error: &serde_json::Error) -> Finding {
-    check.warn(format!("not checked: the API server's answer is not valid: {error}"), "run the check again")
+    check.warn(format!("not checked: the API server's response is not valid: {error}"), "run the check again")
 }
 
 /// The fixed address of the bundled registry; none with an external one.

@@ -114,8 +114,8 @@ pub(super) async fn health(cluster: &Cluster, config: &Config) -> Vec<Finding> {
         match cluster.ask_proxy(&format!("{STORE_PROXY}{}", relayed.manifest_path())).await {
             Ok(_) => {}
             Err(why) if why.code == Some(403) => {
-                let fix = "check again with the right to get services/proxy in the namespace bko-apps";
-                return vec![RELAY.warn("not checked: you may not ask the registry of apps", fix)];
+                let fix = "check again with permission to get services/proxy in the namespace bko-apps";
+                return vec![RELAY.warn("not checked: you are not allowed to query the registry of apps", fix)];
             }
             // A mirror need not have the images of features that nobody uses.
             Err(why) if why.code == Some(404) => missing.push(image.clone()),
@@ -155,7 +155,7 @@ pub(super) async fn missing_logins(cluster: &Cluster, rendered: &Rendered, confi
     for name in config.backup.pull_secrets.iter().filter(|name| name.as_str() != PULL_SECRET) {
         let answer = cluster.ask(&format!("/api/v1/namespaces/bko-backup/secrets/{name}")).await;
         if matches!(answer, Ok(ApiAnswer::No { code: 404, .. })) {
-            let message = format!("the pods of backups lack the pull Secret {name}");
+            let message = format!("backup pods are missing the pull Secret {name}");
             findings.push(RELAY.warn(message, "create it in the namespace bko-backup too"));
         }
     }

@@ -38,7 +38,7 @@ pub(super) async fn health(cluster: &Cluster, rendered: &Rendered) -> Result<Vec
         ApiAnswer::Yes(service) => service,
         ApiAnswer::No { forbidden: true, .. } => return Ok(vec![PULL.unseen("get the registry's Service")]),
         ApiAnswer::No { .. } => {
-            return Ok(vec![PULL.warn("the registry does not exist", "`bko-install cluster init` makes it")]);
+            return Ok(vec![PULL.warn("the registry does not exist", "`bko-install cluster init` creates it")]);
         }
     };
     let path = "/api/v1/nodes?limit=500&labelSelector=kubernetes.io%2Fos%3Dlinux";
@@ -76,21 +76,21 @@ impl Probe<'_> {
     /// The error says why nothing is known.
     async fn on(&self, node: &str) -> Result<(Outcome, String), String> {
         if self.is_over() {
-            return Err("the time ran out before its turn".into());
+            return Err("the check timed out before it reached this node".into());
         }
         let pod = pull::pod(node, self.service_uid);
         let made = once(self.pods.create(&PostParams::default(), &pod)).await;
         let name = made.map_err(|why| format!("cannot create a pod: {why}"))?.metadata.name.unwrap_or_default();
         let outcome = self.wait(&name).await;
         if let Err(why) = once(self.pods.delete(&name, &DeleteParams::default())).await {
-            let message = format!("pod {NAMESPACE}/{name} is left for you to delete: {why}");
+            let message = format!("cannot delete pod {NAMESPACE}/{name}, so delete it yourself: {why}");
             self.cluster.report(bko_engine::cluster::Event::Warning { message });
         }
         outcome
     }
 
     async fn wait(&self, name: &str) -> Result<(Outcome, String), String> {
-        let mut why = "the kubelet told of no pull in time".to_owned();
+        let mut why = "the kubelet reported no pull in time".to_owned();
         while !self.is_over() {
             sleep(POLL_INTERVAL).await;
             match once(self.pods.get(name)).await.map(pull::outcome_of) {
@@ -109,6 +109,6 @@ async fn once<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Resul
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(kube::Error::Api(status))) => Err(status.message.clone()),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err("no answer in time".into()),
+        Err(_) => Err("no response in time".into()),
     }
 }

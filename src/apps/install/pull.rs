@@ -62,7 +62,7 @@ pub fn outcome(pod: &Value) -> Option<(Outcome, String)> {
 pub(super) fn outcome_of(pod: Pod) -> Option<(Outcome, String)> {
     let status = pod.status?;
     if status.phase.as_deref() == Some("Failed") {
-        return Some((Outcome::Unknown, status.message.unwrap_or_else(|| "its pod has failed".into())));
+        return Some((Outcome::Unknown, status.message.unwrap_or_else(|| "the test pod failed".into())));
     }
     let waiting = status.container_statuses?.into_iter().next()?.state?.waiting?;
     let message = waiting.message?;
@@ -97,19 +97,19 @@ pub fn findings(nodes: &BTreeMap<String, (Outcome, String)>) -> Vec<Finding> {
         let names = format!("node{} {}", if these.len() > 1 { "s" } else { "" }, excerpt(&names));
         let why = if these.len() > 1 { format!("{first}: {why}") } else { why.clone() };
         Some(match outcome {
-            Outcome::Reached => PULL.ok(format!("{REGISTRY} answers the pulls of {names}")),
+            Outcome::Reached => PULL.ok(format!("{names} can pull from {REGISTRY}")),
             Outcome::Untold => PULL.fail(
-                format!("{names} cannot find or believe {REGISTRY}: {why}"),
-                "containerd's `config_path` must name the folder of apps.nodes.containerdPath, CRI-O needs \
-                 apps.nodes.hostsEntry=true, and the DaemonSet must be ready there: \
-                 `kubectl -n bko-apps-nodes get pods -o wide`",
+                format!("{names} cannot resolve or trust {REGISTRY}: {why}"),
+                "containerd's `config_path` must be set to the folder of apps.nodes.containerdPath, CRI-O needs \
+                     apps.nodes.hostsEntry=true, and the DaemonSet must be ready there: `kubectl -n bko-apps-nodes \
+                     get pods -o wide`",
             ),
             Outcome::Failed => PULL.fail(
                 format!("{names} cannot pull from {REGISTRY}: {why}"),
                 "the registry must be ready (`kubectl -n bko-apps get pods`), and a node must reach \
                  apps.registry.clusterIP on ports 5000 and 5001, without a proxy",
             ),
-            Outcome::Unknown => PULL.warn(format!("not checked on {names}: {why}"), "mend that, and check again"),
+            Outcome::Unknown => PULL.warn(format!("not checked on {names}: {why}"), "fix that, and check again"),
         })
     };
     [Outcome::Reached, Outcome::Untold, Outcome::Failed, Outcome::Unknown].into_iter().filter_map(finding).collect()

@@ -37,8 +37,9 @@ pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
 fn solver(fields: &Map<String, Value>) -> Result<(), String> {
     if let Some(field) = credential(fields) {
         return Err(format!(
-            "\"{}\" has a credential as text, and values are recorded: put it into a Secret in cert-manager's \
-             namespace, and name that in the provider's field that ends in SecretRef, as {{name: SECRET, key: KEY}}",
+            "\"{}\" contains a plain-text credential, and values are stored in the cluster: put it into a \
+                 Secret in cert-manager's namespace, and refer to it in the provider's field that ends in \
+                 SecretRef, as {{name: SECRET, key: KEY}}",
             printable::line(&field, 200)
         ));
     }
@@ -51,7 +52,7 @@ fn solver(fields: &Map<String, Value>) -> Result<(), String> {
     }
     let names = Vec::from_iter(fields.keys());
     let example = "{rfc2136: {nameserver: …}}";
-    Err(format!("want one provider with its settings, such as {example}, found the keys {names:?}"))
+    Err(format!("expected one provider with its settings, such as {example}, found the keys {names:?}"))
 }
 
 fn provider(name: &str, settings: &Map<String, Value>) -> Result<(), String> {
@@ -59,26 +60,26 @@ fn provider(name: &str, settings: &Map<String, Value>) -> Result<(), String> {
         let name = printable::line(name, 200);
         let hint = match PROVIDERS.iter().find(|known| known.eq_ignore_ascii_case(&name)) {
             Some(known) => format!("did you mean \"{known}\"?"),
-            None if name == "dns01" => "leave that level out, and begin with the provider".to_owned(),
-            None => format!("want one of {}; others go through webhook", PROVIDERS.join(", ")),
+            None if name == "dns01" => "remove that level, and start with the provider".to_owned(),
+            None => format!("expected one of {}; others go through webhook", PROVIDERS.join(", ")),
         };
-        return Err(format!("\"{name}\" is no provider of cert-manager: {hint}"));
+        return Err(format!("\"{name}\" is not a cert-manager provider: {hint}"));
     }
     // Only this one can take all from the surroundings of cert-manager's pod.
     if settings.is_empty() && name != "route53" {
-        return Err(format!("\"{name}\" has no settings: give those that cert-manager documents for it"));
+        return Err(format!("\"{name}\" has no settings: add those that cert-manager documents for it"));
     }
     // Only the first level: what is below the `config` of a webhook has that webhook's own form.
     for (field, value) in settings.iter().filter(|(field, _)| field.to_ascii_lowercase().ends_with("secretref")) {
         let path = format!("{name}.{}", printable::line(field, 200));
         if !field.ends_with("SecretRef") {
-            return Err(format!("\"{path}\" is misspelt: want a name that ends in SecretRef"));
+            return Err(format!("\"{path}\" is misspelt: expected a name that ends in SecretRef"));
         }
         let has = |part: &str| value[part].as_str().is_some_and(|text| !text.is_empty());
         if !(has("name") && has("key") && value.as_object().is_some_and(|parts| parts.len() == 2)) {
             return Err(format!(
-                "\"{path}\" must be {{name: SECRET, key: KEY}}, two texts and nothing else; the Secret is always in \
-                 cert-manager's namespace"
+                "\"{path}\" must be {{name: SECRET, key: KEY}}, two strings and nothing else; the Secret is \
+                     always in cert-manager's namespace"
             ));
         }
     }
@@ -114,14 +115,17 @@ mod tests {
             (json!({"cnameStrategy": "Follow", "rfc2136": {"tsigKeyName": "a", "tsigSecretSecretRef": named}}), ""),
             (json!({"route53": {}}), ""),
             (json!({"webhook": {"config": {"secretName": "dns", "secretKey": "api-key"}}}), ""),
-            (json!({"cloudflare": {"apiToken": "hunter2"}}), "\"cloudflare.apiToken\" has a credential"),
-            (json!({"rfc2136": {"tsigSecretSecretRef": "hunter2"}}), "\"rfc2136.tsigSecretSecretRef\" has a"),
+            (
+                json!({"cloudflare": {"apiToken": "hunter2"}}),
+                "\"cloudflare.apiToken\" contains a plain-text credential",
+            ),
+            (json!({"rfc2136": {"tsigSecretSecretRef": "hunter2"}}), "\"rfc2136.tsigSecretSecretRef\" contains a"),
             (json!({"webhook": {"config": {"zones": [{"api_key": "hunter2"}]}}}), "\"webhook.config.zones.api_key\""),
             (json!({"cloudflare": {"apiTokenSecretRef": named}}), ""),
             (json!({"webhook": {"config": {"keySecretRef": {"name": "dns", "namespace": "a"}}}}), ""),
-            (json!({"Cloudflare": {}}), "\"Cloudflare\" is no provider of cert-manager: did you mean \"cloudflare\""),
-            (json!({"hetzner": {}}), "\"hetzner\" is no provider of cert-manager: want one of acmeDNS, "),
-            (json!({"dns01": {"route53": {}}}), "\"dns01\" is no provider of cert-manager: leave that level out"),
+            (json!({"Cloudflare": {}}), "\"Cloudflare\" is not a cert-manager provider: did you mean \"cloudflare\""),
+            (json!({"hetzner": {}}), "\"hetzner\" is not a cert-manager provider: expected one of acmeDNS, "),
+            (json!({"dns01": {"route53": {}}}), "\"dns01\" is not a cert-manager provider: remove that level"),
             (json!({"cloudflare": {}}), "\"cloudflare\" has no settings"),
             (json!({"cloudflare": {"apiTokenSecretref": named}}), "\"cloudflare.apiTokenSecretref\" is misspelt"),
             (json!({"acmeDNS": {"accountSecretRef": {"name": "hunter2"}}}), "\"acmeDNS.accountSecretRef\" must be"),
@@ -129,9 +133,9 @@ mod tests {
                 json!({"acmeDNS": {"accountSecretRef": {"name": "dns", "key": "a", "namespace": "b"}}}),
                 "\"acmeDNS.accountSecretRef\" must be",
             ),
-            (json!({"cloudflare": "hunter2"}), "want one provider"),
-            (json!({"cnameStrategy": "Follow"}), "want one provider"),
-            (json!({"route53": {}, "cloudDNS": {}}), "want one provider"),
+            (json!({"cloudflare": "hunter2"}), "expected one provider"),
+            (json!({"cnameStrategy": "Follow"}), "expected one provider"),
+            (json!({"route53": {}, "cloudDNS": {}}), "expected one provider"),
         ] {
             let said = solver(given.as_object().unwrap()).err().unwrap_or_default();
             assert!(said.starts_with(want) && said.is_empty() == want.is_empty(), "{given}: {said}");

@@ -58,7 +58,7 @@ fn deploy(app: &str, status: &AppStatus) -> Sight {
             if ready.reason != "Cancelled" && !is_about_instances(status, &ready.reason) =>
         {
             let (title, detail) =
-                (format!("A deploy of the app {app} has failed"), format!("{}: {}", ready.reason, ready.message));
+                (format!("A deploy of the app {app} failed"), format!("{}: {}", ready.reason, ready.message));
             let occurrence = format!("b{}v{}", status.latest_build.unwrap_or(0), status.latest_release.unwrap_or(0));
             Sight::Failing(Fault { occurrence, ..fault("deploy", app, title, detail) })
         }
@@ -72,7 +72,7 @@ fn instances(app: &str, status: &AppStatus) -> Sight {
     if incomplete.is_empty() || status.live_release.is_none() || status.phase == Some(AppPhase::Sleeping) {
         return Sight::Well;
     }
-    let title = format!("Instances of the app {app} fail");
+    let title = format!("Instances of the app {app} are failing");
     // A process's `reason` is about the target release, while `ready` counts the instances of every release.
     if status.target_release == status.live_release
         && let Some((name, process)) = incomplete.iter().find(|(_, process)| process.reason.is_some())
@@ -93,7 +93,7 @@ fn instances(app: &str, status: &AppStatus) -> Sight {
 fn cron(app: &str, process: &str, schedule: &ScheduleStatus) -> Sight {
     match schedule.failure_message(process) {
         Some(detail) => {
-            let title = format!("The cron job {process} of the app {app} has failed");
+            let title = format!("The cron job {process} of the app {app} failed");
             let command = format!("bko-install app schedules --app {app}");
             Sight::Failing(Fault { command, ..fault("cron", app, title, detail) })
         }
@@ -103,8 +103,9 @@ fn cron(app: &str, process: &str, schedule: &ScheduleStatus) -> Sight {
 }
 
 fn source(app: &str, status: &AppStatus) -> Sight {
-    let stalled =
-        |detail: &str| fault("source", app, format!("New commits of the app {app} are not deployed"), detail.into());
+    let stalled = |detail: &str| {
+        fault("source", app, format!("New commits of the app {app} are not being deployed"), detail.into())
+    };
     let is_unavailable = condition::find(&status.conditions, READY).is_some_and(|it| it.reason == "SourceUnavailable");
     let unread = status.connection.as_ref().filter(|connection| connection.state == HeadState::Unknown);
     match (condition::find(&status.conditions, SOURCE), unread.and_then(|connection| connection.message.as_ref())) {
@@ -121,8 +122,8 @@ fn forge(app: &str, status: &AppStatus) -> Sight {
     let previews = status.previews.as_ref().and_then(|previews| previews.problem.clone());
     let statuses = status.connection.as_ref().and_then(|connection| connection.trouble.clone());
     let (title, detail) = match (previews, statuses) {
-        (Some(detail), _) => (format!("The previews of the app {app} are not updated"), detail),
-        (None, Some(detail)) => (format!("Commits of the app {app} get no status at the forge"), detail),
+        (Some(detail), _) => (format!("The previews of the app {app} are not being updated"), detail),
+        (None, Some(detail)) => (format!("Commit statuses of the app {app} cannot be posted to the Git host"), detail),
         (None, None) => return Sight::Well,
     };
     Sight::Failing(Fault { is_slow: true, may_pass: true, ..fault("source", app, title, detail) })

@@ -32,7 +32,7 @@ pub(crate) async fn deliver(receiver: &Receiver, attempt: &Attempt, installation
         }
         Err(error.reason)
     };
-    timeout(ATTEMPT, delivery).await.unwrap_or_else(|_| Err(format!("no answer in {} s", ATTEMPT.as_secs())))
+    timeout(ATTEMPT, delivery).await.unwrap_or_else(|_| Err(format!("no response within {} s", ATTEMPT.as_secs())))
 }
 
 async fn send(receiver: &Receiver, message: &Message, installation: &str, failures: u32) -> Result<(), SendError> {

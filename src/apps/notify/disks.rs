@@ -55,7 +55,7 @@ pub(crate) fn pressure(node: &Node) -> Seen {
         Some("True") => Sight::Failing(Fault {
             kind: "disk",
             title: format!("The node {name} is out of disk space"),
-            detail: "its kubelet evicts pods, and starts no new ones".into(),
+            detail: "the node is evicting pods and cannot start new ones".into(),
             command: USAGE.into(),
             ..Fault::default()
         }),

@@ -79,7 +79,7 @@ pub(crate) fn hold(App { metadata, status, .. }: &App) -> Seen {
         Sight::Failing(Fault {
             kind: "rehearsal",
             app: Some(app.into()),
-            title: format!("A release of the app {app} waits for acceptance"),
+            title: format!("A release of the app {app} is on hold until its rehearsal is accepted"),
             detail: condition::find(&status.conditions, READY).map(|ready| ready.message.clone()).unwrap_or_default(),
             command: format!("bko-install app rehearsals r{} --app {app}", seen.number),
             occurrence: format!("r{}", seen.number),
@@ -112,7 +112,7 @@ pub(crate) fn dumps(database: &Postgres, now: Timestamp) -> Seen {
     let sight = match postgres::backup_trouble(database, now) {
         Some(_) if newest.is_some_and(|backup| backup.ended_at.is_none()) => Sight::Unsure,
         Some(detail) => {
-            let title = format!("The database {name} of the app {app} lacks a good backup");
+            let title = format!("The database {name} of the app {app} has no recent successful backup");
             passing_fault("backup", app, title, detail, format!("bko-install app pg backups {name} --app {app}"))
         }
         None => Sight::Well,
@@ -125,7 +125,7 @@ pub(crate) fn log(database: &Postgres, now: Timestamp) -> Seen {
     let said = database.status.as_ref().and_then(|status| condition::find(&status.addon.conditions, postgres::LOG));
     let sight = match postgres::log_trouble(database, now) {
         Some(detail) => {
-            let title = format!("The log of the database {name} of the app {app} is not backed up");
+            let title = format!("The write-ahead log of the database {name} of the app {app} is not being backed up");
             passing_fault("backup", app, title, detail, format!("bko-install app pg info {name} --app {app}"))
         }
         // One fault may follow another, as a gap follows an outage.
@@ -141,7 +141,7 @@ pub(crate) fn data((noun, verb): (&str, &str), data: &BackupSource, now: Timesta
     let sight = match volume_backups::trouble(data, now) {
         Some(_) if data.data.backups.first().is_some_and(|backup| backup.ended_at.is_none()) => Sight::Unsure,
         Some(detail) => {
-            let title = format!("The {noun} {name} of the app {app} lacks a good backup");
+            let title = format!("The {noun} {name} of the app {app} has no recent successful backup");
             passing_fault("backup", app, title, detail, format!("bko-install app {verb} backups {name} --app {app}"))
         }
         None => Sight::Well,
@@ -157,8 +157,10 @@ pub(crate) fn certificate(map: &ConfigMap) -> Seen {
             kind: "certificate",
             app: app.cloned(),
             title: match held {
-                Some(end) => format!("The certificate of {} is not renewed, and ends at {end:.0}", record.host),
-                None => format!("The host {} gets no certificate", record.host),
+                Some(end) => {
+                    format!("The certificate of {} could not be renewed, and expires at {end:.0}", record.host)
+                }
+                None => format!("No certificate could be issued for the host {}", record.host),
             },
             detail: format!("{reason}: {}", record.message.unwrap_or_default()),
             command: match app {
@@ -185,9 +187,9 @@ pub(crate) fn archive(note: Option<&ConfigMap>, hours: Option<u32>, watched: Tim
         Sight::Failing(Fault { kind: "backup", title: title.into(), detail, command, ..Fault::default() })
     };
     let sight = if let Some(error) = outcome["last"]["error"].as_str() {
-        fault("The backup of the cluster has failed", error.into())
+        fault("The backup of the cluster failed", error.into())
     } else if hours.is_some_and(|hours| age.as_secs() > u64::from(hours) * 3600) {
-        fault("The backup of the cluster is overdue", format!("no good one was made in {}", elapsed::one_unit(age)))
+        fault("The backup of the cluster is overdue", format!("no backup has succeeded in {}", elapsed::one_unit(age)))
     } else if good.is_some() && outcome["last"]["finished"].is_string() {
         completeness(&bko_base::json::from_value::<Vec<String>>(&outcome["missed"]).unwrap_or_default())
     } else {
@@ -203,7 +205,7 @@ fn completeness(missed: &[String]) -> Sight {
     Sight::Failing(Fault {
         kind: "backup",
         title: "The backup of the cluster is incomplete".into(),
-        detail: format!("it lacks {}", missed.join("; ")),
+        detail: format!("the backup is missing {}", missed.join("; ")),
         command: "bko-install cluster backup".into(),
         // A later failure of the whole backup gets a message of its own.
         occurrence: "incomplete".into(),
@@ -220,7 +222,7 @@ pub(crate) fn saves(note: Option<&ConfigMap>, now: Timestamp) -> Seen {
     let silence = (age.as_secs() > SILENCE_SECONDS)
         .then(|| format!("the Deployment bko-backup-changes has not reported for {}", elapsed::one_unit(age)));
     let sight = changes["error"].as_str().map(str::to_owned).or(silence).map_or(Sight::Well, |detail| {
-        let (title, command) = ("The backup of changes has failed".into(), "bko-install cluster check".into());
+        let (title, command) = ("The backup of recent changes failed".into(), "bko-install cluster check".into());
         Sight::Failing(Fault { kind: "backup", title, detail, command, ..Fault::default() })
     });
     Some(("saves".into(), sight))
@@ -255,7 +257,7 @@ mod tests {
             let status = json!({"latestRelease": latest, "failure": failure, "rehearsal": rehearsal});
             said(hold(&read(json!({"metadata": {"namespace": "app-shop", "name": "shop"}, "status": status}))))
         };
-        let held = "A release of the app shop waits for acceptance|bko-install app rehearsals r4 --app shop|r4";
+        let held = "A release of the app shop is on hold until its rehearsal is accepted|bko-install app rehearsals r4 --app shop|r4";
         assert_eq!(judged(3, json!(null)), held);
         assert_eq!(judged(4, json!(null)), "Well");
         assert_eq!(judged(3, json!({"release": 3, "reason": "Cancelled", "message": ""})), "Well");
@@ -280,7 +282,8 @@ mod tests {
             });
             said(dumps(&read(database), hour(now)))
         };
-        let lacks = "The database db of the app shop lacks a good backup|bko-install app pg backups db --app shop|";
+        let lacks =
+            "The database db of the app shop has no recent successful backup|bko-install app pg backups db --app shop|";
         assert_eq!(judged("Scheduled", json!([]), 38), "Well");
         assert_eq!(judged("Scheduled", json!([]), 39), lacks);
         assert_eq!(judged("BackupFailed", json!([]), 3), lacks);
@@ -300,12 +303,11 @@ mod tests {
             let volume: bko_apps_core::api::Volume = read(object(spec, "Backups", reason));
             said(data(("volume", "volumes"), &BackupSource::from(&volume), hour(now)))
         };
-        let lacks =
-            "The volume one of the app shop lacks a good backup|bko-install app volumes backups one --app shop|";
+        let lacks = "The volume one of the app shop has no recent successful backup|bko-install app volumes backups one --app shop|";
         assert_eq!([volume("Scheduled", 38), volume("Scheduled", 39)], ["Well", lacks]);
         let database = |reason: &str, now: i64| said(log(&read(object(json!({}), "Log", reason)), hour(now)));
         assert_eq!([database("Streaming", 3), database("Interrupted", 2)], ["Well", "Unsure"]);
-        assert!(database("Interrupted", 3).ends_with("is not backed up|bko-install app pg info one --app shop|"));
+        assert!(database("Interrupted", 3).ends_with("is not being backed up|bko-install app pg info one --app shop|"));
     }
 
     #[test]
@@ -316,8 +318,14 @@ mod tests {
             said(certificate(&read(json!({"metadata": {"name": "a", "labels": {label::APP: "shop"}}, "data": data}))))
         };
         let list = "bko-install app domains list --app shop";
-        assert_eq!(judged(Some("Refused"), None), format!("The host a.example.org gets no certificate|{list}|"));
-        assert!(judged(Some("Refused"), Some(hour(1))).contains("is not renewed, and ends at 1970-01-01T01:00:00Z"));
+        assert_eq!(
+            judged(Some("Refused"), None),
+            format!("No certificate could be issued for the host a.example.org|{list}|")
+        );
+        assert!(
+            judged(Some("Refused"), Some(hour(1)))
+                .contains("could not be renewed, and expires at 1970-01-01T01:00:00Z")
+        );
         assert_eq!([judged(None, None), judged(None, Some(hour(1)))], ["Unsure", "Well"]);
     }
 
@@ -336,7 +344,7 @@ mod tests {
         assert!(judged(json!(null), None, Some(26)).contains("overdue"));
         assert!(judged(ended, Some(73), Some(26)).contains("overdue"));
         assert!(
-            judged(json!({"error": "no bucket"}), Some(99), None).contains("has failed|bko-install cluster backup")
+            judged(json!({"error": "no bucket"}), Some(99), None).contains("cluster failed|bko-install cluster backup")
         );
     }
 
@@ -347,7 +355,7 @@ mod tests {
             said(saves(Some(&read(json!({"data": {"changes.json": changes.to_string()}}))), hour(100)))
         };
         assert_eq!(judged(99, None), "Well");
-        let failed = "The backup of changes has failed|bko-install cluster check|";
+        let failed = "The backup of recent changes failed|bko-install cluster check|";
         assert_eq!([judged(98, None), judged(100, Some("no bucket"))], [failed; 2]);
     }
 

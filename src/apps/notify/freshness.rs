@@ -35,7 +35,8 @@ pub(crate) fn judge(can_write: bool, watches: Watches, since: Timestamp, now: Ti
     } else if age(since) > FILL_SECONDS && (is_forbidden || !watches.is_filled) {
         (
             "The controller cannot read the state of the cluster",
-            "faults may go unreported. If it has lost rights, `bko-install cluster init` restores them",
+            "problems may go unreported. If the controller has lost permissions, `bko-install cluster init` \
+                 restores them",
         )
     } else {
         return if watches.is_filled { Sight::Well } else { Sight::Unsure };

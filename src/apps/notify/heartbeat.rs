@@ -32,7 +32,8 @@ pub(crate) fn obstacle(sights: &Sights, ledger: &Ledger) -> Option<String> {
     });
     let fault =
         open.chain(new).find(|(key, kind, _)| matches!(*kind, "platform" | "backup") || key.starts_with("pressure/"));
-    let unreachable = || ledger.unreachable_receiver().map(|name| format!("The receiver {name} takes no messages"));
+    let unreachable =
+        || ledger.unreachable_receiver().map(|name| format!("The receiver {name} is not accepting notifications"));
     fault.map(|(_, _, title)| title.clone()).or_else(unreachable)
 }
 
@@ -41,7 +42,7 @@ pub(crate) async fn send(monitor: &Receiver) -> Result<(), String> {
     let request = webhook::client(monitor)?.get(monitor.webhook()?).timeout(ATTEMPT);
     let mut answer = request.send().await.map_err(cause)?;
     if !answer.status().is_success() {
-        return Err(format!("it answers {}", answer.status()));
+        return Err(format!("the monitor responded with {}", answer.status()));
     }
     check_body(&read_bounded(&mut answer, 1024).await.map_err(cause)?)
 }
@@ -56,7 +57,7 @@ fn check_body(body: &[u8]) -> Result<(), String> {
         return Err("the monitor has no active check at this URL".into());
     }
     if body.starts_with(b"OK (rate limited)") {
-        return Err("the monitor gets too many requests at this URL".into());
+        return Err("the monitor is rate limiting requests to this URL".into());
     }
     Ok(())
 }

@@ -60,13 +60,13 @@ async fn access(requests: &Requests, settings: &Settings) -> Result<(reqwest::Cl
     let tokens = requests.at(requests::path("v1", NAMESPACE, &format!("serviceaccounts/{NAME}/token")));
     let request = json!({"spec": {"expirationSeconds": 600}});
     let answer: Value = tokens.create(&request).await?.decode()?;
-    Ok((client, answer["status"]["token"].as_str().context("the API server has given no token")?.to_owned()))
+    Ok((client, answer["status"]["token"].as_str().context("the API server returned no token")?.to_owned()))
 }
 
 async fn ask(client: &reqwest::Client, token: &str, node: &Node, settings: &Settings) -> Result<Sights> {
-    let url = format!("https://{}/stats/summary", node.kubelet().context("it has no address")?);
+    let url = format!("https://{}/stats/summary", node.kubelet().context("the node has no address")?);
     let mut answer = client.get(url).bearer_auth(token).send().await.map_err(|error| anyhow!(cause(error)))?;
-    ensure!(answer.status().is_success(), "it answers {}", answer.status());
+    ensure!(answer.status().is_success(), "it responded with {}", answer.status());
     let body = http_client::read_bounded(&mut answer, LONGEST_SUMMARY).await?;
     Ok(disks::judge(node.name(), &json::from_slice(&body).context("its summary is not valid")?, settings))
 }

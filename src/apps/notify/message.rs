@@ -76,7 +76,7 @@ impl Message {
             id: format!("{}-end", self.fault),
             state: State::Resolved,
             title: format!("Resolved: {}", self.title),
-            detail: format!("it is {} after {time}", if is_gone { "gone or out of use" } else { "well again" }),
+            detail: format!("{} after {time}", if is_gone { "removed or no longer in use" } else { "recovered" }),
             time: whole_seconds(now),
             ..self.clone()
         }
@@ -84,23 +84,35 @@ impl Message {
 
     /// What follows a refusal of this message: the same without its cause, and then a bare notice.
     pub(crate) fn substitutes(&self) -> [Self; 2] {
-        let detail = format!("the receiver refused the full text, which `{LIST}` shows");
+        let detail = format!("the receiver rejected the full text; `{LIST}` shows it");
         let short = Self { id: format!("{}-short", self.id), detail: detail.clone(), ..self.clone() };
         [
             short,
-            Self::info(format!("{}-refused", self.id), "dropped", "A message was refused".into(), detail, self.time),
+            Self::info(
+                format!("{}-refused", self.id),
+                "dropped",
+                "A notification was rejected".into(),
+                detail,
+                self.time,
+            ),
         ]
     }
 
     pub(crate) fn test(receiver: &str, request: &str, now: Timestamp) -> Self {
-        let detail = format!("messages reach the receiver {receiver}");
+        let detail = format!("notifications reach the receiver {receiver}");
         Self::info(id(request, now), "test", "This is a test message".into(), detail, now)
     }
 
     /// `since` is the time of the receiver's last delivery, which tells one such message from the next.
     pub(crate) fn dropped(count: u64, since: Option<Timestamp>, now: Timestamp) -> Self {
         let (id, title) = (id(&count.to_string(), since.unwrap_or_default()), format!("{count} messages were dropped"));
-        Self::info(id, "dropped", title, "too many waited for this receiver, so the oldest gave way".into(), now)
+        Self::info(
+            id,
+            "dropped",
+            title,
+            "the queue for this receiver was full, so the oldest messages were dropped".into(),
+            now,
+        )
     }
 
     fn info(id: String, kind: &str, title: String, detail: String, now: Timestamp) -> Self {

@@ -61,7 +61,7 @@ impl Notifier {
     pub async fn finish(&self) {
         self.attempts.tasks.close();
         if timeout(ATTEMPT + PAUSE, self.attempts.tasks.wait()).await.is_err() {
-            tracing::warn!("a notification is not noted as delivered, and may be sent again");
+            tracing::warn!("cannot record that a notification was delivered, so it may be sent again");
         }
     }
 }

@@ -75,7 +75,7 @@ pub(crate) fn workload(Workload { metadata, spec, status }: &Workload) -> [(Stri
         let is_slow = status.is_rolling_out();
         (Sight::Failing(Fault { may_pass: true, is_slow, ..fault("is down") }), Sight::Unsure)
     } else if ready < desired {
-        (Sight::Well, Sight::Failing(Fault { is_slow: true, ..fault("lacks some of its pods") }))
+        (Sight::Well, Sight::Failing(Fault { is_slow: true, ..fault("is missing some of its pods") }))
     } else {
         (Sight::Well, Sight::Well)
     };
@@ -113,7 +113,7 @@ pub(crate) fn drain(Drain { metadata, status }: &Drain) -> Seen {
         (Some("Failing"), Some(ready)) => Sight::Failing(Fault {
             kind: "drain",
             app: Some(app.into()),
-            title: format!("The log drain {name} of the app {app} fails"),
+            title: format!("The log drain {name} of the app {app} is failing"),
             detail: format!("{}: {}", ready.reason, ready.message),
             command: format!("bko-install app drains list --app {app}"),
             is_slow: true,

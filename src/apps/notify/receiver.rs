@@ -88,13 +88,13 @@ impl Receiver {
     pub(crate) fn webhook(&self) -> Result<Url, String> {
         let is_web = |url: &Url| matches!(url.scheme(), "http" | "https") && !self.url.contains(char::is_whitespace);
         let url = Url::parse(&self.url).ok().filter(is_web);
-        url.ok_or_else(|| "the webhook's URL is not valid: want https://HOST/PATH, without spaces".into())
+        url.ok_or_else(|| "the webhook's URL is not valid: expected https://HOST/PATH, without spaces".into())
     }
 
     /// The host, the port and the protection of the mail server.
     pub(crate) fn server(&self) -> Result<(String, u16, Protection), String> {
-        let want = "the mail server is not valid: want smtp://HOST:PORT for STARTTLS, smtps://HOST:PORT for TLS, or \
-                    smtp+plain://HOST:PORT for neither";
+        let want = "the mail server is not valid: expected smtp://HOST:PORT for STARTTLS, smtps://HOST:PORT for TLS, or \
+             smtp+plain://HOST:PORT for neither";
         let url = Url::parse(&self.url).map_err(|_| want)?;
         let (protection, port) = match url.scheme() {
             "smtp" => (Protection::StartTls, 587),
@@ -103,16 +103,16 @@ impl Receiver {
             _ => return Err(want.into()),
         };
         if !url.username().is_empty() || url.password().is_some() {
-            return Err("the mail server's URL holds an account: give the user and the password apart".into());
+            return Err("the mail server's URL contains credentials: pass the user and the password separately".into());
         }
         let is_bare = matches!(url.path(), "" | "/") && url.query().is_none() && url.fragment().is_none();
         let host = url.host_str().filter(|host| is_bare && !host.is_empty()).ok_or(want)?;
         let port = url.port().unwrap_or(port);
         if protection == Protection::None && !self.user.is_empty() {
-            return Err("a password is never sent without TLS: want smtp:// or smtps://, or no user".into());
+            return Err("a password is never sent without TLS: use smtp:// or smtps://, or omit the user".into());
         }
         if protection == Protection::StartTls && port == 465 {
-            return Err("port 465 begins with TLS, and has no STARTTLS: want smtps://HOST".into());
+            return Err("port 465 uses implicit TLS, not STARTTLS: use smtps://HOST".into());
         }
         Ok((host.trim_matches(['[', ']']).to_owned(), port, protection))
     }
@@ -120,10 +120,11 @@ impl Receiver {
     /// The sender and the recipients.
     pub(crate) fn mailboxes(&self) -> Result<(Mailbox, Vec<Mailbox>), String> {
         let read = |text: &String| {
-            text.parse::<Mailbox>().map_err(|_| format!("{text:?} is no mail address: want one like ops@example.org"))
+            text.parse::<Mailbox>()
+                .map_err(|_| format!("{text:?} is not a valid email address: expected one like ops@example.org"))
         };
         if self.to.is_empty() {
-            return Err("a mail needs a recipient".into());
+            return Err("an email needs a recipient".into());
         }
         Ok((read(&self.from)?, self.to.iter().map(read).collect::<Result<_, _>>()?))
     }
@@ -153,16 +154,19 @@ mod tests {
     fn a_mistake_is_named_and_no_secret_is_quoted() {
         let hook = |url: &str| Receiver { url: url.into(), ..Receiver::default() };
         for (receiver, said) in [
-            (hook("hooks.example.org/canary"), "want https://"),
-            (hook("ftp://hooks.example.org/canary"), "want https://"),
+            (hook("hooks.example.org/canary"), "expected https://"),
+            (hook("ftp://hooks.example.org/canary"), "expected https://"),
             (hook("https://hooks.example.org/canary two"), "without spaces"),
             (Receiver { ca_bundle: "canary".into(), ..hook("https://a.example.org") }, "PEM"),
-            (mail("mail.example.org:587", ""), "want smtp://"),
-            (mail("smtp://mail.example.org?tls=canary", ""), "want smtp://"),
+            (mail("mail.example.org:587", ""), "expected smtp://"),
+            (mail("smtp://mail.example.org?tls=canary", ""), "expected smtp://"),
             (mail("smtp://me:canary@mail.example.org", ""), "apart"),
-            (mail("smtp://mail.example.org:465", ""), "want smtps://"),
+            (mail("smtp://mail.example.org:465", ""), "use smtps://"),
             (mail("smtp+plain://mail.example.org", "me"), "never sent without TLS"),
-            (Receiver { to: vec!["ops".into()], ..mail("smtp://mail.example.org", "") }, "\"ops\" is no mail address"),
+            (
+                Receiver { to: vec!["ops".into()], ..mail("smtp://mail.example.org", "") },
+                "\"ops\" is not a valid email address",
+            ),
         ] {
             let error = receiver.check().unwrap_err();
             assert!(error.contains(said) && !error.contains("canary"), "{error}");

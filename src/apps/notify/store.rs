@@ -51,7 +51,7 @@ impl Receivers {
 impl From<Secret> for Receivers {
     fn from(secret: Secret) -> Self {
         // The parser's message could quote a secret.
-        let unread = |_| format!("its entry in the Secret {NAME} is not valid: add the receiver again");
+        let unread = |_| format!("the receiver's entry in the Secret {NAME} is not valid: add the receiver again");
         let (mut all, mut heartbeats) = (BTreeMap::new(), BTreeMap::new());
         for (name, text) in secret.data.into_iter().flatten() {
             if let Ok(entry) = bko_base::json::from_slice::<HeartbeatEntry>(&text.0) {
@@ -147,7 +147,7 @@ impl Store {
 /// Changes the newest ledger, and again if somebody else was first.
 async fn update<T>(maps: &Collection, change: impl Fn(&mut Ledger) -> T) -> Result<T> {
     loop {
-        let map: ConfigMap = maps.get(NAME).await?.with_context(|| format!("the ConfigMap {NAME} is gone"))?;
+        let map: ConfigMap = maps.get(NAME).await?.with_context(|| format!("the ConfigMap {NAME} no longer exists"))?;
         let (metadata, old) = (map.metadata.clone(), Stored::from(map).ledger);
         let mut new = old.clone();
         let outcome = change(&mut new);

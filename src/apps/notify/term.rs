@@ -67,7 +67,9 @@ pub(crate) async fn follow(all: Vec<Watch>, state: &Mutex<Watches>, clock: &Cloc
         match signal {
             Signal::Filled => lock(state).is_filled = true,
             Signal::Forbidden => {
-                tracing::error!("notifications lack rights; `bko-install cluster init` restores them");
+                tracing::error!(
+                    "the controller is missing permissions for notifications; `bko-install cluster init` restores them"
+                );
                 lock(state).forbidden_at = Some(clock.now());
             }
         }
@@ -224,7 +226,7 @@ impl Term<'_> {
             sleep(TICK).await;
             let Some((looked_at, obstacle)) = lock(&self.verdict).clone() else { continue };
             let is_late = looked_at.elapsed() > heartbeat::INTERVAL;
-            let withheld = obstacle.or_else(|| is_late.then(|| "The check for faults is overdue".to_owned()));
+            let withheld = obstacle.or_else(|| is_late.then(|| "The check for problems is overdue".to_owned()));
             let receivers = self.receivers();
             sent_at.retain(|name, _| receivers.heartbeats.contains_key(name));
             for (name, monitor) in &receivers.heartbeats {
@@ -257,9 +259,9 @@ async fn note(store: &Store, clock: &Clock, attempt: &Attempt, outcome: Result<D
     let (receiver, title) = (attempt.receiver.as_str(), attempt.message.title.as_str());
     let error = outcome.as_ref().err().map(String::as_str);
     match outcome {
-        Ok(Delivery::Whole) => tracing::info!(receiver, title, "a notification is delivered"),
-        Ok(Delivery::SetAside) => tracing::warn!(receiver, title, "a refused notification is set aside"),
-        Err(_) => tracing::warn!(receiver, title, error, "a notification is not delivered"),
+        Ok(Delivery::Whole) => tracing::info!(receiver, title, "delivered a notification"),
+        Ok(Delivery::SetAside) => tracing::warn!(receiver, title, "skipped a rejected notification"),
+        Err(_) => tracing::warn!(receiver, title, error, "cannot deliver a notification"),
     }
     let change = |ledger: &mut Ledger| {
         ledger.finish(attempt, error, clock.now());

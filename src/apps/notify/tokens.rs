@@ -61,8 +61,9 @@ fn judge(app: &str, url: &str, expiry: Option<Timestamp>, now: Timestamp) -> Sig
         Some((time, left)) if left <= WARNING => Sight::Failing(Fault {
             kind: "expiry",
             app: Some(app.into()),
-            title: format!("The forge token of the app {app} expires at {time:.0}"),
-            detail: "pushes will no longer be deployed. Create a new token with the same rights, and store it".into(),
+            title: format!("The Git access token of the app {app} expires at {time:.0}"),
+            detail: "pushes will no longer be deployed. Create a new token with the same permissions, and store it"
+                .into(),
             command: format!("bko-install app credentials set git {url} --app {app}"),
             ..Fault::default()
         }),

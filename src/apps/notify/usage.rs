@@ -50,7 +50,7 @@ pub(crate) fn stop(app: &App) -> Seen {
         Sight::Failing(Fault {
             kind: "disk",
             app: Some(name.into()),
-            title: format!("The app {name} is stopped because its data fills the disk"),
+            title: format!("The app {name} was stopped because its data is filling the disk"),
             detail: format!("the {what} {}: {}", figures(&stop.claim), claims::stop_hint(name, &stop)),
             command,
             occurrence: stop.since.to_string(),

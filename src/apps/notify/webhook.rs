@@ -22,5 +22,5 @@ pub(crate) async fn send(receiver: &Receiver, id: &str, body: Value, failures: u
         500 => failures >= 3,
         _ => false,
     };
-    Err(SendError { reason: format!("it answers {status}"), is_refusal })
+    Err(SendError { reason: format!("the webhook responded with {status}"), is_refusal })
 }

@@ -146,7 +146,7 @@ impl World {
         for store in self.stores.all() {
             let status = store.status.as_ref().map(|status| &status.addon);
             seen.push(faults::addon(AddonKind::Redis, &store.metadata, status));
-            seen.push(faults::data(("key-value store", "redis"), &BackupSource::from(&*store), now));
+            seen.push(faults::data(("Redis", "redis"), &BackupSource::from(&*store), now));
         }
         for bucket in self.buckets.all() {
             let status = bucket.status.as_ref().map(|status| &status.addon);

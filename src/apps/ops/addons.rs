@@ -221,7 +221,7 @@ mod tests {
             let object = json!({"metadata": {"generation": 2}, "status": status});
             Resource::new(AddonKind::Redis, &bko_base::json::from_value(&object).unwrap(), &[]).message
         };
-        assert_eq!(message(json!({})), "it is about to be set up");
+        assert_eq!(message(json!({})), "the add-on is about to be set up");
         assert_eq!(message(json!({"phase": "Ready", "observedGeneration": 1})), "it is about to be changed");
     }
 }

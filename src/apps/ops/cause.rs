@@ -86,11 +86,11 @@ mod tests {
 
     #[test]
     fn a_failed_step_has_its_last_lines_once() {
-        let cause = "the command ended with exit code: 3\nresolving\nno such module".into();
+        let cause = "the command failed with exit code: 3\nresolving\nno such module".into();
         let failure =
             BuildFailure { reason: "BuildFailed".into(), cause, step: Some("RUN make".into()), line: Some(5) };
         let cause = Cause::of_build("shop", 2, failure);
-        let want = "error: BuildFailed: build 2: line 5: RUN make: the command ended with exit code: 3";
+        let want = "error: BuildFailed: build 2: line 5: RUN make: the command failed with exit code: 3";
         assert_eq!(format!("error: {cause}"), format!("{want}\n  | resolving\n  | no such module"));
         assert!(cause.hint.unwrap().contains("app logs --build 2 -a shop"));
     }

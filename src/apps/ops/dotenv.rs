@@ -323,8 +323,8 @@ mod tests {
             ("A=a\nse/canary==", "f:2: want a name"),
             ("my-name=canary", "f:1: want a name"),
             ("A=canary\0", "f:1: the value has a null byte"),
-            (&doubling, "f:16: the variable has more than 128 KiB"),
-            (&fan, "f:9: with this line, all variables together have more than 1 MiB"),
+            (&doubling, "f:16: the variable is larger than 128 KiB"),
+            (&fan, "f:9: with this line, all variables together exceed 1 MiB"),
         ] {
             let said = parse("f", text).unwrap_err().to_string();
             assert!(said.starts_with(want) && !said.contains("canary"), "{said}");

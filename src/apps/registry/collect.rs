@@ -52,14 +52,14 @@ pub(crate) fn routes(key: Arc<[u8]>) -> (Router, mpsc::Receiver<Request>) {
     let (sender, requests) = mpsc::channel(1);
     let ask = move |uri: Uri, headers: HeaderMap| async move {
         if caller(&key, &headers) != Some(User::Admin) {
-            return (StatusCode::UNAUTHORIZED, "want the header X-Shpyrd-Token of the user admin\n".to_owned());
+            return (StatusCode::UNAUTHORIZED, "expected the header X-Shpyrd-Token of the user admin\n".to_owned());
         }
         let (reply, answer) = oneshot::channel();
         let _ = sender.send(Request { trims: uri.path() == TRIM_PATH, reply }).await;
         match answer.await {
             Ok(Ok(line)) => (StatusCode::OK, line + "\n"),
             Ok(Err(line)) => (StatusCode::INTERNAL_SERVER_ERROR, line + "\n"),
-            Err(_) => (StatusCode::SERVICE_UNAVAILABLE, "the server is ending; try again\n".to_owned()),
+            Err(_) => (StatusCode::SERVICE_UNAVAILABLE, "the server is shutting down; try again\n".to_owned()),
         }
     };
     (Router::new().route("/collect", post(ask.clone())).route(TRIM_PATH, post(ask)), requests)
@@ -101,7 +101,7 @@ impl Collector<'_> {
             };
             match &outcome {
                 Ok(line) => tracing::info!(outcome = line, "collected"),
-                Err(error) => tracing::error!(error, "the collection failed"),
+                Err(error) => tracing::error!(error, "garbage collection failed"),
             }
             (pause, postponed) = (if outcome.is_ok() { every } else { every.min(FIRST) }, 0);
             if let Some(Request { trims, reply }) = request {

@@ -27,14 +27,14 @@ async fn copy(
     headers: HeaderMap,
 ) -> (StatusCode, &'static str) {
     if !is_id(&id) || !is_hash(&sha256) {
-        let want = "want /images/ID/SHA256, with a project's id and 64 digits of lower-case hex\n";
+        let want = "expected /images/ID/SHA256, with a project's id and 64 digits of lower-case hex\n";
         return (StatusCode::BAD_REQUEST, want);
     }
     let from = match (caller(&key, &headers), user_of(&key, &headers, "x-shpyrd-source-token")) {
         (Some(User::Push(to)), Some(User::Push(from))) if to == id && is_id(&from) => from,
         _ => {
-            let want = "want the key \"token\" of the Secret bko-push of this project in the header X-Shpyrd-Token, \
-                        and that of the project with the image in X-Shpyrd-Source-Token\n";
+            let want = "expected the key \"token\" of the Secret bko-push of this project in the header X-Shpyrd-Token, \
+                 and that of the project with the image in X-Shpyrd-Source-Token\n";
             return (StatusCode::UNAUTHORIZED, want);
         }
     };
@@ -43,7 +43,7 @@ async fn copy(
         // A server without this route answers 404.
         Ok(false) => (StatusCode::GONE, "the other project has no such image\n"),
         Err(error) => {
-            tracing::error!(error, "cannot give a project an image");
+            tracing::error!(error, "cannot copy an image to a project");
             (StatusCode::INTERNAL_SERVER_ERROR, "the registry cannot use its volume, which may be full; see its log\n")
         }
     }

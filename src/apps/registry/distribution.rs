@@ -133,7 +133,7 @@ impl Distribution {
         loop {
             let mut state = self.state.lock().await;
             if let Some(Ok(Some(status))) = state.child.as_mut().map(Child::try_wait) {
-                tracing::warn!(%status, "Distribution ended: starting it again");
+                tracing::warn!(%status, "Distribution exited: restarting it");
                 state.child = None;
             }
             if (state.child.is_none() || self.is_renewed(&state))
@@ -182,8 +182,8 @@ impl Distribution {
         };
         let fault = tokio::select! {
             biased;
-            status = child.wait() => Some(status.map_or_else(|error| error.to_string(), |end| format!("it ended with {end}"))),
-            listens = timeout(START, listens) => listens.err().map(|_| format!("it does not listen on {address}")),
+            status = child.wait() => Some(status.map_or_else(|error| error.to_string(), |end| format!("it exited with {end}"))),
+            listens = timeout(START, listens) => listens.err().map(|_| format!("it is not listening on {address}")),
         };
         if let Some(fault) = fault {
             end(state).await;

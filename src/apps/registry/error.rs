@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 pub(crate) enum Error {
     #[error("{verb} \"{}\"", path.display())]
     UseFile { verb: &'static str, path: PathBuf, source: io::Error },
-    #[error("make the key that signs tokens: {0}")]
+    #[error("generate the key that signs tokens: {0}")]
     MakeKey(String),
     #[error("start Distribution: {0}")]
     StartDistribution(String),
@@ -22,9 +22,9 @@ pub(crate) enum Error {
     List(String, #[source] Box<dyn std::error::Error + Send + Sync>),
     #[error("\"{}\" has no certificate in PEM", .0.display())]
     ReadAuthority(PathBuf),
-    #[error("\"{}\" was written by somebody else and stays as it is; remove it to let this agent write it", .0.display())]
+    #[error("\"{}\" was not written by this agent, and is left unchanged; remove it to let the agent write it", .0.display())]
     ReplaceFile(PathBuf),
-    #[error("a line of somebody else's in the node's /etc/hosts leads {name} to {found:?}; remove that line")]
+    #[error("an existing line in the node's /etc/hosts maps {name} to {found:?}; remove that line")]
     ReplaceLine { name: &'static str, found: String },
     #[error("the node's /etc/hosts was replaced by another file, which this container sees after its restart")]
     FollowHosts,

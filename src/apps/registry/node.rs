@@ -47,7 +47,7 @@ pub struct NodeArgs {
     /// Address of the registry's Service
     #[arg(long, value_name = "IP")]
     address: IpAddr,
-    /// File with the authority of the registry's certificate
+    /// File with the CA certificate of the registry
     #[arg(long, value_name = "FILE")]
     ca_file: PathBuf,
     /// The node's certs.d of containerd

@@ -63,11 +63,11 @@ async fn answer(
     headers: HeaderMap,
 ) -> Answer {
     let Some(User::Push(id)) = caller(&orders.key, &headers) else {
-        let want = "want the header X-Shpyrd-Token with the key \"token\" of this project's Secret bko-push\n";
+        let want = "expected the header X-Shpyrd-Token with the key \"token\" of this project's Secret bko-push\n";
         return (StatusCode::UNAUTHORIZED, want.into());
     };
     if validate::name(&app).is_err() {
-        return (StatusCode::BAD_REQUEST, "want /orders/APP/NUMBER, with the name of an app\n".into());
+        return (StatusCode::BAD_REQUEST, "expected /orders/APP/NUMBER, with the name of an app\n".into());
     }
     let permit = query.filter(|query| query == "wait").and_then(|_| orders.held.try_acquire().ok());
     match orders.closing.run_until_cancelled(orders.look(&id, &app, number, permit.is_some())).await {
@@ -77,7 +77,7 @@ async fn answer(
             tracing::warn!(app, error, "cannot watch a Build");
             (StatusCode::SERVICE_UNAVAILABLE, "the source store cannot read Builds; see its log\n".into())
         }
-        None => (StatusCode::SERVICE_UNAVAILABLE, "the server is ending; try again\n".into()),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the server is shutting down; try again\n".into()),
     }
 }
 
@@ -105,7 +105,7 @@ impl Watches {
     async fn order(&self, asker: Asker, mut new: Watch, waits: bool) -> Result<Option<String>, String> {
         let kept = if waits { lock(&self.0).remove(&asker).map(|(watch, _)| watch) } else { None };
         if kept.is_none() {
-            let first = timeout(PATIENCE, new.try_next()).await.map_err(|_| "no answer in time")??.flatten();
+            let first = timeout(PATIENCE, new.try_next()).await.map_err(|_| "no response in time")??.flatten();
             if first.is_some() || !waits {
                 return Ok(first);
             }

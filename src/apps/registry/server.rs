@@ -90,13 +90,13 @@ impl RegistryArgs {
         let pairs = [("cert.pem", "key.pem"), ("tls.crt", "tls.key")].map(files);
         let found = pairs.into_iter().find(|files| files.certificate.exists() && files.key.exists());
         found.with_context(|| {
-            format!("--certificates {}: want cert.pem and key.pem, or tls.crt and tls.key", folder.display())
+            format!("--certificates {}: expected cert.pem and key.pem, or tls.crt and tls.key", folder.display())
         })
     }
 
     fn settings(&self, key: &[u8], tls: Files) -> anyhow::Result<Option<Settings>> {
         let Some((program, realm)) = self.distribution.clone().zip(self.realm.as_ref()) else { return Ok(None) };
-        ensure!(realm.scheme() == "https", "--realm {realm}: want an https URL, since passwords are sent there");
+        ensure!(realm.scheme() == "https", "--realm {realm}: expected an https URL, since passwords are sent there");
         let address = match self.listen {
             ListenAddress::Any(_) => ListenAddress::Any(self.registry_port),
             ListenAddress::One(own) => ListenAddress::One(SocketAddr::new(own.ip(), self.registry_port)),

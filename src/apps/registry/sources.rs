@@ -78,11 +78,11 @@ impl Store {
     /// The project's folder, if the names are well-formed and the caller owns it.
     fn folder(&self, headers: &HeaderMap, id: &str, sha256: Option<&str>) -> Result<PathBuf, Refusal> {
         if !is_id(id) || !sha256.is_none_or(is_hash) {
-            let want = "want /sources/ID/SHA256, with a project's id and 64 digits of lower-case hex\n";
+            let want = "expected /sources/ID/SHA256, with a project's id and 64 digits of lower-case hex\n";
             return Err((StatusCode::BAD_REQUEST, want.into()));
         }
         if caller(&self.key, headers) != Some(User::Push(id.into())) {
-            let want = "want the header X-Shpyrd-Token with the key \"token\" of this project's Secret bko-push\n";
+            let want = "expected the header X-Shpyrd-Token with the key \"token\" of this project's Secret bko-push\n";
             return Err((StatusCode::UNAUTHORIZED, want.into()));
         }
         Ok(self.archives.join(id))
@@ -117,7 +117,7 @@ pub(crate) async fn spool(
     // Dropping `temporary` removes the file, also when the connection drops this future.
     let (file, temporary) = tempfile::NamedTempFile::new_in(uploads).map_err(disk)?.into_parts();
     let (mut file, mut hash, mut size) = (BufWriter::with_capacity(CHUNK, File::from_std(file)), Sha256::new(), 0);
-    let cut = || (StatusCode::BAD_REQUEST, "the upload was cut; send it again\n".to_owned());
+    let cut = || (StatusCode::BAD_REQUEST, "the upload was interrupted; send it again\n".to_owned());
     while let Some(chunk) = timeout(SILENCE, body.next()).await.map_err(|_| cut())? {
         let chunk = chunk.map_err(|_| cut())?;
         size += chunk.len() as u64;
@@ -166,7 +166,7 @@ pub(crate) async fn refuse(refusal: Refusal, mut body: BodyDataStream) -> Respon
 async fn download(State(store): State<Arc<Store>>, named: Named, headers: HeaderMap) -> Result<Response, Refusal> {
     let (id, sha256) = &*named;
     let path = store.folder(&headers, id, Some(sha256))?.join(sha256);
-    let absent = || (StatusCode::NOT_FOUND, "there is no such archive; deploy again to upload it\n".to_owned());
+    let absent = || (StatusCode::NOT_FOUND, "the archive does not exist; deploy again to upload it\n".to_owned());
     // Who finds an archive does not upload it, so it must outlast the next collection as a new one would.
     let (bytes, length) =
         block_in_place(|| histories::open(&path, SystemTime::now())).map_err(disk)?.ok_or_else(absent)?;
@@ -188,7 +188,7 @@ fn stream(bytes: Box<dyn AsyncRead + Send + Unpin>, length: u64) -> Response {
 fn fits(size: u64) -> Result<(), Refusal> {
     if size > LARGEST {
         let text =
-            format!("the archive is larger than {} MiB; leave out what the build does not need\n", LARGEST >> 20);
+            format!("the archive is larger than {} MiB; exclude files that the build does not need\n", LARGEST >> 20);
         return Err((StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     Ok(())

@@ -141,7 +141,7 @@ async fn by_form(State(issuer): State<Arc<Issuer>>, body: Body) -> Response {
     };
     let fields = Fields::parse(&form);
     if fields.one("grant_type") != "password" {
-        return refuse(StatusCode::BAD_REQUEST, "UNSUPPORTED", "want grant_type=password");
+        return refuse(StatusCode::BAD_REQUEST, "UNSUPPORTED", "expected grant_type=password");
     }
     let user = User::authenticate(&issuer.key, fields.one("username"), fields.one("password"));
     user.map_or_else(wrong_password, |user| issuer.answer(Some(&user), &fields))

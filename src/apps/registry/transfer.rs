@@ -44,10 +44,10 @@ pub(crate) fn routes(data: &Path, key: Arc<[u8]>, sweeping: Arc<Mutex<()>>) -> R
 impl Volume {
     fn allow(&self, headers: &HeaderMap, is_well_formed: bool) -> Result<(), Refusal> {
         if caller(&self.key, headers) != Some(User::Admin) {
-            return Err((StatusCode::UNAUTHORIZED, "want the header X-Shpyrd-Token of the user admin\n".into()));
+            return Err((StatusCode::UNAUTHORIZED, "expected the header X-Shpyrd-Token of the user admin\n".into()));
         }
         if !is_well_formed {
-            let want = "want 64 digits of lower-case hex, and for an image a repository and a list of its parts\n";
+            let want = "expected 64 digits of lower-case hex, and for an image a repository and a list of its parts\n";
             return Err((StatusCode::BAD_REQUEST, want.into()));
         }
         Ok(())
@@ -56,13 +56,13 @@ impl Volume {
 
 fn failed(error: Error) -> Refusal {
     let error = error.line();
-    tracing::error!(error, "cannot pass an image on");
+    tracing::error!(error, "cannot transfer an image");
     (StatusCode::INTERNAL_SERVER_ERROR, format!("the registry cannot use its volume: {error}\n"))
 }
 
 /// A server without these routes answers 404.
 fn gone() -> Refusal {
-    (StatusCode::GONE, "the registry does not have it\n".into())
+    (StatusCode::GONE, "not found in the registry\n".into())
 }
 
 async fn list(State(volume): Shared, image: Image, headers: HeaderMap) -> Result<Response, Refusal> {

@@ -41,7 +41,7 @@ async fn an_index_has_each_architecture_that_the_dockerfile_makes_and_no_other()
 
     for from in [format!("FROM {base}"), format!("FROM --platform=linux/amd64 {base}")] {
         let built = build(&format!("{from}\nUSER 7\n")).await.succeeded();
-        assert!(built.log.contains("warning: the build for arm64 has made an image for amd64"), "{}", built.log);
+        assert!(built.log.contains("warning: the build for arm64 produced an image for amd64"), "{}", built.log);
         assert_eq!(Vec::from_iter(images(&world, &built).into_iter().map(|(arch, _)| arch)), ["amd64"]);
     }
 

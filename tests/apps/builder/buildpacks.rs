@@ -73,7 +73,7 @@ async fn buildpacks_make_an_image_of_their_launch_layers_and_keep_their_cache() 
     assert_eq!(world.run_in(&cold, look).await, "hello web ONE\nhello worker ONE\n1002\n1000\n1000\nruntime\n");
     assert!(cold.log.contains("toy: commit 0a1b for linux on toyos 1.5\n"), "{}", cold.log);
     assert!(cold.log.contains("warning: line 1 of the Procfile"), "{}", cold.log);
-    assert!(cold.log.contains("warning: .profile.d: it is not read"), "{}", cold.log);
+    assert!(cold.log.contains("warning: .profile.d: this file is not read"), "{}", cold.log);
     let config = world.inspect(&cold, "--config");
     assert_eq!(config["config"]["Entrypoint"], json!(["/cnb/process/worker"]));
     let label = config["config"]["Labels"]["io.buildpacks.build.metadata"].as_str().unwrap();

@@ -76,13 +76,12 @@ async fn the_buildpacks_of_the_settings_run_in_their_order_or_are_refused() {
     mentions(&built.log, &["warning: settings for the buildpacks of another builder: BP_GO_TARGETS", "replaces the"]);
 
     let unknown = world.build(world.archive(&[NODE]), naming(&["heroku/nodejs", "heroku-community/apt"])).await;
-    let has =
-        "no \"heroku-community/apt\"; it has heroku/nodejs, heroku/ruby, test/toy, heroku/procfile, heroku/python\n";
+    let has = "not include \"heroku-community/apt\"; it includes heroku/nodejs, heroku/ruby, test/toy, heroku/procfile, heroku/python\n";
     mentions(&unknown.failed("InvalidSpec").cause, &["build.buildpacks: ", has]);
 
     let of_shpyrd = world.build(world.archive(&[NODE]), naming(&["nginx"])).await;
-    mentions(&of_shpyrd.failed("NothingToBuild").cause, &["none of the buildpacks detects"]);
-    mentions(&of_shpyrd.log, &["warning: build.buildpacks is passed over, since the builder has no \"nginx\""]);
+    mentions(&of_shpyrd.failed("NothingToBuild").cause, &["no buildpack recognises"]);
+    mentions(&of_shpyrd.log, &["warning: build.buildpacks is ignored, because the builder does not include \"nginx\""]);
 
     let unfit = world.build(world.archive(&[NODE]), naming(&["nodejs", "python"])).await;
     mentions(&unfit.failed("NothingToBuild").cause, &["build.buildpacks"]);
@@ -111,16 +110,19 @@ async fn a_project_toml_of_either_schema_chooses_buildpacks() {
     let old = "[build]\nbuilder = 'other/builder:1'\nexclude = ['spec']\nenvs = []\n[[build.buildpacks]]\nid = 'heroku/nodejs'";
     let built = world.build(world.archive(&[NODE, PYTHON, ("project.toml", old)]), settings.clone()).await.succeeded();
     assert_eq!(ran(&world, &built), ["heroku/nodejs@1.10.0"]);
-    mentions(&built.log, &["it is written for the builder other/builder:1", "include and exclude have no effect"]);
+    mentions(
+        &built.log,
+        &["this file is written for the builder other/builder:1", "include and exclude have no effect"],
+    );
     mentions(&built.log, &["warning: project.toml: these keys have no effect: build.envs;"]);
 
     // The builder's own order is tried, and its toy does not detect this source.
     let foreign = ("project.toml", "[[io.buildpacks.group]]\nid = 'paketo-buildpacks/nodejs'");
     let built = world.build(world.archive(&[NODE, foreign]), settings).await;
-    mentions(&built.failed("NothingToBuild").cause, &["none of the buildpacks detects"]);
+    mentions(&built.failed("NothingToBuild").cause, &["no buildpack recognises"]);
     mentions(
         &built.log,
-        &["warning: project.toml: its buildpacks are passed over", "it has heroku/nodejs, heroku/ruby"],
+        &["warning: project.toml: the buildpacks in this file are ignored", "it includes heroku/nodejs, heroku/ruby"],
     );
 }
 

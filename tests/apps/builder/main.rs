@@ -78,7 +78,7 @@ async fn a_failing_step_is_told_with_its_line_and_without_the_secret_that_it_pri
     let source = world.archive(&[("Dockerfile", &format!("{SHELL}{step}\nRUN true\n"))]);
     let built = world.build(source, json!({"secrets": ["NPM_TOKEN"]})).await;
     let failure = built.failed("BuildFailed");
-    assert_eq!((failure.line, failure.cause.as_str()), (Some(5), "the command ended with exit code: 3\n16\n***"));
+    assert_eq!((failure.line, failure.cause.as_str()), (Some(5), "the command failed with exit code: 3\n16\n***"));
     assert!(failure.step.unwrap().starts_with("[stage-0 3/4] RUN --mount"), "{}", built.log);
     assert_eq!(job::phase(&built.log), Some(BuildPhase::Building));
     assert_eq!([" 16\n", "exit code: 3"].map(|said| built.log.matches(said).count()), [1, 1], "{}", built.log);
@@ -163,11 +163,18 @@ async fn a_commit_is_fetched_with_a_token_and_its_links_reach_no_credential() {
     world.write("git/token", &format!("{}\n", servers::GIT_TOKEN));
     let built = world.build(source("app"), json!({})).await.succeeded();
     assert_eq!((built.report.procfile["worker"].as_str(), built.report.total_steps), ("first", 1));
-    assert_eq!(json!(built.report.commit), json!({"id": commit, "subject": "first", "author": "a"}));
+    assert_eq!(built.report.commit, None, "this Job has no git, and must build all the same");
     let declared = json!({"file": "app/shpyrd.yaml", "access": "authenticated", "exposure": "internal"});
     assert_eq!(json!(built.report.declared), declared);
-    assert!(built.log.contains("warning: this deploy does not read these settings of app/shpyrd.yaml: env;"));
-    assert!(world.build(source("evil"), json!({})).await.failed("InvalidSource").cause.contains("leads out"));
+    assert!(built.log.contains("warning: this deploy ignores these settings in app/shpyrd.yaml: env;"));
+    assert!(world.build(source("evil"), json!({})).await.failed("InvalidSource").cause.contains("points outside"));
+
+    // The image of a real Job has git.
+    let mut job = world.job(&world.order(source("app"), json!({})));
+    job.env("PATH", format!("{}:/usr/bin", daemon::tools().display()));
+    let built = world.finish(&mut job).await.succeeded();
+    assert_eq!(json!(built.report.commit), json!({"id": commit, "subject": "first", "author": "a"}), "{}", built.log);
+    assert!(world.path("work/source/app").exists() && !world.path("work/source/.git").exists());
 
     world.servers.state().git_user = Some("x-token-auth");
     world.write("git/username", "x-token-auth\n");

@@ -57,9 +57,9 @@ async fn a_database_keeps_its_version_and_outlives_its_object(cluster: Arc<Clust
     let policy = project.get("NetworkPolicy", "db-postgres.egress").await?;
     ensure!(policy["spec"]["egress"].is_null() && policy["spec"]["policyTypes"] == json!(["Egress"]), "{policy}");
     for (spec, want) in [
-        (json!({"version": "18"}), "the major version cannot change"),
-        (json!({"provider": "cnpg"}), "the provider cannot change"),
-        (json!({"recovery": {"from": "other"}}), "a restore makes a new database"),
+        (json!({"version": "18"}), "the major version cannot be changed"),
+        (json!({"provider": "cnpg"}), "the provider cannot be changed"),
+        (json!({"recovery": {"from": "other"}}), "a restore creates a new database"),
     ] {
         let refusal = project.patch("Postgres", "db", json!({"spec": spec})).await.err().context(want)?;
         ensure!(format!("{refusal:#}").contains(want), "{refusal:#}");

@@ -188,7 +188,7 @@ impl Story {
         // An exit code proves nothing.
         let (request, (job, _)) = (self.ask().await?, self.job().await?);
         self.end(&job, 0, "").await?;
-        self.ends(&request, "Failed", "without a report").await.map(drop)
+        self.ends(&request, "Failed", "without reporting a result").await.map(drop)
     }
 
     async fn an_unproved_dump_shows(&self) -> Result<()> {
@@ -219,7 +219,7 @@ impl Story {
         ensure!(steps.iter().map(|step| text(&step["name"])).eq(["install", "take"]), "{second}");
         ensure!(order.name == asked.name, "{order:?}");
         let unproved = order.lost_proof.as_deref().map(|failure| Failure::decode(failure).message);
-        ensure!(unproved.as_deref() == Some("prove: it ended with code 137 (OOMKilled)"), "{order:?}");
+        ensure!(unproved.as_deref() == Some("prove: exited with code 137 (OOMKilled)"), "{order:?}");
         self.end(&second, 0, &json!(Report { unproved, ..Report::default() }).to_string()).await?;
         self.ends(&request, "Unproved", "OOMKilled").await.map(drop)
     }
@@ -239,7 +239,7 @@ impl Story {
         self.project.patch("Postgres", "db", json!({"spec": {"backups": backups}})).await?;
         ensure!(self.says("db", "Backups", "InvalidSchedule").await?.contains("the minute \"61\""));
         self.project.patch("Postgres", "db", json!({"spec": {"backups": {"schedule": "0 0 29 2 *"}}})).await?;
-        ensure!(self.says("db", "Backups", "Scheduled").await?.contains("not to a point in time"));
+        ensure!(self.says("db", "Backups", "Scheduled").await?.contains("point-in-time recovery is off"));
         Ok(order)
     }
 
@@ -281,7 +281,7 @@ impl Story {
         ensure!(order.name.as_deref() == Some("20260301-020000") && order.keeps_data, "{order:?}");
         self.end(&job, 0, &proved("20260301-020000")).await?;
         self.says("lost", "Ready", "Ready").await?;
-        ensure!(is_refused(take("--no-wait").await, "a restore makes a new database"));
+        ensure!(is_refused(take("--no-wait").await, "a restore creates a new database"));
         self.project.delete("Postgres", "lost").await?;
         self.project.has_no("Postgres").await
     }

@@ -146,13 +146,13 @@ async fn a_binding_that_cannot_hold_says_its_cure(cluster: Arc<Cluster>) -> Resu
     give_url(&developer, "pg create db", "canary-third").await?;
     project.release_is(1, "Live").await?;
     developer.app("redis create cache").await?;
-    refuses(&developer, "attach cache --prefix database", "both give DATABASE_URL").await?;
-    refuses(&developer, "redis update cache --size tinny", "size: want one").await?;
+    refuses(&developer, "attach cache --prefix database", "both set DATABASE_URL").await?;
+    refuses(&developer, "redis update cache --size tinny", "size: expected a size").await?;
 
     // The app's one instance would fit alone.
     project.put("ResourceQuota", "one", json!({"spec": {"hard": {"pods": "1"}}})).await?;
     let status = project.reaches("QuotaExceeded").await?;
-    ensure!(text(&status["message"]).contains("beside the 1 of add-ons"), "{status}");
+    ensure!(text(&status["message"]).contains("in addition to the 1 that add-ons use"), "{status}");
 
     let admin = async |words: &str| {
         let mut command = Command::new(executable()?);

@@ -189,7 +189,7 @@ async fn cert_manager_is_noticed_and_mirrored(cluster: Arc<Cluster>) -> Result<(
         world.platform.send("PATCH", &format!("{url}/status"), &status).await
     };
     says(&[("Ready", "False"), ("Issuing", "True")]).await?;
-    world.record(HOST, json!({"state": "issuing", "message": "cert-manager says R: m"})).await?;
+    world.record(HOST, json!({"state": "issuing", "message": "cert-manager reports R: m"})).await?;
     its_open_challenges_are_announced(&world).await?;
     let good = pair(&[HOST], VALID)?;
     world.put_pair(NAMESPACE, issued, &good).await?;

@@ -121,7 +121,7 @@ async fn a_restored_database_has_the_rows_of_the_snapshot(cluster: Arc<Cluster>)
     ensure!(left == "0", "a restore that has failed has left a schema");
     postgres.sql("copy", untrusted).await?;
     let key = std::mem::replace(&mut job.key, "cd".repeat(32));
-    fails(job.restore().await, &["key does not open"])?;
+    fails(job.restore().await, &["key cannot decrypt"])?;
     (job.key, job.order.not_after) = (key, Some("2020-01-01T00:00:00Z".parse()?));
     fails(job.restore().await, &["fetch: ", "or earlier", NAME])?;
     job.order.not_after = None;
@@ -138,9 +138,9 @@ async fn a_restored_database_has_the_rows_of_the_snapshot(cluster: Arc<Cluster>)
     (job.order.keeps_data, job.order.folder) = (true, "none/".into());
     ensure!(job.restore().await?.warning.is_some_and(|warning| warning.contains("5042 rows")));
     postgres.sql("copy", "CREATE SCHEMA bko_restoring").await?;
-    fails(job.restore().await, &["was cut short", "5042 rows"])?;
+    fails(job.restore().await, &["was interrupted", "5042 rows"])?;
     job.url = url(postgres.port, "app");
-    fails(job.restore().await, &["has no proved backup"])
+    fails(job.restore().await, &["has no verified backup"])
 }
 
 async fn a_backup_that_fails_counts_for_nothing_and_deletes_nothing(cluster: Arc<Cluster>) -> Result<()> {

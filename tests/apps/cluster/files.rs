@@ -39,7 +39,7 @@ async fn settings_and_config_vars_come_from_files_as_people_write_them(cluster: 
     has(&printed, &["Using the settings of live.yaml", "warning: live.yaml:2: build.stack: has no effect"])?;
     let limits = project.live(1).await?["spec"]["processes"]["web"]["resources"]["limits"].take();
     ensure!(limits == json!({"cpu": "500m", "memory": "96Mi"}), "{limits}");
-    has(&says(&format!("{deploy} --no-wait")).await?, &["app.yaml is not read", "settings stay as they are"])?;
+    has(&says(&format!("{deploy} --no-wait")).await?, &["app.yaml is ignored", "settings stay as they are"])?;
     let kept = project.live(2).await?["spec"]["processes"]["web"]["resources"]["limits"].take();
     ensure!(kept == limits, "{kept}");
 

@@ -159,9 +159,9 @@ async fn wait_for_checks(github: &Mutex<GitHub>, apps: &[Project], minutes: usiz
 async fn push_at_the_limit(github: &Mutex<GitHub>, apps: &[Project]) -> Result<()> {
     github.lock().unwrap().is_limited = true;
     github.lock().unwrap().push("c", "README.md");
-    all_say(apps, "ccccccc cannot be compared yet: rate limit: 127.0.0.1 limits requests").await?;
+    all_say(apps, "cannot list the changes of commit ccccccc yet: rate limit: 127.0.0.1 limits requests").await?;
     github.lock().unwrap().is_limited = false;
-    all_say(apps, "it changes no path").await
+    all_say(apps, "the commit does not change the app's files").await
 }
 
 async fn poll(github: &Mutex<GitHub>, apps: &[Project]) -> Result<()> {

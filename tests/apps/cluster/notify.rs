@@ -125,7 +125,7 @@ async fn has(all: impl Fn() -> Result<Vec<Value>>, words: &str, count: usize) ->
 async fn add_receivers(hook: &Https, slack: &Https) -> Result<()> {
     let (ca, url) = (format!("--ca-file {ROOT}/pki/ca.crt"), format!("{}/canary", hook.url));
     says(1, "test", "", "no receiver is set").await?;
-    says(2, "add hook --webhook", "canary", "want https://").await?;
+    says(2, "add hook --webhook", "canary", "expected https://").await?;
     says(2, "add https://canary.example.org --webhook", "", "name is not valid").await?;
     says(1, "add hook --webhook", &url, "UnknownIssuer").await?;
     says(0, &format!("add hook --webhook {ca}"), &url, "has reached hook").await?;
@@ -159,13 +159,13 @@ async fn a_refused_message_and_a_ledger_that_cannot_be_stored(platform: &Platfor
     // Its watches stay open.
     platform.send("DELETE", &format!("{}/bko-notify", path("RoleBinding", NAMESPACE)), &json!(null)).await?;
     note_backup(platform, Some("poison")).await?;
-    let (short, unsaved) = ("the receiver refused the full text", "The controller cannot write to Kubernetes");
+    let (short, unsaved) = ("the receiver rejected the full text", "The controller cannot write to Kubernetes");
     has(|| hook.records(), short, 1).await?;
     has(|| hook.records(), unsaved, 1).await?;
 
     install(platform).await?;
     has(|| hook.records(), &format!("Resolved: {unsaved}"), 1).await?;
-    says(0, "list", "", "has failed: poison").await?;
+    says(0, "list", "", "failed: poison").await?;
     says(0, "list", "", "withheld").await?;
     has(|| hook.records(), short, 1).await?;
     has(mails, "poison", 1).await?;
@@ -181,8 +181,7 @@ async fn story(project: &Project) -> Result<()> {
     let mut leader = lead(platform).await?;
     add_receivers(&hook, &slack).await?;
 
-    let (deploy, addon) =
-        ("A deploy of the app told has failed", "The add-on db (Postgres) of the app told has failed");
+    let (deploy, addon) = ("A deploy of the app told failed", "The add-on db (Postgres) of the app told has failed");
     project.deploy(json!({"image": format!("{}/told:missing", platform.public.prefix())})).await?;
     project.put("Postgres", "db", json!({"spec": {"size": "unknown"}})).await?;
     let first = has(|| hook.records(), deploy, 1).await?.remove(0);
@@ -201,7 +200,7 @@ async fn story(project: &Project) -> Result<()> {
     ensure!(thread[1]["in-reply-to"] == thread[0]["message-id"], "{thread:#?}");
     ensure!(thread[1]["subject"] == format!("[bko-install] Resolved: {deploy}"), "{thread:#?}");
     drained(&all[1..]).await?;
-    says(0, "list", "", "it answers 503").await?;
+    says(0, "list", "", "responded with 503").await?;
     leader.kill().await?;
     hook.set(Mode::Take);
     leader = lead(platform).await?;
@@ -210,7 +209,7 @@ async fn story(project: &Project) -> Result<()> {
     drained(&all).await?;
 
     // The leader is told to end while the mail server has a message, and has not answered yet.
-    let backup = "The backup of the cluster has failed";
+    let backup = "The backup of the cluster failed";
     std::fs::write(file("hold"), "")?;
     note_backup(platform, Some("no such bucket")).await?;
     has(mails, backup, 1).await?;

@@ -26,8 +26,7 @@ async fn an_app_is_released_and_rolled_back_without_a_command_line(cluster: Arc<
         let long = |count: u8, bytes| {
             config::Changes::from_iter((0..count).map(|at| (format!("V{at}"), Some("x".repeat(bytes)))))
         };
-        for (changes, limit) in [(long(1, 300_000), "V0 has more than 128 KiB"), (long(9, 120_000), "more than 1 MiB")]
-        {
+        for (changes, limit) in [(long(1, 300_000), "V0 is larger than 128 KiB"), (long(9, 120_000), "exceed 1 MiB")] {
             let refusal = config::write(ctx, &changes, None, None).await.err().and_then(|failure| failure.error);
             assert!(refusal.is_some_and(|error| error.to_string().contains(limit)), "{limit}");
         }

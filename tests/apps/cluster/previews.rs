@@ -86,7 +86,7 @@ impl Environment for Played {
 }
 
 impl Played {
-    /// Each with its number, the digit of its commit, and whether it is of a fork.
+    /// Each with its number, the digit of its commit, and whether it comes from a fork.
     fn list(&self, open: &[(u32, &str, bool)]) {
         let request = |&(number, digit, from_fork): &(u32, &str, bool)| Request {
             number,
@@ -203,7 +203,7 @@ async fn story(cluster: &Cluster, parent: &Project, played: &Played) -> Result<(
         held.contains("OF_PREVIEWS") && !held.contains("PRODUCTION") && !held.contains(credentials::SECRET),
         "{held}"
     );
-    played.says(2, "waits for approval").await?;
+    played.says(2, "needs approval").await?;
     played.says(3, "cannot be deployed").await?;
     played.says(4, "cannot be deployed").await?;
     ensure!(is_gone(&fork).await, "a fork has a project without an approval");
@@ -215,7 +215,7 @@ async fn story(cluster: &Cluster, parent: &Project, played: &Played) -> Result<(
     ensure!(!secrets(&fork).await?.contains("OF_PREVIEWS"), "a fork has the config vars of previews");
     played.list(&[(1, "d", false), (2, "e", true), (3, "c", false)]);
     own.until("App", &own.name, "/spec/source/blob/ref", json!("d".repeat(40))).await?;
-    played.says(2, "`eeeeeee` is of a fork").await?;
+    played.says(2, "`eeeeeee` comes from a fork").await?;
     fork.until("App", &fork.name, "/spec/source/blob/ref", json!("b".repeat(40))).await?;
 
     *played.open.lock().unwrap() = None;

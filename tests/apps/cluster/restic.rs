@@ -117,7 +117,7 @@ async fn a_volume_comes_back_as_it_was_also_by_stock_programs(cluster: Arc<Clust
     ensure!(shell(&copy.root, "stat -c '%u:%g %a' data").await? == "7:8 1770\n");
     let has = |name: &str| getxattr(copy.root.join("data/new"), name, &mut [0_u8; 8]).is_ok();
     ensure!(!has("security.label") && has("user.note") == has_note, "the wrong attributes have come back");
-    fails(copy.restore().await, &["has data already", "nothing was changed"])?;
+    fails(copy.restore().await, &["data already exists", "nothing was changed"])?;
 
     let mut older = job.beside("older", 0).await?;
     older.order.name = Some(NAME.into());
@@ -144,12 +144,12 @@ async fn without_root_what_cannot_be_read_or_owned_is_said(cluster: Arc<Cluster>
     is_restored(&copy, "").await?;
     copy.order.keeps_data = true;
     let warning = copy.restore().await?.warning.unwrap_or_default();
-    ensure!(warning.contains("was not proved") && warning.contains("belong to the user 65534"), "{warning}");
+    ensure!(warning.contains("was not verified") && warning.contains("belong to the user 65534"), "{warning}");
     ensure!(shell(&copy.root, "ls -A data; cat data/*").await? == "of-root\na\n");
 
     // Data that is there needs no backup, and no key.
     copy.key = "cd".repeat(32);
     let kept = copy.restore().await?;
-    ensure!(kept.name.is_empty() && kept.warning.is_some_and(|it| it.contains("which stays")));
-    fails(copy.beside("locked", NOBODY).await?.restore().await, &["key does not open"])
+    ensure!(kept.name.is_empty() && kept.warning.is_some_and(|it| it.contains("left unchanged")));
+    fails(copy.beside("locked", NOBODY).await?.restore().await, &["key cannot decrypt"])
 }

@@ -100,7 +100,7 @@ async fn a_restored_app_waits_for_its_database_and_builds_what_was_live(cluster:
     let image = succeed(project, 3, "1000").await?;
     let waits = async || {
         let status = project.get("App", "restored").await?["status"].take();
-        ensure!(text(&status["conditions"][0]["message"]).contains("waits for Postgres db"), "{status}");
+        ensure!(text(&status["conditions"][0]["message"]).contains("is waiting for Postgres db"), "{status}");
         Ok(status)
     };
     let status = project.explained(eventually("the app waits", waits).await)?;
@@ -116,6 +116,6 @@ async fn a_restored_app_waits_for_its_database_and_builds_what_was_live(cluster:
 
     project.roll_back("2").await?;
     let refusal = project.reaches("Running").await?["rollback"]["refusal"].take();
-    ensure!(text(&refusal).contains("the image of v2") && text(&refusal).contains("is gone"), "{refusal}");
+    ensure!(text(&refusal).contains("the image of v2") && text(&refusal).contains("no longer exists"), "{refusal}");
     Ok(())
 }

@@ -93,10 +93,10 @@ async fn a_failing_health_check_is_told_while_waiting_and_in_the_failure(cluster
     let message = "Startup probe failed: \u{1b}[31mno login\u{1b}[0m with hunter2\n";
     project.put("Event", "probe", json!({"involvedObject": about, "reason": "Unhealthy", "message": message})).await?;
 
-    let seen = "web: its health check's command fails: no login with ***";
+    let seen = "web: the health check command failed: no login with ***";
     let is_told = async || {
         let status = project.reaches("Deploying").await?;
-        ensure!(status["message"] == format!("v1 rolls out: {seen}"), "{status}");
+        ensure!(status["message"] == format!("v1 is rolling out: {seen}"), "{status}");
         Ok(())
     };
     eventually("the check's output is told", is_told).await?;

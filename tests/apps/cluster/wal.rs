@@ -48,7 +48,7 @@ async fn so_does_one_of_postgresql_18(cluster: Arc<Cluster>) -> Result<()> {
     old.caught_up().await?;
     world.restore_job(None).await?;
     let new = world.server.job(&old.s3, "copy")?;
-    fails(new.run(&RESTORE_STEPS).await, &["replay: ", "it is of PostgreSQL 15", "has 18"])?;
+    fails(new.run(&RESTORE_STEPS).await, &["replay: ", "it is from PostgreSQL 15", "has 18"])?;
     let mut replay = old.server.job(&old.s3, "copy")?;
     replay.folder.clone_from(&new.folder);
     replay.run(&["replay"]).await?;
@@ -84,7 +84,8 @@ async fn before_a_delete(world: &World) -> Result<()> {
     let ((), moment) = tokio::try_join!(write, delete)?;
 
     let (report, found) = world.restore(Some(moment)).await?;
-    let emptied = Some("the unlogged tables public.fleeting are empty, since no log has their rows");
+    let emptied =
+        Some("the unlogged tables public.fleeting are empty, because their rows are not in the write-ahead log");
     ensure!(report.instant == Some(moment) && report.warning.as_deref() == emptied, "{report:?}");
     let acknowledged = rows.iter().filter(|(_, acknowledged)| *acknowledged <= moment).count();
     let sent = rows.iter().filter(|(sent, _)| *sent <= moment).count();
@@ -138,14 +139,14 @@ async fn by_the_manual(world: &World) -> Result<()> {
 
 async fn a_restore_takes_what_comes_closest_and_says_when_that_falls_short(cluster: Arc<Cluster>) -> Result<()> {
     let world = World::start(&cluster, 15).await?;
-    fails(world.restore(None).await, &["no base leads there, and there is no dump"])?;
+    fails(world.restore(None).await, &["no base backup leads there, and there is no dump"])?;
     let mut other = world.restore_job(None).await?;
     other.order.log.as_mut().context("no log")?.folder = "logs/other/".into();
     fails(other.run(&RESTORE_STEPS).await, &[NO_BACKUP])?;
     let early = Timestamp::now();
     world.insert(1).await?;
     world.base().await?;
-    fails(world.restore(Some(early)).await, &["the log does not reach", "there is no dump"])?;
+    fails(world.restore(Some(early)).await, &["the write-ahead log does not reach", "there is no dump"])?;
 
     world.insert(2).await?;
     world.caught_up().await?;
@@ -154,7 +155,7 @@ async fn a_restore_takes_what_comes_closest_and_says_when_that_falls_short(clust
     let late = Timestamp::now();
     let (report, found) = world.restore(Some(late)).await?;
     let warning = report.warning.clone().unwrap_or_default();
-    ensure!(found == [1, 2] && report.instant < Some(late) && warning.contains("reaches only to"), "{report:?}");
+    ensure!(found == [1, 2] && report.instant < Some(late) && warning.contains("reaches only"), "{report:?}");
 
     let dump = world.server.job(&world.s3, "app")?.named().report(&["take", "prove", "upload"]).await?;
     let (report, found) = world.restore(None).await?;
@@ -164,7 +165,7 @@ async fn a_restore_takes_what_comes_closest_and_says_when_that_falls_short(clust
 
     // What a later release has written may be the newest.
     world.place.below("v2-later")?.put("piece", b"?").await?;
-    fails(world.restore(None).await, &["has the format 2", "upgrade the platform"])
+    fails(world.restore(None).await, &["has format 2", "upgrade the platform"])
 }
 
 async fn old_bases_go_with_their_log_and_a_miscounted_one_takes_none_along(cluster: Arc<Cluster>) -> Result<()> {

@@ -182,7 +182,7 @@ async fn the_key_outlives_an_uninstall(world: &World) -> Result<()> {
     sh(world, &format!("bko-install cluster token >admin-token; bko-install app create {APP}")).await?;
     pg(world, "restore db --as db2").await?;
     mentions(&pg(world, "psql db2 -- -Atc 'TABLE notes'").await?, &["first"])?;
-    mentions(&uninstalled, &["kept Secret bko-apps/bko-apps-key: it opens the dumps"])
+    mentions(&uninstalled, &["kept Secret bko-apps/bko-apps-key: it decrypts the database dumps"])
 }
 
 /// Its record names no key, as those of 58f59f6.
@@ -203,6 +203,6 @@ async fn a_locked_dump_does_not_count(world: &World, s3: &S3) -> Result<()> {
     upload.write(b"rows").await?;
     upload.finish(json!(Proof { format: 1, ..Proof::default() })).await?;
     let written = sh(world, "bko-install cluster backup").await?;
-    mentions(&written, &["does not hold the data of the database db2", "key does not open its dump 20260301-020000"])?;
+    mentions(&written, &["does not hold the data of the database db2", "key cannot decrypt its dump 20260301-020000"])?;
     mentions(&pg(world, "backups db2").await?, &["20260301-020000", "Locked"])
 }

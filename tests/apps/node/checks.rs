@@ -22,7 +22,7 @@ async fn story(world: &World) -> Result<()> {
     let told = tokio::join!(
         world.stage("a strict host", Box::pin(strict_host(world))),
         world.stage("a redirect to a full URL", Box::pin(full_url(world))),
-        world.stage("a loop", Box::pin(fails(world, "loop", "GET /loop redirects without end, last to /loop"))),
+        world.stage("a loop", Box::pin(fails(world, "loop", "GET /loop redirects in a loop, last to /loop"))),
         world.stage("HTTPS at the instance", Box::pin(fails(world, "tls", "GET /tls redirects to https://10."))),
     );
     all(<[_; 4]>::from(told))

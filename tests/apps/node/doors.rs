@@ -136,7 +136,7 @@ async fn keeps_its_own(world: &World) -> Result<()> {
     let found = until(world, "own", |found| ready(found)["reason"] == "AccessTooOpen").await?;
     ensure!(found["spec"]["env"].is_null() && found["spec"]["build"].is_null(), "{}", found["spec"]);
     let log = world.sh("", "bko-install app logs --build 2 -a own").await?;
-    mentions(&log, &["does not read these settings of shpyrd.yaml"])
+    mentions(&log, &["ignores these settings in shpyrd.yaml"])
 }
 
 /// The developer connects `page` anew. `commit` stays connected by an administrator.

@@ -118,7 +118,10 @@ async fn the_deletion_waits(world: &World, s3: &S3) -> Result<()> {
         format!("{kubectl} patch postgres db --type merge -p '{policy}'; {kubectl} delete postgres db --wait=false");
     world.sh("", &delete).await?;
     eventually("the deletion says what it waits for", async || {
-        mentions(text(&ready(&world.object(APP, "postgres/db").await?)["message"]), &["final backup", "has failed"])
+        mentions(
+            text(&ready(&world.object(APP, "postgres/db").await?)["message"]),
+            &["final backup", "failed and will be retried"],
+        )
     })
     .await?;
     s3.set(Mode::Plain);
@@ -134,9 +137,9 @@ async fn a_later_project_finds_nothing(world: &World) -> Result<()> {
     world.sh("", &format!("bko-install app --app {APP} destroy --delete-data --confirm {APP}")).await?;
     world.sh("", &format!("bko-install app create {APP}")).await?;
     let restore = async || pg(world, "restore db --as theirs").await.err().context("it has succeeded");
-    mentions(&restore().await?.to_string(), &["no proved backup, so no database was made"])?;
+    mentions(&restore().await?.to_string(), &["no verified backup, so no database was made"])?;
     // With a seed of its own, its Job looks into the place for backups.
     pg(world, "create own").await?;
     pg(world, "backup own").await?;
-    mentions(&restore().await?.to_string(), &["no proved backup of a database of that name"])
+    mentions(&restore().await?.to_string(), &["no verified backup of a database of that name"])
 }

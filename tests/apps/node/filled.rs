@@ -45,7 +45,7 @@ pub(crate) async fn install(world: &World, s3: &S3, flags: &str) -> Result<()> {
     location::install(world, s3, &format!("--values versions.yaml {flags}")).await
 }
 
-/// Makes a database of this major version, and waits until it can return to any second.
+/// Makes a database of this major version, and waits until point-in-time recovery is available.
 pub(crate) async fn database(world: &World, database: &str, version: u8) -> Result<()> {
     if version == 18 {
         world.import("postgres18.tar").await?;

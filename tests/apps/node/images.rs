@@ -57,10 +57,10 @@ async fn released(world: &World, s3: &S3) -> Result<()> {
     };
     let (printed, ()) = tokio::try_join!(world.ends(0, "", &script), cloud)?;
     let lines = [
-        "\ndatabase db of the project notes: it began from the backup 20261230-023810",
-        "\nvolume data of the project hello: it had no backup, and is empty",
-        "\nRedis cache of the project notes: it had no backup, and is empty",
-        "\napp hello: v2 answers at https://hello.",
+        "\ndatabase db of the project notes: restored from the backup 20261230-023810",
+        "\nvolume data of the project hello: had no backup, and is empty",
+        "\nRedis cache of the project notes: had no backup, and is empty",
+        "\napp hello: v2 is responding at https://hello.",
         "\napp notes: no release was live",
     ];
     let rows =
@@ -137,7 +137,7 @@ async fn waits_for_a_person(world: &World, s3: &S3, image: &str) -> Result<()> {
             "put the image of v1 of the project guestbook into the registry",
             "\nbucket files of the project guestbook is not back: ",
             "\nRedis cache of the project guestbook is not back: ",
-            "\napp guestbook is not back: after its restore the app waits for",
+            "\napp guestbook is not back: the restored app is waiting for",
             "accept-empty",
             "the restore has ended",
         ],
@@ -159,7 +159,8 @@ async fn from_a_file(world: &World, image: &str) -> Result<()> {
     let printed = world.ends(0, "", &script).await?;
     let app = world.app(APP).await?;
     ensure!(ready(&app)["status"] == "True", "it has ended before the app answers: {}", app["status"]);
-    let lines = ["\nRedis cache of the project guestbook: it had no backup", "\napp guestbook: v1 answers at https://"];
+    let lines =
+        ["\nRedis cache of the project guestbook: had no backup", "\napp guestbook: v1 is responding at https://"];
     all([mentions(&printed, &lines), runs_unbuilt(world, image).await])
 }
 

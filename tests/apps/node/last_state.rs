@@ -152,7 +152,7 @@ async fn is_back(world: &World, before: &Value) -> Result<()> {
 async fn the_others_are_saved(world: &World) -> Result<()> {
     world.ends(0, "", "bko-install cluster backup; kubectl -n app-late delete rolebindings --all").await?;
     let printed = world.ends(4, "", "bko-install cluster backup --nightly --keep 1").await?;
-    mentions(&printed, &["is incomplete: it lacks the present state of the project late", "it holds the image of"])?;
+    mentions(&printed, &["is incomplete: it lacks the current state of the project late", "it holds the image of"])?;
     ensure!(!printed.contains("deleted"), "{printed}");
     mentions(&world.ends(1, "", "bko-install cluster check").await?, &["is incomplete"])?;
     let plan = world.ends(0, "", "bko-install cluster restore --identity key.txt --conflict skip --dry-run").await?;

@@ -48,7 +48,7 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     let printed = world.stage("one command", location::restore(world, s3, "")).await?;
     let same_data = async { filled::same(&filled::contents(world).await?, &contents) };
     all([
-        mentions(&printed, &[&format!("app {APP}: v1 answers at https://")]),
+        mentions(&printed, &[&format!("app {APP}: v1 is responding at https://")]),
         world.stage("the same release, with no build", runs_as_before(world, &release)).await,
         world.stage("the rows of PostgreSQL 15", few_rows_are_lost(world, "db", &old)).await,
         world.stage("the rows of PostgreSQL 18", few_rows_are_lost(world, YOUNG, &young)).await,

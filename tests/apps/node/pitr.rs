@@ -110,7 +110,7 @@ async fn the_second_before(world: &World, app: &str) -> Result<(Vec<Row>, Timest
     sql(world, app, "db", "DELETE FROM beats WHERE id % 2 = 0").await?;
     let said = pg(world, 0, app, &format!("restore db --as past --to {time}")).await?;
     let rows = writer.stop().await?;
-    mentions(&said, &[&format!("it began from the log of \"db\" at {time}")])?;
+    mentions(&said, &[&format!("restored from the write-ahead log of \"db\" at {time}")])?;
     ensure!(!said.contains("warning"), "{said}");
     holds(world, app, "past", &rows, time).await?;
     ensure!(!ids(world, app, "db").await?.contains(&2), "the source has changed");
@@ -118,7 +118,7 @@ async fn the_second_before(world: &World, app: &str) -> Result<(Vec<Row>, Timest
     let (from, to) = span(world, app).await?;
     let age = Timestamp::now().duration_since(to);
     ensure!(from < time && time <= to && age.as_secs() < 60, "it can return to {from} to {to}, want {time} and now");
-    mentions(&pg(world, 0, app, "info db").await?, &["Restorable", "any second"])?;
+    mentions(&pg(world, 0, app, "info db").await?, &["Restorable", "point-in-time recovery is available"])?;
     Ok((rows, time))
 }
 
@@ -148,7 +148,7 @@ async fn an_extension_that_the_image_lacks(world: &World) -> Result<()> {
         ensure!(to > restarted, "it ends at {to}, and the server was back at {restarted}");
         Ok(still)
     };
-    let still = bko_testkit::eventually("the log goes on", goes_on).await?;
+    let still = bko_testkit::eventually("the write-ahead log continues", goes_on).await?;
     let database = world.object(OLD, "postgres/db").await?;
     ensure!(still == from, "the span begins at {still}, and began at {from}: {}", condition(&database, "Log"));
     Ok(())

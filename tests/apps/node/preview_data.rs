@@ -123,7 +123,7 @@ async fn request(world: &World, forge: &Forge<'_>) -> Result<()> {
     let held = async {
         write("own/up.sql", "DELETE FROM users;")?;
         let commit = forge.push("own", "Forget a WHERE").await?;
-        let said = comment(forge, number, &[&commit[..7], "is held", "rehearsals accept r2", "users"]).await?;
+        let said = comment(forge, number, &[&commit[..7], "is on hold", "rehearsals accept r2", "users"]).await?;
         eprintln!("{said}");
         ensure!(!said.contains(CANARY) && !said.contains("user1"), "the comment has a row");
         forge.status(APP, &commit, &format!("bko/{APP}/preview"), "pending").await?;
@@ -135,13 +135,13 @@ async fn request(world: &World, forge: &Forge<'_>) -> Result<()> {
 async fn fork(world: &World, forge: &Forge<'_>) -> Result<()> {
     let commit = forge.push("fork", "Ask for a rehearsal").await?;
     let number = forge.propose(STRANGER, APP, "fork").await?;
-    comment(forge, number, &["waits for approval"]).await?;
+    comment(forge, number, &["needs approval"]).await?;
     world.sh("", &format!("bko-install app previews approve {number} --commit {commit} -a {APP}")).await?;
     let (said, app) = (comment(forge, number, &["is ready"]).await?, &format!("{APP}-pr-{number}"));
     ensure!(!said.to_lowercase().contains("rehearsal"), "{said}");
     mentions(&sql(world, app, "db", COUNT).await?, &["rows: 0 none"])?;
     // Neither does the database of a fork get any by naming the source itself, nor does one of the parent.
-    for (app, why) in [(app.as_str(), "a fork gets no data"), (APP, "only a preview")] {
+    for (app, why) in [(app.as_str(), "forks do not get a copy of the data"), (APP, "only a preview")] {
         let claim = json!({
             "apiVersion": "shpyrd.io/v1alpha1", "kind": "Postgres", "metadata": {"name": "claimed"},
             "spec": {"recovery": {"from": "staging/main"}, "storage": "1Gi"},

@@ -63,7 +63,7 @@ async fn fill(world: &World) -> Result<String> {
 
 async fn a_copy_answers_the_same(world: &World, before: &str) -> Result<()> {
     let said = pg(world, "backup db").await? + &pg(world, "restore db --as copy").await?;
-    mentions(&said, &["Proved", "warning: a restore leaves out the settings app.jwt_secret"])?;
+    mentions(&said, &["Proved", "warning: a restore skips the settings app.jwt_secret"])?;
     ensure!(!said.contains(SECRET), "{said}");
     answers_as(world, "copy", before).await?;
     pg(world, "delete copy --delete-data --confirm copy").await.map(drop)
@@ -74,14 +74,14 @@ async fn an_unproved_dump_is_kept(world: &World, before: &str) -> Result<()> {
     as_superuser(world, "CREATE FOREIGN DATA WRAPPER far").await?;
     sql(world, "db", "CREATE TABLE notes AS SELECT 'written since' AS word").await?;
     let said = pg(world, "backup db").await.err().context("it has succeeded")?;
-    mentions(&said.to_string(), &["is stored, but not proved", "hint: only a superuser", "--skip-errors"])?;
+    mentions(&said.to_string(), &["is stored, but not verified", "hint: only a superuser", "--skip-errors"])?;
     let after = status(world).await?;
     ensure!(after["backups"][0]["phase"] == "Unproved" && after["lastGoodBackup"] == proved, "{after}");
     failed_is(world, 1).await?;
 
     let name = text(&after["backups"][0]["name"]);
     let said = pg(world, &format!("restore db --as saved --backup {name} --skip-errors")).await?;
-    mentions(&said, &["left out FOREIGN DATA WRAPPER far"])?;
+    mentions(&said, &["skipped because of errors: FOREIGN DATA WRAPPER far"])?;
     mentions(&sql(world, "saved", "TABLE notes").await?, &["written since"])?;
     answers_as(world, "saved", before).await?;
     pg(world, "delete saved --delete-data --confirm saved").await?;
@@ -99,7 +99,7 @@ async fn a_lost_proof_costs_no_backup(world: &World, before: &str) -> Result<()>
     addons::install(world, "--values backup.yaml --values scratch.yaml").await?;
     ensure!(leader().await? != earlier, "`init` has ended, and the controller with the old settings leads");
     let said = pg(world, "backup db").await.err().context("it has succeeded")?;
-    mentions(&said.to_string(), &["is stored, but not proved", "cannot run", "apps.addons.images.scratch"])?;
+    mentions(&said.to_string(), &["is stored, but not verified", "cannot run", "apps.addons.images.scratch"])?;
     let name = status(world).await?["backups"][0]["name"].take();
     pg(world, &format!("restore db --as unchecked --backup {}", text(&name))).await?;
     answers_as(world, "unchecked", before).await
@@ -124,7 +124,7 @@ async fn a_pooler_is_not_harmed(world: &World) -> Result<()> {
     let backups = async {
         pg(world, "create far --version 17 --url-stdin <pooled.txt").await?;
         let said = pg(world, "backup far").await.err().context("it has dumped through the pooler")?;
-        mentions(&said.to_string(), &["leads to a pooler", "--backup-url-file"])?;
+        mentions(&said.to_string(), &["points to a connection pooler", "--backup-url-file"])?;
         pg(world, "update far --backup-url-file direct.txt --backup-ca-file far.pem --backup-disk-space 2Gi").await?;
         mentions(&pg(world, "backup far").await?, &["Proved", "1 table with 1 row"])?;
         let uri = format!("kubectl -n app-{APP} get secret far-app -o jsonpath={{.data.uri}} | base64 -d");
@@ -148,6 +148,6 @@ async fn the_project_comes_back(world: &World, before: &str) -> Result<()> {
     ensure!(ended.status.success(), "{said}");
     answers_as(world, "db", before).await?;
     let database = world.object(APP, "postgres/db").await?;
-    mentions(text(&condition(&database, "Restored")["message"]), &["began from the backup", "app.jwt_secret"])?;
+    mentions(text(&condition(&database, "Restored")["message"]), &["restored from the backup", "app.jwt_secret"])?;
     mentions(&said, &["app.jwt_secret"])
 }

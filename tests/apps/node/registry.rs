@@ -129,7 +129,7 @@ pub(crate) async fn a_farm_user_pushes(world: &World) -> Result<()> {
 
 pub(crate) async fn the_node_pulls(world: &World) -> Result<()> {
     let printed = world.sh("", "bko-install cluster check").await?;
-    mentions(&printed, &["answers the pulls of node node1"])
+    mentions(&printed, &["node node1 can pull from"])
 }
 
 pub(crate) async fn trust_is_taken_back(world: &World) -> Result<()> {

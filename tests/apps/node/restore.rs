@@ -46,7 +46,7 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     world.stage("the app comes up", comes_up(world, &rows, 3)).await?;
     ensure!(world.app(APP).await?["status"]["projectId"] == id, "the project has another id");
     let refusal = world.sh(APP, "! bko-install app rollback 1").await?;
-    mentions(&refusal, &["the image of v1", "is gone"])?;
+    mentions(&refusal, &["the image of v1", "no longer exists"])?;
     world.stage("the old CI credentials build", build(world)).await?;
     world.stage("the person signs in", signs_in(world)).await?;
     world.stage("one project is lost and restored", one_project(world, s3, &rows)).await
@@ -152,7 +152,7 @@ async fn back_up(world: &World) -> Result<()> {
     };
     let status = eventually("the Job has ended", has_ended).await?;
     let log = world.sh("", &format!("kubectl -n {OPERATOR} logs job/nightly")).await?;
-    let lacks = ["not hold the data of the database", "the history of builds", "the source store lacks"];
+    let lacks = ["not hold the data of the database", "the history of builds", "is missing from the source store"];
     ensure!(status["failed"].is_null() && !lacks.iter().any(|what| log.contains(what)), "{log}");
     mentions(
         &log,
@@ -240,5 +240,5 @@ async fn one_project(world: &World, s3: &S3, rows: &str) -> Result<()> {
     comes_up(world, rows, 3).await?;
     let database = world.object(APP, "postgres/db").await?;
     let restored = items(&database["status"]["conditions"]).iter().find(|it| it["type"] == "Restored");
-    mentions(text(&restored.context("it was not restored")?["message"]), &["began from the backup"])
+    mentions(text(&restored.context("it was not restored")?["message"]), &["restored from the backup"])
 }

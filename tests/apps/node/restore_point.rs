@@ -35,9 +35,9 @@ fn flags(world: &World) -> Result<String> {
 
 async fn story(world: &World) -> Result<()> {
     world.stage("an app whose log is stored", begin(world)).await?;
-    world.stage("by the log", there_and_back(world, "db", 2, "it began from the log of")).await?;
+    world.stage("by the log", there_and_back(world, "db", 2, "restored from the write-ahead log of")).await?;
     world.stage("the log is switched off", without_log(world)).await?;
-    let dumped = there_and_back(world, "db-before-v2", 4, "it began from the backup");
+    let dumped = there_and_back(world, "db-before-v2", 4, "restored from the backup");
     world.stage("by a dump", dumped).await
 }
 
@@ -84,7 +84,7 @@ async fn there_and_back(world: &World, old: &str, number: u32, origin: &str) -> 
     let rows = sql(world, APP, old, "SELECT message FROM entries").await?;
     let failed = deploy(world, 1, old, HALF).await?;
     eprintln!("{failed}");
-    let words = [format!("Postgres {old} may be half changed"), format!("`{back}`")];
+    let words = [format!("Postgres {old} may be partly migrated"), format!("`{back}`")];
     let release = world.object(APP, &format!("releases/{APP}-v{number}")).await?;
     for said in [&*failed, text(&release["status"]["hint"])] {
         mentions(said, &[&words[0], &words[1]])?;

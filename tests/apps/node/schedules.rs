@@ -88,7 +88,7 @@ async fn wrong_settings(world: &World) -> Result<()> {
     for (key, value, words) in [
         ("schedule", "61 * * * *", "the minute \"61\""),
         ("schedule", "0 9 30 2 *", "never occurs"),
-        ("timeZone", "Europe/Parris", "there is no zone"),
+        ("timeZone", "Europe/Parris", "unknown time zone"),
     ] {
         let mut file = settings(HANGS);
         file["processes"]["report"][key] = json!(value);

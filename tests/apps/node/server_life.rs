@@ -132,5 +132,5 @@ async fn restore(world: &World, s3: &S3) -> Result<()> {
             --identity key.txt --dns-server {dns} --take-over --yes 2>&1"
     );
     let printed = world.ends(0, "", &script).await?;
-    all([mentions(&printed, &[&format!("answers at {}", shop::url(APP))]), shop::has_its_data(world).await])
+    all([mentions(&printed, &[&format!("is responding at {}", shop::url(APP))]), shop::has_its_data(world).await])
 }

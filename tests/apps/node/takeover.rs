@@ -145,7 +145,7 @@ async fn holds(world: &World, s3: &S3) -> Result<()> {
         ["database db2 of the project shop", "database db of the project late", "Redis kv of the project late"];
     all(unknown.map(|what| mentions(&printed, &[&format!("unknown {what} is not back")])))?;
     ensure!(world.pods("shop", "web").await?.is_empty(), "the app runs on the database that it had left");
-    mentions(&printed, &["stored the key in AWS_ACCESS_KEY_ID", "app shop is not back: the app is held"])?;
+    mentions(&printed, &["stored the key in AWS_ACCESS_KEY_ID", "app shop is not back: the app is on hold"])?;
     mentions(&run(world, "bko-install cluster backup").await?, &["location holds the contents of the volume files"])
 }
 

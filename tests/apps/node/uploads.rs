@@ -76,7 +76,7 @@ async fn asks(app: Project<'_>) -> Result<BTreeMap<String, String>> {
     let before = variables(app, 1).await?;
     ensure!(before.len() == 6 && !before.contains_key(VARIABLE), "{:?}", before.keys());
     let wrong = "bko-install app bucket update files --origin example.org";
-    mentions(&app.world.exits(2, app.name, wrong).await?, &["origins: want self"])?;
+    mentions(&app.world.exits(2, app.name, wrong).await?, &["origins: expected self"])?;
     update(app, "--browsers").await?;
     let info = app.world.sh(app.name, "bko-install app bucket info files").await?;
     mentions(&info, &[&format!("https://{HOST}"), &app.url(""), VARIABLE])?;

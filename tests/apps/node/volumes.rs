@@ -245,7 +245,7 @@ async fn the_app_waits_for_missing_data(app: App<'_>) -> Result<()> {
     world.ends(0, "", &format!("kubectl -n app-shop create -f lost.json; kubectl -n app-shop {has_failed}")).await?;
     let lost = world.object(app.name, "volumes/lost").await?;
     ensure!(ready(&lost)["reason"] == "NoBackup", "{}", condition(&lost, "Restored"));
-    mentions(&app.deploy(1, "lost", false).await?, &["waits for volume lost", "accept-empty lost"])?;
+    mentions(&app.deploy(1, "lost", false).await?, &["is waiting for volume lost", "accept-empty lost"])?;
     mentions(&app.inside("cat /data/link").await?, &["first"])?;
     app.run("volumes accept-empty lost --confirm lost").await?;
     eventually("the release goes on", async || {

@@ -17,7 +17,7 @@ const SMALL: &str = "--set prometheus.enabled=false --set apps.buckets.enabled=f
 /// It leaves a row in the database that it has run against. A new pod is not let through network policies at once.
 const RELEASE: &str = "until psql $DATABASE_URL -c 'SELECT 1'; do sleep 1; done; \
     psql $DATABASE_URL -c 'CREATE TABLE IF NOT EXISTS runs (n serial); INSERT INTO runs DEFAULT VALUES'";
-const MOVES_BACK: &str = "shpyrd.yaml would move DATABASE_URL from Postgres db2 to Postgres db,";
+const MOVES_BACK: &str = "shpyrd.yaml would switch DATABASE_URL from Postgres db2 to Postgres db,";
 
 pub(crate) async fn deleted_rows_come_back_and_imports_lose_nothing(node: Arc<Node>) -> Result<()> {
     let world = &World::new(node).await?;
@@ -154,7 +154,7 @@ async fn a_failed_release_command_names_the_backup(world: &World) -> Result<()> 
     let said = exits(world, 1, APP, &deploy(world)).await?;
     mentions(
         &said,
-        &["Postgres db2 may be half changed", "(rollout.backup is false)", " old: ", "rollback 2", &way_back],
+        &["Postgres db2 may be partly migrated", "(rollout.backup is false)", " old: ", "rollback 2", &way_back],
     )
 }
 

@@ -144,10 +144,10 @@ impl State {
         let (words, status) = match project.namespace() {
             _ if !is_wanted && pull.comments.is_empty() => return None,
             _ if !is_wanted => ("was removed", None),
-            _ if !may_run => ("waits for approval", None),
+            _ if !may_run => ("needs approval", None),
             Some(_) if !project.is_preview() => ("cannot be deployed", Some(Progress::Failure)),
-            None if self.previews() == self.room() => ("waits for room", None),
-            Some(_) if Flavour::of(&pull.head) != Flavour::Plain => ("has failed", Some(Progress::Failure)),
+            None if self.previews() == self.room() => ("is queued", None),
+            Some(_) if Flavour::of(&pull.head) != Flavour::Plain => ("failed to deploy", Some(Progress::Failure)),
             _ if project.commit().as_ref() == Some(&pull.head) => ("is ready", Some(Progress::Success)),
             _ => return Some("a request never gets its preview".into()),
         };

@@ -191,7 +191,7 @@ sections:
       OptedOut, NotScheduled, Preview: >-
         It is backed up only on request, because its backups are switched off, it is an external database without
         `spec.backups`, or it belongs to a preview.
-      InvalidSchedule: The schedule is wrong, so it is backed up only on request.
+      InvalidSchedule: The schedule is wrong, so the data is backed up only on request.
       InvalidRetention: The retention is wrong, so no old backup is deleted.
       InvalidDiskSpace: "`diskSpace` is wrong, so its Jobs get the default."
 

@@ -180,7 +180,7 @@ impl Admin {
 /// Decodes a successful answer. The error leaves out the parser's message, which may quote a key.
 fn read<T: DeserializeOwned>(operation: &str, answer: Answer) -> Result<T, State> {
     bko_base::json::from_slice(answer.of(operation)?.as_bytes())
-        .map_err(|_| unexpected(operation, "a body that version 2 does not give"))
+        .map_err(|_| unexpected(operation, "a body that does not match version 2 of its API"))
 }
 
 /// Decodes an answer, or returns `None` for Garage's own 404. Any other 404 may come from another server at this

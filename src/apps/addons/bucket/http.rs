@@ -28,14 +28,18 @@ pub(super) async fn send(request: RequestBuilder) -> Result<Answer, State> {
 
 fn unanswered(error: reqwest::Error) -> State {
     let why = bko_runtime::s3::cause(error);
-    let message = format!("Garage does not answer ({why}): see `kubectl -n bko-apps describe pod garage-0`");
+    let message = format!(
+        "the bucket server (Garage) is not responding ({why}): see `kubectl -n bko-apps describe pod garage-0`"
+    );
     State::new(Phase::Pending, "GarageUnavailable", message)
 }
 
 pub(super) fn unexpected(request: &str, what: &str) -> State {
     State::failed(
         "GarageRefused",
-        format!("Garage answers {request} with {what}: see `kubectl -n bko-apps logs garage-0`"),
+        format!(
+            "the bucket server (Garage) responded to {request} with {what}: see `kubectl -n bko-apps logs garage-0`"
+        ),
     )
 }
 

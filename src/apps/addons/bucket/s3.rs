@@ -61,7 +61,8 @@ impl S3<'_> {
         let object: String = object.bytes().map(|byte| format!("%{byte:02X}")).collect();
         let url = Url::parse(&format!("{}/{}/{object}", self.endpoint, self.bucket)).ok();
         let url = url.filter(|url| matches!(url.scheme(), "http" | "https"));
-        let url = url.ok_or_else(|| State::failed("GarageRefused", format!("{:?} is no URL", self.endpoint)))?;
+        let url =
+            url.ok_or_else(|| State::failed("GarageRefused", format!("{:?} is not a valid URL", self.endpoint)))?;
         let key = Credentials::new(&self.key.access_key_id, &self.key.secret_access_key);
         let request = Request { method, url, query, headers: &[], body: body.into() };
         send(s3::Client::new(self.client.clone(), &key, REGION).sign(request, self.now)).await

@@ -65,14 +65,17 @@ pub fn secret_name(bucket: &ObjectBucket) -> String {
 
 /// The state of every bucket while the installation has no Garage.
 pub fn switched_off() -> State {
-    let cure = "an administrator runs `bko-install cluster init --set apps.buckets.enabled=true`";
-    State::failed("BucketsOff", format!("this installation has no server for buckets: {cure}"))
+    let cure = "ask an administrator to run `bko-install cluster init --set apps.buckets.enabled=true`";
+    State::failed("BucketsOff", format!("buckets are disabled in this installation: {cure}"))
 }
 
 /// The state of a new bucket whose name has objects that the project has no key of.
 pub fn of_another_project() -> State {
-    let cure = "put back the Secret that opened them, or choose another name; --delete-data would delete them";
-    State::failed("OtherData", format!("objects lie under this name, perhaps of an earlier project: {cure}"))
+    let cure = "restore the Secret that gave access to them, or choose another name; --delete-data would delete them";
+    State::failed(
+        "OtherData",
+        format!("objects already exist under this name, perhaps from an earlier project: {cure}"),
+    )
 }
 
 /// Puts the key into the project's Secret, and names both in the status.

@@ -60,9 +60,11 @@ pub(crate) fn grow(pass: &mut Pass<'_>, claim: &PersistentVolumeClaim, size: i12
         pass.plan.writes.extend(grown.map(Write::Attempt));
     }
     if actual < size {
-        format!("; its disk has {current} and not yet {desired}, which its storage class and the quota must allow")
+        format!(
+            "; the disk is still {current} instead of {desired}: the storage class and the quota must allow it to grow"
+        )
     } else if requested > size {
-        format!("; its disk stays at {current}, since it cannot shrink")
+        format!("; the disk stays at {current}, because a disk cannot shrink")
     } else {
         String::new()
     }

@@ -58,18 +58,19 @@ pub fn begun(text: &str) -> Option<Timestamp> {
 /// Checks the fields of a `recovery` that choose its backup, and returns the time.
 pub(crate) fn check_recovery(backup: Option<&str>, target_time: Option<&str>) -> Result<Option<Timestamp>, String> {
     if let Some(name) = backup.filter(|name| begun(name).is_none()) {
-        return Err(format!("recovery.backup: want a name such as \"20260301-020000\", found {name:?}"));
+        return Err(format!("recovery.backup: expected a name such as \"20260301-020000\", found {name:?}"));
     }
     let time = |text: &str| {
-        text.parse::<Timestamp>()
-            .map_err(|_| format!("recovery.targetTime: want one such as \"2026-03-01T12:00:00Z\", found {text:?}"))
+        text.parse::<Timestamp>().map_err(|_| {
+            format!("recovery.targetTime: expected a time such as \"2026-03-01T12:00:00Z\", found {text:?}")
+        })
     };
     target_time.map(time).transpose()
 }
 
 /// The error for a record whose `format` is newer than the `supported` one.
 pub(crate) fn later_format(format: u64, supported: u32) -> Problem {
-    hinted(format!("it has the format {format}, and this release reads {supported}"), "upgrade the platform")
+    hinted(format!("the backup has format {format}, but this version reads {supported}"), "upgrade the platform")
 }
 
 /// What a dump's record says about it. That is not encrypted, so it names nothing that the database holds.
@@ -92,7 +93,8 @@ impl Proof {
     pub fn parse(about: &serde_json::Value) -> Result<Self, String> {
         match about["format"].as_u64() {
             Some(format) if format > FORMAT.into() => Err(later_format(format, FORMAT).line()),
-            _ => Self::deserialize(about).map_err(|error| format!("its record holds no proof: {error}")),
+            _ => Self::deserialize(about)
+                .map_err(|error| format!("the backup's record has no verification result: {error}")),
         }
     }
 
@@ -134,8 +136,8 @@ mod tests {
 
     #[test]
     fn a_newer_proof_is_refused_by_its_format() {
-        assert!(Proof::parse(&json!({"format": 2})).unwrap_err().contains("has the format 2"));
-        assert!(Proof::parse(&json!(null)).unwrap_err().contains("holds no proof"));
+        assert!(Proof::parse(&json!({"format": 2})).unwrap_err().contains("has format 2"));
+        assert!(Proof::parse(&json!(null)).unwrap_err().contains("has no verification result"));
         let stored = json!({"format": 1, "version": 17, "tables": 1, "rows": 3, "counts": "ab", "later": true});
         assert_eq!(Proof::parse(&stored).unwrap().contents(), "1 table with 3 rows");
     }

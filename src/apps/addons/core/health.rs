@@ -2,6 +2,7 @@
 //!
 //! In: the add-on's pods, its claims and the project's warning Events. Out: a state for the add-on's status. IO: none.
 
+use bko_apps_core::scheduler;
 use bko_workload::fields::{MetadataExt as _, container_statuses, pod_condition};
 use bko_workload::{capacity, single_server};
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -16,7 +17,7 @@ const SCHEDULING_TIMEOUT_SECONDS: i64 = 120;
 
 /// The state of a server that is not ready yet, and has no known problem.
 pub(crate) fn starting() -> State {
-    State::new(Phase::Pending, "Starting", "its server starts")
+    State::new(Phase::Pending, "Starting", "the server is starting")
 }
 
 /// The first problem of the add-on's pods, if there is one.
@@ -42,7 +43,9 @@ fn latest_warning<'a>(pass: &Pass<'a>, object: &ObjectMeta) -> Option<&'a str> {
 /// The state of a server whose pod the API server has refused with this message.
 fn pod_refused(message: &str) -> State {
     match message.split_once("exceeded quota: ") {
-        Some((_, amounts)) => State::failed("QuotaExceeded", format!("its pod exceeds quota {amounts}: {SIZE_HINT}")),
+        Some((_, amounts)) => {
+            State::failed("QuotaExceeded", format!("the server's pod exceeds quota {amounts}: {SIZE_HINT}"))
+        }
         None => State::new(Phase::Pending, "PodRefused", message),
     }
 }
@@ -60,12 +63,12 @@ fn pod_problem(pass: &Pass<'_>, pod: &Pod, claims: &[PersistentVolumeClaim]) -> 
         return Some(State::new(phase, "ClaimUnbound", message));
     }
     if let Some(condition) = pod_condition(pod, "PodScheduled").filter(|condition| condition.status == "False") {
-        let why = condition.message.as_deref().unwrap_or_default();
-        let message = format!("no node takes its pod; choose a smaller size, or add a node: {why}");
+        let why = scheduler::explain(Some(pod), condition.message.as_deref().unwrap_or_default());
+        let message = format!("the server {why}; choose a smaller size, or add a node");
         return Some(State::new(phase, "Unschedulable", message));
     }
     let message = latest_warning(pass, &pod.metadata)?;
-    Some(State::new(Phase::Pending, "Starting", format!("its pod waits: {message}")))
+    Some(State::new(Phase::Pending, "Starting", format!("the server's pod is pending: {message}")))
 }
 
 /// Why one of the add-on's claims gets no disk. `claims` are all claims of the project.
@@ -74,11 +77,13 @@ fn claim_problem(pass: &Pass<'_>, claims: &[PersistentVolumeClaim]) -> Option<St
     let claim = own.find(|claim| !capacity::is_bound(claim))?;
     let name = claim.metadata.name();
     let Some(class) = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.as_ref()) else {
-        return Some(format!("its claim {name:?} has no storage class: make one the cluster's default"));
+        return Some(format!(
+            "the volume claim {name:?} has no storage class: set a default storage class for the cluster"
+        ));
     };
     // Most classes create the disk once the pod has a node, so without a warning the claim is not the cause.
     let why = latest_warning(pass, &claim.metadata)?;
-    Some(format!("its claim {name:?} gets no disk; see to the storage class {class:?}: {why}"))
+    Some(format!("no disk was provisioned for the volume claim {name:?}; check the storage class {class:?}: {why}"))
 }
 
 /// Why a container fails: its image cannot be pulled, it ran out of memory, or it crashed.
@@ -87,24 +92,28 @@ fn container_problem(pass: &Pass<'_>, pod: &str, container: &ContainerStatus) ->
     let reason = state.waiting.as_ref().and_then(|waiting| waiting.reason.as_deref()).unwrap_or_default();
     if ["ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"].contains(&reason) {
         let why = state.waiting.as_ref().and_then(|waiting| waiting.message.as_deref()).unwrap_or_default();
-        let hint = "let the nodes reach its registry, or name a mirror in the values apps.addons.images";
+        let hint =
+            "make sure that the nodes can reach the image's registry, or set a mirror in the values apps.addons.images";
         return Some(State::failed("ImagePullFailed", format!("cannot pull {}; {hint}: {why}", container.image)));
     }
     let last = container.last_state.as_ref().and_then(|last| last.terminated.as_ref());
     let exit = state.terminated.as_ref().or(last.filter(|_| reason == "CrashLoopBackOff"))?;
     if exit.reason.as_deref() == Some("OOMKilled") {
-        return Some(State::failed("OutOfMemory", "its server ran out of memory: choose a larger size"));
+        return Some(State::failed("OutOfMemory", "the server ran out of memory: choose a larger size"));
     }
     let log = exit.message.as_deref().unwrap_or_default();
     let hint = if log.contains("No space left on device") {
-        "raise its storage".into()
+        "increase its storage".into()
     } else if ["Can't handle RDB format", "Bad file format reading"].iter().any(|words| log.contains(words)) {
         let update = format!("`bko-install app redis update {} --version N`", pass.name);
-        format!("if another server wrote its file, repair nothing: run {update}, or make it anew with that engine")
+        format!(
+            "if a different engine or version wrote the data file, do not repair it: run {update}, or recreate the \
+             add-on with that engine"
+        )
     } else {
         format!("see `kubectl logs -n {} {pod} --previous`", pass.namespace)
     };
-    let message = format!("its server ends with code {}; {hint}: {}", exit.exit_code, last_errors(log));
+    let message = format!("the server exited with code {}; {hint}: {}", exit.exit_code, last_errors(log));
     (exit.exit_code != 0).then(|| State::failed("Crashing", message))
 }
 

@@ -86,12 +86,12 @@ impl Failure {
 
     /// The failure of a request that the API server has refused in the namespace of backups.
     pub fn refused(error: &str) -> Self {
-        Self::other(error).hint("`bko-install cluster init` restores roles and namespace")
+        Self::other(error).hint("run `bko-install cluster init` to restore the roles and the namespace")
     }
 
     /// The failure of any backup or restore in an installation without a backup location.
     pub(crate) fn no_location() -> Self {
-        Self::other("the installation has no backup location").hint("an administrator sets the value backup.url")
+        Self::other("the installation has no backup location").hint("ask an administrator to set the value backup.url")
     }
 
     /// Joins the messages of an error and its causes. The reason, hint and backup of the root cause are kept.
@@ -203,7 +203,7 @@ mod tests {
         for (message, reason) in [
             ("there is no backup of a volume of that name in this project", Reason::NoBackup),
             ("this project has no proved backup of a database of that name", Reason::NoBackup),
-            ("there is no backup of that name, or of that time or earlier; hint: none is proved", Reason::Other),
+            ("no backup has that name, or is that old; hint: none is proved", Reason::Other),
             ("it holds a part of a backup: there is no backup of a volume", Reason::Other),
             ("permission denied to create extension \"vector\"", Reason::MissingExtension),
             ("its pod is not isolated: it reaches the real database db", Reason::NotIsolated),

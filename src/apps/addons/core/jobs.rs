@@ -76,9 +76,11 @@ impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Waiting(message) => f.write_str(message),
-            Self::Starting => f.write_str("its pod is starting"),
-            Self::Preempted => f.write_str("more important pods needed its node, so the backup starts again"),
-            Self::Step(step) => write!(f, "it is at the step {}", step.name),
+            Self::Starting => f.write_str("the Job's pod is starting"),
+            Self::Preempted => {
+                f.write_str("the Job was preempted by pods with a higher priority, so the backup is restarting")
+            }
+            Self::Step(step) => write!(f, "running the step {}", step.name),
         }
     }
 }

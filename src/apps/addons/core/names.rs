@@ -47,6 +47,7 @@ pub fn check(name: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "want at most {LONGEST_NAME} small letters, digits and inner hyphens, with a letter first, found {name:?}"
+        "expected at most {LONGEST_NAME} lowercase letters, digits and inner hyphens, starting with a letter, \
+             found {name:?}"
     ))
 }

@@ -187,7 +187,8 @@ impl<'a> Pass<'a> {
     pub fn bound(&self) -> Option<State> {
         let (name, app) = (self.name, self.app());
         let message = format!(
-            "app \"{app}\" still uses it: run `bko-install app detach {name}`, and it goes once that release is live"
+            "app \"{app}\" still uses this add-on: run `bko-install app detach {name}`, and the add-on is \
+                 deleted once that release is live"
         );
         (self.is_deleted() && self.project.binds(self.kind.name(), name))
             .then(|| State::new(Phase::Deleting, "Bound", message))
@@ -262,7 +263,7 @@ pub fn tell(status: &mut AddonStatus, state: &State, metadata: &ObjectMeta, now:
 
 /// The state of an add-on that needs the name of an object which belongs to something else.
 pub(crate) fn name_taken(kind: &str, name: &str) -> State {
-    State::failed("NameTaken", format!("the name of its {kind} \"{name}\" is taken: give the add-on another name"))
+    State::failed("NameTaken", format!("a {kind} named \"{name}\" already exists: give the add-on another name"))
 }
 
 /// The first 16 hexadecimal digits of the SHA-256 of a text.

@@ -11,7 +11,7 @@ use crate::pass::{Pass, State};
 use crate::size;
 
 /// The hint for a server that exceeds a quota.
-pub(crate) const SIZE_HINT: &str = "choose a smaller size, or have the quota raised";
+pub(crate) const SIZE_HINT: &str = "choose a smaller size, or ask for a higher quota";
 
 /// Fails if the servers' resources change from `old` to `new`, and then exceed a quota. Kubernetes would stop a running
 /// server first, and only then refuse its replacement.
@@ -25,7 +25,7 @@ pub(crate) fn check_servers(pass: &Pass<'_>, old: &[Resources], new: &[Resources
         let others = (used - freed).max(0);
         if !is_scoped && needed > freed && needed + others > hard {
             let [needed, others, hard] = [needed, others, hard].map(|amount| show(resource, amount));
-            let amounts = format!("it needs {needed} of {resource} beside the {others} that are used");
+            let amounts = format!("the add-on needs {needed} of {resource} in addition to the {others} in use");
             return Err(exceeded(&amounts, quota, &hard, SIZE_HINT));
         }
     }
@@ -37,13 +37,13 @@ pub(crate) fn check_disks(pass: &Pass<'_>, needed: i128) -> Result<(), State> {
     for Limit { quota, resource, hard, used, .. } in pass.list::<ResourceQuota>()?.iter().flat_map(limits) {
         if resource == "requests.storage" && needed > 0 && needed + used > hard {
             let [needed, used, hard] = [needed, used, hard].map(|amount| show(resource, amount));
-            let amounts = format!("its new disks need {needed} beside the {used} that are used");
-            return Err(exceeded(&amounts, quota, &hard, "ask for less, or have the quota raised"));
+            let amounts = format!("the new disks need {needed} in addition to the {used} in use");
+            return Err(exceeded(&amounts, quota, &hard, "request less, or ask for a higher quota"));
         }
     }
     Ok(())
 }
 
 fn exceeded(amounts: &str, quota: &str, hard: &str, hint: &str) -> State {
-    State::failed("QuotaExceeded", format!("{amounts}, and quota \"{quota}\" allows {hard}: {hint}"))
+    State::failed("QuotaExceeded", format!("{amounts}, but quota \"{quota}\" allows {hard}: {hint}"))
 }

@@ -53,7 +53,7 @@ pub(crate) fn image(spec: &RedisSpec, config: &Config) -> Result<String, State> 
     let images = match engine(spec) {
         "valkey" => &config.addons.valkey,
         "redis" => &config.addons.redis,
-        other => return Err(invalid(format!("engine: want valkey or redis, found {other:?}"))),
+        other => return Err(invalid(format!("engine: expected valkey or redis, found {other:?}"))),
     };
     size::image(images, version(spec))
 }
@@ -61,10 +61,10 @@ pub(crate) fn image(spec: &RedisSpec, config: &Config) -> Result<String, State> 
 /// Validates a spec, and returns the server's image, resources and disk.
 fn resolve(spec: &RedisSpec, config: &Config) -> Result<Wanted, State> {
     if !spec.persistent && (spec.backups.is_some() || spec.recovery.is_some()) {
-        return Err(invalid("a cache has no backups; make it persistent, or leave backups and recovery out"));
+        return Err(invalid("a cache has no backups; make it persistent, or remove backups and recovery"));
     }
     if spec.storage.is_some() && !spec.persistent {
-        return Err(invalid("storage: a cache has no disk; make it persistent, or leave storage out"));
+        return Err(invalid("storage: a cache has no disk; make it persistent, or remove storage"));
     }
     let storage = spec.persistent.then(|| size::storage(spec.storage.as_deref().unwrap_or(DEFAULT_STORAGE), 64 * MI));
     Wanted::new(image(spec, config)?, spec.size.as_ref(), 64 * MI, storage.transpose()?, config)
@@ -115,7 +115,7 @@ fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Res
     (status.endpoint, status.credentials_secret) = (Some(format!("{host}:{PORT}")), Some(secret.clone()));
 
     let (persistence, durability) = if spec.persistent {
-        ("appendonly yes\nmaxmemory-policy noeviction", "it writes to its disk every second, and evicts nothing")
+        ("appendonly yes\nmaxmemory-policy noeviction", "persistent: it writes to disk every second and evicts no keys")
     } else {
         ("appendonly no\nmaxmemory-policy allkeys-lru", "a cache: it evicts old keys, and a restart empties it")
     };
@@ -152,7 +152,7 @@ fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Res
         volumes: Vec::new(),
         claim_annotations: Vec::from_iter(restore.is_some().then_some((annotation::UNFILLED, "true"))),
         allows_backups: spec.persistent && pass.config.backup.volumes,
-        summary: format!("one server of {engine} {}; {durability}{remark}", version(spec)),
+        summary: format!("a single {engine} {} server; {durability}{remark}", version(spec)),
     };
     match restore {
         // No server starts before the restore has finished, because its new, empty file would be mistaken for the data.

@@ -85,7 +85,7 @@ pub(crate) fn choose(
     let stored = stored.and_then(|stored| json::from_slice::<Trial>(stored.message.as_bytes()).ok());
     let last = stored.as_ref().map(|trial| &trial.last).or(status.servers.first()).cloned();
     let has_failed = stored.is_some_and(|trial| trial.new == new && (trial.has_failed || is_stuck(pass, &new)));
-    let timeout = || format!("no node took the new size within {} minutes", SCHEDULING_TIMEOUT.as_mins());
+    let timeout = || format!("no node had capacity for the new size within {} minutes", SCHEDULING_TIMEOUT.as_mins());
     let refusal = has_failed.then(timeout).or_else(|| refusal(pass, &new, count));
 
     let is_tried = has_failed || (refusal.is_none() && !is_scheduled(pass, &new, count));
@@ -100,7 +100,7 @@ pub(crate) fn choose(
         (Some(why), Some(last)) => {
             pass.again(WHILE_UNWATCHED);
             let wanted = Wanted { requests: amounts(&last, "requests"), limits: amounts(&last, "limits"), ..wanted };
-            (Some(format!("{why}; the server keeps its last size")), Ok(wanted))
+            (Some(format!("{why}; the server keeps its previous size")), Ok(wanted))
         }
     };
     set_condition(pass, status, (SIZE_REFUSED, DOES_NOT_FIT), message);

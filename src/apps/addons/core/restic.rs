@@ -185,8 +185,8 @@ impl About {
         if let Some(format) = about["format"].as_u64().filter(|format| *format > FORMAT.into()) {
             return Err(later_format(format, FORMAT).line());
         }
-        let about = Self::deserialize(about).map_err(|error| format!("its record cannot be read: {error}"))?;
-        if is_id(&about.saved.snapshot) { Ok(about) } else { Err("its record names no snapshot".into()) }
+        let about = Self::deserialize(about).map_err(|error| format!("the backup's record cannot be read: {error}"))?;
+        if is_id(&about.saved.snapshot) { Ok(about) } else { Err("the backup's record has no snapshot ID".into()) }
     }
 
     /// [`PROVED`] or [`UNPROVED`].
@@ -226,7 +226,7 @@ mod tests {
         assert_eq!((about.state(), about.is_opened_by("ab"), about.is_opened_by("cd")), (PROVED, true, false));
         assert_eq!(About::parse(&json!(about)), Ok(about));
         stored["snapshot"] = json!("latest");
-        assert_eq!(About::parse(&stored).unwrap_err(), "its record names no snapshot");
-        assert!(About::parse(&json!({"format": 3})).unwrap_err().contains("has the format 3"));
+        assert_eq!(About::parse(&stored).unwrap_err(), "the backup's record has no snapshot ID");
+        assert!(About::parse(&json!({"format": 3})).unwrap_err().contains("has format 3"));
     }
 }

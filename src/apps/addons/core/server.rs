@@ -115,8 +115,8 @@ impl Server<'_> {
         // A lost claim is not replaced, because the new, empty disk would be mistaken for the data.
         if live.set.is_some() && live.claim.as_ref().is_none_or(|claim| claim.metadata.deletion_timestamp.is_some()) {
             let name = pass.kind.claim(pass.name);
-            let hint = "restore a backup under another name, or delete the add-on and create it again to begin empty";
-            return Err(State::failed("DataLost", format!("its claim \"{name}\" was deleted: {hint}")));
+            let hint = "restore a backup under another name, or delete the add-on and create it again to start empty";
+            return Err(State::failed("DataLost", format!("the add-on's volume claim \"{name}\" was deleted: {hint}")));
         }
         disk::keep(pass, live.claim.as_ref(), size, &self.claim_annotations)
     }
@@ -166,6 +166,6 @@ pub(crate) fn kept_password<'a>(pass: &Pass<'a>, secret: &str) -> Result<&'a str
     if is_plain && (16..=128).contains(&password.len()) {
         return Ok(password);
     }
-    let want = "want 16 to 128 letters, digits, - and _; delete the Secret to get a new one";
+    let want = "expected 16 to 128 letters, digits, - and _; delete the Secret to get a new one";
     Err(State::failed("InvalidSecret", format!("the password in the Secret \"{secret}\" cannot be used: {want}")))
 }

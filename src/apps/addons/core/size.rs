@@ -35,16 +35,16 @@ pub(crate) fn image(images: &Images, version: &str) -> Result<String, State> {
     let all = Vec::from_iter(offered.iter().map(|(major, _)| major.as_str())).join(", ");
     let why = match version.split_once('.').filter(|(major, _)| offered.iter().any(|(it, _)| it.as_str() == *major)) {
         Some((major, _)) => format!("write {major}, since the installation's image decides the minor version"),
-        None => {
-            "the installation has an image for no other, and an administrator adds one in apps.addons.images".into()
-        }
+        None => "the installation has no image for other versions; an administrator can add one in apps.addons.images"
+            .into(),
     };
-    found.ok_or_else(|| invalid(format!("version: want a major version of {all}, found {version:?}: {why}")))
+    found.ok_or_else(|| invalid(format!("version: expected a major version of {all}, found {version:?}: {why}")))
 }
 
 /// Parses the size of a disk, which must be at least `least`.
 pub(crate) fn storage(text: &str, least: i128) -> Result<i128, State> {
-    let want = || format!("storage: want at least {}, with a unit as in 5Gi, found {text:?}", show("storage", least));
+    let want =
+        || format!("storage: expected at least {}, with a unit as in 5Gi, found {text:?}", show("storage", least));
     millis(text).filter(|size| *size >= least && size % 1000 == 0).ok_or_else(|| invalid(want()))
 }
 
@@ -64,8 +64,8 @@ impl Wanted {
         let Some(found) = config.sizes.get(name).filter(|found| suits(&found.memory)) else {
             let all = config.sizes.iter().filter(|(_, size)| suits(&size.memory)).map(|(name, _)| name.as_str());
             let (all, least) = (Vec::from_iter(all).join(", "), show("memory", least_memory));
-            let hint = if size.is_none() { ", the installation's default; name one with --size" } else { "" };
-            let want = format!("size: want one with at least {least} of memory ({all})");
+            let hint = if size.is_none() { ", the installation's default; choose one with --size" } else { "" };
+            let want = format!("size: expected a size with at least {least} of memory ({all})");
             return Err(invalid(format!("{want}, found {name:?}{hint}")));
         };
         let limits = Amounts::parse(&found.cpu, &found.memory).map_err(invalid)?;

@@ -26,7 +26,8 @@ pub(crate) fn keep(pass: &mut Pass<'_>, status: &AddonStatus) -> Option<State> {
         live::annotate(&mut stopped, annotation::HASH, Some(String::new()));
         pass.write(Write::Update(stopped));
     }
-    let message = "it sleeps with its preview and keeps its data; a request, a release or a command wakes it";
+    let message =
+        "the add-on is asleep with its preview and keeps its data; a request, a release or a command wakes it";
     Some(State::new(Phase::Ready, SLEEPING, message))
 }
 

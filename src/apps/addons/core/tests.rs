@@ -320,7 +320,7 @@ fn a_store_with_a_full_disk_stays_ready_and_none_is_restarted_for_that() {
 #[test]
 fn a_store_has_no_server_until_its_disk_is_filled() {
     let mut world = World::new("Redis", json!({"persistent": true, "recovery": {"from": "old"}}));
-    world.says("Restoring", "about to be filled");
+    world.says("Restoring", "about to be restored");
     assert_eq!(world.object(CLAIM)["metadata"]["annotations"], json!({"shpyrd.io/unfilled": "true"}));
     let told = |status, reason| json!([{"type": "Restored", "status": status, "reason": reason, "message": "why", "lastTransitionTime": BEGIN}]);
     world.addon["status"]["conditions"] = told("False", "NoBackup");
@@ -328,7 +328,7 @@ fn a_store_has_no_server_until_its_disk_is_filled() {
     assert!(world.project.object("StatefulSet", "db-redis").is_none());
     world.addon["status"]["conditions"] = told("True", "Restored");
     world.start();
-    world.says("Ready", "evicts nothing");
+    world.says("Ready", "evicts no keys");
     assert_eq!(world.object(CLAIM)["metadata"]["annotations"], json!({}));
 }
 
@@ -343,7 +343,7 @@ fn the_claim_of_a_folder_is_not_resized() {
     world.start();
     world.settle();
     assert_eq!(world.object(CLAIM)["spec"]["resources"]["requests"]["storage"], "5Gi");
-    assert!(!world.addon["status"].to_string().contains("not yet 8Gi"));
+    assert!(!world.addon["status"].to_string().contains("instead of 8Gi"));
 }
 
 #[test]
@@ -354,7 +354,7 @@ fn a_disk_grows_once_it_is_bound_and_never_shrinks() {
     world.start();
     assert_eq!(world.object(CLAIM)["spec"]["resources"]["requests"]["storage"], "5Gi");
     world.object(CLAIM)["status"] = json!({"phase": "Bound", "capacity": {"storage": "5Gi"}});
-    world.says("Ready", "has 5Gi and not yet 8Gi");
+    world.says("Ready", "is still 5Gi instead of 8Gi");
     world.object(CLAIM)["status"]["capacity"]["storage"] = json!("8Gi");
     world.addon["spec"]["storage"] = json!("6Gi");
     world.says("Ready", "stays at 8Gi");
@@ -372,7 +372,7 @@ fn a_size_beyond_the_quota_stops_no_server() {
         json!({"kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": {"hard": hard}, "status": {"used": used}});
     world.project.objects.push(quota);
     world.addon["spec"]["size"] = json!("standard");
-    world.says("Failed QuotaExceeded", "needs 512Mi of limits.memory beside the 100Mi that are used");
+    world.says("Failed QuotaExceeded", "needs 512Mi of limits.memory in addition to the 100Mi in use");
     assert_eq!(*world.object("StatefulSet"), before);
 }
 
@@ -391,14 +391,14 @@ fn what_is_somebody_elses_is_neither_taken_nor_deleted() {
 #[test]
 fn a_wrong_spec_names_its_field_and_makes_nothing() {
     for (kind, spec, want) in [
-        ("Postgres", json!({"version": "17.2"}), "version: want a major version of 15, 16, 17, 18"),
+        ("Postgres", json!({"version": "17.2"}), "version: expected a major version of 15, 16, 17, 18"),
         ("Postgres", json!({"instances": 2}), "instances: more than 1 needs CloudNativePG"),
-        ("Postgres", json!({"provider": "cnpg"}), "does not serve CloudNativePG"),
-        ("Postgres", json!({"storage": "5"}), "storage: want at least 512Mi"),
-        ("Postgres", json!({"size": "tiny"}), "size: want one with at least 128Mi"),
-        ("Postgres", json!({"provider": "external"}), "urlFrom: name the Secret"),
+        ("Postgres", json!({"provider": "cnpg"}), "CloudNativePG is not installed"),
+        ("Postgres", json!({"storage": "5"}), "storage: expected at least 512Mi"),
+        ("Postgres", json!({"size": "tiny"}), "size: expected a size with at least 128Mi"),
+        ("Postgres", json!({"provider": "external"}), "urlFrom: specify the Secret"),
         ("Redis", json!({"version": "8.1"}), "found \"8.1\": write 8, since the installation's image decides"),
-        ("Redis", json!({"version": "6.2"}), "found \"6.2\": the installation has an image for no other"),
+        ("Redis", json!({"version": "6.2"}), "found \"6.2\": the installation has no image for other versions"),
         ("Redis", json!({"storage": "1Gi"}), "storage: a cache has no disk"),
     ] {
         let mut world = World::new(kind, spec);
@@ -418,7 +418,7 @@ fn a_pod_that_does_not_run_is_explained() {
     let crash = waits("CrashLoopBackOff", json!({"exitCode": 1, "message": log}));
     let newer = json!({"exitCode": 1, "message": "1:M # Bad file format reading the append only file"});
     for (status, start, part) in [
-        (waits("CrashLoopBackOff", newer), "Failed Crashing", "repair nothing"),
+        (waits("CrashLoopBackOff", newer), "Failed Crashing", "do not repair it"),
         (waits("ImagePullBackOff", json!(null)), "Failed ImagePullFailed", "cannot pull r/pg:17"),
         (crash, "Failed Crashing", "--previous`: error: the data is of PostgreSQL 16; hint: name an image"),
         (waits("CrashLoopBackOff", json!({"exitCode": 137, "reason": "OOMKilled"})), "Failed OutOfMemory", "larger"),

@@ -11,7 +11,7 @@ pub const MISSING: &str = "NoBackup";
 /// Their reason when a restore has failed, and may have written a part of the data.
 pub const RESTORE_FAILED: &str = "RestoreFailed";
 /// In the message of a database that is `Restoring`, as long as nothing can be loaded into it.
-pub const NO_SERVER: &str = "its server is not ready";
+pub const NO_SERVER: &str = "the server is not ready";
 /// The type and reason of the condition that a database has while its restore waits for its server.
 #[doc(hidden)]
 pub const WAITING_FOR_SERVER: &str = "WaitingForServer";
@@ -30,7 +30,7 @@ pub fn failure(restored: &Condition) -> String {
 pub fn state(recovery: Option<&DataRecovery>, conditions: &[Condition]) -> Option<State> {
     recovery?;
     let Some(told) = condition::find(conditions, RESTORED) else {
-        return Some(State::new(Phase::Restoring, RESTORING, "it is about to be filled from a backup"));
+        return Some(State::new(Phase::Restoring, RESTORING, "about to be restored from a backup"));
     };
     let failure = [MISSING, RESTORE_FAILED, INVALID, OTHER_DATA].into_iter().find(|reason| told.reason == *reason);
     let (phase, reason) = failure.map_or((Phase::Restoring, RESTORING), |reason| (Phase::Failed, reason));

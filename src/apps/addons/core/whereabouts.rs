@@ -14,7 +14,7 @@ const MOVED: &str = "Moved";
 /// A project is not told the address.
 fn message(place: &Place) -> String {
     let [endpoint, url] = [&place.endpoint, &place.url].map(|text| text.trim_end_matches('/'));
-    format!("its backups go to the location {}", hash(&format!("{endpoint} {url}")))
+    format!("backups are stored at {}", hash(&format!("{endpoint} {url}")))
 }
 
 /// Whether the status is about another location than this one.

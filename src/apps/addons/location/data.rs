@@ -53,7 +53,7 @@ fn describe(backup: &Backup, kind: Kind, secret: &str) -> Option<DatabaseBackup>
         State::Good(record) => match About::parse(&record.about) {
             Ok(about) if about.is_opened_by(secret) => {
                 bytes = about.saved.contents.bytes.try_into().ok();
-                let how = if about.proved { "read back from the location" } else { "but not proved" };
+                let how = if about.proved { "read back from the backup location" } else { "but not verified" };
                 (about.state(), format!("{}, {how}", about.saved.contents.describe(kind)))
             }
             Ok(_) => owned(LOCKED),

@@ -22,9 +22,17 @@ impl Metrics {
         let metrics = Self::default();
         let Self { last_success, failed, due } = metrics.clone();
         let name = "bko_apps_data_backup_last_success_timestamp_seconds";
-        registry.register(name, "When the newest proved backup of a volume, bucket or Redis was begun", last_success);
-        registry.register("bko_apps_data_backup_failed", "Whether its last backup has failed", failed);
-        registry.register("bko_apps_data_backup_due_timestamp_seconds", "When its next good one is due", due);
+        registry.register(name, "When the newest verified backup of a volume, bucket or Redis started", last_success);
+        registry.register(
+            "bko_apps_data_backup_failed",
+            "Whether the last backup of a volume, bucket or Redis failed",
+            failed,
+        );
+        registry.register(
+            "bko_apps_data_backup_due_timestamp_seconds",
+            "When the next successful backup of a volume, bucket or Redis is due",
+            due,
+        );
         metrics
     }
 

@@ -80,12 +80,12 @@ async fn an_archive_counts_only_a_proved_dump_that_its_own_key_opens() {
     let root = tempfile::tempdir().unwrap();
     let place = &Place::folder(root.path());
     for (day, key, is_proved, held, lacks) in [
-        (1, "lost", true, "", "key does not open its dump 20260301-020000"),
-        (2, "ours", false, "2", "20260302-020000, which the archive holds, is unproved"),
+        (1, "lost", true, "", "key cannot decrypt its dump 20260301-020000"),
+        (2, "ours", false, "2", "20260302-020000, which the archive contains, is not verified"),
         (3, "ours", true, "3", ""),
         (4, "ours", false, "43", "later than 2026-03-03T02:00:00Z"),
         (5, "ours", false, "53", "20260305-020000"),
-        (6, "lost", true, "53", "key does not open its dump 20260306-020000"),
+        (6, "lost", true, "53", "key cannot decrypt its dump 20260306-020000"),
     ] {
         leave(place, day, key.as_bytes(), is_proved).await;
         let (days, missed) = saved(place, false).await.unwrap();
@@ -127,7 +127,7 @@ async fn the_summary_names_data_of_every_kind_that_has_no_backup() {
         let mut all = Contribution::default();
         dumps.save(&project, &mut all).await.unwrap();
         summary::add(&project, None, &mut all);
-        let want = format!("{} one of the project shop, which has no proved", kind.row().archive_noun);
+        let want = format!("{} one of the project shop, which has no verified", kind.row().archive_noun);
         assert!(all.missed.len() == 1 && all.missed[0].contains(&want), "{kind}: {:?}", all.missed);
     }
 }

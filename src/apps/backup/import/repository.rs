@@ -20,7 +20,7 @@ pub(super) async fn copy(source: &Place, target: &Place, old_password: &[u8], pa
         return Ok(());
     }
     // A password only opens a file in `keys`, so restic needs neither the data nor the location.
-    let scratch = tempfile::tempdir().context("cannot make a temporary folder")?;
+    let scratch = tempfile::tempdir().context("cannot create a temporary folder")?;
     let local = Place::folder(scratch.path().join("repository"));
     let config = source.read(CONFIG).await?.bytes(MAX_FILE_BYTES).await?;
     local.put(CONFIG, &config).await?;

@@ -69,19 +69,20 @@ impl Catalog {
 
     /// The buildpack that a reference names, by default in its highest version. An ID may lack its maker.
     pub(super) fn find(&self, reference: &str) -> Result<Buildpack, String> {
-        let lacking = |has: String| format!("the builder has no \"{}\"; {has}", printable::line(reference, 100));
+        let lacking =
+            |has: String| format!("the builder does not include \"{}\"; {has}", printable::line(reference, 100));
         let name = buildpacks::id(reference).unwrap_or_default();
         let (id, version) = name.split_once('@').unwrap_or((&name, "latest"));
         let is_short = !id.contains('/') && self.buildpacks.iter().all(|one| one.id != id);
         let is_named = |one: &&Buildpack| one.id == id || (is_short && one.id.rsplit('/').next() == Some(id));
         let named = Vec::from_iter(self.buildpacks.iter().filter(is_named));
         if named.is_empty() {
-            return Err(lacking(format!("it has {}", self.ids())));
+            return Err(lacking(format!("it includes {}", self.ids())));
         }
         let is_one = named.iter().all(|one| one.id == named[0].id);
         let fitting = named.iter().copied().filter(|one| is_one && (version == "latest" || one.version == version));
         fitting.max_by_key(|one| rank(&one.version)).cloned().ok_or_else(|| {
-            lacking(format!("it has {}", Vec::from_iter(named.iter().map(|one| one.pinned())).join(", ")))
+            lacking(format!("it includes {}", Vec::from_iter(named.iter().map(|one| one.pinned())).join(", ")))
         })
     }
 
@@ -119,10 +120,13 @@ pub(super) mod tests {
         for (reference, want) in [
             ("a/go", "a/go@1.10.0"),
             ("go@1.9.0", "a/go@1.9.0"),
-            ("a/go@2", "the builder has no \"a/go@2\"; it has a/go@1.10.0, a/go@1.9.0"),
-            ("php", "the builder has no \"php\"; it has a/php@1.0.0, b/php@2.0.0"),
-            ("b/go", "the builder has no \"b/go\"; it has a/go, a/php, b/php"),
-            ("https://example.org/go", "the builder has no \"https://example.org/go\"; it has a/go, a/php, b/php"),
+            ("a/go@2", "the builder does not include \"a/go@2\"; it includes a/go@1.10.0, a/go@1.9.0"),
+            ("php", "the builder does not include \"php\"; it includes a/php@1.0.0, b/php@2.0.0"),
+            ("b/go", "the builder does not include \"b/go\"; it includes a/go, a/php, b/php"),
+            (
+                "https://example.org/go",
+                "the builder does not include \"https://example.org/go\"; it includes a/go, a/php, b/php",
+            ),
         ] {
             assert_eq!(catalog.find(reference).map_or_else(|fault| fault, |found| found.pinned()), want);
         }

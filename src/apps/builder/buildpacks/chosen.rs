@@ -48,16 +48,16 @@ pub(super) async fn follow(
         Ok(order) => order,
         // Files for shpyrd name its builder's buildpacks without a maker, and earlier releases have built them.
         Err(fault) if is_set && project.group.iter().all(|one| !one.contains('/') || catalog.find(one).is_ok()) => {
-            let cure = "name those that it has, or set another build.builder";
-            farm.log.say(&format!("warning: {SETTING} is passed over, since {fault}; {cure}"));
+            let cure = "use buildpacks that the builder includes, or set another build.builder";
+            farm.log.say(&format!("warning: {SETTING} is ignored, because {fault}; {cure}"));
             return Ok(None);
         }
         Err(fault) if is_set => {
-            let cure = "name those that it has, set another build.builder, or commit a Dockerfile";
+            let cure = "use buildpacks that the builder includes, set another build.builder, or commit a Dockerfile";
             return Err(failure("InvalidSpec", format!("{SETTING}: {fault}\n{cure}")));
         }
         Err(fault) => {
-            warn(farm, &format!("its buildpacks are passed over, since {fault}"));
+            warn(farm, &format!("the buildpacks in this file are ignored, because {fault}"));
             return Ok(None);
         }
     };
@@ -66,8 +66,8 @@ pub(super) async fn follow(
         let named = first.group.iter().filter(|one| !one.optional).map(Buildpack::pinned);
         farm.log.say(&format!("{place} chooses {}", Vec::from_iter(named).join(", ")));
     }
-    let text =
-        toml::to_string(&order).map_err(|error| failure("JobFailed", format!("cannot write the order: {error}")));
+    let text = toml::to_string(&order)
+        .map_err(|error| failure("JobFailed", format!("cannot write the buildpack order: {error}")));
     farm.write("platform/order.toml", &text?).map(|_| Some(place))
 }
 
@@ -79,17 +79,21 @@ fn read(farm: &Farm<'_>, builder: &str, tree: &Tree) -> Result<Project, BuildFai
     }
     let text = tree.text(project::NAME).map_err(|failed| failed.cause);
     let project = text.and_then(|text| Project::parse(&text.unwrap_or_default()));
-    let project = project.inspect_err(|fault| warn(farm, &format!("it is passed over: {fault}"))).unwrap_or_default();
+    let project =
+        project.inspect_err(|fault| warn(farm, &format!("this file is ignored: {fault}"))).unwrap_or_default();
     if let Some(other) = project.other_builder(builder) {
         let other = bko_base::printable::line(other, 100);
-        warn(farm, &format!("it is written for the builder {other}; set build.builder to build with that one"));
+        warn(farm, &format!("this file is written for the builder {other}; set build.builder to use that builder"));
     }
     if project.selects_files {
-        warn(farm, "include and exclude have no effect; name in .dockerignore what the build must not get");
+        warn(farm, "include and exclude have no effect; list the files to exclude in .dockerignore");
     }
     if !project.unread.is_empty() {
         let keys = bko_base::printable::line(&project.unread.join(", "), 200);
-        warn(farm, &format!("these keys have no effect: {keys}; check their spelling, and keep to one schema"));
+        warn(
+            farm,
+            &format!("these keys have no effect: {keys}; check their spelling, and use only one schema version"),
+        );
     }
     Ok(project)
 }

@@ -116,7 +116,8 @@ fn run_image(tree: &Tree) -> Result<String, BuildFailure> {
     let (run, stack): (toml::Table, toml::Table) = (parse(tree, "cnb/run.toml")?, parse(tree, "cnb/stack.toml")?);
     let entry = run.get("images").and_then(|images| images.get(0)).or(stack.get("run-image"));
     let image = entry.and_then(|entry| entry.get("image")?.as_str()).filter(|image| super::is_image(image));
-    let cause = "the builder names no run image in /cnb/run.toml or /cnb/stack.toml; name another in build.builder";
+    let cause = "the builder specifies no run image in /cnb/run.toml or /cnb/stack.toml; choose another builder with \
+         build.builder";
     image.map(str::to_owned).ok_or_else(|| failure("BuildFailed", cause))
 }
 
@@ -125,7 +126,10 @@ pub(super) fn name(what: &str, name: &str) -> Result<String, BuildFailure> {
     if plain && !name.is_empty() && !name.starts_with('.') {
         return Ok(name.to_owned());
     }
-    Err(failure("BuildFailed", format!("the {what} \"{name}\" has no plain name; want letters, digits and ._-+@")))
+    Err(failure(
+        "BuildFailed",
+        format!("the {what} \"{name}\" has an invalid name; expected letters, digits and ._-+@"),
+    ))
 }
 
 #[cfg(test)]

@@ -117,7 +117,7 @@ impl Project {
             format!("line {}: {}", line.count() + 1, error.message())
         })?;
         if !matches!(file.about.schema_version.as_deref(), None | Some("0.1" | "0.2")) {
-            return Err("schema-version: want \"0.1\" or \"0.2\"".into());
+            return Err("schema-version: expected \"0.1\" or \"0.2\"".into());
         }
         let (above, section, replaced) = match file.io.buildpacks {
             Some(section) => ("io.buildpacks.", section, file.build.map(|_| "build".to_owned())),
@@ -132,7 +132,7 @@ impl Project {
         [&group, &pre, &post].into_iter().try_for_each(|references| buildpacks::check(references))?;
         let env = [env.build, build.env].concat();
         if env.len() > MOST_VARIABLES {
-            return Err(format!("want at most {MOST_VARIABLES} variables"));
+            return Err(format!("expected at most {MOST_VARIABLES} variables"));
         }
         env.iter().try_for_each(|variable| validate::build_variable(&variable.name))?;
         let selects_files = [include, exclude, build.include, build.exclude].iter().any(|paths| !paths.is_empty());
@@ -208,8 +208,8 @@ mod tests {
         for (text, want) in [
             ("[build]\n\nbuildpacks = 1", "line 3: "),
             ("_.schema-version = '0.3'", "schema-version: "),
-            ("[[build.buildpacks]]", "item 1 is no name"),
-            ("[[build.env]]\nname = '../order.toml'", "\"../order.toml\" is no name of a variable"),
+            ("[[build.buildpacks]]", "item 1 is not a valid buildpack name"),
+            ("[[build.env]]\nname = '../order.toml'", "\"../order.toml\" is not a valid variable name"),
         ] {
             let fault = Project::parse(text).unwrap_err();
             assert!(fault.starts_with(want), "{fault}");

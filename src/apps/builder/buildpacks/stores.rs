@@ -59,14 +59,15 @@ impl Stores {
         let all = json(&self.texts);
         if all.len() > LARGEST {
             let cause = format!(
-                "the buildpacks keep {} bytes in their files store.toml, most of them {largest}, and {LARGEST} are \
-                 allowed; let it keep large data in a layer",
+                "the buildpacks store {} bytes in their store.toml files, mostly {largest}, and the limit is \
+                     {LARGEST}; make that buildpack keep large data in a layer",
                 all.len()
             );
             return Err(failure("BuildFailed", cause));
         }
         let token = read(&farm.args.credentials_dir.join("token"))?;
-        let sealed = stores::seal(token.trim(), &all).ok_or_else(|| failure("JobFailed", "cannot seal the stores"))?;
+        let sealed = stores::seal(token.trim(), &all)
+            .ok_or_else(|| failure("JobFailed", "cannot encrypt the buildpacks' store.toml files"))?;
         Ok(Some(option("--label", format!("{}={sealed}", stores::LABEL))))
     }
 }
@@ -84,8 +85,8 @@ fn parse(text: &str) -> Result<BTreeMap<String, String>, BuildFailure> {
     let texts = serde_json::from_str::<BTreeMap<String, String>>(text).ok();
     texts.filter(|texts| text.len() <= LARGEST && texts.iter().all(is_sound)).ok_or_else(|| {
         let cause = format!(
-            "{KEY} of the Secret {SECRET} is not valid; want at most {LARGEST} bytes of a JSON object with the TOML of \
-             each buildpack, so fix it or restore it from a backup"
+            "{KEY} of the Secret {SECRET} is not valid; expected at most {LARGEST} bytes of a JSON object with \
+                 the TOML of each buildpack, so fix it or restore it from a backup"
         );
         failure("InvalidSpec", cause)
     })

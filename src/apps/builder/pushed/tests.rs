@@ -100,7 +100,10 @@ fn a_shallow_clone_is_enough_and_what_a_push_cannot_bring_is_named() {
     work.shell("git rev-parse HEAD >.git/shallow");
     let (root, notes) = unpacked(&[work.pack("HEAD")], &commit, LARGEST);
     let notes = notes.unwrap();
-    assert!(notes[1].contains("no submodules") && notes[2].contains("\"big\" is a Git LFS pointer"), "{notes:?}");
+    assert!(
+        notes[1].contains("does not include submodules") && notes[2].contains("\"big\" is a Git LFS pointer"),
+        "{notes:?}"
+    );
     assert!(text(&root, "a") == "a\n" && root.path().join("lib").is_dir());
 }
 
@@ -112,11 +115,11 @@ fn what_is_no_whole_commit_within_the_limits_is_refused() {
     let (tag, whole) = (work.line("git tag -am v1 v1; git rev-parse v1"), work.pack("v1"));
     let (absent, small) = ("1".repeat(40), Size { bytes: 1000, entries: 10 });
     for (pack, commit, most, want) in [
-        (whole[..whole.len() / 2].to_vec(), commit.as_str(), LARGEST, "damaged on its way"),
+        (whole[..whole.len() / 2].to_vec(), commit.as_str(), LARGEST, "corrupted in transit"),
         (work.pack(&format!("HEAD ^{first}")), commit.as_str(), LARGEST, "git fsck"),
-        (whole.clone(), absent.as_str(), LARGEST, "lacks its commit"),
+        (whole.clone(), absent.as_str(), LARGEST, "does not contain its commit"),
         (whole.clone(), tag.as_str(), LARGEST, "a tag was pushed"),
-        (whole.clone(), "--help", LARGEST, "want the whole hash"),
+        (whole.clone(), "--help", LARGEST, "expected the full hash"),
         (whole.clone(), commit.as_str(), small, "more than 1000 bytes"),
     ] {
         let said = unpacked(&[pack], commit, most).1.unwrap_err();

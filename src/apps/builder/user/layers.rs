@@ -49,7 +49,7 @@ impl Owner {
 
     pub(super) fn describe(&self) -> String {
         let workdir = if self.workdir.is_empty() { "the app's files in /" } else { &self.workdir };
-        format!("the image gets the user {ID}, who owns {workdir} and the home {}", self.home)
+        format!("the image will run as user {ID}, who owns {workdir} and the home {}", self.home)
     }
 
     /// `/etc/passwd` and `/etc/group` with that user. One who has the number already keeps name and shell.

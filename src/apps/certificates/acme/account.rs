@@ -55,7 +55,9 @@ impl Account {
         match self.store.announce("thumbprint", Some(&key.thumbprint)).await {
             // Another write has been faster, and each one makes the loop look at the thumbprint again.
             Ok(()) | Err(Error::Exists | Error::Overtaken) => Ok(&key.thumbprint),
-            Err(error) => Err(Failure::new(Reason::WriteFailed, error, "see the controller's rights and the quotas")),
+            Err(error) => {
+                Err(Failure::new(Reason::WriteFailed, error, "check the controller's permissions and the quotas"))
+            }
         }
     }
 
@@ -76,7 +78,7 @@ impl Account {
             account.update_contacts(contact.as_deref().as_slice()).await?;
         }
         if let Err(error) = self.save_contact().await {
-            tracing::warn!(%error, "cannot note the contact of the ACME account");
+            tracing::warn!(%error, "cannot record the contact of the ACME account");
         }
         Ok(session.insert(account).clone())
     }
@@ -94,7 +96,7 @@ impl Account {
     async fn load(&self) -> Result<Key, Failure> {
         let (name, not_installed) = (self.entry("key"), |error: Error| store::not_installed(&error));
         let unusable = || {
-            let what = format!("{name:?} is no key of the curve P-256 in PKCS #8");
+            let what = format!("{name:?} is not a P-256 key in PKCS #8 format");
             Failure::new(Reason::InvalidKey, what, "remove that entry to get a new account").in_secret(ACCOUNT_SECRET)
         };
         let mut secret = self.store.installed(ACCOUNT_SECRET).await.map_err(not_installed)?;

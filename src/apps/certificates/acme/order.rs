@@ -33,7 +33,7 @@ pub(super) async fn run(account: &Account, host: &str, replaces: Option<&Id>, cl
         pair.is_valid(clock.now().max(pair.not_before))?;
         Ok(pair)
     });
-    checked.map_err(|failure| failure.of("the authority's answer"))
+    checked.map_err(|failure| failure.of("the CA's response"))
 }
 
 fn is(problem: &Problem, kind: &str) -> bool {
@@ -59,7 +59,7 @@ async fn order(account: &Account, host: &str, replaces: Option<&Id>) -> Result<(
         let mut authorization = authorization?;
         if authorization.status == AuthorizationStatus::Pending {
             let challenge = authorization.challenge(ChallengeType::Http01);
-            challenge.ok_or(Error::Unsupported("the challenge HTTP-01"))?.set_ready().await?;
+            challenge.ok_or(Error::Unsupported("the HTTP-01 challenge"))?.set_ready().await?;
         }
     }
     match order.poll_ready(&POLLING).await {
@@ -108,12 +108,12 @@ fn signing_request(host: &str) -> Result<(Vec<u8>, String), rcgen::Error> {
 
 fn explain(error: &Error, directory: &str, now: Timestamp) -> Failure {
     let limited = |detail: &str| {
-        let what = format!("the authority limits orders: {detail}");
+        let what = format!("the CA's rate limit was reached: {detail}");
         Failure::new(Reason::RateLimited, what, "wait, or give the host another issuer")
     };
     let unavailable = |why: String| {
-        let hint = "see its state, the cluster's way to it, and edge.certificates.acme.caBundle";
-        Failure::new(Reason::Unavailable, format!("no usable answer from {directory}: {why}"), hint)
+        let hint = "check the CA's status, the cluster's connection to it, and edge.certificates.acme.caBundle";
+        Failure::new(Reason::Unavailable, format!("no usable response from {directory}: {why}"), hint)
     };
     match error {
         Error::Api(problem) => {
@@ -122,16 +122,16 @@ fn explain(error: &Error, directory: &str, now: Timestamp) -> Failure {
             if is(problem, "rateLimited") {
                 return limited(&detail);
             }
-            let kind = problem.r#type.as_deref().and_then(|urn| urn.rsplit(':').next()).unwrap_or("no reason");
+            let kind = problem.r#type.as_deref().and_then(|urn| urn.rsplit(':').next()).unwrap_or("unknown reason");
             let hint = match kind {
                 "externalAccountRequired" => {
-                    "give the external account to an issuer of cert-manager, and name that in \
-                     edge.certificates.certManager.name"
+                    "configure the external account in a cert-manager issuer, and set \
+                         edge.certificates.certManager.name to that issuer"
                 }
                 "invalidContact" | "unsupportedContact" => "set edge.certificates.acme.email to another address",
-                _ => "see the host's A, AAAA and CAA records, and that port 80 is open to all",
+                _ => "check the host's A, AAAA and CAA records, and that port 80 is open to the internet",
             };
-            Failure::new(Reason::Refused, format!("the authority refuses ({kind}): {detail}"), hint)
+            Failure::new(Reason::Refused, format!("the CA refused the request ({kind}): {detail}"), hint)
         }
         Error::Other(cause) => match cause.downcast_ref::<Busy>() {
             Some(busy) => {
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn a_refusal_has_the_authoritys_words_as_text() {
-        assert!(problem("caa").message.starts_with("the authority refuses (caa): no \u{fffd}[2J; hint: "));
+        assert!(problem("caa").message.starts_with("the CA refused the request (caa): no \u{fffd}[2J; hint: "));
         assert_eq!([problem("caa").reason, problem("rateLimited").reason], [Reason::Refused, Reason::RateLimited]);
     }
 

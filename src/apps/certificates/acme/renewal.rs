@@ -77,7 +77,7 @@ async fn follow(client: Arc<Client>, name: String, id: String, known: Arc<Mutex<
             }
             Err(error) => {
                 let error = bko_base::printable::line(&error.to_string(), 500);
-                tracing::info!(certificate = name, %error, "the authority gives no advice on the renewal");
+                tracing::info!(certificate = name, %error, "the CA provides no renewal information");
                 AFTER_FAILURE
             }
         };

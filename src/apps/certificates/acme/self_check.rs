@@ -24,9 +24,9 @@ pub(super) async fn run(host: &str, thumbprint: &str, resolvers: &[String]) -> R
     ask(host, thumbprint, resolvers).await.map_err(|error| {
         let why = http_client::causes(&*error).last().map(ToString::to_string).unwrap_or_default();
         let what =
-            format!("nothing is ordered, since a test request to http://{host}/ has not reached the edge: {why}");
-        let hint = "lead the host's DNS and port 80 to the edge; behind a CDN, set edge.cdn in shpyrd.yaml; if only \
-                    pods cannot reach its public address, set edge.certificates.acme.selfCheck=false";
+            format!("no certificate was requested, because a test request to http://{host}/ did not reach the edge: {why}");
+        let hint = "point the host's DNS and port 80 to the edge; behind a CDN, set edge.cdn in shpyrd.yaml; if only pods \
+             cannot reach its public address, set edge.certificates.acme.selfCheck=false";
         Failure::new(Reason::Unreachable, what, hint)
     })
 }
@@ -37,7 +37,7 @@ async fn ask(host: &str, thumbprint: &str, resolvers: &[String]) -> Result<(), B
     // With the port 0, the scheme chooses it.
     let addresses: Vec<_> = found.into_iter().filter(|it| is_routed(*it)).map(|it| SocketAddr::new(it, 0)).collect();
     if addresses.is_empty() {
-        return Err("DNS has no address for it".into());
+        return Err("the host has no DNS record".into());
     }
     let mut random = [0; 24];
     getrandom::fill(&mut random)?;
@@ -50,11 +50,11 @@ async fn ask(host: &str, thumbprint: &str, resolvers: &[String]) -> Result<(), B
     let request = client.get(format!("http://{host}/.well-known/acme-challenge/{token}"));
     let mut response = request.send().await.map_err(reqwest::Error::without_url)?;
     if response.status() != StatusCode::OK {
-        return Err(format!("the answer is {}", response.status()).into());
+        return Err(format!("the response was {}", response.status()).into());
     }
     let body = http_client::read_bounded(&mut response, LONGEST_ANSWER).await.map_err(reqwest::Error::without_url)?;
     let is_ours = body.trim_ascii_end() == format!("{token}.{thumbprint}").as_bytes();
-    if is_ours { Ok(()) } else { Err("another server has answered".into()) }
+    if is_ours { Ok(()) } else { Err("a different server responded".into()) }
 }
 
 /// Whether a redirect is the first, and changes nothing but the scheme, as that of a CDN does.

@@ -61,13 +61,13 @@ async fn exchange(client: reqwest::Client, request: http::Request<BodyWrapper<By
     let body = http_client::read_bounded(&mut response, LONGEST_ANSWER).await.map_err(other)?;
     let (status, problem) = (response.status(), bko_base::json::from_slice::<Problem>(&body).ok());
     if body.len() > LONGEST_ANSWER {
-        return Err(other("its answer is longer than 1 MiB"));
+        return Err(other("the response is larger than 1 MiB"));
     } else if status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error() {
         let retry_after = response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
         let detail = problem.and_then(|problem| problem.detail).unwrap_or_default();
         return Err(other(Busy { status, retry_after: retry_after.unwrap_or_default().into(), detail }));
     } else if !status.is_success() && problem.is_none() {
-        return Err(other(format!("it answers {status}, and not as ACME does")));
+        return Err(other(format!("the server responded with {status}, which is not an ACME response")));
     }
     let (mut parts, ()) = http::Response::new(()).into_parts();
     (parts.status, parts.headers) = (status, response.headers().clone());

@@ -28,7 +28,7 @@ fn current_condition<'a>(certificate: &'a Certificate, type_: &str) -> Option<&'
 
 /// Quotes a message of cert-manager on one printable line, after a label such as a condition's reason.
 fn quote(label: &str, message: &str) -> String {
-    printable::line(&format!("cert-manager says {label}: {message}"), LONGEST_MESSAGE)
+    printable::line(&format!("cert-manager reports {label}: {message}"), LONGEST_MESSAGE)
 }
 
 /// The note for a Certificate's conditions. A failed renewal leaves `Ready` true, and shows only in `Issuing`.
@@ -67,9 +67,9 @@ pub(super) fn obstacle(host: &str, open: &[Challenge], request: &CertificateRequ
     let (what, hint) = if let Some(Challenge { spec, status, .. }) = challenge {
         // A project's members read the note, and the error of a DNS provider may quote its credential.
         let what = match spec.type_.as_str() {
-            "HTTP-01" => quote("of its challenge", &status.reason),
-            _ if status.awaits_solver() => "cert-manager cannot make the DNS record of its challenge".into(),
-            _ => "cert-manager waits for the DNS record of its challenge".into(),
+            "HTTP-01" => quote("for its challenge", &status.reason),
+            _ if status.awaits_solver() => "cert-manager cannot create the DNS record of its challenge".into(),
+            _ => "cert-manager is waiting for the DNS record of its challenge".into(),
         };
         (what, format!("check the {} solver, and see `kubectl -n {NAMESPACE} describe challenges`", spec.type_))
     } else {
@@ -117,9 +117,9 @@ mod tests {
         assert_eq!(note_of(&[("Ready", "True", 2)]), Note::Fine);
         assert_eq!(note_of(&[("Ready", "True", 1), ("Issuing", "False", 1)]), note_of(&[]));
         let issuing = note_of(&[("Ready", "False", 2), ("Issuing", "True", 2)]);
-        assert_eq!(issuing, Note::Waiting("cert-manager says Why: Ready".into()));
+        assert_eq!(issuing, Note::Waiting("cert-manager reports Why: Ready".into()));
         let renewal = note_of(&[("Ready", "True", 2), ("Issuing", "False", 2)]);
-        assert!(matches!(renewal, Note::Failed(it) if it.message.starts_with("cert-manager says Why: Issuing")));
+        assert!(matches!(renewal, Note::Failed(it) if it.message.starts_with("cert-manager reports Why: Issuing")));
     }
 
     #[test]
@@ -138,10 +138,10 @@ mod tests {
         let mut by_http = challenge(true, "wrong status code");
         by_http["spec"]["type"] = "HTTP-01".into();
         for (host, challenge, lasted, want) in [
-            ("*.a.test", by_http, Duration::ZERO, (false, "of its challenge: wrong status code")),
-            ("*.a.test", challenge(false, "bad key"), Duration::ZERO, (true, "cannot make the DNS record")),
-            ("*.a.test", challenge(true, "no TXT"), Duration::ZERO, (false, "waits for the DNS record")),
-            ("*.a.test", challenge(true, "no TXT"), ORDER_TIMEOUT, (true, "waits for the DNS record")),
+            ("*.a.test", by_http, Duration::ZERO, (false, "for its challenge: wrong status code")),
+            ("*.a.test", challenge(false, "bad key"), Duration::ZERO, (true, "cannot create the DNS record")),
+            ("*.a.test", challenge(true, "no TXT"), Duration::ZERO, (false, "is waiting for the DNS record")),
+            ("*.a.test", challenge(true, "no TXT"), ORDER_TIMEOUT, (true, "is waiting for the DNS record")),
             ("*.a.test", challenge(false, ""), Duration::ZERO, (false, "Pending: no issuer")),
             ("a.test", challenge(false, "bad key"), ORDER_TIMEOUT, (true, "Pending: no issuer")),
         ] {

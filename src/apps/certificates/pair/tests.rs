@@ -96,16 +96,16 @@ fn bad_files_get_their_reason() {
     let legacy = key.replacen("KEY-----\n", "KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n", 1);
     let cases: [(&str, &str, _, _); 11] = [
         ("", &key, InvalidCertificate, "no certificate"),
-        (&certificate[..200], &key, InvalidCertificate, "cut off"),
+        (&certificate[..200], &key, InvalidCertificate, "truncated"),
         (&pem::encode(CERTIFICATE, b"text"), &key, InvalidCertificate, "damaged"),
         (&format!("{certificate}{many}"), &key, InvalidCertificate, "11 certificates"),
         (&format!("{certificate}{}", " ".repeat(LONGEST_FILE)), &key, InvalidCertificate, "64 KiB"),
-        (&client, &client_key, InvalidCertificate, "not for servers"),
-        (&certificate, "", InvalidKey, "no key"),
+        (&client, &client_key, InvalidCertificate, "not a server certificate"),
+        (&certificate, "", InvalidKey, "no private key"),
         (&certificate, &key.replace("PRIVATE", "ENCRYPTED PRIVATE"), InvalidKey, "encrypted"),
         (&certificate, &legacy, InvalidKey, "encrypted"),
         (&certificate, &pem::encode("PRIVATE KEY", b"text"), InvalidKey, "damaged"),
-        (&certificate, &client_key, KeyMismatch, "does not fit"),
+        (&certificate, &client_key, KeyMismatch, "does not match"),
     ];
     for (certificate, key, reason, part) in cases {
         let failure = checked(certificate, key).err().unwrap();

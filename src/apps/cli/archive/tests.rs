@@ -176,7 +176,7 @@ fn what_cannot_be_built_is_told_before_the_upload() {
         (json!({}), Some(""), "NothingToBuild: the source has no Dockerfile, and the installation has no builder"),
         (json!({"build": {"dockerfile": "Typo"}}), Some("b"), "NothingToBuild: the source has no file \"Typo\""),
         (json!({"build": {"strategy": "dockerfile"}}), None, "NothingToBuild: the source has no file \"Dockerfile\""),
-        (json!({"source": {"subPath": "web"}}), Some("b"), "InvalidSource: \"web\" is no folder"),
+        (json!({"source": {"subPath": "web"}}), Some("b"), "InvalidSource: \"web\" is not a folder"),
         (json!({"build": {"builder": "b"}}), Some(""), "main.py"),
         (json!({}), Some("b"), "main.py"),
         (json!({}), None, "main.py"),
@@ -193,7 +193,7 @@ fn a_procfile_is_checked_where_it_counts() {
         let root = folder(&[("Procfile", "web: a\njust words"), ("Dockerfile", dockerfile)]);
         selected(on_disk(&root), json!({"build": build}), None)
     };
-    assert!(said("", json!({})).starts_with("InvalidProcfile: line 2 of the Procfile: want TYPE: COMMAND"));
+    assert!(said("", json!({})).starts_with("InvalidProcfile: line 2 of the Procfile: expected TYPE: COMMAND"));
     assert_eq!(said("LABEL io.shpyrd.processes={}", json!({})), "Dockerfile Procfile");
     assert_eq!(said("", json!({"strategy": "buildpacks"})), "Dockerfile Procfile");
 }

@@ -68,10 +68,11 @@ impl Agents {
     }
 
     async fn ask(&self, node: &str) -> Result<Measurement> {
-        let (address, token) = self.find(node).with_context(|| format!("no pod of the DaemonSet {NAME} runs there"))?;
+        let (address, token) =
+            self.find(node).with_context(|| format!("no pod of the DaemonSet {NAME} is running on the node"))?;
         let mut response = self.client.get(format!("http://{address}{PATH}")).bearer_auth(token).send().await?;
         let body = read_bounded(&mut response, MAX_ANSWER).await?;
-        ensure!(body.len() <= MAX_ANSWER, "the answer is larger than 4 MiB");
+        ensure!(body.len() <= MAX_ANSWER, "the response is larger than 4 MiB");
         ensure!(response.status().is_success(), "{}: {}", response.status(), String::from_utf8_lossy(&body));
         Ok(json::from_slice(&body)?)
     }

@@ -51,7 +51,7 @@ impl Nodes {
                     round.is_complete = false;
                     let since = *self.failing_since.entry(node.clone()).or_insert(now);
                     if now.duration_since(since).as_secs() >= SILENCE_SECONDS {
-                        self.disk(&node, now).error = Some(format!("the node's agent gives no figures: {error}"));
+                        self.disk(&node, now).error = Some(format!("the node's agent reports no disk usage: {error}"));
                     }
                 }
             }

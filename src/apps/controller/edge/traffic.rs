@@ -113,7 +113,7 @@ impl Counters {
             unreadable.count(&readings);
             let readings: Result<Vec<_>, _> = readings.into_iter().collect();
             if let Some(error) = readings.as_ref().err().filter(|error| trouble.as_ref() != Some(*error)) {
-                tracing::warn!(error, "cannot read the edge, so no app falls asleep");
+                tracing::warn!(error, "cannot read traffic from the edge, so no app is put to sleep");
             }
             (last, trouble) = (Instant::now(), readings.as_ref().err().cloned());
             for (key, app) in lock(&self.0).iter_mut() {

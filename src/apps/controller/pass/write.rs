@@ -86,7 +86,7 @@ impl Pass<'_> {
         let refused = |message| Stop::Refused { kind: write.kind().into(), message };
         match Failure::from(error) {
             Failure::NameTaken if self.context.projects.is_obstacle(self.key, &object) => {
-                refused(write.failure("one exists that is not the app's; delete it"))
+                refused(write.failure("an object with that name exists and does not belong to the app; delete it"))
             }
             Failure::NameTaken | Failure::Conflict => {
                 tracing::debug!(app = %self.key, object, %error, "a write came too late");

@@ -278,7 +278,7 @@ impl Pass<'_> {
                 Ok(()) => drop(self.memory.told.insert(number, message)),
                 Err(cause) => {
                     let setback = Setback::new(cause, self.now(), self.poll());
-                    let why = format!("the pull request was not told: {}", setback.why);
+                    let why = format!("cannot post the status to the pull request: {}", setback.why);
                     self.memory.unheard.insert(number, Setback { why, ..setback });
                 }
             }

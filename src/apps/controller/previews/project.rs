@@ -140,7 +140,9 @@ impl Maker<'_> {
         match send(self.context, &if live.is_some() { Write::update(&app) } else { Write::create(&app) }).await {
             Err(Error::Exists) => {
                 let cure = format!("run `bko-install app destroy -a {}`", preview.name);
-                Err(Stop::Blocked(Unavailable::Missing(format!("its project has an App that is no preview: {cure}"))))
+                Err(Stop::Blocked(Unavailable::Missing(format!(
+                    "the preview's project contains an App that is not a preview: {cure}"
+                ))))
             }
             other => Ok(other?),
         }

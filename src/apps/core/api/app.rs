@@ -298,7 +298,7 @@ impl std::str::FromStr for Access {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let found = [Self::Public, Self::Authenticated, Self::Identified].into_iter().find(|it| it.as_str() == text);
-        found.ok_or("want public, authenticated or identified")
+        found.ok_or("expected public, authenticated or identified")
     }
 }
 

@@ -63,7 +63,7 @@ impl std::str::FromStr for ForgeKind {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let found = [Self::GitHub, Self::GitLab, Self::Gitea, Self::Forgejo].into_iter().find(|it| it.as_str() == text);
-        found.ok_or("want github, gitlab, gitea or forgejo")
+        found.ok_or("expected github, gitlab, gitea or forgejo")
     }
 }
 

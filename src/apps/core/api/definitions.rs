@@ -10,7 +10,7 @@ use super::{App, Build, LogDrain, ObjectBucket, Postgres, Redis, Rehearsal, Rele
 pub fn installed() -> Vec<Value> {
     let mut all = vec![app(), volume()];
     for mut made in [Build::crd(), Release::crd(), Rehearsal::crd()].map(Definition::new) {
-        made.rule("spec", "self == oldSelf", "the spec cannot change: deploy again");
+        made.rule("spec", "self == oldSelf", "the spec cannot be changed: deploy again");
         all.push(made);
     }
     for mut addon in [postgres(), redis(), bucket()] {
@@ -40,7 +40,7 @@ fn unchanged(field: &str) -> String {
 fn app() -> Definition {
     let mut app = Definition::new(App::crd());
     app.rule("spec", "!(has(self.source) && has(self.image))", "set source or image, not both");
-    app.rule("spec", &unchanged("id"), "id cannot change: it names the project's images");
+    app.rule("spec", &unchanged("id"), "id cannot be changed, because the project's images are named after it");
     app.one_of("spec.source", &["git", "blob"]);
     app.at("spec.processes")["maxProperties"] = json!(32);
     // A larger number could not be read. Written as text, any amount can.
@@ -56,9 +56,9 @@ fn app() -> Definition {
 fn volume() -> Definition {
     let mut volume = Definition::new(Volume::crd());
     volume.at("spec.size")["maxLength"] = json!(32);
-    volume.rule("", "size(self.metadata.name) <= 59", "the name has at most 59 characters");
+    volume.rule("", "size(self.metadata.name) <= 59", "the name must have at most 59 characters");
     let is_size = "isQuantity(self) && quantity(self).isGreaterThan(quantity('1000000'))";
-    volume.rule("spec.size", is_size, "want a size of at least 1Mi, such as 5Gi");
+    volume.rule("spec.size", is_size, "expected a size of at least 1Mi, such as 5Gi");
     volume.rule(
         "",
         "!isQuantity(self.spec.size) || !quantity(self.spec.size).isLessThan(quantity(oldSelf.spec.size)) \
@@ -66,7 +66,7 @@ fn volume() -> Definition {
         "a volume cannot shrink",
     );
     for field in ["storageClass", "accessMode", "fromSnapshot"] {
-        let message = format!("{field} cannot change: make a new volume");
+        let message = format!("{field} cannot be changed: create a new volume");
         volume.rule("spec", &unchanged(field), &message);
     }
     recoverable(volume)
@@ -81,7 +81,7 @@ fn recoverable(mut data: Definition) -> Definition {
          || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery \
          : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) \
          && oldSelf.status.phase != 'Restoring'",
-        "recovery cannot be added or changed, nor removed while it is under way: restore under a new name",
+        "recovery cannot be added or changed, or removed during a restore: restore under a new name",
     );
     data
 }
@@ -89,7 +89,11 @@ fn recoverable(mut data: Definition) -> Definition {
 /// Its name is part of those of Services and pods.
 fn addon(mut addon: Definition) -> Definition {
     let is_name = "self.metadata.name.matches('^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$')";
-    addon.rule("", is_name, "the name has at most 40 small letters, digits and inner hyphens, with a letter first");
+    addon.rule(
+        "",
+        is_name,
+        "the name must start with a letter and have at most 40 lowercase letters, digits and inner hyphens",
+    );
     addon
 }
 
@@ -110,10 +114,10 @@ fn postgres() -> Definition {
     database.at("spec.instances")["minimum"] = json!(1);
     database.at("spec.instances")["maximum"] = json!(9);
     let way = "run `app pg backup NAME`, then `app pg restore NAME --as NEW`";
-    let message = "the major version cannot change here: name the one in status.version, or run \
-                   `app pg upgrade NAME --version N`";
+    let message = "the major version cannot be changed here: use the version in status.version, or run `app pg upgrade NAME \
+         --version N`";
     database.rule("", &stays_chosen("version", ""), message);
-    database.rule("", &stays_chosen("provider", "auto"), &format!("the provider cannot change: {way}"));
+    database.rule("", &stays_chosen("provider", "auto"), &format!("the provider cannot be changed: {way}"));
     database.rule(
         "",
         // From itself it only fills a database that is empty. The restore of a project asks for that.
@@ -121,7 +125,7 @@ fn postgres() -> Definition {
          || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery \
          : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) \
          && oldSelf.status.phase in ['Ready', 'Failed']",
-        "recovery cannot be added or changed, nor removed while it is under way: a restore makes a new database",
+        "recovery cannot be added or changed, or removed during a restore: a restore creates a new database",
     );
     database
 }
@@ -130,15 +134,27 @@ fn redis() -> Definition {
     let mut store = addon(Definition::new(Redis::crd()));
     store.at("spec.engine")["maxLength"] = json!(16);
     let both = |test: &str| format!("({test}) == ({})", test.replace("self.", "oldSelf."));
-    store.rule("spec", &both("has(self.engine) && self.engine == 'redis'"), "engine cannot change: make a new one");
-    store.rule("spec", &both("has(self.persistent) && self.persistent"), "persistent cannot change: make a new one");
+    store.rule(
+        "spec",
+        &both("has(self.engine) && self.engine == 'redis'"),
+        "engine cannot be changed: create a new Redis",
+    );
+    store.rule(
+        "spec",
+        &both("has(self.persistent) && self.persistent"),
+        "persistent cannot be changed: create a new Redis",
+    );
     recoverable(store)
 }
 
 fn bucket() -> Definition {
     let mut bucket = addon(Definition::new(ObjectBucket::crd()));
-    bucket.rule("spec", "!has(self.versioning) || !self.versioning", "Garage keeps no old versions: remove versioning");
-    bucket.rule("spec", &unchanged("secretName"), "secretName cannot change");
+    bucket.rule(
+        "spec",
+        "!has(self.versioning) || !self.versioning",
+        "buckets do not support versioning: remove versioning",
+    );
+    bucket.rule("spec", &unchanged("secretName"), "secretName cannot be changed");
     bucket.at("spec.maxBytes")["minimum"] = json!(1);
     bucket.at("spec.retentionDays")["minimum"] = json!(1);
     bucket.at("spec.retentionDays")["maximum"] = json!(36_500);
@@ -154,9 +170,17 @@ fn drain() -> Definition {
     let description = drain.at("spec.headersFrom")["description"].take();
     *drain.at("spec.headersFrom") = json!({"description": description, "x-kubernetes-preserve-unknown-fields": true});
     let has_no_user = "!self.url.matches('^[^/]*//[^/?#]*@')";
-    drain.rule("spec", has_no_user, "url has no user or password: put a header Authorization into headersFrom");
+    drain.rule(
+        "spec",
+        has_no_user,
+        "url must not contain a user or password: put an Authorization header into headersFrom",
+    );
     let fits = "!has(self.format) || self.format.startsWith('syslog') == self.url.startsWith('syslog')";
-    drain.rule("spec", fits, "format is json, loki or betterstack for HTTP, and syslog or syslog-lines for syslog");
+    drain.rule(
+        "spec",
+        fits,
+        "format must be json, loki or betterstack for HTTP, and syslog or syslog-lines for syslog",
+    );
     drain
 }
 

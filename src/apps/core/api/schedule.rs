@@ -103,7 +103,7 @@ impl ScheduleStatus {
 
     /// A sentence about its runs, while they are skipped.
     pub fn skip_message(&self, process: &str) -> Option<String> {
-        let why = if self.running.is_some() { ", and a run is still under way" } else { "" };
+        let why = if self.running.is_some() { ", and a run is still in progress" } else { "" };
         match self.skipped {
             0 => None,
             1 => Some(format!("{process} has skipped 1 run{why}")),

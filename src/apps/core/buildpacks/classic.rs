@@ -1,18 +1,20 @@
 //! Files that Heroku's classic buildpacks accept, and that its Cloud Native ones refuse or ignore. Pure.
 
-const BUILD_HOOK: &str = "the Python buildpack does not run it; move its steps to the release command or a Dockerfile";
-const PROFILE: &str = "it is not read when a process starts; set its variables in env, or source it in the Procfile";
+const BUILD_HOOK: &str =
+    "the Python buildpack does not run this file; move its steps to the release command or a Dockerfile";
+const PROFILE: &str =
+    "this file is not read when a process starts; set its variables in env, or source it in the Procfile";
 /// Each file, and what to do about it.
 const UNSUPPORTED: [(&str, &str); 9] = [
-    ("runtime.txt", "the Python buildpack refuses it; delete it, and put the version into .python-version"),
+    ("runtime.txt", "the Python buildpack rejects this file; delete it, and put the version into .python-version"),
     ("bin/pre_compile", BUILD_HOOK),
     ("bin/post_compile", BUILD_HOOK),
     ("nltk.txt", "the Python buildpack downloads no NLTK data; commit the data, or write a Dockerfile"),
     (".profile", PROFILE),
     (".profile.d", PROFILE),
-    ("Aptfile", "its packages are not installed; list them in project.toml for heroku/deb-packages"),
-    (".buildpacks", "it is not read; list the buildpacks in build.buildpacks"),
-    (".slugignore", "it is not read; list those files in .dockerignore"),
+    ("Aptfile", "the packages in this file are not installed; list them in project.toml for heroku/deb-packages"),
+    (".buildpacks", "this file is not read; list the buildpacks in build.buildpacks"),
+    (".slugignore", "this file is not read; list those files in .dockerignore"),
 ];
 const PYTHON_PACKAGES: [&str; 3] = ["requirements.txt", "poetry.lock", "uv.lock"];
 const NODE_LOCKS: [&str; 3] = ["package-lock.json", "yarn.lock", "pnpm-lock.yaml"];
@@ -33,7 +35,10 @@ pub fn differences(load: impl Fn(&str) -> Option<String>) -> Vec<(&'static str, 
         found.push(("package.json", advice));
     }
     if load("Procfile").is_some_and(|text| names_classic_folder(&text)) {
-        found.push(("Procfile", "it names /app, but buildpacks put the app in /workspace; use a relative path"));
+        found.push((
+            "Procfile",
+            "a command refers to /app, but buildpacks put the app in /workspace; use a relative path",
+        ));
     }
     found
 }

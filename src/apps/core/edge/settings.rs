@@ -61,14 +61,14 @@ impl Edge {
     pub(crate) fn check(&self) -> Result<(), String> {
         let is_server = |text: &str| text.parse::<SocketAddr>().is_ok() || text.parse::<IpAddr>().is_ok();
         if let Some(text) = self.resolvers.iter().find(|text| !is_server(text)) {
-            return Err(format!("resolvers: want addresses, such as 192.0.2.53:53, found {text:?}"));
+            return Err(format!("resolvers: expected addresses, such as 192.0.2.53:53, found {text:?}"));
         }
         let fault = match self.issuer {
-            _ if self.https_port == 0 => "httpsPort: want 1 to 65535",
-            Issuer::Acme if !self.acme.has_consent() => "acme.email: is needed for the issuer acme",
-            Issuer::Acme if !self.acme.directory.starts_with("https://") => "acme.directory: want an https URL",
+            _ if self.https_port == 0 => "httpsPort: expected 1 to 65535",
+            Issuer::Acme if !self.acme.has_consent() => "acme.email: is required for the issuer acme",
+            Issuer::Acme if !self.acme.directory.starts_with("https://") => "acme.directory: expected an https URL",
             Issuer::CertManager if self.cert_manager.name.is_empty() => {
-                "certManager.name: is needed for the issuer cert-manager"
+                "certManager.name: is required for the issuer cert-manager"
             }
             _ => return Ok(()),
         };

@@ -80,15 +80,16 @@ pub fn is_copy(database: &ObjectMeta) -> bool {
 /// There is none. The words do not tell whether the app or its database exist.
 pub fn consent(own: &ObjectMeta, (app, database): (&str, &str), source: &ObjectMeta) -> Result<Consent, String> {
     let (parent, origin) =
-        super::parent(own).zip(Origin::of(own)).ok_or("only a preview can begin with the data of another app")?;
+        super::parent(own).zip(Origin::of(own)).ok_or("only a preview can start with the data of another app")?;
     if origin.from_fork {
-        return Err("the preview of a fork gets no data".into());
+        return Err("previews of forks do not get a copy of the data".into());
     }
     let holds = |one: &Consent| Some(&one.uid) == origin.parent.as_ref() && one.database == database;
     consents(source).into_iter().find(holds).ok_or_else(|| {
         format!(
-            "the previews of {parent} may not have the database {database} of {app}: an admin of {app} allows that \
-             with `bko-install app previews data allow {parent} --database {database} --scrub FILE -a {app}`"
+            "the previews of {parent} are not allowed to copy the database {database} of {app}: an admin of \
+                 {app} can allow it with `bko-install app previews data allow {parent} --database {database} \
+                 --scrub FILE -a {app}`"
         )
     })
 }

@@ -41,11 +41,11 @@ impl Limits {
             return Err("previews need the platform's edge: install with apps.routing.mode=edge".into());
         }
         if !review.inherit.is_empty() {
-            let cure = "remove it, and give them their own with `bko-install app previews config set`";
-            return Err(format!("review.inherit: previews get no config var of their parent: {cure}"));
+            let cure = "remove it, and set config vars for previews with `bko-install app previews config set`";
+            return Err(format!("review.inherit: previews cannot inherit config vars from their parent app: {cure}"));
         }
         if let Some(other) = review.addons.as_deref().filter(|text| *text != "fresh") {
-            return Err(format!("review.addons: want fresh, found \"{}\"", printable::line(other, 40)));
+            return Err(format!("review.addons: expected fresh, found \"{}\"", printable::line(other, 40)));
         }
         for one in &review.env {
             let checked = validate::variable(&one.name).and_then(|()| validate::value(&one.name, one.value.as_bytes()));
@@ -53,12 +53,12 @@ impl Limits {
         }
         let max = review.max.unwrap_or(DEFAULT_MAX);
         if max < 1 {
-            return Err(format!("review.max: want at least 1, found {max}"));
+            return Err(format!("review.max: expected at least 1, found {max}"));
         }
         let text = review.ttl.as_deref().unwrap_or(DEFAULT_TTL);
         let ttl = humantime::parse_duration(text).ok().filter(|ttl| (SHORTEST_TTL..=LONGEST_TTL).contains(ttl));
         let found = printable::line(text, 40);
-        let ttl = ttl.ok_or_else(|| format!("review.ttl: want 10s to 2160h, such as 120h, found \"{found}\""))?;
+        let ttl = ttl.ok_or_else(|| format!("review.ttl: expected 10s to 2160h, such as 120h, found \"{found}\""))?;
         let sleep_after = review.sleep_after.unwrap_or_else(|| DEFAULT_SLEEP_AFTER.into());
         validate::sleep(&Sleep { after: Some(sleep_after.clone()), resuming: None })
             .map_err(|fault| fault.replacen("after", "review.sleepAfter", 1))?;
@@ -66,7 +66,7 @@ impl Limits {
         let access = if asked.is_more_open_than(of_parent) { of_parent } else { asked };
         if access != Access::Public && !config.edge.sign_in {
             let cure = "make previews public, or install with console.database.enabled=true";
-            return Err(format!("review.access: nobody can sign in, since the console has no database: {cure}"));
+            return Err(format!("review.access: sign-in requires a database for the console: {cure}"));
         }
         let is_internal = spec.exposure == Some(Exposure::Internal);
         Ok(Self { max: max.unsigned_abs().min(config.max_previews), ttl, access, is_internal, sleep_after })
@@ -82,8 +82,8 @@ pub fn check(spec: &AppSpec, config: &Config) -> Result<(), String> {
     let (asked, most) = (spec.review.as_ref().and_then(|review| review.max).unwrap_or(1), config.max_previews);
     let cure = "an administrator can raise the value apps.previews.max";
     match most {
-        0 => Err(format!("this installation allows no previews: {cure}")),
-        _ if asked.unsigned_abs() > most => Err(format!("review.max: want at most {most}, found {asked}: {cure}")),
+        0 => Err(format!("previews are disabled in this installation: {cure}")),
+        _ if asked.unsigned_abs() > most => Err(format!("review.max: expected at most {most}, found {asked}: {cure}")),
         _ => Ok(()),
     }
 }

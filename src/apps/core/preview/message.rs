@@ -50,7 +50,7 @@ impl Message {
     fn ended(&self) -> Option<Notice> {
         let last = self.notice.clone()?;
         let state = if last.state == Progress::Pending { Progress::Cancelled } else { last.state };
-        Some(Notice { state, description: "There is no preview any more".into(), url: None, ..last })
+        Some(Notice { state, description: "The preview was removed".into(), url: None, ..last })
     }
 }
 
@@ -71,7 +71,7 @@ pub(super) fn of(
     let commit = format!("`{}`", head.get(..7).unwrap_or(head));
     let live = app.and_then(|app| app.status.as_ref()).filter(|status| status.live_release.is_some());
     let url = live.and_then(|status| status.url.as_deref()).filter(|url| url.starts_with("https://"));
-    let earlier = url.map(|url| format!("\n\nIts last good release runs at <{url}>.")).unwrap_or_default();
+    let earlier = url.map(|url| format!("\n\nThe last successful release is running at <{url}>.")).unwrap_or_default();
     let approve = format!("`bko-install app previews approve {number} --commit {head} -a {parent}`");
     let reached = app.and_then(|app| progress(app, head));
     let (state, build) = reached.unwrap_or((Progress::Pending, None));
@@ -79,7 +79,7 @@ pub(super) fn of(
     let seen = app.and_then(|app| app.status.as_ref()?.rehearsal.as_ref());
     let is_stopped = report.and(seen).is_some_and(|seen| seen.phase == RehearsalPhase::Failed);
     let log = build.and_then(|build| connection::build_url(config, &name, build));
-    let link = log.as_ref().map(|log| format!(" [See its build]({log}).")).unwrap_or_default();
+    let link = log.as_ref().map(|log| format!(" [View the build log]({log}).")).unwrap_or_default();
     let notice = |state, description: &str| Notice {
         commit: head.clone(),
         name: connection::status_name(&format!("{parent}/preview")),
@@ -94,38 +94,44 @@ pub(super) fn of(
         }
         (PreviewState::Active, _) if is_held => {
             let accept = format!("bko-install app rehearsals accept r{} -a {name}", seen.map_or(0, |it| it.number));
-            let text = format!("{commit} is held by its rehearsal. `{accept}` lets it go on.{link}{earlier}");
-            (text, Some(notice(Progress::Pending, "The rehearsal waits for the acceptance of a member")))
+            let text =
+                format!("{commit} is on hold because of its rehearsal. Run `{accept}` to continue.{link}{earlier}");
+            (text, Some(notice(Progress::Pending, "Waiting for a project member to accept the rehearsal")))
         }
         (PreviewState::Active, Progress::Failure) if is_stopped => (
-            format!("{commit} has failed its rehearsal. `bko-install app info -a {name}` says more.{link}{earlier}"),
-            Some(notice(Progress::Failure, "The rehearsal has failed")),
+            format!("{commit} failed its rehearsal. Run `bko-install app info -a {name}` for details.{link}{earlier}"),
+            Some(notice(Progress::Failure, "The rehearsal failed")),
         ),
         (PreviewState::Active, Progress::Failure) => (
-            format!("{commit} has failed. `bko-install app info -a {name}` says why.{link}{earlier}"),
-            Some(notice(Progress::Failure, "The preview has failed")),
+            format!("{commit} failed to deploy. Run `bko-install app info -a {name}` to see why.{link}{earlier}"),
+            Some(notice(Progress::Failure, "The preview failed to deploy")),
         ),
         (PreviewState::Active, _) => (
             format!("{commit} is being deployed.{link}{earlier}"),
             Some(notice(Progress::Pending, "The preview is being deployed")),
         ),
         (PreviewState::Blocked, _) => (
-            format!("{commit} cannot be deployed. `bko-install app previews -a {parent}` says why.{earlier}"),
+            format!("{commit} cannot be deployed. Run `bko-install app previews -a {parent}` to see why.{earlier}"),
             Some(notice(Progress::Failure, "The preview cannot be deployed")),
         ),
         (PreviewState::WaitingForApproval, _) => {
-            let how = format!("A member of the project who has read it runs {approve}.");
-            let text = format!("{commit} is of a fork, and waits for approval. {how}{earlier}");
-            (text, Some(notice(Progress::Pending, "The preview waits for the approval of a member")))
+            let how = format!("After reviewing it, a project member can run {approve}.");
+            let text = format!("{commit} comes from a fork and needs approval. {how}{earlier}");
+            (text, Some(notice(Progress::Pending, "Waiting for a project member to approve the preview")))
         }
         (PreviewState::WaitingForRoom, _) => {
-            (format!("{commit} waits for room, since the app has as many previews as it may."), None)
+            (format!("{commit} is queued, because the app has reached its limit of previews."), None)
         }
         (PreviewState::Expired, _) => {
-            let how = format!("A push brings it back, and so does {approve}.");
-            (format!("there was no new commit for too long, so any preview was removed with its data. {how}"), ended)
+            let how = format!("To recreate it, push a commit or run {approve}.");
+            (
+                format!("the pull request was inactive for too long, so any preview was removed with its data. {how}"),
+                ended,
+            )
         }
-        (PreviewState::Unchanged, _) => (format!("there is none, since {commit} changes no path of this app."), None),
+        (PreviewState::Unchanged, _) => {
+            (format!("no preview was created, because {commit} does not change this app's files."), None)
+        }
         (PreviewState::Closed, _) => (REMOVED.into(), ended),
     };
     // Until a commit has its build, the latest is that of the commit before it.

@@ -304,11 +304,12 @@ impl<'a> Pass<'a> {
             request.state = if request.state == Active { WaitingForRoom } else { request.state };
         } else if self.leaving.contains(&number) {
             *room -= 1;
-            request.message = Some("its earlier preview is still being deleted".into());
+            request.message = Some("the previous preview of this pull request is still being deleted".into());
             self.again(WHILE_LEAVING);
         } else if !has_project && is_taken()? {
-            let cure = "destroy that with its data, or open the pull request anew";
-            request.message = Some(format!("its name {} is that of another project: {cure}", preview.name));
+            let cure = "destroy that project with its data, or open a new pull request";
+            request.message =
+                Some(format!("the preview's name {} is already used by another project: {cure}", preview.name));
             request.state = Blocked;
         } else {
             *room -= 1;

@@ -144,7 +144,7 @@ fn a_comment_has_the_report_of_its_own_commit_and_no_earlier_one() {
     world.observed.reports.insert("app-shop-pr-7".into(), "REPORT".into());
     for (phase, reason, verdict, words, state) in [
         ("Pending", "WaitingForAcceptance", "Held", "rehearsals accept r2 -a shop-pr-7`", Progress::Pending),
-        ("Failed", "RehearsalFailed", "Failed", "has failed its rehearsal", Progress::Failure),
+        ("Failed", "RehearsalFailed", "Failed", "failed its rehearsal", Progress::Failure),
         ("Running", "Running", "Passed", "is ready", Progress::Success),
         ("Building", "Building", "Passed", "is being deployed", Progress::Pending),
     ] {
@@ -214,7 +214,7 @@ fn a_silent_forge_removes_nothing_and_a_wrong_setting_only_what_is_closed() {
     world.open = Ok(vec![Request { number: 1, ..Request::default() }]);
     world.parent().spec.review.as_mut().unwrap().ttl = Some("5".into());
     assert_eq!(world.settle(), ["shop-pr-1 a"]);
-    assert!(world.plan().status.unwrap().problem.unwrap().starts_with("review.ttl: want 10s to 2160h"));
+    assert!(world.plan().status.unwrap().problem.unwrap().starts_with("review.ttl: expected 10s to 2160h"));
     world.close(1);
     assert_eq!(world.settle(), NONE);
     assert!(world.comment(1).contains("was removed"));
@@ -280,7 +280,7 @@ fn a_preview_keeps_its_place_and_the_newest_request_gets_the_next() {
         world.settle();
     }
     assert_eq!(world.settle(), ["shop-pr-1 a", "shop-pr-2 a"]);
-    assert!(world.comment(3).contains("waits for room"));
+    assert!(world.comment(3).contains("is queued"));
     world.close(1);
     assert_eq!(world.settle(), ["shop-pr-2 a", "shop-pr-4 a"]);
     world.config.max_previews = 1;
@@ -355,12 +355,12 @@ fn a_name_fits_and_tells_long_parents_apart() {
 #[test]
 fn each_wrong_setting_is_named() {
     for (review, want) in [
-        (json!({"max": 0}), "review.max: want at least 1"),
-        (json!({"max": 21}), "review.max: want at most 20"),
-        (json!({"ttl": "1y"}), "review.ttl: want"),
-        (json!({"sleepAfter": "1s"}), "review.sleepAfter: want 10s"),
-        (json!({"inherit": ["KEY"]}), "review.inherit: previews get no config var"),
-        (json!({"addons": "shared"}), "review.addons: want fresh"),
+        (json!({"max": 0}), "review.max: expected at least 1"),
+        (json!({"max": 21}), "review.max: expected at most 20"),
+        (json!({"ttl": "1y"}), "review.ttl: expected"),
+        (json!({"sleepAfter": "1s"}), "review.sleepAfter: expected 10s"),
+        (json!({"inherit": ["KEY"]}), "review.inherit: previews cannot inherit config vars"),
+        (json!({"addons": "shared"}), "review.addons: expected fresh"),
         (json!({"env": [{"name": "PORT"}]}), "review.env: PORT is set"),
     ] {
         let said = check(&shop(json!({"review": review})).spec, &config()).unwrap_err();

@@ -139,7 +139,7 @@ fn an_image_whose_source_closes_its_app_goes_to_no_open_one() {
         let mut release = staged(&json!({}), json!({}), &json!({}));
         release.image.declared = bko_base::json::from_value(&json!({"file": "shpyrd.yaml", key: value})).unwrap();
         let said = promote(&release, &json!({}), &mut app(json!({}))).unwrap_err().error;
-        assert!(said.contains(&format!("says \"{key}: {value}\", and shop is ")), "{said}");
+        assert!(said.contains(&format!("sets \"{key}: {value}\", but shop is ")), "{said}");
         let mut closed = app(json!({key: value}));
         promote(&release, &json!({}), &mut closed).unwrap();
         assert_eq!(completed(&closed, described(&json!({}))).declared, release.image.declared);

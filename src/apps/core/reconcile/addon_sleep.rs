@@ -20,7 +20,7 @@ pub(super) fn decide(pass: &mut Pass<'_>) -> Step {
     let mut addons = pass.observed.answers.addons.iter().flatten();
     let has_servers = addons.any(|(kind, all)| kind.has_server() && !all.is_empty());
     if pass.preview.is_some() && has_servers && is_unused(pass)? {
-        let message = "the preview's databases sleep until a request, a release or a command needs them";
+        let message = "the preview's databases are asleep until a request, a release or a command needs them";
         condition::set(&mut pass.status.conditions, condition::new(IDLE, true, IDLE, message, None, pass.now));
     } else {
         pass.status.conditions.retain(|condition| condition.type_ != IDLE);
@@ -67,7 +67,7 @@ pub(super) fn awaited(pass: &mut Pass<'_>, release: Option<&Release>) -> Step<Op
             return ask(Question::Addons);
         }
         let why = match bindings::addon(pass, binding) {
-            Some(addon) if sleep::is_idle(pass.app) || sleep::is_sleeping(&addon.status) => "its server wakes",
+            Some(addon) if sleep::is_idle(pass.app) || sleep::is_sleeping(&addon.status) => "the add-on is waking up",
             Some(addon) if is_starting(pass, addon) => bindings::why_not_ready(addon),
             _ => continue,
         };

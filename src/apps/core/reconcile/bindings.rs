@@ -134,7 +134,7 @@ fn released(pass: &Pass<'_>, binding: &Binding) -> Option<Values> {
 }
 
 pub(super) fn why_not_ready(addon: &Addon) -> &str {
-    condition::find(&addon.status.conditions, READY).map_or("it is about to be set up", |ready| &ready.message)
+    condition::find(&addon.status.conditions, READY).map_or("the add-on is about to be set up", |ready| &ready.message)
 }
 
 fn obstacle(pass: &Pass<'_>, binding: &Binding) -> State {
@@ -147,12 +147,12 @@ fn obstacle(pass: &Pass<'_>, binding: &Binding) -> State {
     };
     let Some(addon) = addon(pass, binding).filter(|addon| addon.metadata.deletion_timestamp.is_none()) else {
         let what = if addon(pass, binding).is_some() { "is being deleted" } else { "does not exist" };
-        return failed("AddonMissing", what.into(), format!("make it with `app {verb} create {name}`"));
+        return failed("AddonMissing", what.into(), format!("create it with `app {verb} create {name}`"));
     };
     let (ready, phase) = (condition::find(&addon.status.conditions, READY), addon.status.phase.as_deref());
-    let why = if is_ready(addon) { "its Secret is missing, or lacks a key" } else { why_not_ready(addon) };
+    let why = if is_ready(addon) { "the add-on's Secret is missing or incomplete" } else { why_not_ready(addon) };
     let since = ready.map(|ready| &ready.last_transition_time).or(addon.metadata.creation_timestamp.as_ref());
-    let (limit, cure) = (pass.rollout_deadline(), format!("mend it (see `app {verb} info {name}`)"));
+    let (limit, cure) = (pass.rollout_deadline(), format!("fix it (see `app {verb} info {name}`)"));
     match phase {
         Some("Failed") => failed("AddonFailed", format!("has failed ({why})"), cure),
         // A restore takes as long as its data needs.
@@ -169,6 +169,6 @@ mod tests {
 
     #[test]
     fn an_addon_without_a_status_is_explained_in_plain_words() {
-        assert_eq!(why_not_ready(&Addon::default()), "it is about to be set up");
+        assert_eq!(why_not_ready(&Addon::default()), "the add-on is about to be set up");
     }
 }

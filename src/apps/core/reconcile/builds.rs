@@ -11,23 +11,23 @@ use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, Stop, ask};
 use super::releases::JOBS;
 use super::{
-    Question, Unavailable, Write, environment, images, quota, rollout, source_file, stalled_build, standby, status,
-    stores, support,
+    Question, Unavailable, Write, environment, images, quota, source_file, stalled_build, standby, status, stores,
+    support,
 };
 use crate::api::{Build, BuildFailure, BuildPhase, BuildStatus, Image, Strategy};
 use crate::job::{CONTAINER, REPORT_PIECES, Report};
 use crate::rehearsal_request::{RehearsalRequest, is_rehearsal_build};
 use crate::validate::Problem;
-use crate::{fork, image, project, render};
+use crate::{fork, image, project, render, scheduler};
 
 /// How long after its timeout a build ends whatever its Job does, in seconds.
 const OVERTIME: i64 = 120;
 /// Seconds in which a new build may wait only because the queue does not show it yet.
 const UNSEEN: i64 = 2;
 /// Trying again would end the same way, and neither an app's size nor the farm's is that limit.
-const OUT_OF_MEMORY: &str = "its pod ran out of memory (OOMKilled). That pod only fetches the source and hands it to \
-    the farm, and its limit is fixed: leave files out of the source, or build the image elsewhere and deploy it with \
-    `bko-install app deploy --image`";
+const OUT_OF_MEMORY: &str = "the build pod ran out of memory (OOMKilled). That pod only fetches the source and sends it to the build farm, \
+     and its limit is fixed: exclude files from the source, or build the image elsewhere and deploy it with \
+     `bko-install app deploy --image`";
 
 /// Records a build that the status does not know yet, so that its number is never used again.
 pub(super) fn count(pass: &mut Pass<'_>) -> Step {
@@ -54,10 +54,14 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
         let is_cancelled = cancel::names_build(pass, build.spec.number);
         let (phase, message) = match build.phase() {
             phase if phase.has_ended() => continue,
-            _ if is_cancelled => (BuildPhase::Superseded, "it was cancelled".into()),
-            BuildPhase::Queued if newer > 0 => (BuildPhase::Superseded, "a newer build came while it waited".into()),
-            _ if is_overtaken(pass, build) => (BuildPhase::Superseded, "a newer deploy has ended it".into()),
-            _ if is_abandoned(pass, build) => (BuildPhase::Superseded, "its rehearsal is no longer asked for".into()),
+            _ if is_cancelled => (BuildPhase::Superseded, "the build was cancelled".into()),
+            BuildPhase::Queued if newer > 0 => {
+                (BuildPhase::Superseded, "a newer build replaced this one in the queue".into())
+            }
+            _ if is_overtaken(pass, build) => (BuildPhase::Superseded, "a newer deploy cancelled this build".into()),
+            _ if is_abandoned(pass, build) => {
+                (BuildPhase::Superseded, "the build's rehearsal is no longer requested".into())
+            }
             BuildPhase::Queued if busy.is_some() || !has_turn(pass)? => {
                 (BuildPhase::Queued, in_its_way(pass, build, busy))
             }
@@ -120,12 +124,12 @@ fn is_abandoned(pass: &Pass<'_>, build: &Build) -> bool {
 
 fn in_its_way(pass: &Pass<'_>, build: &Build, busy: Option<u32>) -> String {
     match busy {
-        Some(number) => format!("it waits for build {number} to end"),
+        Some(number) => format!("queued behind build {number}"),
         None if pass.age(build.metadata.creation_timestamp.as_ref()) < UNSEEN => String::new(),
         None => {
             let ahead = pass.builds_ahead.unwrap_or("builds of other apps");
             let order = if pass.preview.is_some() { ", and previews build last" } else { "" };
-            format!("it waits behind {ahead}; {} may run at once{order}", pass.config.max_builds)
+            format!("queued behind {ahead}; only {} can run at a time{order}", pass.config.max_builds)
         }
     }
 }
@@ -142,11 +146,11 @@ fn startable(pass: &Pass<'_>, build: &Build) -> Result<(), Problem> {
     // A build that reads its settings from the source learns only there which secrets it needs.
     let mut needed = spec.settings.secrets.iter().filter(|_| build.settings_folder().is_none());
     if let Some(name) = needed.find(|name| !config.contains_key(*name)) {
-        let message = format!("build.secrets names {name}, which is no config var: set it, and deploy again");
+        let message = format!("build.secrets lists {name}, but that config var is not set: set it, and deploy again");
         return Err(Problem::new("SecretMissing", message));
     }
     if let Some(name) = spec.pull_secret.iter().find(|name| pass.secret_text(name, support::DOCKER_CONFIG).is_none()) {
-        let message = format!("imagePullSecret: there is no Secret \"{name}\" with a Docker configuration");
+        let message = format!("imagePullSecret: the Secret \"{name}\" does not exist or has no Docker configuration");
         return Err(Problem::new("SecretMissing", message));
     }
     quota::check_build(pass)
@@ -165,7 +169,12 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
     }
     let timeout = render::build_timeout(build);
     let is_overdue = pass.age(status.started_at.as_ref()) > i64::from(timeout) + OVERTIME;
-    let late = || Problem::new("BuildTimeout", format!("it did not end within {timeout} s; build.timeout allows more"));
+    let late = || {
+        Problem::new(
+            "BuildTimeout",
+            format!("the build timed out after {timeout} s; raise build.timeout to allow more time"),
+        )
+    };
     let job = pass.job_of(&build.metadata);
     if let Some((job, end)) = job.and_then(|job| Some((job, job::end(job)?))) {
         if end.failure.is_some_and(|failure| failure.starts_with("DeadlineExceeded")) {
@@ -188,8 +197,10 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
     let pods = job::pods(job, pass.pods()?);
     if let Some(trouble) = job::obstacle(&pods) {
         let message = match trouble.why {
-            Why::Unschedulable => format!("no node takes its pod: {}", rollout::verdict(&trouble.detail)),
-            _ => format!("its pod cannot start: {}", trouble.describe()),
+            Why::Unschedulable => {
+                format!("the build pod {}", scheduler::explain(pods.first().copied(), &trouble.detail))
+            }
+            _ => format!("the build pod cannot start: {}", trouble.describe()),
         };
         if trouble.is_fatal() && pass.age(job.metadata.creation_timestamp.as_ref()) > 3 * OBSTACLE_TIMEOUT {
             return Ok(fail(status, Problem::new("BuildFailed", message)));
@@ -237,10 +248,10 @@ fn ended(
     status.source_file = report.file.as_ref().map(|file| json::to_value(file).to_string());
     match (&report.file, &report.digest) {
         (Some(file), None) => {
-            return Ok((BuildPhase::Superseded, format!("{} asks for other build settings", file.place)));
+            return Ok((BuildPhase::Superseded, format!("{} requires different build settings", file.place)));
         }
         (None, _) if report.has_file => {
-            let why = "its log, which has the settings of shpyrd.yaml, cannot be read: deploy again";
+            let why = "cannot read the build log, which contains the settings of shpyrd.yaml: deploy again";
             return Ok(fail(status, Problem::new("BuildFailed", why)));
         }
         _ => {}
@@ -258,7 +269,7 @@ fn ended(
     let checked = match found {
         Ok(found) => image::check(&found, &pass.observed.architectures).map(|()| found),
         Err(Unavailable::Missing(why)) => {
-            Err(Problem::new("ImageNotFound", format!("the image that it pushed: {why}")))
+            Err(Problem::new("ImageNotFound", format!("cannot find the image that the build pushed: {why}")))
         }
         Err(Unavailable::Away(why)) if is_overdue => Err(Problem::new("RegistryUnavailable", why)),
         Err(Unavailable::Away(why)) => return Ok((BuildPhase::Pushing, why)),
@@ -274,12 +285,12 @@ fn ended(
 
 /// Why a pod has told no result, and what to do.
 fn without_result(exit: Option<&ContainerStateTerminated>) -> String {
-    let how = match exit.map(|exit| (exit.exit_code, exit.reason.as_deref().unwrap_or("no reason"))) {
+    let how = match exit.map(|exit| (exit.exit_code, exit.reason.as_deref().unwrap_or("unknown reason"))) {
         Some((_, "OOMKilled")) => return OUT_OF_MEMORY.into(),
-        Some((code, reason)) => format!("ended with code {code} ({reason})"),
-        None => "is gone".into(),
+        Some((code, reason)) => format!("exited with code {code} ({reason})"),
+        None => "disappeared".into(),
     };
-    format!("its pod {how} before it told a result: deploy again")
+    format!("the build pod {how} before it reported a result: deploy again")
 }
 
 /// The pod that has ended last. One that was evicted before it may still be listed, and has no report in its log.
@@ -352,8 +363,11 @@ mod tests {
             let exit = ContainerStateTerminated { exit_code: 137, reason: Some(reason.into()), ..Default::default() };
             without_result(Some(&exit))
         };
-        assert!(told("OOMKilled").contains("leave files out") && !told("OOMKilled").contains("deploy again"));
-        assert_eq!(told("Error"), "its pod ended with code 137 (Error) before it told a result: deploy again");
+        assert!(told("OOMKilled").contains("exclude files") && !told("OOMKilled").contains("deploy again"));
+        assert_eq!(
+            told("Error"),
+            "the build pod exited with code 137 (Error) before it reported a result: deploy again"
+        );
     }
 
     #[test]

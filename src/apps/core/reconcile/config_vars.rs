@@ -19,7 +19,7 @@ use crate::validate::config_vars::names;
 const NAMED: usize = 25;
 const DESCRIBED: usize = 6;
 /// The end of a deploy's hint about missing config vars.
-pub(super) const GOES_ON: &str = "the deploy then goes on by itself";
+pub(super) const GOES_ON: &str = "the deploy then continues automatically";
 
 /// Variables that the App needs, and that nothing gives it.
 pub(super) struct Missing {
@@ -51,7 +51,7 @@ pub(super) fn missing(pass: &Pass<'_>, wanted: &Environment, then: &str) -> Opti
         }
         let parts = need.from.iter().filter(|_| !exists(name)).flat_map(|from| names(from));
         for part in parts.filter(|part| !exists(part) && !address.contains_key(*part)) {
-            lacking.entry(part).or_insert_with(|| Some(format!("{name} is made of it")));
+            lacking.entry(part).or_insert_with(|| Some(format!("used by {name}")));
         }
     }
     lacking.retain(|name, _| !needs.get(*name).is_some_and(|need| need.generate));
@@ -92,10 +92,10 @@ pub(super) fn unfilled(pass: &Pass<'_>, spec: &ReleaseSpec, environment: &Enviro
     let required =
         pass.app.spec.config.iter().filter(|(name, need)| is_current && need.required && bucket(name).is_some());
     let (name, whole) = parts.chain(required.map(|(name, _)| (name.as_str(), None))).find(|(name, _)| lacks(name))?;
-    let about = whole.map(|whole| format!("{whole} is made of it"));
+    let about = whole.map(|whole| format!("used by {whole}"));
     let Some(bucket) = bucket(name) else { return Some(refusal(pass.name, &BTreeMap::from([(name, about)]), then)) };
     let about = about.map(|about| format!(" ({about})")).unwrap_or_default();
-    let message = format!("the app needs {name}{about}, which {bucket} gives only while it serves browsers");
+    let message = format!("the app needs {name}{about}, which {bucket} provides only when browser access is on");
     let hint = format!("run `bko-install app bucket update {} --browsers -a {}`", bucket.name, pass.name);
     Some(State { hint: Some(hint), ..State::new(AppPhase::Failed, "MissingConfig", message) })
 }

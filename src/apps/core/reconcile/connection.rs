@@ -14,7 +14,7 @@ use crate::connection::{self, Repository, SOURCE};
 const WHILE_CHECKED: (u64, i64) = (15, 3600);
 /// Seconds between two tries at a rate limit. They send no request until the limit ends.
 const RATE_LIMIT_INTERVAL: u64 = 15;
-const NO_TOKEN: &str = "the project has no token for the forge: run `bko-install app connect URL` again";
+const NO_TOKEN: &str = "the project has no token for the Git host: run `bko-install app connect URL` again";
 
 /// Begins the status of the connection. What a pass does not get to stays as it was.
 pub(super) fn observe(pass: &mut Pass<'_>) {
@@ -25,7 +25,7 @@ pub(super) fn observe(pass: &mut Pass<'_>) {
     let trouble = repository(pass).map_or_else(|| Some(NO_TOKEN.into()), |_| pass.observed.forge_trouble.clone());
     pass.status.connection.get_or_insert_default().trouble = trouble;
     if !connection::follows(pass.app) {
-        pause(pass, "pushes do not deploy the app");
+        pause(pass, "automatic deploys are paused");
     }
 }
 
@@ -73,13 +73,13 @@ pub(super) fn choose(pass: &mut Pass<'_>, built: Option<&str>, head: String) -> 
     if let Some(Err(cause @ Unavailable::Away(why))) = &pass.observed.answers.changed
         && cause.is_rate_limit()
     {
-        let message = format!("commit {head:.7} cannot be compared yet: {why}");
+        let message = format!("cannot list the changes of commit {head:.7} yet: {why}");
         tell_unknown(pass, message);
         pass.again(RATE_LIMIT_INTERVAL);
         return Ok(built.into());
     }
     if !is_changed(pass, built, &head)? {
-        tell(pass, Some(&head), HeadState::Unchanged, Some("it changes no path of the app".into()));
+        tell(pass, Some(&head), HeadState::Unchanged, Some("the commit does not change the app's files".into()));
         pass.status.connection.get_or_insert_default().unchanged_from = Some(built.into());
         return Ok(built.into());
     }
@@ -122,7 +122,7 @@ fn obstacle(pass: &Pass<'_>, connection: &Connection, head: &str) -> Step<Option
     if !connection.wait_for_checks {
         return Ok(None);
     }
-    let unread = |why: &str| Ok(Some((HeadState::WaitingForChecks, format!("its checks cannot be read: {why}"))));
+    let unread = |why: &str| Ok(Some((HeadState::WaitingForChecks, format!("cannot read the commit's checks: {why}"))));
     match (repository(pass), &pass.observed.answers.checks) {
         (None, _) => unread(NO_TOKEN),
         (_, Some(Ok(checks))) => Ok(connection::obstacle(connection, checks)),

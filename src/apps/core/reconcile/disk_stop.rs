@@ -49,7 +49,7 @@ fn resume(pass: &mut Pass<'_>) -> Step {
         return Ok(());
     }
     pass.status.rolling_since = Some(Time(pass.now));
-    status::note(pass, State::new(AppPhase::Deploying, "Deploying", "the app starts again"));
+    status::note(pass, State::new(AppPhase::Deploying, "Deploying", "the app is starting again"));
     Err(Stop::Commit)
 }
 

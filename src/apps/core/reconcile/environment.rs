@@ -145,13 +145,13 @@ impl Environment {
 
     pub(super) fn check(&self) -> Result<(), Problem> {
         let wrong =
-            |fault| Problem::new("InvalidVariable", format!("config vars: {fault}; `app config unset` removes it"));
+            |fault| Problem::new("InvalidVariable", format!("config vars: {fault}; remove it with `app config unset`"));
         self.config.iter().try_for_each(|name| validate::variable(name)).map_err(wrong)?;
         let mut all = self.all.iter().map(|(name, value)| (name.as_str(), value.0.as_slice()));
         if let Some((name, _)) = all.clone().find(|(_, value)| value.contains(&0) || str::from_utf8(value).is_err()) {
-            return Err(wrong(format!("the value of {name} is not text")));
+            return Err(wrong(format!("the value of {name} is not valid UTF-8 text")));
         }
-        let too_many = |fault| format!("{fault}; remove some of the config vars, or of env");
+        let too_many = |fault| format!("{fault}; remove some config vars or entries of env");
         validate::Total::of(all.clone()).check().map_err(|fault| Problem::new("InvalidVariable", too_many(fault)))?;
         all.try_for_each(|(name, value)| {
             validate::value(name, value).map_err(|fault| match self.config.iter().any(|own| own == name) {

@@ -40,8 +40,8 @@ fn asks_for_other_data(pass: &Pass<'_>) -> bool {
 pub(super) fn explain(pass: &Pass<'_>, state: State) -> State {
     let Some(number) = pass.status.target_release.filter(|it| is_blocked(pass, Some(*it))) else { return state };
     let why = format!(
-        "the app stays down, since v{number} from the archive may use outdated data: deploy a fix, or start it anyway \
-         with `bko-install app rollback {number}`"
+        "the app was not started, because the restored release v{number} may use outdated data: deploy a fix, \
+             or start it anyway with `bko-install app rollback {number}`"
     );
     match state.phase {
         AppPhase::Failed => State { message: format!("{}; {why}", state.message), ..state },

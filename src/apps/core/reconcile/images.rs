@@ -75,7 +75,7 @@ pub(super) fn look_up(pass: &Pass<'_>, reference: &str, secret: Option<&String>)
     // A node that has another project's image would run it without asking the registry.
     let path = reference.strip_prefix(REGISTRY).and_then(|rest| rest.strip_prefix('/')?.split([':', '@']).next());
     if path.is_some_and(|path| !User::Pull(pass.id.clone()).may("pull", path)) {
-        return Ok(Err(Unavailable::Missing("it belongs to another project".into())));
+        return Ok(Err(Unavailable::Missing("the image belongs to another project".into())));
     }
     inspect(pass, reference, secret)
 }
@@ -105,7 +105,7 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
     let request = request(pass);
     match (&pass.app.spec.source, &pass.app.spec.image) {
         _ if released == rolled_back(pass) => {
-            connection::pause(pass, "pushes do not deploy the app after its rollback");
+            connection::pause(pass, "automatic deploys are paused after a rollback");
             Ok(Answer::Released)
         }
         (Some(source), _) => built(pass, source, request, released),
@@ -251,7 +251,7 @@ pub(super) fn without_image(build: &Build) -> State {
     if !build.phase().has_ended() {
         return under_way(number, build.phase(), ready.map_or("", |ready| &ready.message));
     }
-    let (reason, why) = ready.map_or(("BuildFailed", "it has no image"), |one| (&one.reason, &one.message));
+    let (reason, why) = ready.map_or(("BuildFailed", "the build produced no image"), |one| (&one.reason, &one.message));
     State::new(AppPhase::Failed, reason, Subject::Build(number).message(why))
 }
 

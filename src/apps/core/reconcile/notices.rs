@@ -42,26 +42,26 @@ fn fate(pass: &Pass<'_>, build: &Build, newer: usize) -> Option<(Progress, &'sta
     let phase = pass.status.phase.unwrap_or_default();
     let may_be_pruned = pass.releases.first().is_some_and(|it| it.spec.number > 1 && it.spec.build > number);
     Some(match (build.phase(), own.last()) {
-        (BuildPhase::Failed, _) => (Progress::Failure, "has failed"),
-        (phase, _) if !phase.has_ended() => (Progress::Pending, "is under way"),
+        (BuildPhase::Failed, _) => (Progress::Failure, "failed"),
+        (phase, _) if !phase.has_ended() => (Progress::Pending, "is in progress"),
         _ if own.iter().find(|release| was_live(release)).is_some_and(|first| rehearsals::is_needed(first)) => {
             (Progress::Success, "was rehearsed, and is deployed")
         }
         _ if own.iter().any(was_live) => (Progress::Success, "is deployed"),
         (_, Some(release)) if release.phase().is_under_way() => (Progress::Pending, under_way(pass, release)),
-        (_, Some(release)) if has_failed_its_rehearsal(release) => (Progress::Failure, "has failed its rehearsal"),
+        (_, Some(release)) if has_failed_its_rehearsal(release) => (Progress::Failure, "failed its rehearsal"),
         (_, Some(release)) if release.phase() != ReleasePhase::Superseded => {
-            (Progress::Failure, "has succeeded, but its release has failed")
+            (Progress::Failure, "succeeded, but its release failed")
         }
         (BuildPhase::Succeeded, None) if newer == 0 && phase == AppPhase::Failed => {
-            (Progress::Failure, "has succeeded, but cannot be released")
+            (Progress::Failure, "succeeded, but cannot be released")
         }
         (BuildPhase::Succeeded, None) if newer == 0 && phase == AppPhase::Pending => {
-            (Progress::Pending, "waits for its release")
+            (Progress::Pending, "is waiting to be released")
         }
         // Releases go from the oldest on, so its own may have gone unless an older one is left.
         (BuildPhase::Succeeded, None) if may_be_pruned => return None,
-        _ => (Progress::Cancelled, "was cancelled or overtaken"),
+        _ => (Progress::Cancelled, "was cancelled or superseded"),
     })
 }
 
@@ -69,7 +69,7 @@ fn under_way(pass: &Pass<'_>, release: &Release) -> &'static str {
     let seen = pass.status.rehearsal.as_ref().filter(|seen| seen.release == release.spec.number);
     match seen.filter(|seen| seen.accepted_by.is_none()).map(|seen| seen.phase) {
         Some(RehearsalPhase::Pending | RehearsalPhase::Running) => "is being rehearsed",
-        Some(RehearsalPhase::Held) => "is held by its rehearsal, until a member accepts that",
+        Some(RehearsalPhase::Held) => "is on hold until a project member accepts its rehearsal",
         _ => "is being released",
     }
 }

@@ -51,8 +51,8 @@ pub(super) fn as_exposed<'a>(pass: &Pass<'a>) -> Cow<'a, App> {
 pub(super) fn check_build(pass: &Pass<'_>, number: u32, image: &Image) -> Result<(), Problem> {
     let Some(excess) = excess(pass, image) else { return Ok(()) };
     let message = format!(
-        "build {number} is not released, since its {excess}, and the deploy then goes on by itself. To leave the app \
-         as it is, change that file and deploy again"
+        "build {number} is not released, because its {excess}, and the deploy then continues automatically. To \
+             leave the app as it is, change that file and deploy again"
     );
     Err(Problem::new("AccessTooOpen", message))
 }
@@ -62,7 +62,7 @@ pub(super) fn check_rollback(pass: &Pass<'_>, number: u32, image: &Image) -> Res
     let live = pass.release(pass.status.live_release).map(|live| live.spec.app_image().least_access());
     let is_stricter = live.unwrap_or_default().is_more_open_than(image.least_access());
     let Some(excess) = excess(pass, image).filter(|_| is_stricter) else { return Ok(()) };
-    Err(format!("v{number} may not run, since its {excess}, and you can then roll back"))
+    Err(format!("v{number} is not allowed to run, because its {excess}, and you can then roll back"))
 }
 
 fn excess(pass: &Pass<'_>, image: &Image) -> Option<String> {
@@ -70,8 +70,8 @@ fn excess(pass: &Pass<'_>, image: &Image) -> Option<String> {
     let file = &image.declared.as_ref().filter(|_| present.is_more_open_than(least))?.file;
     let (present, least, app) = (present.as_str(), least.as_str(), pass.name);
     Some(format!(
-        "{file} says \"access: {least}\" and the app is {present}: an admin closes it with \
-         `bko-install app access {least} -a {app}` or in the App's spec.access"
+        "{file} sets \"access: {least}\" but the app is {present}: an admin can restrict it with `bko-install \
+             app access {least} -a {app}` or in the App's spec.access"
     ))
 }
 
@@ -84,8 +84,9 @@ pub(super) fn check_first(pass: &Pass<'_>) -> Result<(), Problem> {
     }
     let (default, app) = (default.as_str(), pass.name);
     let message = format!(
-        "new apps of this installation are {default}, and this App does not say who may open it: an admin chooses with \
-         `bko-install app access {default} -a {app}` or in the App's spec.access, and the deploy then goes on by itself"
+        "new apps in this installation are {default}, and this App does not set its access: an admin must set \
+             it with `bko-install app access {default} -a {app}` or in the App's spec.access, and the deploy then \
+             continues automatically"
     );
     Err(Problem::new("AccessNotChosen", message))
 }

@@ -59,7 +59,7 @@ pub fn plan_within(
         return Ok(refused(app, "InvalidSpec", &fault, now));
     }
     if app.metadata.namespace != Some(project::namespace(name)) {
-        let message = format!("an App lives in the namespace app-{name}: run `bko-install app create {name}`");
+        let message = format!("this App must be in the namespace app-{name}: run `bko-install app create {name}`");
         return Ok(refused(app, "InvalidSpec", &message, now));
     }
     if let Some(plan) = route::guard(app, &observed.edge.route) {

@@ -32,10 +32,11 @@ pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> R
             let (need, hard) = (show(resource, need), show(resource, hard));
             let beside = match addons {
                 0 => String::new(),
-                _ => format!(" beside the {} of add-ons", show(resource, addons)),
+                _ => format!(" in addition to the {} that add-ons use", show(resource, addons)),
             };
             let message = format!(
-                "the processes need {need} of {resource}{beside}, and quota \"{quota}\" allows {hard}: scale or resize them"
+                "the processes need {need} of {resource}{beside}, but quota \"{quota}\" allows {hard}: scale \
+                     them down or choose smaller sizes"
             );
             return Err(Problem::new("QuotaExceeded", message));
         }
@@ -56,7 +57,8 @@ pub(super) fn check_release(pass: &Pass<'_>, processes: &BTreeMap<String, Proces
         if need > 0 && used + need > hard {
             let [need, used, hard] = [need, used, hard].map(|amount| show(resource, amount));
             let message = format!(
-                "the release command needs {need} of {resource} beside the {used} that run, and quota \"{quota}\" allows {hard}"
+                "the release command needs {need} of {resource} in addition to the {used} in use, but quota \
+                     \"{quota}\" allows {hard}"
             );
             return Err(Problem::new("QuotaExceeded", message));
         }
@@ -87,12 +89,12 @@ fn lasting(pass: &Pass<'_>, processes: &BTreeMap<String, Process>, resource: &st
 /// Whether the pod of a build fits beside what runs.
 pub(super) fn check_build(pass: &Pass<'_>) -> Result<(), Problem> {
     let resources = render::build_resources();
-    within_range(pass, "the pod of a build", &resources)?;
+    within_range(pass, "a build pod", &resources)?;
     for (quota, resource, hard, used) in limits(pass) {
         if let Some(need) = resources.amount(resource).filter(|need| used + need > hard) {
             let [need, used, hard] = [need, used, hard].map(|amount| show(resource, amount));
             let message = format!(
-                "the pod of a build needs {need} of {resource}, and {used} of the {hard} of quota \"{quota}\" are used"
+                "a build pod needs {need} of {resource}, but {used} of the {hard} in quota \"{quota}\" are in use"
             );
             return Err(Problem::new("QuotaExceeded", message));
         }
@@ -123,7 +125,7 @@ fn within_range(pass: &Pass<'_>, what: &str, resources: &Resources) -> Result<()
             if let Some(need) = limit.filter(|need| Some(*need) > millis(&most.0)) {
                 let (need, name) = (show(resource, need), range.metadata.name.as_deref().unwrap_or_default());
                 let message =
-                    format!("{what} needs {need} of {resource}, and limit range \"{name}\" allows {}", most.0);
+                    format!("{what} needs {need} of {resource}, but limit range \"{name}\" allows {}", most.0);
                 return Err(Problem::new("QuotaExceeded", message));
             }
         }

@@ -45,7 +45,7 @@ fn phase(pass: &Pass<'_>, release: &Release) -> (ReleasePhase, Option<String>) {
         Some(failure) if failure.returned => (ReleasePhase::RolledBack, Some(failure.message.clone())),
         Some(failure) => (ReleasePhase::Failed, Some(failure.message.clone())),
         None if number < status.latest_release => {
-            (ReleasePhase::Superseded, Some("a newer release has cancelled it".into()))
+            (ReleasePhase::Superseded, Some("cancelled by a newer release".into()))
         }
         None if number == status.target_release => (ReleasePhase::RollingOut, None),
         None if number == status.started_release && now == ReleasePhase::Pending => (ReleasePhase::Phase, None),
@@ -96,7 +96,8 @@ pub(super) fn has_secret(pass: &Pass<'_>, release: &Release) -> bool {
 
 pub(super) fn lost_secret(release: &Release) -> Problem {
     let (name, number) = (&release.spec.env_secret, release.spec.number);
-    let message = format!("Secret \"{name}\" is gone, so no new instance of v{number} can start: run `app redeploy`");
+    let message =
+        format!("Secret \"{name}\" was deleted, so no new instance of v{number} can start: run `app redeploy`");
     Problem::new("SecretMissing", message)
 }
 

@@ -75,8 +75,9 @@ fn all(pass: &mut Pass<'_>, release: &Release) -> Result<Vec<RestorePoint>, Obst
         return Ok(points);
     }
     let (number, names) = (release.spec.number, waiting.join(" and "));
-    let message =
-        format!("v{number} waits for a backup of Postgres {names}, as the restore point of its release command");
+    let message = format!(
+        "v{number} is waiting for a backup of Postgres {names}, which is the restore point for its release command"
+    );
     Err(Obstacle::Waiting(message))
 }
 
@@ -84,7 +85,9 @@ fn all(pass: &mut Pass<'_>, release: &Release) -> Result<Vec<RestorePoint>, Obst
 fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Result<RestorePoint, Lack> {
     let missing = |why: &str| Ok(RestorePoint { missing: Some(why.into()), ..RestorePoint::default() });
     let decoded = addon.and_then(|addon| Some((addon, json::from_value::<Postgres>(&addon.object).ok()?)));
-    let Some((addon, Postgres { metadata, spec, status })) = decoded else { return missing("it was not found") };
+    let Some((addon, Postgres { metadata, spec, status })) = decoded else {
+        return missing("the database was not found");
+    };
     let status = status.unwrap_or_default();
     let request = format!("release v{} {}", release.spec.number, release.metadata.uid.as_deref().unwrap_or_default());
     let dump = status.backups.iter().find(|backup| backup.request.as_ref() == Some(&request));
@@ -106,11 +109,11 @@ fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Resul
             Ok(RestorePoint { time, backup: Some(dump.name.clone()), ..RestorePoint::default() })
         }
         _ if !is_wanted => missing("rollout.backup is false"),
-        Some(dump) if !is_coming => Err(Lack::Failed(format!("its backup {} has failed", dump.name))),
+        Some(dump) if !is_coming => Err(Lack::Failed(format!("its backup {} failed", dump.name))),
         // It is the way out of an outage.
-        None if release.spec.reason == Reason::Rollback => missing("a rollback waits for no backup"),
+        None if release.spec.reason == Reason::Rollback => missing("rollbacks do not wait for a backup"),
         None if status.provider.as_deref() == Some("external") && spec.backups.is_none() => {
-            missing("it is external, and has no spec.backups")
+            missing("the database is external and has no spec.backups")
         }
         // It may be back by the time that the command connects.
         _ if !bindings::is_ready(addon) => Err(Lack::NotReady),
@@ -131,21 +134,29 @@ pub(super) fn way_back(pass: &Pass<'_>, release: &Release) -> Option<String> {
     let (points, number) = (release.restore_points(), release.spec.number);
     points.first()?;
     let names = Vec::from_iter(points.iter().map(|point| point.database.as_str())).join(" and ");
-    let mut said = vec![format!("Postgres {names} may be half changed")];
+    let mut said = vec![format!("Postgres {names} may be partly migrated")];
     let has_point = |release: &Release| release.restore_points().iter().any(|point| point.time.is_some());
     let back = |number: u32| format!("`bko-install app rollback --data-before v{number}`");
     if let Some(live) = pass.status.live_release {
         if has_point(release) {
-            said.push(format!("{} returns to v{live} and to the data from just before the command", back(number)));
+            said.push(format!(
+                "{} rolls back to v{live} and restores the data from just before the command",
+                back(number)
+            ));
         }
         // A second try starts from what the first has left.
         let mut earlier = pass.releases.iter().filter(|one| (live + 1..number).contains(&one.spec.number));
         if let Some(first) = earlier.find(|one| has_point(one)).map(|one| one.spec.number) {
-            said.push(format!("the command of v{first} has run too, and {} returns to before that one", back(first)));
+            said.push(format!(
+                "the release command of v{first} also ran, and {} restores the state before that one",
+                back(first)
+            ));
         }
     } else {
         let commands = points.iter().filter_map(|point| point.restore_command(number));
-        said.extend(commands.map(|command| format!("{command} makes a database with the data from just before")));
+        said.extend(
+            commands.map(|command| format!("{command} creates a database with the data from just before the command")),
+        );
     }
     said.extend(points.iter().filter(|point| point.time.is_none()).map(|point| format!("Postgres {point}")));
     Some(said.join("; "))

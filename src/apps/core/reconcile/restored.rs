@@ -41,9 +41,11 @@ pub(super) fn hold(pass: &mut Pass<'_>) -> Step<Option<State>> {
 /// The app may have moved to other data after its archive was written, and only a person can know.
 fn undecided(pass: &Pass<'_>) -> Option<State> {
     let data = Some(pass.annotation(annotation::UNKNOWN_DATA)).filter(|data| !data.is_empty())?;
-    let message = format!("the app is held, since the backup location has data that its archive does not know: {data}");
+    let message = format!(
+        "the app is on hold, because the backup location contains data that the restored archive does not list: {data}"
+    );
     let command = format!("bko-install cluster recover start {}", pass.name);
-    let hint = format!("restore and attach what the app needs, if anything; then an administrator runs `{command}`");
+    let hint = format!("restore and attach any data that the app needs; then ask an administrator to run `{command}`");
     Some(State { hint: Some(hint), ..State::new(AppPhase::Failed, "UnknownData", message) })
 }
 
@@ -54,12 +56,13 @@ fn look(pass: &mut Pass<'_>, live: &Release) -> Step<Option<State>> {
         nodes.is_empty() || architectures.is_empty() || nodes.iter().any(|node| architectures.contains(node))
     };
     let found = images::inspect(pass, &live.spec.app_image().reference, live.spec.pull_secret.as_ref())?;
-    match found.and_then(|image| fits(&image).then_some(()).ok_or(Unavailable::Missing("it is for other nodes".into())))
-    {
+    match found.and_then(|image| {
+        fits(&image).then_some(()).ok_or(Unavailable::Missing("the image is built for another architecture".into()))
+    }) {
         Ok(_) => Ok(None),
         Err(Unavailable::Away(why)) => {
             pass.again(images::RETRY);
-            let message = format!("the image of v{}: {why}", live.spec.number);
+            let message = format!("cannot check the image of v{}: {why}", live.spec.number);
             Ok(Some(State::new(AppPhase::Pending, "RegistryUnavailable", message)))
         }
         Err(Unavailable::Missing(_)) => {
@@ -80,22 +83,26 @@ fn find<'a>(pass: &Pass<'a>, number: Option<u32>) -> Option<&'a Build> {
 fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<State> {
     let version = live.spec.number;
     let gone = |why: &str| {
-        let message =
-            format!("the image of v{version} is gone, and {why}: run `app redeploy --rebuild`, or `app deploy`");
+        let message = format!(
+            "the image of v{version} no longer exists, and {why}: run `app redeploy --rebuild`, or `app deploy`"
+        );
         State::new(AppPhase::Failed, "ImageGone", message)
     };
     let building = |number| {
-        State::new(AppPhase::Building, "Building", format!("build {number} makes the image of v{version} again"))
+        State::new(AppPhase::Building, "Building", format!("build {number} is rebuilding the image of v{version}"))
     };
     if let Some(Promotion { from, .. }) = Promotion::last(pass.app).filter(|_| live.spec.build.is_none()) {
         let message = format!(
-            "the image of v{version} is gone, and was not built here: deploy one, or run `app promote --from {from}`"
+            "the image of v{version} no longer exists, and was not built here: deploy an image, or run `app \
+                 promote --from {from}`"
         );
         return Ok(State::new(AppPhase::Failed, "ImageGone", message));
     }
     let Some(build) = find(pass, number) else {
         let unused = number.filter(|number| Some(*number) > pass.status.latest_build);
-        let Some((number, old)) = unused.zip(find(pass, live.spec.build)) else { return Ok(gone("so is its build")) };
+        let Some((number, old)) = unused.zip(find(pass, live.spec.build)) else {
+            return Ok(gone("neither does its build"));
+        };
         create(pass, number, old);
         return Ok(building(number));
     };
@@ -110,8 +117,8 @@ fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<Sta
             desired::create(pass, ReleaseSpec { image, build, basis, reason, rollback_to: None, ..live.spec.clone() })
         })),
         _ => {
-            let why = status.conditions.first().map_or("it has no image", |ready| &ready.message);
-            Ok(gone(&format!("build {number} could not make it again ({why})")))
+            let why = status.conditions.first().map_or("the build produced no image", |ready| &ready.message);
+            Ok(gone(&format!("build {number} could not rebuild it ({why})")))
         }
     }
 }
@@ -135,7 +142,7 @@ fn awaited(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let mut all = Vec::from_iter(awaited_addon(pass)?);
     for release in [pass.status.live_release, pass.status.target_release].into_iter().filter_map(|it| pass.release(it))
     {
-        all.extend(volumes::awaited(pass, &release.spec.processes, "after its restore the app"));
+        all.extend(volumes::awaited(pass, &release.spec.processes, "the restored app"));
     }
     Ok(all.into_iter().min_by_key(|state| state.phase != AppPhase::Failed))
 }
@@ -158,7 +165,7 @@ fn awaited_addon(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let first = each.filter(waits).min_by_key(|(_, addon)| addon.status.phase.as_deref() != Some("Failed"));
     let Some((kind, addon)) = first else { return Ok(None) };
     let (name, why) = (addon.metadata.name.as_deref().unwrap_or_default(), bindings::why_not_ready(addon));
-    let message = format!("after its restore the app waits for {kind} {name}: {why}");
+    let message = format!("the restored app is waiting for {kind} {name}: {why}");
     pass.again(2 * POLL_INTERVAL);
     Ok(Some(match addon.status.phase.as_deref() {
         Some("Failed") => State::new(AppPhase::Failed, "AddonFailed", message),

@@ -32,11 +32,11 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
     match images::inspect(pass, reference, old.spec.pull_secret.as_ref())? {
         Ok(_) => {}
         Err(Unavailable::Missing(why)) => {
-            return refuse(pass, request, format!("the image of v{number}, {reference}, is gone: {why}"));
+            return refuse(pass, request, format!("the image of v{number}, {reference}, no longer exists: {why}"));
         }
         Err(Unavailable::Away(why)) => {
             pass.again(images::RETRY);
-            let message = format!("the image of v{number}: {why}");
+            let message = format!("cannot check the image of v{number}: {why}");
             return Ok(Some(State::new(AppPhase::Pending, "RegistryUnavailable", message)));
         }
     }
@@ -77,13 +77,16 @@ fn choose<'a>(pass: &Pass<'a>, to: &str) -> Result<(&'a Release, Environment), S
             let was_live = |release: &&Release| release.status.as_ref().is_some_and(|status| status.live_at.is_some());
             let is_earlier = |release: &&Release| Some(release.spec.number) < pass.status.live_release;
             let previous = pass.releases.iter().copied().filter(is_earlier).rfind(was_live);
-            previous.ok_or("no earlier release was live; name one by its number, even the live one")?
+            previous.ok_or("no earlier release was live; specify a release by its number, which may be the live one")?
         }
         text => {
-            let number: u32 =
-                text.trim_start_matches('v').parse().map_err(|_| "want the number of a release, or \"previous\"")?;
-            pass.release(Some(number))
-                .ok_or_else(|| format!("there is no release v{number}; `app releases` lists those that are kept"))?
+            let number: u32 = text
+                .trim_start_matches('v')
+                .parse()
+                .map_err(|_| "expected the number of a release, or \"previous\"")?;
+            pass.release(Some(number)).ok_or_else(|| {
+                format!("release v{number} does not exist; `app releases` lists the available releases")
+            })?
         }
     };
     let (number, spec) = (old.spec.number, &old.spec);
@@ -96,7 +99,7 @@ fn choose<'a>(pass: &Pass<'a>, to: &str) -> Result<(&'a Release, Environment), S
     let fits = volumes::check(pass, &spec.processes).and_then(|()| quota::check_release(pass, &spec.processes));
     fits.map_err(|problem| format!("v{number} cannot run: {problem}"))?;
     openness::check_rollback(pass, number, spec.app_image())?;
-    let lost = || format!("the environment of v{number}, Secret \"{}\", is gone", spec.env_secret);
+    let lost = || format!("the environment of v{number}, Secret \"{}\", no longer exists", spec.env_secret);
     Ok((old, Environment::find(pass, &spec.env_hash).ok_or_else(lost)?))
 }
 

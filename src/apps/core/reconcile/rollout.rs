@@ -19,7 +19,6 @@ use finding::{Finding, Health, LATE};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-pub(super) use room::verdict;
 use serde_json::Value;
 
 use super::cancel::{self, CANCELLED};
@@ -42,9 +41,11 @@ pub(super) fn advance(pass: &mut Pass<'_>, workloads: &[Value], are_releases_cur
         _ if !are_releases_current => Ok(between(pass, failure.as_ref())),
         Some(release) if cancel::names_release(pass, release.spec.number) => {
             let back = |live| {
-                format!("the next release would bring its change again: `bko-install app rollback {live}` drops it")
+                format!(
+                    "the next release would include the same change: discard it with `bko-install app rollback {live}`"
+                )
             };
-            let problem = Problem::new(CANCELLED, "it was cancelled");
+            let problem = Problem::new(CANCELLED, "the release was cancelled");
             fail(pass, release, Finding { problem, hint: live.map(back), pod: None })
         }
         Some(release) if held_release::is_blocked(pass, latest) => Ok(preparing(release.spec.number)),
@@ -75,7 +76,7 @@ fn between(pass: &Pass<'_>, failure: Option<&RolloutFailure>) -> State {
     let what = match (failure, Some(number)) {
         (Some(failure), _) => ending(failure),
         (_, latest) if latest == status.live_release => "is live",
-        (_, latest) if latest == status.target_release => "rolls out",
+        (_, latest) if latest == status.target_release => "is rolling out",
         (_, latest) if latest == status.started_release => {
             return State::new(AppPhase::Releasing, "Releasing", COMMAND_RUNS.write([&number]));
         }
@@ -135,13 +136,13 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
     let is_recorded = |job: &&Job| !is_started || job.metadata.uid == pass.status.started_job;
     let Some(job) = pass.job_of(&release.metadata).filter(is_recorded) else {
         if is_started {
-            return fail(pass, release, failed("has lost its Job, and is not run twice".into()).into());
+            return fail(pass, release, failed("lost its Job, and is not retried automatically".into()).into());
         }
         // Migrations are neither cut short nor run side by side.
         let mut others = pass.observed.jobs.iter().filter(|job| label(&job.metadata, label::PROCESS) == Some(RELEASE));
         if let Some(other) = others.find(|job| job::end(job).is_none()) {
             let earlier = label(&other.metadata, label::RELEASE).unwrap_or_default();
-            return Ok(Some(format!("v{number} waits for the release command of v{earlier} to end")));
+            return Ok(Some(format!("v{number} is waiting for the release command of v{earlier} to finish")));
         }
         if let Some(obstacle) = restore_points::awaited(pass, release) {
             return hold_back(pass, release, obstacle);
@@ -173,7 +174,7 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
     pass.look_briskly(&pods, job.metadata.creation_timestamp.as_ref());
     if let Some(failure) = end.and_then(|end| end.failure) {
         let exit = job::last_exit(&pods, RELEASE).filter(|_| !failure.starts_with("DeadlineExceeded"));
-        let how = exit.map_or(format!("failed: {failure}"), |exit| format!("ended with exit code {}", exit.exit_code));
+        let how = exit.map_or(format!("failed: {failure}"), |exit| format!("exited with code {}", exit.exit_code));
         let pod = pods.first().copied();
         let quote = |text: &str| super::masking::clean(pass, release, text).unwrap_or_default();
         let finding = match pod.and_then(|pod| instance::cut_short(pod, RELEASE, &quote)) {
@@ -184,7 +185,7 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
     }
     let waited = pass.age(job.status.as_ref().and_then(|status| status.start_time.as_ref()));
     if pods.is_empty() && waited > 3 * OBSTACLE_TIMEOUT {
-        let problem = failed("has no pod: see the Events of its Job, and the project's quota".into());
+        let problem = failed("could not create a pod: check the Events of its Job and the project's quota".into());
         return fail(pass, release, problem.into());
     }
     unstarted(pass, release, &pods)
@@ -215,12 +216,13 @@ fn roll(pass: &mut Pass<'_>, release: &Release, health: Health<'_>) -> Step<Stat
         }
         Health::Failing(failing) => fail(pass, release, failing),
         Health::Waiting(why) if pass.age(pass.status.rolling_since.as_ref()) >= limit => {
-            let problem = Problem::new(LATE, format!("it did not roll out within {limit} s: {}", why.problem.message));
+            let problem =
+                Problem::new(LATE, format!("the rollout did not finish within {limit} s: {}", why.problem.message));
             fail(pass, release, Finding { problem, ..why })
         }
         Health::Waiting(why) => {
             pass.again(POLL_INTERVAL);
-            let state = State::new(AppPhase::Deploying, "Deploying", why.after(&format!("v{number} rolls out")));
+            let state = State::new(AppPhase::Deploying, "Deploying", why.after(&format!("v{number} is rolling out")));
             Ok(State { hint: closed_port::hint(pass, release, &why)?, ..state })
         }
     }

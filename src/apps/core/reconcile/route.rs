@@ -69,7 +69,7 @@ fn obstacle(pass: &Pass<'_>) -> Option<&'static str> {
     if openness::is_internal(pass) {
         Some("exposure is internal")
     } else if web::process(pass, pass.status.target_release).is_none() && web::object(pass, "Service").is_none() {
-        Some("no release with web runs")
+        Some("no release with a web process is running")
     } else {
         None
     }

@@ -37,12 +37,15 @@ pub(super) fn tell(pass: &mut Pass<'_>) {
     let now = pass.now;
     let said = |holds, reason: &str, message: &str| condition::new(AUTOSCALING, holds, reason, message, None, now);
     let new = match worst {
-        None => said(true, "Measured", "the instances follow the load"),
+        None => said(true, "Measured", "autoscaling is active"),
         Some((name, (NOT_MEASURED, _))) if waited < PATIENCE => {
             pass.again((PATIENCE - waited).unsigned_abs());
-            Condition { status: UNKNOWN.into(), ..said(false, "Measuring", &format!("{name} is not measured yet")) }
+            Condition {
+                status: UNKNOWN.into(),
+                ..said(false, "Measuring", &format!("the load of {name} has not been measured yet"))
+            }
         }
-        Some((name, (reason, why))) => said(false, reason, &format!("{name} does not scale: {why}")),
+        Some((name, (reason, why))) => said(false, reason, &format!("{name} cannot autoscale: {why}")),
     };
     condition::set(&mut pass.status.conditions, new);
 }
@@ -50,8 +53,8 @@ pub(super) fn tell(pass: &mut Pass<'_>) {
 /// Why a process does not follow its load, in one word and for people.
 fn obstacle(pass: &Pass<'_>, name: &str, process: &Process) -> Option<(&'static str, String)> {
     if replicas::autoscale(pass, name, process).is_none() {
-        let why =
-            "it mounts a volume that is not shared, so it has one instance; remove `autoscale`, or use a shared one";
+        let why = "the process mounts a volume that is not shared, so it is limited to one instance; remove \
+                 `autoscale`, or use a shared volume";
         return Some(("VolumeNotShared", why.into()));
     }
     let found = live::find(&pass.observed.objects, "HorizontalPodAutoscaler", &project::workload(pass.name, name));
@@ -62,15 +65,19 @@ fn obstacle(pass: &Pass<'_>, name: &str, process: &Process) -> Option<(&'static 
     {
         Some(refusal) => refusal.message.as_deref().unwrap_or_default(),
         None if find("ScalingActive").is_some() => return None,
-        None => "it has not looked at the process",
+        None => "it has not checked the process yet",
     };
     Some(if said.contains("could not find the requested resource") {
-        ("NoMetricsServer", "the cluster measures no CPU load; ask its administrator to install metrics-server".into())
+        ("NoMetricsServer", "the cluster has no CPU metrics; ask its administrator to install metrics-server".into())
     } else if said.contains("missing request for cpu") {
-        ("NoCpuRequest", "`cpuPercent` counts from the CPU that it requests, which is none; give it a `size`".into())
+        (
+            "NoCpuRequest",
+            "`cpuPercent` is relative to the CPU that the process requests, and it requests none; give it a `size`"
+                .into(),
+        )
     } else {
         let last = printable::line(said.rsplit(": ").next().unwrap_or(said), 300);
-        let why = format!("the autoscaler says \"{last}\"; ask the cluster's administrator to check metrics-server");
+        let why = format!("the autoscaler reports \"{last}\"; ask the cluster's administrator to check metrics-server");
         (NOT_MEASURED, why)
     })
 }

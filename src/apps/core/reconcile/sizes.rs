@@ -75,7 +75,7 @@ pub(super) fn check_fit(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) 
     let live = pass.release(pass.status.live_release).map(|live| &live.spec.processes);
     let Some(resize) = Resize::between(pass.app, live, processes) else { return Ok(()) };
     resize.check(capacity.clone()).map(drop).map_err(|why| {
-        let advice = "name a smaller size or `default`, in shpyrd.yaml or with `bko-install app resize`";
+        let advice = "choose a smaller size or `default`, in shpyrd.yaml or with `bko-install app resize`";
         Problem::new(DOES_NOT_FIT, format!("{why}; nothing was stopped; {advice}"))
     })
 }

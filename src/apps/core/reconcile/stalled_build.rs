@@ -19,9 +19,11 @@ pub(super) fn find(pass: &Pass<'_>, build: &Build) -> Step<Option<Condition>> {
     let Some((status, open_job)) = status.zip(open_job) else { return Ok(None) };
     let pods = job::pods(open_job, pass.pods()?);
     let (reason, message) = match job::obstacle(&pods) {
-        Some(trouble) if trouble.why == Why::Unschedulable => (UNSCHEDULABLE, "no node takes its pod"),
-        Some(_) => (STALLED, "its pod cannot start"),
-        None if pods.is_empty() => (STALLED, "its Job has no pod: see the Job's Events, and the project's quota"),
+        Some(trouble) if trouble.why == Why::Unschedulable => (UNSCHEDULABLE, "the build pod cannot be scheduled"),
+        Some(_) => (STALLED, "the build pod cannot start"),
+        None if pods.is_empty() => {
+            (STALLED, "the build's Job has no pod: check the Job's Events and the project's quota")
+        }
         None => return Ok(None),
     };
     let since = condition::find(&status.conditions, STALLED).map_or(pass.now, |old| old.last_transition_time.0);

@@ -49,7 +49,7 @@ pub(super) fn note(pass: &mut Pass<'_>, state: State) {
 
 pub(super) fn finish(pass: &mut Pass<'_>, mut state: State) {
     if state.phase == AppPhase::Running && pass.is_asleep {
-        let message = format!("v{} sleeps until its next request", pass.status.live_release.unwrap_or(0));
+        let message = format!("v{} is asleep until its next request", pass.status.live_release.unwrap_or(0));
         state = State::new(AppPhase::Sleeping, "Sleeping", message);
     }
     if pass.config.drill && matches!(state.phase, AppPhase::Running | AppPhase::Sleeping) {
@@ -75,7 +75,7 @@ pub(super) fn domains_ready(domains: &[DomainStatus], obstacle: Option<&str>, no
         [] => obstacle.map(|why| ("NoRoute", format!("the app has no route: {why}"))),
         [only] => Some(only.clone()),
         [(reason, message), ..] => {
-            Some((*reason, format!("{} hosts have trouble; the first: {message}", troubles.len())))
+            Some((*reason, format!("{} hosts have problems; the first: {message}", troubles.len())))
         }
     };
     let found = found

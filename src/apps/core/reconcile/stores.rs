@@ -21,7 +21,7 @@ pub(super) fn keep(pass: &mut Pass<'_>, reference: &str) -> Step<Result<(), Unav
         }
     };
     let Some(stores) = stores::open(&User::Push(pass.id.clone()).token(&pass.settings.key), label) else {
-        let why = format!("its label {} does not open with the project's key: deploy again", stores::LABEL);
+        let why = format!("its label {} cannot be decrypted with the project's key: deploy again", stores::LABEL);
         return Ok(Err(Unavailable::Missing(why)));
     };
     write(pass, KEY, stores);

@@ -49,8 +49,9 @@ pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> R
         };
         if users.len() > 1 && volume.spec.access_mode == AccessMode::ReadWriteOnce {
             let message = format!(
-                "volume \"{name}\" takes one instance, and {} mount it: let one process do all the work on it, such \
-                 as a migration of SQLite at its start, or use a shared volume (`app volumes create NAME --shared`)",
+                "volume \"{name}\" can be mounted by only one instance, but {} mount it: let one process do all \
+                     the work on it, such as an SQLite migration at startup, or use a shared volume (`app volumes \
+                     create NAME --shared`)",
                 users.join(" and ")
             );
             return Err(Problem::new("InvalidSpec", message));
@@ -75,7 +76,7 @@ fn unfilled(volume: &Volume) -> Option<(VolumePhase, &str, &str)> {
         Some(told) if told.status == "True" => None,
         Some(told) if told.reason == RESTORING => Some((VolumePhase::Restoring, RESTORING, told.message.as_str())),
         Some(told) => Some((VolumePhase::Failed, told.reason.as_str(), told.message.as_str())),
-        None => Some((VolumePhase::Restoring, RESTORING, "it is about to be filled from a backup")),
+        None => Some((VolumePhase::Restoring, RESTORING, "about to be restored from a backup")),
     }
 }
 
@@ -84,7 +85,7 @@ pub(super) fn awaited(pass: &Pass<'_>, processes: &BTreeMap<String, Process>, wh
     let mounts = processes.values().flat_map(|process| &process.volumes);
     let open = mounts.filter_map(|mount| Some((&mount.name, unfilled(find(pass, &mount.name)?)?)));
     let (name, (phase, _, why)) = open.min_by_key(|(_, (phase, ..))| *phase != VolumePhase::Failed)?;
-    let message = format!("{who} waits for volume {name}: {why}");
+    let message = format!("{who} is waiting for volume {name}: {why}");
     Some(match phase {
         VolumePhase::Failed => State::new(AppPhase::Failed, "DataMissing", message),
         _ => State::new(AppPhase::Pending, "WaitingForData", message),
@@ -126,9 +127,9 @@ pub(super) fn keep(pass: &mut Pass<'_>) {
         }
         let (phase, message) = match live.and_then(|claim| claim.status.as_ref()?.phase.as_deref()) {
             Some("Bound") => (VolumePhase::Bound, ""),
-            Some("Lost") => (VolumePhase::Failed, "the disk of its claim is gone"),
+            Some("Lost") => (VolumePhase::Failed, "the volume's disk no longer exists"),
             _ if volume.spec.from_snapshot.is_some() => (VolumePhase::Restoring, ""),
-            _ => (VolumePhase::Pending, "most storage classes make the disk when a process first mounts it"),
+            _ => (VolumePhase::Pending, "most storage classes create the disk when a process first mounts the volume"),
         };
         let plain = format!("{phase:?}");
         let (phase, reason, message) = unfilled(volume).unwrap_or((phase, plain.as_str(), message));

@@ -45,7 +45,7 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
     pass.status.url = None;
     let Some(release) = pass.release(pass.status.target_release) else {
         let lost = |number| {
-            Problem::new("ReleaseMissing", format!("somebody deleted v{number}, which runs: run `app redeploy`"))
+            Problem::new("ReleaseMissing", format!("the running release v{number} was deleted: run `app redeploy`"))
         };
         return Ok((objects, pass.status.target_release.map(lost)));
     };

@@ -91,7 +91,7 @@ pub fn check_access(place: &str, present: Access, wanted: Access) -> Result<(), 
     }
     let (wanted, present) = (wanted.as_str(), present.as_str());
     let what = format!("{place}: access: the app is {present}, and only an admin may make it {wanted}");
-    Err(Problem::new(Reason::Forbidden, what).hint(format!("ask one to run `bko-install app access {wanted}`")))
+    Err(Problem::new(Reason::Forbidden, what).hint(format!("ask an admin to run `bko-install app access {wanted}`")))
 }
 
 /// `external` is written out too, so that the controller does not close the app again for the release that still runs.

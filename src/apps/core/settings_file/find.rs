@@ -41,13 +41,15 @@ pub fn find(
         let place = path.strip_prefix(".").unwrap_or(&path).display().to_string();
         if let Some(first) = &found {
             let is_ours = name != SHARED_NAME || text.is_ok_and(|text| foreign(&text).is_none());
-            notes.extend(is_ours.then(|| format!("warning: {place} is not read, since {} comes first", first.place)));
+            notes.extend(
+                is_ours.then(|| format!("warning: {place} is ignored, because {} takes precedence", first.place)),
+            );
             continue;
         }
         let text = text.map_err(|error| format!("cannot read {place}: {error}"))?;
         match (parse(&place, &text), foreign(&text)) {
             (Err(_), Some(key)) if name == SHARED_NAME => {
-                notes.push(format!("{place} is not read: with the key \"{key}\", it is that of another platform"));
+                notes.push(format!("{place} is ignored: its key \"{key}\" shows that it belongs to another platform"));
             }
             (file, _) => found = Some(file.map_err(|fault| fault.to_string())?),
         }

@@ -23,20 +23,23 @@ pub fn parse(place: &str, text: &str) -> Result<File, Fault> {
     let (mut raw, mut reader) = (Value::Object(map), Reader { place, text, document, warnings: Vec::new() });
     if let Some((name, _)) = raw["processes"].as_object().into_iter().flatten().find(|(_, process)| process.is_string())
     {
-        return Err(reader.fault(&["processes", name], "want a mapping; put the line under its key `command`"));
+        return Err(reader.fault(&["processes", name], "expected a mapping; put the line under its key `command`"));
     }
     let mut needs = raw["config"].as_object().into_iter().flatten();
     if let Some((name, _)) = needs.find(|(_, need)| !need.is_object()) {
-        let want = "want `{generate: true}` or `{required: true}`; a value belongs in env, or in `app config set`";
+        let want = "expected `{generate: true}` or `{required: true}`; a value belongs in env, or in `app config set`";
         return Err(reader.fault(&["config", name], want));
     }
     if raw.get("maintenance").is_some() {
-        return Err(reader.fault(&["maintenance"], "a deploy does not change it; use `bko-install app maintenance on`"));
+        return Err(reader.fault(
+            &["maintenance"],
+            "a deploy does not change maintenance mode; use `bko-install app maintenance on`",
+        ));
     }
     for parents in [&["env"][..], &["build", "env"]] {
         let Some(env) = raw.pointer_mut(&format!("/{}", parents.join("/"))) else { continue };
         if env.as_array().is_some_and(|entries| entries.iter().any(Value::is_string)) {
-            return Err(reader.fault(parents, "want lines such as `NAME: value`, and no list of NAME=value"));
+            return Err(reader.fault(parents, "expected lines such as `NAME: value`, not a list of NAME=value"));
         }
         for (name, value) in env.as_object_mut().into_iter().flatten() {
             reader.as_written(&[parents, &[name]].concat(), value)?;
@@ -51,11 +54,11 @@ pub fn parse(place: &str, text: &str) -> Result<File, Fault> {
     let create = match raw.as_object_mut().and_then(|map| map.shift_remove("create")) {
         None => false,
         Some(Value::Bool(create)) => create,
-        Some(_) => return Err(reader.fault(&["create"], "want true or false")),
+        Some(_) => return Err(reader.fault(&["create"], "expected true or false")),
     };
     let context = reader.take(raw.get_mut("build"), &["build", "context"])?;
     if context.is_some() && sub_path.is_some() {
-        return Err(reader.fault(&["build", "context"], "subPath names the folder to build too; keep one of the two"));
+        return Err(reader.fault(&["build", "context"], "subPath also sets the folder to build; keep one of the two"));
     }
     shpyrd::translate(&mut reader, &mut raw)?;
     let mut settings: AppSpec = bko_base::json::from_value(&raw).map_err(|error| {
@@ -126,11 +129,14 @@ fn known(raw: &mut Value, schema: &Value, path: &mut Vec<String>) -> Result<(), 
 fn time(raw: &Value) -> Result<(), String> {
     let cure = match raw {
         Value::Null => return Ok(()),
-        Value::String(text) if text.contains('d') => "; d is no unit, so write a day as 24h",
+        Value::String(text) if text.contains('d') => "; d is not a supported unit, so write a day as 24h",
         Value::String(text) if text.ends_with(['s', 'm', 'h']) => return Ok(()),
         _ => "",
     };
-    Err(format!("want a time in the units s, m and h, such as 5m or 1h30m, found {}{cure}", document::describe(raw)))
+    Err(format!(
+        "expected a duration in the units s, m and h, such as 5m or 1h30m, found {}{cure}",
+        document::describe(raw)
+    ))
 }
 
 #[cfg(test)]

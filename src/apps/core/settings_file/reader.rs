@@ -41,7 +41,7 @@ impl Reader<'_> {
         match parent.and_then(|parent| parent.as_object_mut()?.shift_remove(*path.last()?)) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text)),
-            Some(other) => Err(self.fault(path, &format!("want a string, found {}", document::describe(&other)))),
+            Some(other) => Err(self.fault(path, &format!("expected a string, found {}", document::describe(&other)))),
         }
     }
 

@@ -10,8 +10,8 @@ use super::reader::Reader;
 /// Keys of shpyrd below `build` that have no effect here.
 pub(super) const OF_BUILD: [&str; 2] = ["stack", "workspace"];
 const INSTEAD: [&str; 2] = [
-    "the builder decides the base image; name another in build.builder",
-    "name the top of the workspace in build.context, such as ../..",
+    "the builder determines the base image; choose another builder with build.builder",
+    "set build.context to the root of the workspace, such as ../..",
 ];
 /// Keys of a process that stand for `resources.limits`.
 pub(super) const LIMITS: [&str; 2] = ["cpu", "memory"];
@@ -34,11 +34,11 @@ pub(super) fn translate(reader: &mut Reader<'_>, raw: &mut Value) -> Result<(), 
         }
         if build["builder"] == "shpyrd" {
             remove(build, "builder");
-            reader.warn(&["build", "builder"], "\"shpyrd\" is no image, so the installation's builder is used");
+            reader.warn(&["build", "builder"], "\"shpyrd\" is not an image, so the installation's builder is used");
         }
     }
     if raw["bindings"].as_array().is_some_and(Vec::is_empty) {
-        reader.warn(&["bindings"], "an empty list has no effect; `app detach` takes an add-on away");
+        reader.warn(&["bindings"], "an empty list has no effect; use `app detach` to detach an add-on");
     }
     if let Some(enabled) = raw["globals"].as_bool() {
         raw["globals"] = json!({"disabled": !enabled});
@@ -65,7 +65,7 @@ fn allow(reader: &mut Reader<'_>, callers: &mut Vec<Value>) {
         match caller.as_object().filter(|keys| keys.len() == 1).and_then(|keys| keys.iter().next()) {
             Some((key, name)) if key == "project" => callers.push(name.clone()),
             Some((key, _)) if key == "platform" => {
-                reader.warn(&["allow", &at.to_string()], "has no effect; only projects call an app here");
+                reader.warn(&["allow", &at.to_string()], "has no effect; only projects can be allowed to call an app");
             }
             _ => callers.push(caller),
         }
@@ -80,14 +80,14 @@ fn limits(reader: &Reader<'_>, name: &str, process: &mut Value) -> Result<(), Fa
             Some(parent.as_object_mut()?.entry(key).or_insert_with(|| json!({})))
         });
         let limits =
-            limits.and_then(Value::as_object_mut).ok_or_else(|| fault("want resources.limits as a mapping"))?;
+            limits.and_then(Value::as_object_mut).ok_or_else(|| fault("expected resources.limits as a mapping"))?;
         let amount = match amount {
             Value::Number(number) => number.to_string(),
             Value::String(text) => text,
-            _ => return Err(fault("want an amount, such as 500m of cpu or 512Mi of memory")),
+            _ => return Err(fault("expected an amount, such as 500m of cpu or 512Mi of memory")),
         };
         if limits.insert(key.into(), amount.into()).is_some() {
-            return Err(fault("resources.limits has it too; keep one of the two"));
+            return Err(fault("is also set in resources.limits; keep one of the two"));
         }
     }
     Ok(())
@@ -96,7 +96,7 @@ fn limits(reader: &Reader<'_>, name: &str, process: &mut Value) -> Result<(), Fa
 fn commands(reader: &mut Reader<'_>, parents: &[&str], process: &mut Value) -> Result<(), Fault> {
     if process["command"].is_string() && process["args"].as_array().is_some_and(|args| !args.is_empty()) {
         let path = [parents, &["args"]].concat();
-        return Err(reader.fault(&path, "put them into the line of command, or make that a list"));
+        return Err(reader.fault(&path, "add these arguments to command, or write command as a list"));
     }
     // Without a command, the program is the image's, and may be a shell.
     let (mut is_shell, mut is_script) = (process["command"].is_null(), false);
@@ -136,7 +136,7 @@ fn without_shell(reader: &mut Reader<'_>, path: &[&str], word: &str) {
     let name = word.rsplit('=').next().and_then(|value| value.strip_prefix('$')).unwrap_or_default();
     let name = name.trim_matches(['{', '}']);
     if validate::build_variable(name).is_ok() {
-        reader.warn(path, &format!("no shell reads a list, so ${name} stays as it is; write $({name})"));
+        reader.warn(path, &format!("a list is not run by a shell, so ${name} is not expanded; write $({name})"));
     }
 }
 
@@ -147,7 +147,7 @@ pub(super) fn rename_types(reader: &mut Reader<'_>, settings: &mut AppSpec) -> R
         if plain != name {
             let process = settings.processes.remove(&name).unwrap_or_default();
             if settings.processes.insert(plain.clone(), process).is_some() {
-                let message = format!("another type is called \"{plain}\" too; rename one");
+                let message = format!("another process type is also named \"{plain}\"; rename one");
                 return Err(reader.fault(&["processes", &name], &message));
             }
             reader.warn(&["processes", &name], &format!("runs as \"{plain}\""));

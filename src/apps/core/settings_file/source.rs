@@ -104,14 +104,17 @@ impl SourceFile {
             let most = LARGEST >> 10;
             return Err(format!("{place} has more than {most} KiB of settings; keep long values in config vars"));
         }
-        let outside = |key: &str, way: &str| format!("{place}: {key}: \"{way}\" leads out of the source");
+        let outside = |key: &str, way: &str| format!("{place}: {key}: \"{way}\" points outside the source");
         let (top, own) = match (sub_path, context) {
             (Some(way), _) if folder.is_empty() => (way, ""),
             (Some(way), _) => (join(folder, &way).ok_or_else(|| outside("subPath", &way))?, ""),
             (None, Some(way)) => {
                 let top = join(folder, &way).ok_or_else(|| outside("build.context", &way))?;
                 let own = Path::new(folder).strip_prefix(&top).ok().and_then(Path::to_str);
-                (top, own.ok_or_else(|| format!("{place}: build.context: \"{way}\" is not above the app's folder"))?)
+                (
+                    top,
+                    own.ok_or_else(|| format!("{place}: build.context: \"{way}\" does not contain the app's folder"))?,
+                )
             }
             (None, None) => (folder.into(), ""),
         };
@@ -153,10 +156,10 @@ mod tests {
             assert_eq!([file.sub_path.as_deref(), file.app_path.as_deref()], want, "{folder}: {text}");
         }
         for (text, want) in [
-            ("build: {context: ../..}", "leads out"),
-            ("build: {context: /}", "leads out"),
-            ("build: {context: src}", "is not above"),
-            ("subPath: ../../other", "leads out"),
+            ("build: {context: ../..}", "points outside"),
+            ("build: {context: /}", "points outside"),
+            ("build: {context: src}", "does not contain"),
+            ("subPath: ../../other", "points outside"),
             (&format!("env: {{A: {}}}", "a".repeat(LARGEST)), "more than 48 KiB"),
         ] {
             assert!(read("web", text).unwrap_err().contains(want), "{want}");

@@ -24,7 +24,7 @@ pub(crate) fn parts(from: &str) -> Result<Vec<Part<'_>>, String> {
             (Part::Text("$"), after)
         } else {
             let closed = after.strip_prefix('{').and_then(|inner| inner.split_once('}'));
-            let (name, after) = closed.ok_or("want ${NAME} for a variable, or $$ for a dollar sign")?;
+            let (name, after) = closed.ok_or("expected ${NAME} for a variable, or $$ for a dollar sign")?;
             variable(name)?;
             (Part::Variable(name), after)
         };
@@ -44,7 +44,7 @@ pub(crate) fn names(from: &str) -> impl Iterator<Item = &str> {
 
 pub(super) fn check(all: &BTreeMap<String, ConfigVar>) -> Result<(), String> {
     if all.len() > MOST {
-        return Err(format!("config: want at most {MOST} variables"));
+        return Err(format!("config: expected at most {MOST} variables"));
     }
     all.iter().try_for_each(|(name, one)| {
         variable(name).map_err(|fault| format!("config: {fault}"))?;
@@ -54,16 +54,20 @@ pub(super) fn check(all: &BTreeMap<String, ConfigVar>) -> Result<(), String> {
 
 fn check_one(one: &ConfigVar, all: &BTreeMap<String, ConfigVar>) -> Result<(), String> {
     if one.from.iter().chain(&one.description).any(|text| text.chars().count() > LONGEST || text.contains('\0')) {
-        return Err(format!("from and description may have {LONGEST} characters each, and no null character"));
+        return Err(format!("from and description may have at most {LONGEST} characters each, and no null character"));
     }
     match (&one.from, one.generate || one.required) {
         (None, true) => Ok(()),
-        (None, false) => Err("want `generate: true`, `required: true` or `from`; leave out an optional one".into()),
-        (Some(_), true) => Err("`from` gives it a value, so remove generate and required".into()),
+        (None, false) => {
+            Err("expected `generate: true`, `required: true` or `from`; do not list optional variables".into())
+        }
+        (Some(_), true) => Err("`from` already sets the value, so remove generate and required".into()),
         (Some(from), false) => {
             parts(from).map_err(|fault| format!("from: {fault}"))?;
             let nested = names(from).find(|name| all.get(*name).is_some_and(|other| other.from.is_some()));
-            nested.map_or(Ok(()), |name| Err(format!("from: {name} has a `from` too; write out its text here")))
+            nested.map_or(Ok(()), |name| {
+                Err(format!("from: {name} has its own `from`, and they cannot be nested; copy its text here"))
+            })
         }
     }
 }
@@ -82,19 +86,19 @@ mod tests {
     fn each_fault_names_its_variable() {
         let many = (0..=MOST).map(|at| (format!("A{at}"), json!({"required": true}))).collect();
         for (config, want) in [
-            (json!({"A": {}}), "config.A: want `generate: true`"),
+            (json!({"A": {}}), "config.A: expected `generate: true`"),
             (json!({"PORT": {"required": true}}), "config: PORT is set by the platform"),
-            (json!({"A B": {"generate": true}}), "config: \"A B\" is no name"),
-            (json!({"A": {"from": "${B}", "required": true}}), "config.A: `from` gives it a value"),
-            (json!({"A": {"from": "$B"}}), "config.A: from: want ${NAME}"),
-            (json!({"A": {"from": "${B"}}), "config.A: from: want ${NAME}"),
-            (json!({"A": {"from": "${B:-b}"}}), "config.A: from: \"B:-b\" is no name"),
-            (json!({"A": {"from": "${A}"}}), "config.A: from: A has a `from` too"),
+            (json!({"A B": {"generate": true}}), "config: \"A B\" is not a valid variable name"),
+            (json!({"A": {"from": "${B}", "required": true}}), "config.A: `from` already sets the value"),
+            (json!({"A": {"from": "$B"}}), "config.A: from: expected ${NAME}"),
+            (json!({"A": {"from": "${B"}}), "config.A: from: expected ${NAME}"),
+            (json!({"A": {"from": "${B:-b}"}}), "config.A: from: \"B:-b\" is not a valid variable name"),
+            (json!({"A": {"from": "${A}"}}), "config.A: from: A has its own `from`"),
             (
                 json!({"A": {"required": true, "description": "é".repeat(LONGEST + 1)}}),
                 "config.A: from and description",
             ),
-            (many, "config: want at most 200"),
+            (many, "config: expected at most 200"),
         ] {
             let found = checked(config).unwrap_err();
             assert!(found.starts_with(want), "{found}");

@@ -18,37 +18,37 @@ pub fn connection(connection: &Connection) -> Result<(), String> {
     let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://")).unwrap_or_default();
     let is_odd = |c: char| matches!(c, '@' | '?' | '#' | '\\') || c.is_whitespace();
     if rest.split('/').filter(|part| !part.is_empty()).count() < 3 || rest.starts_with('/') || url.contains(is_odd) {
-        return Err("url: want one such as https://github.com/acme/shop, without a user or a token".into());
+        return Err("url: expected a URL such as https://github.com/acme/shop, without a user or a token".into());
     }
     let is_name = |text: &str| (1..=LONGEST_NAME).contains(&text.len()) && !text.contains(char::is_control);
     let is_branch = |text: &str| is_name(text) && !text.contains([' ', ':']) && !text.starts_with('-');
     if !branch.as_deref().is_none_or(is_branch) {
-        return Err("branch: want the name of one, such as main".into());
+        return Err("branch: expected a branch name, such as main".into());
     }
     if path.as_deref().is_some_and(|path| !is_name(path) || path.starts_with('/') || leads_up(path)) {
-        return Err("path: want a folder inside the repository, without .. and without a leading /".into());
+        return Err("path: expected a folder inside the repository, without .. and without a leading /".into());
     }
     patterns(watch).map_err(|fault| format!("watch: {fault}"))?;
     if checks.len() > MOST_CHECKS || !checks.iter().all(|name| is_name(name)) {
-        return Err(format!("checks: want at most {MOST_CHECKS} names of up to {LONGEST_NAME} bytes"));
+        return Err(format!("checks: expected at most {MOST_CHECKS} names of up to {LONGEST_NAME} bytes"));
     }
     if !checks.is_empty() && !wait_for_checks {
-        return Err("checks: they count only with waitForChecks".into());
+        return Err("checks: has no effect without waitForChecks".into());
     }
     Ok(())
 }
 
 fn patterns(patterns: &[String]) -> Result<(), String> {
     if patterns.len() > MOST_PATTERNS {
-        return Err(format!("want at most {MOST_PATTERNS} patterns"));
+        return Err(format!("expected at most {MOST_PATTERNS} patterns"));
     }
     for pattern in patterns {
         let path = pattern.strip_prefix('!').unwrap_or(pattern);
         let is_empty = path.split('/').all(|part| matches!(part, "" | "."));
         if pattern.len() > LONGEST_PATTERN || is_empty || leads_up(path) || pattern.contains('{') {
             return Err(format!(
-                "\"{}\" is no pattern: want a path from the top of the repository in up to {LONGEST_PATTERN} bytes, \
-                 with *, ? and ** as its only wildcards",
+                "\"{}\" is not a valid pattern: expected a path from the root of the repository in up to \
+                     {LONGEST_PATTERN} bytes, with *, ? and ** as its only wildcards",
                 printable::line(pattern, 64)
             ));
         }

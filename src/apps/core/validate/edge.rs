@@ -39,7 +39,9 @@ pub(super) fn check(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     for (name, process) in &spec.processes {
         if name != WEB && (process.sleep.is_some() || process.protocol.is_some()) {
             let name = printable::line(name, 64);
-            return invalid(format!("processes.{name}: only web gets requests, so only web has sleep and protocol"));
+            return invalid(format!(
+                "processes.{name}: only web receives requests, so only web can set sleep and protocol"
+            ));
         }
         if let Some(Err(fault)) = process.sleep.as_ref().map(sleep) {
             return invalid(format!("processes.{WEB}.sleep.{fault}"));
@@ -56,8 +58,8 @@ pub fn access(access: Access, config: &Config) -> Result<(), Problem> {
     if access == Access::Public || config.edge.sign_in {
         return Ok(());
     }
-    let message = "access: nobody can sign in, since the console has no database: make the app public, or install \
-                   with console.database.enabled=true or console.database.secret";
+    let message = "access: sign-in requires a database for the console: make the app public, or install with \
+         console.database.enabled=true or console.database.secret";
     Err(Problem::new("Unsupported", message))
 }
 
@@ -67,11 +69,11 @@ pub fn access(access: Access, config: &Config) -> Result<(), Problem> {
 /// Begins with the field that is wrong.
 pub fn sleep(sleep: &Sleep) -> Result<Duration, String> {
     if let Some(other) = sleep.resuming.as_deref().filter(|text| !matches!(*text, "wait" | "page")) {
-        return Err(format!("resuming: want wait or page, found \"{}\"", printable::line(other, 40)));
+        return Err(format!("resuming: expected wait or page, found \"{}\"", printable::line(other, 40)));
     }
     let Some(text) = &sleep.after else { return Ok(DEFAULT_AFTER) };
     let after = humantime::parse_duration(text).ok().filter(|after| (SHORTEST_AFTER..=LONGEST_AFTER).contains(after));
-    after.ok_or_else(|| format!("after: want 10s to 168h, such as 30m, found \"{}\"", printable::line(text, 40)))
+    after.ok_or_else(|| format!("after: expected 10s to 168h, such as 30m, found \"{}\"", printable::line(text, 40)))
 }
 
 #[cfg(test)]
@@ -128,9 +130,9 @@ mod tests {
             assert_eq!(web(json!({"after": after, "resuming": "page"})), "ok");
         }
         for after in ["9s", "169h", "30", "30M", "-1m", ""] {
-            assert!(web(json!({"after": after})).contains("web.sleep.after: want 10s to 168h"), "{after}");
+            assert!(web(json!({"after": after})).contains("web.sleep.after: expected 10s to 168h"), "{after}");
         }
-        assert!(web(json!({"resuming": "Page"})).contains("web.sleep.resuming: want wait or page"));
+        assert!(web(json!({"resuming": "Page"})).contains("web.sleep.resuming: expected wait or page"));
         for worker in [json!({"sleep": {}}), json!({"protocol": "h2c"})] {
             assert!(verdict("edge", &json!({"processes": {"worker": worker}})).contains("only web"));
         }

@@ -16,7 +16,9 @@ pub(super) fn check(health: &HealthCheck) -> Result<(), String> {
         return Ok(());
     }
     let given = printable::line(host, 64);
-    Err(format!("is \"{given}\": want a name in small letters, such as www.example.com or www.example.com:8443"))
+    Err(format!(
+        "is \"{given}\": expected a name in lowercase letters, such as www.example.com or www.example.com:8443"
+    ))
 }
 
 #[cfg(test)]
@@ -31,7 +33,7 @@ mod tests {
         }
         for host in ["", "https://a.example", "a.example/up", "*.example", "a\r\nB: c", "a:", "a:0", "a:+1", "a:65536"]
         {
-            assert!(check(&with(host)).unwrap_err().contains("want a name"), "{host}");
+            assert!(check(&with(host)).unwrap_err().contains("expected a name"), "{host}");
         }
         assert_eq!(check(&HealthCheck { path: None, ..with("localhost") }).unwrap_err(), "needs a path");
     }

@@ -30,22 +30,28 @@ pub(super) fn check(name: &str, process: &Process, config: &Config) -> Result<()
         time.iter().all(|time| seconds(time).is_some_and(|seconds| (1..=hours * 3600).contains(&seconds)))
     };
     let faults = [
-        (ends && is_scaled, "replicas and autoscale have no effect on a process that ends"),
-        (ends && serves, "a process that ends has no port and no healthCheck"),
-        (process.schedule.is_some() && [WEB, RELEASE].contains(&name), "this type cannot have a schedule"),
-        (!process.schedule.iter().all(is_cron), "schedule: want five fields, such as \"0 3 * * *\""),
+        (ends && is_scaled, "replicas and autoscale have no effect on a scheduled or release process"),
+        (ends && serves, "a scheduled or release process cannot have a port or a healthCheck"),
+        (process.schedule.is_some() && [WEB, RELEASE].contains(&name), "this process type cannot have a schedule"),
+        (!process.schedule.iter().all(is_cron), "schedule: expected five fields, such as \"0 3 * * *\""),
         (process.schedule.is_none() && process.time_zone.is_some(), "timeZone needs a schedule"),
         (process.schedule.is_none() && process.timeout.is_some(), "timeout needs a schedule; see also stopTimeout"),
-        (!is_within(&process.timeout, 168), "timeout: want 1s to 168h in the units s, m and h, such as 20m or 1h30m"),
+        (
+            !is_within(&process.timeout, 168),
+            "timeout: expected 1s to 168h in the units s, m and h, such as 20m or 1h30m",
+        ),
         (
             !is_within(&process.stop_timeout, 24),
-            "stopTimeout: want 1s to 24h in the units s, m and h, such as 90s or 5m",
+            "stopTimeout: expected 1s to 24h in the units s, m and h, such as 90s or 5m",
         ),
-        (process.autoscale.as_ref().is_some_and(|scale| scale.min > scale.max), "autoscale.min is above max"),
-        (checks.iter().filter(|is_set| **is_set).count() > 1, "healthCheck: set one of path, tcp, command, disabled"),
+        (process.autoscale.as_ref().is_some_and(|scale| scale.min > scale.max), "autoscale.min is greater than max"),
+        (
+            checks.iter().filter(|is_set| **is_set).count() > 1,
+            "healthCheck: set only one of path, tcp, command, disabled",
+        ),
         ((checks[0] || checks[1]) && name != WEB && process.port.is_none(), "healthCheck needs a port"),
-        (health.path.is_some_and(|path| !path.starts_with('/')), "healthCheck.path begins with /"),
-        (process.volumes.iter().any(|mount| !mount.path.starts_with('/')), "volumes: a path begins with /"),
+        (health.path.is_some_and(|path| !path.starts_with('/')), "healthCheck.path must begin with /"),
+        (process.volumes.iter().any(|mount| !mount.path.starts_with('/')), "volumes: a path must begin with /"),
         (process.volumes.iter().map(|mount| &mount.path).enumerate().any(is_taken), "volumes: a path is used twice"),
     ];
     if let Some((_, fault)) = faults.into_iter().find(|(is_wrong, _)| *is_wrong) {
@@ -64,14 +70,14 @@ fn resources(name: &str, process: &Process, config: &Config, is_sparing: bool) -
     let wanted = named.unwrap_or(&config.default_size);
     let Some(size) = config.sizes.get(wanted) else {
         let all = config.sizes.keys().cloned().collect::<Vec<_>>().join(", ");
-        let message = format!("processes.{name}.size: there is no size \"{wanted}\", only {all}");
+        let message = format!("processes.{name}.size: unknown size \"{wanted}\"; the sizes are {all}");
         return Err(Problem::new("UnknownSize", message));
     };
     let given = process.resources.clone().unwrap_or_default();
     let wrong = |fault: String| Problem::new("InvalidSpec", format!("processes.{name}.resources: {fault}"));
     let mut keys = given.limits.keys().chain(given.requests.keys());
     if let Some(other) = keys.find(|key| !["cpu", "memory"].contains(&key.as_str())) {
-        return Err(wrong(format!("want cpu and memory, found \"{other}\"")));
+        return Err(wrong(format!("expected cpu and memory, found \"{other}\"")));
     }
     let read = |list: &BTreeMap<_, _>, cpu: String, memory: String| {
         let one = |key: &str, default| list.get(key).map_or(default, quantity::text);
@@ -93,7 +99,7 @@ fn resources(name: &str, process: &Process, config: &Config, is_sparing: bool) -
     };
     let requests = read(&given.requests, quantity::show("cpu", reserved), quantity::show("memory", memory))?;
     if requests.cpu > limits.cpu || requests.memory > limits.memory {
-        return Err(wrong("a request is above its limit: set both".into()));
+        return Err(wrong("a request is greater than its limit: set both".into()));
     }
     Ok(Resources::of(requests, limits))
 }
@@ -134,11 +140,11 @@ mod tests {
         for (given, want) in [
             (json!({"timeZone": "UTC"}), ": timeZone needs a schedule"),
             (json!({"timeout": "1h"}), ": timeout needs a schedule"),
-            (json!({"schedule": "@daily", "timeZone": "Tokyo"}), ".timeZone: there is no zone \"Tokyo\""),
-            (json!({"schedule": "@daily", "timeout": "169h"}), ": timeout: want 1s to 168h"),
-            (json!({"schedule": "@daily", "timeout": "1d"}), ": timeout: want 1s to 168h in the units s, m and h"),
-            (json!({"stopTimeout": "0s"}), ": stopTimeout: want 1s to 24h"),
-            (json!({"stopTimeout": "90"}), ": stopTimeout: want"),
+            (json!({"schedule": "@daily", "timeZone": "Tokyo"}), ".timeZone: unknown time zone \"Tokyo\""),
+            (json!({"schedule": "@daily", "timeout": "169h"}), ": timeout: expected 1s to 168h"),
+            (json!({"schedule": "@daily", "timeout": "1d"}), ": timeout: expected 1s to 168h in the units s, m and h"),
+            (json!({"stopTimeout": "0s"}), ": stopTimeout: expected 1s to 24h"),
+            (json!({"stopTimeout": "90"}), ": stopTimeout: expected"),
         ] {
             let said = checked(given).unwrap_err().message;
             assert!(said.starts_with(&format!("processes.report{want}")), "{said}");
@@ -160,6 +166,6 @@ mod tests {
         assert_eq!(amounts(json!({})), ["100m", "1", "512Mi"]);
         assert_eq!(amounts(json!({"resources": {"limits": {"cpu": "2"}}})), ["2", "2", "512Mi"]);
         let over = r#"{"sizes": {"standard": {"cpu": "1", "memory": "1Gi", "cpuRequest": "2"}}}"#;
-        assert!(over.parse::<Config>().unwrap_err().starts_with("sizes.standard.cpuRequest: want 1m to 1"));
+        assert!(over.parse::<Config>().unwrap_err().starts_with("sizes.standard.cpuRequest: expected 1m to 1"));
     }
 }

@@ -52,7 +52,7 @@ mod tests {
     fn a_mistake_is_named() {
         for (text, want) in [
             ("{maxlock: 1s}", "rehearsal.maxlock: unknown key; did you mean \"maxLock\"?"),
-            ("{maxLock: 2}", "rehearsal.maxLock: want a time in the units s, m and h"),
+            ("{maxLock: 2}", "rehearsal.maxLock: expected a duration in the units s, m and h"),
             ("{maxDeletedRows: -1}", "rehearsal.maxDeletedRows: "),
             ("{command: ' '}", "rehearsal.command: is empty"),
         ] {

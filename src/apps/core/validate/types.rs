@@ -86,7 +86,8 @@ impl Past {
                 let known = commands.keys().map(String::as_str);
                 let (all, near) = (known.clone().collect::<Vec<_>>().join(", "), did_you_mean(name, known));
                 let message = format!(
-                    "processes.{name}: the image has only {all}; add it to the Procfile or give it a command{near}"
+                    "processes.{name}: the image defines only {all}; add this process type to the Procfile or \
+                         give it a command{near}"
                 );
                 return Err(Problem::new("UnknownProcess", message));
             }
@@ -115,7 +116,7 @@ impl Past {
         }
         let Some(port) = all.get(WEB).and_then(|web| web.port) else { return Ok(all) };
         if let Some((name, _)) = all.iter().find(|(name, process)| *name != WEB && process.port == Some(port)) {
-            let why = format!("{port} is the port of web, and only web gets requests; choose another");
+            let why = format!("{port} is the port of web, and only web receives requests; choose another port");
             return Err(Problem::new("TwoWebPorts", format!("processes.{name}.port: {why}")));
         }
         Ok(all)

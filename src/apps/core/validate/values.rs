@@ -13,10 +13,10 @@ const ALL_NAMES: usize = 250 << 10;
 /// Its name, and the limit.
 pub fn value(name: &str, value: &[u8]) -> Result<(), String> {
     if name.len() + "=".len() + value.len() >= LONGEST_VARIABLE {
-        return Err(format!("{name} has more than 128 KiB, and no program would start with it"));
+        return Err(format!("{name} is larger than 128 KiB, so no program could start with it"));
     }
     if value.contains(&0) {
-        return Err(format!("{name} has a null character, which no environment can hold"));
+        return Err(format!("{name} contains a null character, which environment variables cannot hold"));
     }
     Ok(())
 }
@@ -54,10 +54,10 @@ impl Total {
     /// The limit that they exceed.
     pub fn check(&self) -> Result<(), &'static str> {
         if self.values > ALL_VARIABLES {
-            return Err("all variables together have more than 1 MiB, which is the most that a Secret holds");
+            return Err("all variables together exceed 1 MiB, which is the size limit of a Secret");
         }
         if self.names > ALL_NAMES {
-            return Err("the names of all variables together have more than 250 KiB");
+            return Err("the names of all variables together exceed 250 KiB");
         }
         Ok(())
     }
@@ -71,7 +71,7 @@ mod tests {
     fn the_longest_variable_is_the_one_that_linux_takes() {
         // With `A=` and the null byte that ends it.
         assert_eq!(value("A", &vec![b'x'; LONGEST_VARIABLE - 3]), Ok(()));
-        assert!(value("A", &vec![b'x'; LONGEST_VARIABLE - 2]).unwrap_err().starts_with("A has more than 128 KiB"));
+        assert!(value("A", &vec![b'x'; LONGEST_VARIABLE - 2]).unwrap_err().starts_with("A is larger than 128 KiB"));
     }
 
     #[test]

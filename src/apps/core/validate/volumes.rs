@@ -12,16 +12,16 @@ const SMALLEST: i128 = 1000 << 20;
 
 pub(crate) fn check(spec: &AppSpec) -> Result<(), Problem> {
     if spec.volumes.len() > MOST {
-        return invalid(format!("volumes: want at most {MOST}"));
+        return invalid(format!("volumes: expected at most {MOST}"));
     }
     for (name, volume) in &spec.volumes {
         short_label(name, 59, "a volume").or_else(|fault| invalid(format!("volumes: {fault}")))?;
         if volume.size.len() > 32 || quantity::millis(&volume.size).is_none_or(|size| size < SMALLEST) {
             let found = printable::line(&volume.size, 32);
-            return invalid(format!("volumes.{name}.size: want at least 1Mi, such as 5Gi, found \"{found}\""));
+            return invalid(format!("volumes.{name}.size: expected at least 1Mi, such as 5Gi, found \"{found}\""));
         }
         if volume.storage_class.as_ref().is_some_and(|class| !dns::is_name(class)) {
-            return invalid(format!("volumes.{name}.storageClass: want the name of a storage class"));
+            return invalid(format!("volumes.{name}.storageClass: expected the name of a storage class"));
         }
     }
     Ok(())
@@ -36,8 +36,8 @@ mod tests {
     #[test]
     fn a_volume_that_import_or_a_person_asks_for_is_checked() {
         for (volumes, want) in [
-            (json!({"Data": {"size": "1Gi"}}), "volumes: \"Data\" is no name"),
-            (json!({"data": {"size": "5"}}), "volumes.data.size: want at least 1Mi"),
+            (json!({"Data": {"size": "1Gi"}}), "volumes: \"Data\" is not a valid name"),
+            (json!({"data": {"size": "5"}}), "volumes.data.size: expected at least 1Mi"),
             (json!({"data": {"size": "1Gi", "storageClass": "a/b"}}), "volumes.data.storageClass"),
         ] {
             let said = check(&bko_base::json::from_value(&json!({"volumes": volumes})).unwrap()).unwrap_err().message;

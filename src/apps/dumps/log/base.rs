@@ -34,7 +34,7 @@ const AT_ONCE: usize = 8;
 /// The step `take-base`.
 pub(crate) fn take(job: &Job<'_>) -> anyhow::Result<()> {
     let (settings, streamer) = (Settings::of(job)?, job.streamer()?);
-    let name = job.order.name.clone().context("the order names no backup")?;
+    let name = job.order.name.clone().context("the Job's instructions specify no backup")?;
     Session::way(&streamer).wait(|| false).context("cannot connect to the database")?;
     let mut session = Session::open(&streamer)?;
     let chain = streamed(&mut session, settings)?;
@@ -42,13 +42,16 @@ pub(crate) fn take(job: &Job<'_>) -> anyhow::Result<()> {
 
     let script = format!("{LOGGED}{LOCK}{}{COUNT}", include_str!("../sql/point.sql"));
     let printed = job.database()?.ask(&script).map_err(explain)?;
-    let (point, counts) = printed.split_once('\n').context("psql has printed no position")?;
+    let (point, counts) = printed.split_once('\n').context("psql returned no log position")?;
     let (point, counts) = (serde_json::from_str(point)?, Counts::parse(counts)?);
     // A replay stops only before a record. After the pause, the whole second that the server names lies after the copy.
     session.ask("SELECT pg_logical_emit_message(true, 'bko', 'base'::text);")?;
     session.ask("SELECT pg_sleep(1);")?;
     let server = session.look()?;
-    ensure!(server.chain().is_some_and(|(now, _)| now == chain), "the log has had a gap while the base was taken");
+    ensure!(
+        server.chain().is_some_and(|(now, _)| now == chain),
+        "the write-ahead log had a gap during the base backup"
+    );
     let base = Base {
         format: FORMAT,
         name,
@@ -73,7 +76,10 @@ fn streamed(session: &mut Session, settings: Settings) -> anyhow::Result<Chain> 
         if let Some((chain, _)) = session.look()?.chain() {
             return Ok(chain);
         }
-        ensure!(begun.elapsed() < settings.heartbeat * 2, "nothing streams the database's log, so it has no slot");
+        ensure!(
+            begun.elapsed() < settings.heartbeat * 2,
+            "the write-ahead log is not being streamed, so the database has no replication slot"
+        );
         std::thread::sleep(settings.poll);
     }
 }
@@ -91,11 +97,11 @@ fn copy(job: &Job<'_>, streamer: &Database) -> anyhow::Result<(Digest, u64, u64)
         bytes = io::copy(&mut head.as_slice().chain(tar), &mut compressed)?;
         compressed.finish().map(drop)
     });
-    let digest = digest.context("cannot write the base to the Job's disk")?;
+    let digest = digest.context("cannot write the base backup to the Job's disk")?;
     program.finish()?;
     let label = String::from_utf8_lossy(&head);
     let start = label.split_once("START WAL LOCATION: ").and_then(|(_, rest)| position(rest.split(' ').next()?));
-    Ok((digest, start.context("the base does not begin with its label")?, bytes))
+    Ok((digest, start.context("the base backup does not begin with its label")?, bytes))
 }
 
 /// The step `upload-base`. Expired bases are deleted with the log that only they need.

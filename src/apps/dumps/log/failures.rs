@@ -32,7 +32,7 @@ impl Failures {
 
     pub(super) fn end(&mut self) {
         if self.lasting.take().is_some() {
-            say("it works again");
+            say("recovered");
         }
     }
 

@@ -69,8 +69,8 @@ async fn arrival(job: &Job<'_>, place: &Place, base: &Base) -> anyhow::Result<St
         // A listing may miss pieces that are being joined, so a hole counts only once it stays.
         let patience = if end == base.end { settings.heartbeat } else { settings.patience };
         let is_left = stored.chains.keys().any(|chain| chain.system == base.chain.system && *chain > base.chain);
-        ensure!(!is_left, "the log has had a gap since the base was taken");
-        let stalled = Failure::other("the log of this base is not being stored");
+        ensure!(!is_left, "the write-ahead log has had a gap since the base backup");
+        let stalled = Failure::other("the write-ahead log after this base backup is not being archived");
         ensure!(moved.elapsed() < patience, stalled.hint("see the condition Log"));
         sleep(settings.poll).await;
     }
@@ -87,18 +87,22 @@ pub(crate) async fn for_restore(job: &Job<'_>, dumped: Option<Timestamp>) -> any
     let Some(replay) = stored.choose(wanted).filter(|replay| Some(replay.until) >= dumped) else {
         let remark = match (wanted, stored.until().filter(|until| Some(*until) > dumped)) {
             _ if stored.bases.is_empty() && stored.until().is_none() => None,
-            (Some(time), _) => Some(format!("the log does not reach {time}")),
-            (None, Some(until)) => Some(format!("the log goes on to {until}, but no base leads there")),
-            (None, None) => dumped.is_none().then(|| "no base has the log that it needs".into()),
+            (Some(time), _) => Some(format!("the write-ahead log does not reach {time}")),
+            (None, Some(until)) => {
+                Some(format!("the write-ahead log continues to {until}, but no base backup leads there"))
+            }
+            (None, None) => dumped.is_none().then(|| "no base backup has the write-ahead log that it needs".into()),
         };
         return Ok(Source::Dump { remark });
     };
     let (base, latest) = (replay.base.clone(), wanted.unwrap_or(Timestamp::MAX));
     let (end, until) = pieces(job, &place, &base, &|piece| piece.until >= latest).await?;
     copy(job, &place, &base, &job.file()).await?;
-    let unproved = (!base.is_proved).then(|| format!("the base {} was not proved", base.name));
+    let unproved = (!base.is_proved).then(|| format!("the base backup {} was not verified", base.name));
     let later = stored.until().filter(|later| wanted.is_none() && *later > until);
-    let later = later.map(|later| format!("the log goes on to {later}, but after a gap that no base has closed"));
+    let later = later.map(|later| {
+        format!("the write-ahead log continues to {later}, but only after a gap that no base backup covers")
+    });
     Fetched { base, end, until, warnings: unproved.into_iter().chain(later).collect() }.write(job)?;
     Ok(Source::Log)
 }
@@ -133,8 +137,9 @@ async fn pieces(
         attempt += 1;
         let download = async {
             let stored = survey(place).await?;
-            let replay =
-                stored.follow(base, enough).with_context(|| format!("the log of the base {} is gone", base.name))?;
+            let replay = stored
+                .follow(base, enough)
+                .with_context(|| format!("the write-ahead log of the base backup {} is missing", base.name))?;
             // The newest are replaced soonest.
             let missing = replay.pieces.iter().rev().filter(|piece| !file(piece).exists());
             let read = futures::stream::iter(missing).map(|piece| async move {
@@ -164,7 +169,8 @@ fn write(file: &Path, bytes: &[u8]) -> std::io::Result<()> {
 }
 
 fn make_room(job: &Job<'_>, bytes: u64) -> anyhow::Result<()> {
-    lacks_room(job, "the base with its log", bytes).map_or(Ok(()), |lack| Err(lack.hint(MORE_SPACE).into()))
+    lacks_room(job, "the base backup with its write-ahead log", bytes)
+        .map_or(Ok(()), |lack| Err(lack.hint(MORE_SPACE).into()))
 }
 
 async fn copy(job: &Job<'_>, place: &Place, base: &Base, file: &Path) -> anyhow::Result<()> {
@@ -174,5 +180,5 @@ async fn copy(job: &Job<'_>, place: &Place, base: &Base, file: &Path) -> anyhow:
     space::check(job.work, Priority::Essential, 0, bytes)?;
     let mut file = tokio::fs::File::create(file).await.context("cannot write to the Job's disk")?;
     let copied = bases.open(&name).await?.copy_to(&mut file).await;
-    copied.map(drop).with_context(|| format!("cannot download the base {}", base.name))
+    copied.map(drop).with_context(|| format!("cannot download the base backup {}", base.name))
 }

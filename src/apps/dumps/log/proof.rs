@@ -26,7 +26,8 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
             Ok(_) => verdict.has_replayed_earlier = true,
             Err(error) => {
                 let cause = printable::line(&one_line(&error), LONGEST_CAUSE);
-                verdict.warning = Some(format!("the log since the base {} is not proved: {cause}", base.name));
+                verdict.warning =
+                    Some(format!("the write-ahead log since the base backup {} is not verified: {cause}", base.name));
             }
         }
     }
@@ -49,6 +50,6 @@ fn prove(job: &Job<'_>, taken: &Taken, base: &Base, file: &Path) -> anyhow::Resu
         }
         let odd =
             Vec::from_iter(taken.counts.odd(&counts).into_iter().map(|(schema, name)| format!("{schema}.{name}")));
-        Ok(Some(format!("the rows of {} were not compared, since commits were under way", listed(odd.iter()))))
+        Ok(Some(format!("the rows of {} were not compared, since commits were in progress", listed(odd.iter()))))
     })
 }

@@ -18,8 +18,9 @@ use crate::database::Database;
 use crate::job::Job;
 use crate::program::Program;
 
-const LOST: &str = "the server has dropped log that was not stored yet, to save its disk; a new chain begins";
-const DIVERGED: &str = "the server's log does not continue the stored one; a new chain begins";
+const LOST: &str =
+    "the server discarded write-ahead log that was not archived yet, to save disk space; starting a new chain";
+const DIVERGED: &str = "the server's write-ahead log does not continue the archived one; starting a new chain";
 
 /// It ends only with a failure that has lasted.
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
@@ -93,7 +94,7 @@ fn begin(session: &mut Session) -> anyhow::Result<Progress> {
     }
     let (chain, held) = session.look()?.chain().context(LOST)?;
     let (session, start) = (format!("bko-log-{}", Timestamp::now().as_nanosecond()), segment_start(held));
-    say(&format!("it receives the chain {} from {}", chain.name(), lsn(start)));
+    say(&format!("receiving the chain {} from {}", chain.name(), lsn(start)));
     Ok(Progress { session, chain, start, received: start, flushed: start, marks: Vec::new() })
 }
 

@@ -90,7 +90,7 @@ impl Recovery<'_> {
 
     fn unpacked<T>(&self, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
         let data = scratch::data(self.job);
-        let done = self.unpack(&data).with_context(|| format!("the base {} cannot be used", self.base.name));
+        let done = self.unpack(&data).with_context(|| format!("the base backup {} cannot be used", self.base.name));
         let done = done.and_then(|()| work());
         let _ = fs::remove_dir_all(data);
         done
@@ -98,7 +98,7 @@ impl Recovery<'_> {
 
     fn unpack(&self, data: &Path) -> anyhow::Result<()> {
         let (own, version) = (major("postgres")?, self.base.version);
-        ensure!(own == version, "it is of PostgreSQL {version}, and the image of the scratch server has {own}");
+        ensure!(own == version, "it is from PostgreSQL {version}, but the image of the scratch server has {own}");
         if let Some(lack) = scratch::lacks_room(self.job, "the scratch server", self.base.bytes) {
             bail!(lack);
         }
@@ -131,7 +131,7 @@ impl Recovery<'_> {
             // Each connection that it refuses would be an error in its log, in the place of the one that matters.
             let state = scratch::data(job).join("postmaster.pid");
             while !fs::read_to_string(&state).is_ok_and(|text| text.trim_end().ends_with("\nready")) {
-                ensure!(server.child.try_wait()?.is_none(), "the log cannot be replayed");
+                ensure!(server.child.try_wait()?.is_none(), "the write-ahead log cannot be replayed");
                 std::thread::sleep(POLL);
             }
             work(&scratch::database(job, APP, APP, job.order.reader.as_deref())?)
@@ -142,13 +142,13 @@ impl Recovery<'_> {
     /// PostgreSQL takes a damaged record for the end of the log, and starts without all that follows.
     fn is_at_the_end(&self, database: &Database, end: u64) -> anyhow::Result<()> {
         let replayed = position(database.ask("SELECT pg_last_wal_replay_lsn();")?.trim());
-        let replayed = replayed.context("psql has printed no position")?;
+        let replayed = replayed.context("psql returned no log position")?;
         let number = |at: u64| {
             let segment = segment::join(self.job, &segment_name(self.base.chain.timeline, at))?;
             anyhow::Ok(u64::from(u32::from_ne_bytes(segment[(at % SEGMENT) as usize..][..4].try_into()?)))
         };
         let is_intact = is_unfinished(replayed, end, number)?;
-        ensure!(is_intact, "the log is damaged at {}, and goes on to {}", lsn(replayed), lsn(end));
+        ensure!(is_intact, "the write-ahead log is damaged at {}, and continues to {}", lsn(replayed), lsn(end));
         Ok(())
     }
 }

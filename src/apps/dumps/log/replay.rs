@@ -15,8 +15,8 @@ use crate::job::{Job, LONGEST_CAUSE};
 use crate::program::listed;
 use crate::take::take;
 
-const WAYS_OUT: &str = "restore to an earlier time, or name a dump with `--backup` or in spec.recovery.backup";
-const SKIP: &str = "`--skip-errors`, or spec.recovery.skipErrors, gives all that can be restored";
+const WAYS_OUT: &str = "restore to an earlier time, or choose a dump with `--backup` or in spec.recovery.backup";
+const SKIP: &str = "`--skip-errors`, or spec.recovery.skipErrors, recovers as much as possible";
 
 /// Where the dump is left. This step can write to no other folder.
 pub(crate) fn folder(job: &Job<'_>) -> PathBuf {
@@ -54,7 +54,7 @@ fn dump(job: &Job<'_>, output: &Job<'_>, fetched: Fetched) -> anyhow::Result<Cho
     warnings.extend(emptied);
     let instant = wanted.filter(|wanted| is_passed || *wanted <= until).unwrap_or(until);
     if let Some(wanted) = wanted.filter(|wanted| *wanted != instant) {
-        warnings.insert(0, format!("the log reaches only to {until}, and not to {wanted}"));
+        warnings.insert(0, format!("the write-ahead log reaches only {until}, not {wanted}"));
     }
     let report = Report {
         name: base.name.clone(),
@@ -72,6 +72,10 @@ fn emptied(database: &Database) -> anyhow::Result<Option<String>> {
     let names = "SELECT coalesce(jsonb_agg(nspname || '.' || relname ORDER BY nspname, relname), '[]')";
     let names: Vec<String> =
         serde_json::from_str(&database.ask(&format!("{names} :tables AND relpersistence = 'u';"))?)?;
-    Ok((!names.is_empty())
-        .then(|| format!("the unlogged tables {} are empty, since no log has their rows", listed(names.iter()))))
+    Ok((!names.is_empty()).then(|| {
+        format!(
+            "the unlogged tables {} are empty, because their rows are not in the write-ahead log",
+            listed(names.iter())
+        )
+    }))
 }

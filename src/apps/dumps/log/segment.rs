@@ -23,7 +23,7 @@ pub(super) fn seal(recipients: &[Recipient], bytes: &[u8]) -> anyhow::Result<Vec
 pub(super) fn open(key: &Identity, sealed: &[u8], piece: &Piece) -> anyhow::Result<Vec<u8>> {
     let (plain, mut bytes) = (bko_backup::decrypt(std::slice::from_ref(key), sealed)?, Vec::new());
     zstd::stream::read::Decoder::new(plain)?.take(piece.bytes() + 1).read_to_end(&mut bytes)?;
-    ensure!(bytes.len() as u64 == piece.bytes(), "it does not have the {} bytes that its name says", piece.bytes());
+    ensure!(bytes.len() as u64 == piece.bytes(), "its size differs from the {} bytes in its name", piece.bytes());
     Ok(bytes)
 }
 
@@ -34,13 +34,17 @@ pub(super) fn downloads(job: &Job<'_>) -> PathBuf {
 
 /// The segment of this name, with zeros after its last piece.
 pub(super) fn join(job: &Job<'_>, name: &str) -> anyhow::Result<Vec<u8>> {
-    let start = segment_position(name).context("that is no name of a segment")?;
+    let start = segment_position(name).context("invalid segment name")?;
     let (timeline, key) = (u32::from_str_radix(&name[..8], 16)?, job.identity()?);
     let mut segment = vec![0; SEGMENT as usize];
-    for entry in std::fs::read_dir(downloads(job).join(name)).with_context(|| format!("the log lacks {name}"))? {
+    for entry in std::fs::read_dir(downloads(job).join(name))
+        .with_context(|| format!("the write-ahead log is missing {name}"))?
+    {
         let entry = entry?;
         let file = entry.file_name().to_string_lossy().into_owned();
-        let piece = Piece::parse(&file, timeline).filter(|_| file.starts_with(name)).context("a file is no piece")?;
+        let piece = Piece::parse(&file, timeline)
+            .filter(|_| file.starts_with(name))
+            .context("a file is not a piece of the write-ahead log")?;
         let bytes = open(&key, &std::fs::read(entry.path())?, &piece);
         let bytes = bytes.with_context(|| format!("the piece {file} of the log cannot be used"))?;
         segment[(piece.from - start) as usize..][..bytes.len()].copy_from_slice(&bytes);

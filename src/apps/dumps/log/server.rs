@@ -60,7 +60,7 @@ impl Session {
 
     pub(super) fn look(&mut self) -> anyhow::Result<Server> {
         let printed = self.ask(include_str!("../sql/server.sql"))?;
-        let server: Server = serde_json::from_str(&printed).context("psql has printed no state of the server")?;
+        let server: Server = serde_json::from_str(&printed).context("psql returned no server state")?;
         ensure!(server.segment_bytes == SEGMENT, "the server's wal_segment_size is not {} MiB", SEGMENT >> 20);
         Ok(server)
     }

@@ -28,7 +28,7 @@ pub(super) struct Settings {
 }
 
 fn order<'a>(job: &'a Job<'_>) -> anyhow::Result<&'a LogOrder> {
-    job.order.log.as_ref().filter(|log| !log.folder.is_empty()).context("the order names no log")
+    job.order.log.as_ref().filter(|log| !log.folder.is_empty()).context("the Job's instructions specify no log folder")
 }
 
 impl Settings {

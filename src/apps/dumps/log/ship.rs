@@ -126,7 +126,7 @@ impl Shipper<'_> {
             }
             let sealed = place.read(&name).await?.bytes(segment::LONGEST_PIECE).await?;
             let is_whole = objects.iter().any(|object| object.name == name && object.size == sealed.len() as u64);
-            let truncated = Failure::other(format!("{} comes back truncated", place.locate(&name)));
+            let truncated = Failure::other(format!("{} was truncated when read back", place.locate(&name)));
             ensure!(is_whole, truncated.hint("check the storage"));
             let received = self.spool.bytes(&progress, last)?;
             return Ok(!segment::open(&self.key, &sealed, last).is_ok_and(|stored| stored == received));

@@ -15,7 +15,7 @@ pub async fn survey(place: &Place) -> anyhow::Result<Stored> {
     for backup in bases.backups().await? {
         let Some(name) = backup.name.strip_suffix(BASE) else { continue };
         let location = bases.locate(&backup.name);
-        let too_new = Failure::other(format!("a later release wrote {location}"));
+        let too_new = Failure::other(format!("{location} was written by a newer version of the platform"));
         ensure!(backup.state != State::Newer, too_new.hint("upgrade the platform"));
         let Some(record) = backup.record() else { continue };
         match Base::parse(&record.about) {

@@ -19,10 +19,10 @@ use super::staging::{self, ids};
 use super::{objects, proof, repository, retention, store};
 use crate::retention::mark;
 
-const DAMAGED: &str = "check the storage, and mend the repository with `restic repair index`";
+const DAMAGED: &str = "check the storage, and fix the repository with `restic repair index`";
 
 pub(super) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
-    let (place, name) = (job.place()?, job.order.name.clone().context("the order names no backup")?);
+    let (place, name) = (job.place()?, job.order.name.clone().context("the Job's instructions specify no backup")?);
     let mut recipients = Recipient::parse_list(&job.order.place.recipients.join("\n"))?;
     let operators = Vec::from_iter(recipients.iter().map(ToString::to_string));
     recipients.push(Identity::from_hex(&job.secret(KEY)?)?.recipient());
@@ -52,7 +52,8 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     let mut report = Report { name, contents: about.saved.contents, added: about.added, unproved, ..Report::default() };
     if let Some(hours) = job.order.retention_hours {
         let left = retention::apply(&rclone, &place, hours, &mut report).err();
-        report.warning = left.map(|error| printable::line(&format!("old backups are left: {}", one_line(&error)), 400));
+        report.warning =
+            left.map(|error| printable::line(&format!("cannot delete old backups: {}", one_line(&error)), 400));
     }
     report.warning = report.warning.or_else(|| job.wait(place.hoards()));
     Ok(report)
@@ -67,7 +68,8 @@ fn snapshot(rclone: &Rclone<'_>, place: &Place, staging: &str) -> anyhow::Result
     job.require_ownership()?;
     let added = staging::admit(rclone, place, staging, &saved.snapshot)?;
     let failure = proof::run(job, rclone, &saved)?.err().map(|error| Failure::from_error(error.as_ref()).truncate(500));
-    let unproved = failure.map(|failure| failure.context("it cannot be restored").hint(DAMAGED).to_string()).or(remark);
+    let unproved =
+        failure.map(|failure| failure.context("the backup cannot be restored").hint(DAMAGED).to_string()).or(remark);
     // Each stage can take hours. The record and the pruning follow this one.
     job.require_ownership()?;
     let (repository, proved) = (rclone.repository.clone(), unproved.is_none());
@@ -88,8 +90,8 @@ fn prepare(job: &Job<'_>, rclone: &Rclone<'_>, repository: &Place) -> anyhow::Re
         return Ok(());
     }
     let is_new = job.wait(ids(repository, "index"))?.is_empty();
-    let gone = Failure::other(format!("{} is gone", repository.locate("config")));
-    ensure!(is_new, gone.hint("put it back, or move the repository away"));
+    let gone = Failure::other(format!("{} is missing", repository.locate("config")));
+    ensure!(is_new, gone.hint("restore that file, or move the repository elsewhere"));
     // restic writes the key first, and makes no repository where a killed run has left one.
     empty("keys")?;
     rclone.restic(rclone.url(&rclone.repository), "init")?.run(&["init"])

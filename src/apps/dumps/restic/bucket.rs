@@ -43,7 +43,7 @@ type Pairs<'a> = &'a [(&'a str, &'a str)];
 impl<'a> Bucket<'a> {
     pub(super) fn of(job: &'a Job<'a>) -> anyhow::Result<Self> {
         let access = job.secret(ACCESS)?;
-        let (id, secret) = access.split_once(':').context("the Job has no key of the bucket")?;
+        let (id, secret) = access.split_once(':').context("the Job has no key for the bucket")?;
         let http = http_client::builder(http_client::tls::config(&[])?, Proxy::Never);
         let http = http.connect_timeout(Duration::from_secs(5)).read_timeout(PATIENCE).build()?;
         Ok(Self { job, client: s3::Client::new(http, &Credentials::new(id, secret), REGION) })
@@ -65,14 +65,16 @@ impl<'a> Bucket<'a> {
             let request = Request { method, url: url.clone(), query, headers, body: body.clone() };
             let why = match self.job.wait(async { self.client.sign(request, Timestamp::now()).send().await }) {
                 Ok(response) if response.status().is_success() => return Ok(Some(response)),
-                Ok(response) if response.status().is_server_error() => format!("it answers {}", response.status()),
+                Ok(response) if response.status().is_server_error() => {
+                    format!("it responded with {}", response.status())
+                }
                 Ok(response) => {
                     let (status, said) = (response.status(), self.text(Some(response))?);
                     if status == StatusCode::NOT_FOUND && said.contains("<Code>NoSuchKey<") {
                         return Ok(None);
                     }
                     let message = said.split_once("<Message>").and_then(|(_, rest)| rest.split('<').next());
-                    bail!("the bucket answers {status}: {}", printable::line(message.unwrap_or_default(), 200))
+                    bail!("the bucket responded with {status}: {}", printable::line(message.unwrap_or_default(), 200))
                 }
                 Err(error) => s3::cause(error),
             };
@@ -83,7 +85,7 @@ impl<'a> Bucket<'a> {
 
     fn text(&self, response: Option<Response>) -> anyhow::Result<String> {
         let text = self.job.wait(response.context("the bucket has no such object")?.text());
-        text.map_err(|error| anyhow!("the bucket's answer breaks off: {}", s3::cause(error)))
+        text.map_err(|error| anyhow!("the bucket's response was interrupted: {}", s3::cause(error)))
     }
 
     /// The keys of all objects but the [`MARKER`], in order. It ends after an error.
@@ -106,13 +108,14 @@ impl<'a> Bucket<'a> {
         let token = token.map(|token| ("continuation-token", token));
         let query = Vec::from_iter(token.into_iter().chain([("encoding-type", "url"), ("list-type", "2")]));
         let page = self.text(self.ask(Method::Get, "", &query, &[], Bytes::new())?)?;
-        let page = ListObjectsV2::parse_response(&page).ok().context("the bucket's answer is no list")?;
+        let page =
+            ListObjectsV2::parse_response(&page).ok().context("the bucket's response is not a list of objects")?;
         Ok((page.contents.into_iter().map(|object| object.key).collect(), page.next_continuation_token))
     }
 
     pub(super) fn get(&self, key: &str) -> anyhow::Result<Option<Body<'a>>> {
         let Some(response) = self.ask(Method::Get, key, &[], &[], Bytes::new())? else { return Ok(None) };
-        let size = response.content_length().context("the bucket does not say how long an object is")?;
+        let size = response.content_length().context("the bucket did not report the size of an object")?;
         Ok(Some(Body { job: self.job, response, rest: Bytes::new(), size }))
     }
 
@@ -131,25 +134,29 @@ impl<'a> Bucket<'a> {
         let part = PART.max(size.div_ceil(PARTS));
         let mut next = |length: u64| {
             let mut bytes = vec![0; usize::try_from(length)?];
-            body.read_exact(&mut bytes).context("the backup ends within an object")?;
+            body.read_exact(&mut bytes).context("the backup is truncated within an object")?;
             anyhow::Ok(Bytes::from(bytes))
         };
         if size <= part {
             return self.ask(Method::Put, key, &[], &headers, next(size)?).map(drop);
         }
         let begun = self.text(self.ask(Method::Post, key, &[("uploads", "")], &headers, Bytes::new())?)?;
-        let begun = CreateMultipartUpload::parse_response(&begun).ok().context("the bucket begins no upload")?;
+        let begun =
+            CreateMultipartUpload::parse_response(&begun).ok().context("the bucket did not start the upload")?;
         let (upload, mut parts) = (("uploadId", begun.upload_id()), String::new());
         for number in 1..=size.div_ceil(part) {
             let bytes = next(part.min(size - (number - 1) * part))?;
             let stored = self.ask(Method::Put, key, &[("partNumber", &number.to_string()), upload], &[], bytes)?;
             let tag = stored.as_ref().and_then(|stored| stored.headers().get(header::ETAG)?.to_str().ok());
-            let tag = tag.context("the bucket has not taken a part")?;
+            let tag = tag.context("the bucket did not accept a part of the upload")?;
             parts += &format!("<Part><PartNumber>{number}</PartNumber><ETag>{tag}</ETag></Part>");
         }
         let parts = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
         let ended = self.text(self.ask(Method::Post, key, &[upload], &[], parts.into())?)?;
-        ensure!(ended.contains("<CompleteMultipartUploadResult"), "the bucket has not joined the parts of {key:?}");
+        ensure!(
+            ended.contains("<CompleteMultipartUploadResult"),
+            "the bucket did not complete the multipart upload of {key:?}"
+        );
         Ok(())
     }
 }

@@ -19,7 +19,7 @@ pub(super) const TASK: &str = "mail/task";
 /// Where it leaves its [`Outcome`].
 pub(super) const OUTCOME: &str = "mail/outcome";
 const UNFINISHED: &str =
-    "it holds what an earlier restore has left unfinished, and perhaps newer data, so nothing was changed";
+    "the target contains data from an unfinished restore, and perhaps newer data, so nothing was changed";
 
 pub(super) struct Job<'a> {
     pub(super) order: Order,
@@ -100,7 +100,7 @@ impl Job<'_> {
             Some(_) => bail!(Failure::other(UNFINISHED).hint("restore under another name")),
             None if self.order.keeps_data => Ok(false),
             None => {
-                bail!(Failure::other("it has data already, so nothing was changed").hint("restore under another name"))
+                bail!(Failure::other("data already exists, so nothing was changed").hint("restore under another name"))
             }
         }
     }
@@ -114,7 +114,7 @@ pub(super) fn encode(error: &anyhow::Error) -> String {
 /// The error of an attempt that finds no backup after an earlier one has written data. It drops the reason `NoBackup`,
 /// with which that partial data could be accepted as if it were empty.
 pub(super) fn partly_restored(error: anyhow::Error) -> Failure {
-    let mut failure = Failure::from_error(error.as_ref()).context("it holds a part of a backup");
+    let mut failure = Failure::from_error(error.as_ref()).context("the restore is incomplete");
     failure.reason = Reason::Other;
     failure
 }

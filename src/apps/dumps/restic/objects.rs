@@ -32,8 +32,10 @@ pub(super) fn pack(
     for key in bucket.keys() {
         let key = key?;
         if matches!(key.as_str(), "." | "..") {
-            *left_out =
-                Some(hinted(format!("it lacks the object {key:?}, which no URL can name"), "delete that object"));
+            *left_out = Some(hinted(
+                format!("the backup is missing the object {key:?}, whose key cannot be used in a URL"),
+                "delete that object",
+            ));
             continue;
         }
         // The app may have deleted it since the listing.

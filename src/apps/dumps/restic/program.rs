@@ -124,7 +124,7 @@ impl Restic {
             return Ok((worked?, complaints.files()));
         }
         let why = complaints.files().or(complaints.fatal).or(complaints.other);
-        let why = why.unwrap_or_else(|| format!("it has ended with {status}"));
+        let why = why.unwrap_or_else(|| format!("it exited with {status}"));
         let why = complaints.rclone.into_iter().fold(why, |why, cause| format!("{why}; {cause}"));
         match worked {
             Ok(_) => bail!("restic: {why}"),
@@ -232,7 +232,7 @@ struct ErrorLine {
 
 fn summary(printed: &str) -> anyhow::Result<Saved> {
     let summary = printed.lines().find_map(|line| bko_base::json::from_slice::<Summary>(line.as_bytes()).ok());
-    let summary = summary.context("restic has named no snapshot")?;
+    let summary = summary.context("restic reported no snapshot")?;
     let contents = Contents { count: summary.total_files_processed, bytes: summary.total_bytes_processed };
     Ok(Saved { snapshot: summary.snapshot_id, contents, ..Saved::default() })
 }
@@ -264,7 +264,8 @@ impl Complaints {
             let now = Instant::now();
             let first = self.trouble.filter(|(_, last)| now - *last < CALM).map_or(now, |(first, _)| first);
             let why = why.split_once(": ").map_or(why, |(_pause, why)| why);
-            (self.trouble, self.fatal) = (Some((first, now)), Some(format!("the repository fails: {}", short(why))));
+            (self.trouble, self.fatal) =
+                (Some((first, now)), Some(format!("the backup repository is failing: {}", short(why))));
         } else if line.contains(" operation successful after ") {
             (self.trouble, self.fatal) = (None, None);
         } else if json.message_type.as_deref() == Some("exit_error") {

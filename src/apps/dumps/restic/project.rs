@@ -96,7 +96,7 @@ pub(super) fn save(job: &Job<'_>) -> anyhow::Result<()> {
 
 fn snapshot(job: &Job<'_>, restic: &Restic, parent: Option<About>) -> anyhow::Result<Done> {
     let data = job.root.join(Kind::Volume.entry());
-    let top = fs::metadata(&data).context("cannot look at the volume")?;
+    let top = fs::metadata(&data).context("cannot read the volume")?;
     let [lost, marker] = NO_DATA.map(|name| format!("--exclude={}", data.join(name).display()));
     let parent = parent.map_or("--force".into(), |parent| format!("--parent={}", parent.saved.snapshot));
     let databases = Databases::copy(&data, job.scratch).context("cannot write to the Job's disk")?;
@@ -111,8 +111,8 @@ fn snapshot(job: &Job<'_>, restic: &Restic, parent: Option<About>) -> anyhow::Re
     let reader = Owner { uid: geteuid().as_raw(), gid: getegid().as_raw() };
     let top = Some((Owner { uid: top.uid(), gid: top.gid() }, top.mode() & 0o7777));
     let remark = left_out.map(|files| {
-        let message = format!("it lacks what cannot be read: {}", printable::line(&files, 280));
-        Failure::other(message).hint(format!("let the user {} read those files", reader.uid))
+        let message = format!("the backup is missing files that cannot be read: {}", printable::line(&files, 280));
+        Failure::other(message).hint(format!("make those files readable by user {}", reader.uid))
     });
     let remark = remark.or_else(|| databases.verdict(restic, &saved.snapshot)).map(|failure| failure.to_string());
     Ok(Done { saved: Saved { reader: Some(reader), top, sqlite, ..saved }, remark, is_kept: false })
@@ -134,9 +134,9 @@ pub(super) fn fill(job: &Job<'_>) -> anyhow::Result<()> {
 fn restore(job: &Job<'_>, restic: &Restic, backup: Backup, data: &Path) -> anyhow::Result<Done> {
     let marker = match fs::read(data.join(MARKER)) {
         Err(error) if error.kind() == ErrorKind::NotFound => None,
-        marker => Some(marker.context("cannot look at the claim")?),
+        marker => Some(marker.context("cannot read the volume claim")?),
     };
-    let mut entries = fs::read_dir(data).context("cannot look at the claim")?;
+    let mut entries = fs::read_dir(data).context("cannot read the volume claim")?;
     let has_data = entries.any(|entry| !entry.is_ok_and(|entry| NO_DATA.iter().any(|name| entry.file_name() == *name)));
     if !job.may_fill(marker.as_deref(), has_data)? {
         return Ok(Done { is_kept: true, ..Done::default() });
@@ -194,12 +194,12 @@ fn files(restic: &Restic, saved: &Saved, data: &Path) -> anyhow::Result<Option<S
     if user != 0 {
         let groups = Vec::from_iter(getgroups()?.into_iter().chain([getegid()]).map(|group| group.as_raw()));
         let differs =
-            format!("all files now belong to the user {user} and its groups, since only root can give them to others");
+            format!("all files now belong to the user {user} and its groups, since only root can assign other owners");
         return Ok(restic.has_others(&saved.snapshot, user, &groups)?.then_some(differs));
     }
     if let Some((Owner { uid, gid }, mode)) = saved.top {
-        std::os::unix::fs::chown(data, Some(uid), Some(gid)).context("cannot give the volume its owner")?;
-        fs::set_permissions(data, Permissions::from_mode(mode)).context("cannot give the volume its mode")?;
+        std::os::unix::fs::chown(data, Some(uid), Some(gid)).context("cannot set the volume's owner")?;
+        fs::set_permissions(data, Permissions::from_mode(mode)).context("cannot set the volume's mode")?;
     }
     Ok(None)
 }

@@ -163,8 +163,10 @@ impl<'a> Rclone<'a> {
             let mut news = Vec::new();
             unread.read_to_end(&mut news)?;
             if let Some(most) = most.filter(|_| String::from_utf8_lossy(&news).contains(TOO_MUCH)) {
-                let message =
-                    format!("it has sent more than the {} that one backup of this volume may", quantity::size(most));
+                let message = format!(
+                    "the pod sent more than the {} that one backup of this volume is allowed",
+                    quantity::size(most)
+                );
                 let hint = "a backup may send twice the size of its volume, so move the files to a larger one";
                 bail!(Failure::other(message).hint(hint));
             }

@@ -14,7 +14,7 @@ use bko_base::printable;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// A server that prepares the file sends an empty line each second.
 const SILENCE: Duration = Duration::from_secs(300);
-const CUT: &str = "the server has ended the copy early; its log says why";
+const CUT: &str = "the server stopped the copy early; check its log";
 
 pub(super) struct Replica(BufReader<TcpStream>);
 
@@ -47,7 +47,7 @@ impl Replica {
         let options = File::options().read(true).write(true).create(true).truncate(true).open(path);
         let mut file = options.context("cannot write to the Job's disk")?;
         let Some(mark) = head.strip_prefix("$EOF:") else {
-            let length = head.strip_prefix('$').and_then(|it| it.parse().ok()).context("the server sends no file")?;
+            let length = head.strip_prefix('$').and_then(|it| it.parse().ok()).context("the server sent no file")?;
             ensure!(io::copy(&mut self.0.take(length), &mut file)? == length, CUT);
             return Ok(());
         };

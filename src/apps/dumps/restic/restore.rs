@@ -12,7 +12,7 @@ use super::objects;
 use super::rclone::Rclone;
 use crate::job::Hashed;
 
-const KEPT: &str = "it has data already, which stays";
+const KEPT: &str = "data already exists, and was left unchanged";
 
 /// The warning of its report says how it differs from the newest proved backup, or from the newest one.
 type Chosen = (About, Report);
@@ -75,7 +75,7 @@ fn kept() -> Report {
 fn find(job: &Job<'_>, place: &Place) -> anyhow::Result<Chosen> {
     let (about, report) = choose(&job.wait(place.backups())?, &job.order)?;
     let (is_opened, name) = (about.is_opened_by(&job.secret(KEY)?), &report.name);
-    ensure!(is_opened, "the project's key does not open the backup {name}; the private key of backup.recipients does");
+    ensure!(is_opened, "the project's key cannot decrypt the backup {name}; use the private key of backup.recipients");
     Ok((about, report))
 }
 
@@ -94,22 +94,24 @@ fn choose(backups: &[Backup], order: &Order) -> anyhow::Result<Chosen> {
     ensure!(ended().next().is_some(), Failure::new(Reason::NoBackup, none));
     let proved = Vec::from_iter(backups.iter().filter(|backup| is_proved(backup) == Some(true)).map(short).take(10));
     let hint = match proved.is_empty() {
-        true => "none is proved".to_owned(),
-        false => format!("the newest proved ones are {}", proved.join(", ")),
+        true => "no backup is verified".to_owned(),
+        false => format!("the newest verified backups are {}", proved.join(", ")),
     };
     let mut fitting = ended().filter(|backup| match &order.name {
         Some(name) => short(backup) == name,
         None => order.not_after.is_none_or(|latest| backup.created <= latest),
     });
-    let newest = fitting.next().ok_or_else(|| Failure::other("no backup has that name, or is that old").hint(&hint))?;
+    let newest = fitting
+        .next()
+        .ok_or_else(|| Failure::other("no backup has that name, or is from that time or earlier").hint(&hint))?;
     let name = short(newest);
     // Under its own name the data goes back to its app, which must not start on older data unasked.
     let older = fitting.find(|backup| is_proved(backup) != Some(false)).filter(|_| !order.keeps_data);
     let (backup, warning) = match (is_proved(newest), older) {
         (Some(false), Some(older)) => {
-            (older, Some(format!("the backup {name} is newer, but not proved; `--backup {name}` restores that one")))
+            (older, Some(format!("the backup {name} is newer, but not verified; `--backup {name}` restores that one")))
         }
-        (Some(false), None) => (newest, Some("that backup was not proved, and may lack something".into())),
+        (Some(false), None) => (newest, Some("that backup was not verified, and may be incomplete".into())),
         _ => (newest, None),
     };
     let name = short(backup).to_owned();
@@ -148,12 +150,12 @@ mod tests {
             Err(error) => error.to_string(),
         };
         let until = |second| Order { not_after: Timestamp::from_second(second).ok(), ..Order::default() };
-        assert!(chosen(&all, until(9)).starts_with("3 the backup 4 is newer, but not proved"));
-        assert!(chosen(&all, Order { keeps_data: true, ..until(9) }).starts_with("4 that backup was not proved"));
+        assert!(chosen(&all, until(9)).starts_with("3 the backup 4 is newer, but not verified"));
+        assert!(chosen(&all, Order { keeps_data: true, ..until(9) }).starts_with("4 that backup was not verified"));
         assert!(chosen(&all, Order { name: Some("4".into()), ..until(9) }).starts_with("4 that backup"));
         assert_eq!(chosen(&all, until(3)), "3 ");
-        assert_eq!(chosen(&all, until(2)), "the backup 2 is damaged; hint: the newest proved ones are 3");
-        assert!(chosen(&all, until(1)).starts_with("no backup has that name, or is that old"));
+        assert_eq!(chosen(&all, until(2)), "the backup 2 is damaged; hint: the newest verified backups are 3");
+        assert!(chosen(&all, until(1)).starts_with("no backup has that name, or is from that time or earlier"));
         let missing = choose(&all[..1], &until(9)).unwrap_err();
         assert_eq!(Failure::decode(&encode(&missing)).reason, Reason::NoBackup);
         assert_eq!(partly_restored(missing).reason, Reason::Other);

@@ -45,10 +45,10 @@ impl Staged {
                 ["index", id] if is_id(id) => staged.indexes.push(id.into()),
                 ["snapshots", id] if is_id(id) && id == snapshot => has_snapshot = true,
                 ["locks", _] => {}
-                _ => bail!("{:?} was sent, which is no part of its snapshot", printable::line(&path, 80)),
+                _ => bail!("{:?} was sent, which is not part of its snapshot", printable::line(&path, 80)),
             }
         }
-        ensure!(has_snapshot, "a snapshot was named that was not sent");
+        ensure!(has_snapshot, "the reported snapshot was not sent");
         Ok(staged)
     }
 }
@@ -69,7 +69,7 @@ pub(super) fn admit(rclone: &Rclone<'_>, place: &Place, staging: &str, snapshot:
     if !indexes.is_empty() {
         job.wait(lend_keys(&to, &from))?;
         let checked = rclone.restic(rclone.url(staging), "check")?.run(&["check", "--no-lock", "--read-data"]);
-        checked.context("what was sent does not come back whole, so none of it was kept")?;
+        checked.context("the uploaded data cannot be read back completely, so none of it was kept")?;
         let list = job.scratch.join("packs");
         std::fs::write(&list, String::from_iter(packs.keys().map(|pack| format!("{pack}\n"))))?;
         let [source, target] = [staging, rclone.repository.as_str()].map(|folder| format!("here:{folder}/data"));
@@ -104,7 +104,7 @@ pub(super) async fn ids(repository: &Place, folder: &str) -> anyhow::Result<Vec<
 async fn read(repository: &Place, folder: &str, id: &str) -> anyhow::Result<Vec<u8>> {
     let place = repository.below(folder)?;
     let bytes = place.read(id).await?.bytes(LONGEST).await?;
-    ensure!(hex::encode(Sha256::digest(&bytes)) == id, "{} is not what its name says", place.locate(id));
+    ensure!(hex::encode(Sha256::digest(&bytes)) == id, "{} does not match the checksum in its name", place.locate(id));
     Ok(bytes)
 }
 
@@ -131,7 +131,7 @@ mod tests {
         assert_eq!(of(&["data/0a/ID", "index/ID", "locks/ID", "snapshots/ID"]).unwrap(), wanted);
         assert!(of(&["index/ID"]).unwrap_err().to_string().contains("was not sent"));
         for path in ["config", "keys/ID", "data/0b/ID", "data/ID", "index/0a/ID", "index/0a", "snapshots/0a"] {
-            assert!(of(&["snapshots/ID", path]).unwrap_err().to_string().contains("no part of"), "{path}");
+            assert!(of(&["snapshots/ID", path]).unwrap_err().to_string().contains("not part of"), "{path}");
         }
     }
 }

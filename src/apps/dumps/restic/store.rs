@@ -31,7 +31,7 @@ pub(super) fn take(job: &Job<'_>) -> anyhow::Result<()> {
     let mut check = Command::new(format!("{engine}-server"));
     let said = output(check.arg0(format!("{engine}-check-rdb")).arg(&file)).context("the copy cannot be loaded")?;
     let count = said.lines().find_map(|line| line.strip_prefix("[info] ")?.strip_suffix(" keys read"));
-    let count = count.context("the check of the copy has counted no keys")?;
+    let count = count.context("the check of the copy reported no key count")?;
     std::fs::write(job.scratch.join(COUNT), count).context("cannot write to the Job's disk")
 }
 
@@ -42,13 +42,13 @@ fn output(command: &mut Command) -> anyhow::Result<String> {
     match String::from_utf8_lossy(&ended.stderr).lines().rfind(|line| !line.trim().is_empty()) {
         _ if ended.status.success() => Ok(String::from_utf8_lossy(&ended.stdout).into_owned()),
         Some(line) => bail!("{name}: {}", printable::line(line, 300)),
-        None => bail!("{name} has ended with {}", ended.status),
+        None => bail!("{name} exited with {}", ended.status),
     }
 }
 
 /// Writes the file that [`take`] has left.
 pub(super) fn copy(job: &Job<'_>, output: &mut dyn Write) -> anyhow::Result<Contents> {
-    let count = std::fs::read_to_string(job.scratch.join(COUNT)).context("no step has left the keys")?.parse()?;
+    let count = std::fs::read_to_string(job.scratch.join(COUNT)).context("no earlier step saved the keys")?.parse()?;
     let bytes = std::io::copy(&mut File::open(job.scratch.join(Kind::Redis.entry()))?, output)?;
     ensure!(bytes > 0, "the copy of the keys is empty");
     Ok(Contents { count, bytes })

@@ -16,7 +16,7 @@ impl Settings {
         let mut print = Command::new("pg_restore");
         print.args(["--create", "--use-list=/dev/null", "--file=-"]);
         let script = Program::output(&mut print, job.decrypted()?)?;
-        let mut found = parse(&script).context("cannot understand the settings in the dump")?;
+        let mut found = parse(&script).context("cannot parse the settings in the dump")?;
         found.has_own_schema = contents(job)?.contains(&format!(" SCHEMA - {} ", found.role));
         Ok(found)
     }

@@ -50,9 +50,11 @@ impl Certificate {
             Self::ApiServer | Self::Kubelet(_) => {
                 (30, "k3s renews its certificates when it restarts, and `cluster prepare` schedules that", CHECK)
             }
-            Self::ClusterCa => (180, "rotate it as your distribution says; k3s has `k3s certificate rotate-ca`", CHECK),
+            Self::ClusterCa => {
+                (180, "rotate it as your distribution documents; on k3s, use `k3s certificate rotate-ca`", CHECK)
+            }
             Self::PlatformCa => (180, "the installer renews it, unless you or cert-manager provide it", INIT),
-            Self::Registry => (21, "its renewal is overdue, and that of the other internal certificates may be", INIT),
+            Self::Registry => (21, "its renewal is overdue, and other internal certificates may be overdue too", INIT),
         }
     }
 }
@@ -107,7 +109,7 @@ pub(super) fn certificate(certificate: &Certificate, validity: Option<Validity>,
 
 pub(super) fn token(Token { id, name, email, expires_at }: &Token, now: Timestamp) -> Seen {
     let (subject, command) = (format!("The API token {name:?} of {email}"), "bko-install tokens list --all".into());
-    let detail = "it was used in the last 30 days, so replace it with a new token, and then revoke it";
+    let detail = "the token was used in the last 30 days, so replace it with a new token, and then revoke it";
     Some((format!("expiry.token.{id}"), Sight::Failing(countdown(&subject, *expires_at, detail, command, now))))
 }
 
@@ -115,10 +117,10 @@ pub(super) fn token(Token { id, name, email, expires_at }: &Token, now: Timestam
 pub(super) fn release(now: Timestamp) -> Seen {
     let years = day_of(now).duration_since(PINNED_ON).as_hours() / (365 * 24);
     let detail = format!(
-        "its images of PostgreSQL, Traefik and others, and its public root certificates, date from {PINNED_ON} and \
-         lack later security fixes; download a newer bko-install, and upgrade with it"
+        "the bundled images of PostgreSQL, Traefik and others, and the public root certificates, date from \
+             {PINNED_ON} and are missing later security fixes; download a newer bko-install, and upgrade with it"
     );
-    let fault = warning("The platform's release is over a year old".into(), detail, INIT.into());
+    let fault = warning("The installed version of the platform is over a year old".into(), detail, INIT.into());
     let sight = if years < 1 { Sight::Well } else { Sight::Failing(Fault { occurrence: years.to_string(), ..fault }) };
     Some(("expiry.release".into(), sight))
 }
@@ -143,7 +145,7 @@ pub(super) fn postgres_version(database: &Postgres, now: Timestamp) -> Seen {
     } else {
         ("upgrade the platform with a newer bko-install, and then the database", INIT.into())
     };
-    let fault = warning(title, format!("that version gets no security fixes afterwards; {advice}"), command);
+    let fault = warning(title, format!("that version receives no security fixes afterwards; {advice}"), command);
     Some((key, Sight::Failing(Fault { app: Some(app.into()), occurrence: verb.into(), ..fault })))
 }
 

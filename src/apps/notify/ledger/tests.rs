@@ -45,7 +45,7 @@ fn each_occurrence_is_told_once_and_one_message_ends_them() {
     see(&mut ledger, None, 20);
     let told = deliver(&mut ledger, "ops", 21);
     assert_eq!(titles(&told), ["down 1", "down 2", "Resolved: down 2", "down 2", "Resolved: down 2"]);
-    assert_eq!([&told[2].detail, &told[4].detail], ["it is well again after 5s", "it is gone or out of use after 12s"]);
+    assert_eq!([&told[2].detail, &told[4].detail], ["recovered after 5s", "removed or no longer in use after 12s"]);
     assert!(told[..3].iter().all(|message| message.fault == told[0].id) && told[4].fault == told[3].id);
     assert_eq!(BTreeSet::from_iter(told.iter().map(|message| &message.id)).len(), 5);
     assert!(ledger.open.is_empty() && ledger.outbox.is_empty());

@@ -277,12 +277,12 @@ mod tests {
         let none = json!({});
         for (fault, want) in [
             (after(&none, json!({})), "want one of"),
-            (after(&none, json!({"rollout": {"deadline": "1d"}})), "rollout.deadline: want a time"),
-            (after(&none, json!({"build": {"timeout": "0"}})), "build.timeout: want a time"),
+            (after(&none, json!({"rollout": {"deadline": "1d"}})), "rollout.deadline: expected a duration"),
+            (after(&none, json!({"build": {"timeout": "0"}})), "build.timeout: expected a duration"),
             (after(&none, json!({"allow": vec!["a"; MOST_NAMES + 1]})), "allow: want at most 100"),
             (after_env(&none, json!({})), "want a variable"),
             (after_env(&none, json!({"unset": ["A"]})), "unset: A is not set"),
-            (after_env(&none, json!({"unset": ["A=canary"]})), "\"A=\" is no name"),
+            (after_env(&none, json!({"unset": ["A=canary"]})), "\"A=\" is not a valid variable name"),
         ] {
             let fault = fault.unwrap_err();
             assert!(fault.starts_with(want), "{fault}");

@@ -117,7 +117,7 @@ mod tests {
             "build | #5 TypeError: no such module",
             "build | Dockerfile:5",
             "build | WARNING: slow",
-            "build | BuildFailed in [3/3] RUN make (line 5): the command ended with exit code: 3",
+            "build | BuildFailed in [3/3] RUN make (line 5): the command failed with exit code: 3",
             "build | TypeError: no such module",
             "build | exiting",
         ];

@@ -349,7 +349,7 @@ mod tests {
         for (change, want) in [
             (json!({"port": 65536}), "port: want 1 to 65535"),
             (json!({"command": "x".repeat(LONGEST_TEXT + 1)}), "command: want at most"),
-            (json!({"healthCheck": {"timeout": "soon"}}), "healthCheck.timeout: want a time"),
+            (json!({"healthCheck": {"timeout": "soon"}}), "healthCheck.timeout: expected a duration"),
             (json!({"schedule": "0 9 30 2 *"}), "schedule: that date never occurs"),
             (json!({"autoscale": {"min": 2}}), "autoscale.max: want"),
             (json!({"resuming": "page"}), "resuming: it does not sleep"),

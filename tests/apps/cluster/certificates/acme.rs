@@ -96,7 +96,7 @@ pub(super) async fn nothing_is_ordered_until_the_test_request_comes_back(cluster
     (world.config.edge.resolvers, world.config.edge.acme.self_check) = (vec![dns.address().to_string()], true);
     world.ask(Some(A), &hosts.map(|host| (host, "acme"))).await?;
     world.start(SignedDuration::ZERO).await;
-    for (host, why) in [(here, "another server has answered"), (nowhere, "DNS has no address")] {
+    for (host, why) in [(here, "a different server responded"), (nowhere, "has no DNS record")] {
         let record = world.record(host, json!({"reason": "Unreachable", "failures": "0", "retryAt": null})).await?;
         ensure!(text(&record["message"]).contains(why), "{record}");
     }

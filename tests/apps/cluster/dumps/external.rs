@@ -51,7 +51,7 @@ pub(super) async fn a_pooler_that_shares_connections_is_refused_unharmed(cluster
         (job.url, job.order.reader) = (pooled.clone(), None);
         match job.run(&["take"]).await {
             taken if settings.ends_with("session") => taken?,
-            taken => fails(taken, &["leads to a pooler", "--backup-url-file"])?,
+            taken => fails(taken, &["points to a connection pooler", "--backup-url-file"])?,
         }
         let seen = clients(3).await?;
         ensure!(seen.iter().all(|row| row == "\"$user\", public|on|1000|"), "{settings}: {seen:?}");

@@ -49,12 +49,12 @@ pub(super) async fn a_preview_gets_only_what_the_scrub_leaves(cluster: Arc<Clust
     ] {
         let job = job(servers, sql, &needed).await?;
         fails(job.run(&["fetch", "scrub"]).await, &["scrub: ", words])?;
-        fails(job.run(&["restore"]).await, &["no step has left a dump"])?;
+        fails(job.run(&["restore"]).await, &["no earlier step produced a dump"])?;
     }
     let mut lacking = job(servers, GOOD, &[]).await?;
     fails(lacking.run(&["fetch", "scrub"]).await, &["needs the extension \"pg_buffercache\""])?;
     lacking.order.scrub = None;
-    fails(lacking.run(&["restore"]).await, &["key does not open"])?;
+    fails(lacking.run(&["restore"]).await, &["key cannot decrypt"])?;
 
     let job = job(servers, GOOD, &needed).await?;
     job.run(&["fetch", "scrub", "restore"]).await?;

@@ -38,7 +38,7 @@ pub(super) async fn an_unproved_dump_is_kept_and_can_be_restored(cluster: Arc<Cl
     is_unproved(&job.back_up(NEWER).await?, &["foreign-data wrapper", "hint: only a superuser"])?;
 
     servers.database("older", "SELECT").await?;
-    warns(&servers.job("older", "unfit").await?.restore().await?, NAME, &[NEWER, "not proved"])?;
+    warns(&servers.job("older", "unfit").await?.restore().await?, NAME, &[NEWER, "not verified"])?;
 
     // Under its own name, as in a restored cluster, it does not fall back to older rows.
     servers.database("newer", "SELECT").await?;
@@ -46,7 +46,11 @@ pub(super) async fn an_unproved_dump_is_kept_and_can_be_restored(cluster: Arc<Cl
     copy.order.keeps_data = true;
     fails(copy.restore().await, &[NEWER, "foreign-data wrapper", "spec.recovery.skipErrors", NAME])?;
     copy.order.skips_errors = true;
-    warns(&copy.restore().await?, NEWER, &["left out FOREIGN DATA WRAPPER far", "the checks fitting are NOT VALID"])?;
+    warns(
+        &copy.restore().await?,
+        NEWER,
+        &["skipped because of errors: FOREIGN DATA WRAPPER far", "the checks fitting are NOT VALID"],
+    )?;
     let url = url(servers.postgres.port, "newer");
     ensure!(servers.postgres.sql_at(&url, "SELECT count(*), (TABLE offers) FROM t").await? == "1001|1");
     ensure!(servers.postgres.sql_at(&url, "SELECT to_regnamespace('bko_restoring') IS NULL").await? == "t");
@@ -75,7 +79,7 @@ pub(super) async fn unproved_dumps_expire_nothing_and_count_for_no_proved_one(cl
     job.order.folder = "only/".into();
     job.run(&["upload"]).await?;
     servers.database("roomy", "SELECT").await?;
-    warns(&servers.job("roomy", "only").await?.restore().await?, "20260302-020000", &["was not proved"])?;
+    warns(&servers.job("roomy", "only").await?.restore().await?, "20260302-020000", &["was not verified"])?;
 
     (job.order.folder, job.order.disk_bytes) = ("cramped/".into(), None);
     let report = job.back_up("20260303-020000").await?;

@@ -82,7 +82,7 @@ pub(super) async fn a_project_reaches_one_repository_and_changes_nothing_in_it(c
     );
     let answers = as_project(&job, &tries).await?;
     ensure!(answers == "401 200 403 403 403 0\n", "{answers}");
-    fails(server.report().await, &["a snapshot was named that was not sent"])?;
+    fails(server.report().await, &["the reported snapshot was not sent"])?;
 
     // An index that cannot be read would stop every restore.
     change(&job).await?;
@@ -98,7 +98,7 @@ pub(super) async fn a_project_reaches_one_repository_and_changes_nothing_in_it(c
     let answers =
         as_project(&job, "for id in a b c; do ask repository/index/$id --data-binary @data/file; done").await?;
     ensure!(answers.starts_with("200 200 ") && !answers.ends_with("200 "), "{answers}");
-    fails(server.report().await, &["it has sent more than"])?;
+    fails(server.report().await, &["the pod sent more than"])?;
 
     (job.order.name, job.order.most_bytes) = (None, None);
     let server = job.trusted("serve").await?;
@@ -217,7 +217,7 @@ pub(super) async fn the_run_after_a_kill_completes(cluster: Arc<Cluster>) -> Res
     kill_at(&s3, ("GET", "/data/", Moment::BeforeSend), copy.restore()).await?;
     shell(&copy.root, "echo half > data/file; echo of another backup > data/left").await?;
     (copy.port, copy.order.restore) = (free_port()?, "later".into());
-    fails(copy.restore().await, &["an earlier restore has left unfinished"])?;
+    fails(copy.restore().await, &["data from an unfinished restore"])?;
     copy.order.restore = job.order.restore.clone();
     copy.restore().await?;
     is_restored(&copy, &wanted).await?;

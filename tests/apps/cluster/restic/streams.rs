@@ -67,11 +67,11 @@ pub(super) async fn a_bucket_comes_back_with_its_headers_and_odd_keys(cluster: A
     ensure!(second.added < 20_000, "{second:?}");
 
     let mut copy = job.beside("copy", 0).await?;
-    fails(copy.restore().await, &["has data already"])?;
+    fails(copy.restore().await, &["data already exists"])?;
     copy.order.address = format!("{endpoint}/copy");
     let put = |key: &str, text: &str| format!("{curl} -X PUT --data-raw {text} {endpoint}/copy/{key}\n");
     shell(&root, &(put(".bko-restoring", "earlier") + &put("left", "over"))).await?;
-    fails(copy.restore().await, &["an earlier restore has left unfinished"])?;
+    fails(copy.restore().await, &["data from an unfinished restore"])?;
     (copy.order.restore, copy.order.empties) = ("earlier".into(), true);
     ensure!(copy.restore().await?.warning.is_none(), "a part of a backup is kept");
     for key in ["left", ".bko-restoring"] {
@@ -90,7 +90,7 @@ pub(super) async fn a_bucket_comes_back_with_its_headers_and_odd_keys(cluster: A
     ensure!(copy.project(&["cat", "--path=a//b"])?.end().await? == b"a//b");
     fails(copy.project(&["cat", "--path=a/b"])?.end().await, &["has no object \"a/b\""])?;
     job.order.address = format!("{endpoint}/absent");
-    fails(job.back_up("20260303-020000").await, &["the bucket answers 404"])
+    fails(job.back_up("20260303-020000").await, &["the bucket responded with 404"])
 }
 
 /// A persistent server on a folder, and the command that asks it.
@@ -125,7 +125,7 @@ pub(super) async fn a_store_comes_back_from_a_folder(cluster: Arc<Cluster>) -> R
     let found = shell(&copy.root, &format!("{ask} lrange jobs 0 9; {ask} -n 3 get other; {ask} ttl lease")).await?;
     ensure!(found.strip_prefix("a\nb\ny\n").context(found.clone())?.trim().parse::<u32>()? > 8000);
     restored.kill()?;
-    fails(copy.restore().await, &["has data already"])?;
+    fails(copy.restore().await, &["data already exists"])?;
 
     // Only the format of Valkey 9 can hold a field that expires.
     shell(&job.root, &format!("{first} hsetex session ex 9000 fields 1 user 7")).await?;

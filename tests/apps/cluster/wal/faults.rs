@@ -177,12 +177,12 @@ pub(super) async fn a_damaged_log_is_never_taken_for_its_end(cluster: Arc<Cluste
     cipher.write_all(&std::fs::read(file)?)?;
     place.delete(&name).await?;
     place.put(&name, &cipher.finish()?).await?;
-    fails(world.restore(None).await, &["replay: ", "the log is damaged at"])?;
-    fails(world.restore(Some(Timestamp::now())).await, &["replay: ", "the log is damaged at"])?;
+    fails(world.restore(None).await, &["replay: ", "the write-ahead log is damaged at"])?;
+    fails(world.restore(Some(Timestamp::now())).await, &["replay: ", "the write-ahead log is damaged at"])?;
 
     let report = world.base_job()?.report(&BASE_STEPS).await?;
     let warning = report.warning.clone().unwrap_or_default();
-    ensure!(report.unproved.is_none() && warning.contains("the log since the base"), "{report:?}");
+    ensure!(report.unproved.is_none() && warning.contains("the write-ahead log since the base backup"), "{report:?}");
     let spans = world.stored().await?.spans();
     ensure!(spans.len() == 2 && spans[0].from == spans[0].to, "{spans:?}");
     world.restores_all().await

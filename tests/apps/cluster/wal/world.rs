@@ -110,7 +110,7 @@ impl World {
     /// Takes a base, which must be proved with all the log before it.
     pub(super) async fn base(&self) -> Result<Report> {
         let report = self.base_job()?.report(&BASE_STEPS).await?;
-        let is_whole = report.warning.as_ref().is_none_or(|warning| warning.ends_with("commits were under way"));
+        let is_whole = report.warning.as_ref().is_none_or(|warning| warning.ends_with("commits were in progress"));
         ensure!(report.unproved.is_none() && is_whole, "{report:?}");
         Ok(report)
     }

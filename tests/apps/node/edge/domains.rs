@@ -123,7 +123,7 @@ async fn a_failing_renewal_shows(app: Project<'_>, failing: &str, renewed: &str)
     ensure!(status["certificate"] == "ready" && end(&status) == Some(old_end), "{status}");
     ensure!(served_certificate(world, failing).await? == before, "another certificate is served");
     ask(world.internet.visitor()?.build()?.get(format!("https://{failing}"))).await?;
-    mentions(&app.app("domains list").await?, &[failing, "was not renewed"])?;
+    mentions(&app.app("domains list").await?, &[failing, "could not be renewed"])?;
     eventually("the other host has a new certificate", async || {
         ensure!(served_certificate(world, renewed).await? != other_before, "it has the old one");
         Ok(())

@@ -223,5 +223,5 @@ async fn renew(world: &World, first: &[u8]) -> Result<()> {
     })
     .await?;
     ensure!(!containers.is_empty() && world.sh("", &pods).await? == containers, "the edge has restarted");
-    mentions(&check(world).await?, &["ok    edge-certificate", "serves until"])
+    mentions(&check(world).await?, &["ok    edge-certificate", "is valid until"])
 }

@@ -125,7 +125,7 @@ async fn create_and_bind(world: &World) -> Result<()> {
     let create = "create db --version 18 --size shared-xl --storage 512Mi --timeout 4m \
         --extension vector --extension pg_stat_statements";
     tokio::try_join!(world.sh(APP, &deploy), pg(world, create))?;
-    says(world, "db", "Ready", &["CloudNativePG runs 1 of 1 servers of PostgreSQL 18"]).await?;
+    says(world, "db", "Ready", &["CloudNativePG is running 1 of 1 PostgreSQL 18 servers"]).await?;
     world.sh(APP, "bko-install app attach db").await?;
     as_app(world, "CREATE TABLE notes AS SELECT 'first' AS word, '[1,2]'::vector AS place").await?;
     let look = "SELECT current_user, current_setting('wal_keep_size'), count(*) > 0 FROM pg_stat_statements";
@@ -178,7 +178,7 @@ async fn a_full_disk_grows(world: &World) -> Result<()> {
     let fill = "cd $PGDATA/..; set -- $(df -Pk . | tail -n 1); fallocate -l $(($4 - 4096))K filler";
     world.node.exec(NAMESPACE, "copy-1", ["sh", "-c", fill]).await?;
     world.node.kill(NAMESPACE, "copy-1", "postgres").await?;
-    says(world, "copy", "DiskFull", &["raise its storage"]).await?;
+    says(world, "copy", "DiskFull", &["increase the database's storage"]).await?;
     pg(world, "update copy --storage 1Gi").await?;
     let size = kubectl(world, "get cluster copy -o 'jsonpath={.spec.storage.size}'").await?;
     ensure!(size == "1Gi", "the Cluster has {size}");
@@ -186,9 +186,9 @@ async fn a_full_disk_grows(world: &World) -> Result<()> {
 }
 
 async fn a_standby(world: &World) -> Result<()> {
-    mentions(&pg(world, "update db --storage 20Gi").await?, &["has 512Mi and not yet 20Gi"])?;
+    mentions(&pg(world, "update db --storage 20Gi").await?, &["is still 512Mi instead of 20Gi"])?;
     pg(world, "update db --instances 2").await?;
-    says(world, "db", "Ready", &["2 of 2", "not yet 20Gi"]).await?;
+    says(world, "db", "Ready", &["2 of 2", "instead of 20Gi"]).await?;
     let size = kubectl(world, "get cluster db -o 'jsonpath={.spec.storage.size}'").await?;
     ensure!(size == "512Mi", "the Cluster has {size}");
     Ok(())

@@ -18,7 +18,7 @@ use crate::world::{World, condition, mentions, text, write};
 
 const APP: &str = "busy";
 const PORT: u16 = 10443;
-const WARNING: &str = "does not scale";
+const WARNING: &str = "cannot autoscale";
 
 pub(crate) async fn instances_follow_the_load(node: Arc<Node>) -> Result<()> {
     World::tell(node, story).await

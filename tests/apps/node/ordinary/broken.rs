@@ -25,7 +25,7 @@ async fn fails(project: &Project<'_>, story: &str, files: &[(&str, &str)], cause
     project.commit_site("broken", &[&[("shpyrd.yaml", &*settings)], files].concat()).await?;
     let printed = project.app(1, "deploy").await?;
     let last_words = &printed[printed.find("\nerror: ").context("no line begins with \"error\"")? + 1..];
-    ensure!(!printed.contains("release has ended once"), "a release command is told of as if it ran again");
+    ensure!(!printed.contains("release crashed once"), "a release command is told of as if it ran again");
     ensure!(last_words.matches(cause).count() == 1, "want {cause:?} once in:\n{last_words}");
     mentions(&project.app(0, "info").await?, &[cause])?;
     // In the sandbox insta cannot ask cargo where the workspace is.

@@ -50,14 +50,14 @@ async fn waits(shop: &Shop<'_>) -> Result<(u64, String)> {
     let commit = shop.forge.push(FOLDER, "Ask for everything").await?;
     let number = shop.forge.propose(STRANGER, REPOSITORY, BRANCH).await?;
     let entry = shop.listed(number, &commit, "WaitingForApproval").await?;
-    shop.forge.comment(REPOSITORY, number, &["waits for approval"]).await?;
+    shop.forge.comment(REPOSITORY, number, &["needs approval"]).await?;
     ensure!(entry["fromFork"] == true && !shop.has_project(&preview(number)).await?, "{entry}");
     Ok((number, commit))
 }
 
 async fn asks_for_a_secret(shop: &Shop<'_>, number: u64, commit: &str) -> Result<()> {
     shop.sh(MEMBER, &approve(number, commit)).await?;
-    shop.forge.comment(REPOSITORY, number, &[&commit[..7], "has failed"]).await?;
+    shop.forge.comment(REPOSITORY, number, &[&commit[..7], "failed to deploy"]).await?;
     shop.world.has_failed(&preview(number), "SecretMissing").await
 }
 

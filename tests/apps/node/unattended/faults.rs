@@ -136,7 +136,7 @@ fn beside_traffic(gitea_port: u16, drain: &str) -> Vec<Fault> {
             format!("bko-install app drains add {drain}/logs --name logs --no-wait"),
         ),
         ("The volume data of the app shop exceeds", format!("{worker} dd if=/dev/zero of=/data/big bs=1M count=100")),
-        ("A deploy of the app shop has failed", "! bko-install app config set FAIL=1".into()),
+        ("A deploy of the app shop failed", "! bko-install app config set FAIL=1".into()),
         ("Instances of the app shop fail", format!("{worker} touch /data/crash")),
         ("The cron job report of the app shop", "bko-install app schedules run report || true".into()),
         ("The add-on db (Postgres) of the app shop", format!("echo '{database}' | kubectl -n app-shop create -f -")),

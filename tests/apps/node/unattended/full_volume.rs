@@ -70,7 +70,7 @@ async fn is_notified(server: &Server) -> Result<()> {
     within(10, "a notification names the app and its volume", async || {
         let records = server.hook.records()?;
         let names_it =
-            |record: &&Value| record["app"] == APP && mentions(&record.to_string(), &["is stopped", OPEN]).is_ok();
+            |record: &&Value| record["app"] == APP && mentions(&record.to_string(), &["was stopped", OPEN]).is_ok();
         eprintln!("{}", records.iter().find(names_it).with_context(|| format!("{records:?}"))?);
         Ok(())
     })

@@ -53,13 +53,16 @@ async fn sizes(world: &World) -> Result<()> {
     for verb in
         ["resize web=", "pg update db --size ", "pg create other --version 15 --size ", "redis create cache --size "]
     {
-        fails(world, &format!("{verb}dedicated-2xl"), &["fits no node", "32Gi of memory"]).await?;
+        fails(world, &format!("{verb}dedicated-2xl"), &["does not fit on any node", "32Gi of memory"]).await?;
     }
     let size = json!({"size": "dedicated-2xl"});
     for (object, spec) in [("apps.shpyrd.io witness", json!({"processes": {"web": size}})), ("postgres db", size)] {
         world.sh("", &format!("{KUBECTL} patch {object} --type merge -p '{}'", json!({"spec": spec}))).await?;
         let read = format!("{KUBECTL} get {object} -o json");
-        within(2, "the controller refuses", async || mentions(&world.sh("", &read).await?, &["fits no node"])).await?;
+        within(2, "the controller refuses", async || {
+            mentions(&world.sh("", &read).await?, &["does not fit on any node"])
+        })
+        .await?;
     }
     app(world, "pg update db --size default").await?;
     app(world, "rollback 1").await?;
@@ -98,7 +101,7 @@ async fn upgrade(world: &World) -> Result<()> {
 
 async fn backups(world: &World) -> Result<()> {
     app(world, "pg backup db").await?;
-    let is_streaming = async || mentions(&app(world, "pg info db").await?, &["it can return to any second"]);
+    let is_streaming = async || mentions(&app(world, "pg info db").await?, &["point-in-time recovery is available"]);
     within(10, "the new server's log has a base backup", is_streaming).await
 }
 

@@ -54,7 +54,7 @@ export default (tour) => ({
     await visit(`${APP}/processes/-/new`, "Schedule");
     await refused(olga, "Add the process type", { name: "web", command: "report" }, "already");
     await refused(olga, "Add the process type", { name: "report", schedule: "daily" }, "five fields");
-    await refused(olga, "Add the process type", { schedule: "0 6 * * *", timeZone: "Paris" }, "there is no zone");
+    await refused(olga, "Add the process type", { schedule: "0 6 * * *", timeZone: "Paris" }, "unknown time zone");
     await olga.submit("Add the process type", { timeZone: "Europe/Paris", runTimeout: "20m", stopTimeout: "2m" });
     await olga.sees("v4 is live");
     const { schedule, timeZone, timeout, stopTimeout } = (await processes("releases/forms-v4")).report;

@@ -88,7 +88,7 @@ export default (tour) => ({
     await olga.submit("Allow the copy", { parent: name, scrub: "TRUNCATE mail;\nROLLBACK;" });
     await olga.sees("line 2", "[role=alert]");
     await olga.submit("Allow the copy", { scrub: "TRUNCATE mail;" });
-    mentions(await olga.text(), "has no proved backup", "by olga");
+    mentions(await olga.text(), "has no verified backup", "by olga");
     await olga.check();
     await send(await link("/revoke"), "Revoke access");
     await olga.sees("no previews get a copy");

@@ -21,16 +21,16 @@ const MOST: usize = 32;
 /// What is wrong, after the name of the field.
 pub fn check(spec: &ObjectBucketSpec) -> Result<(), String> {
     if !spec.browsers && !spec.origins.is_empty() {
-        return Err("origins: they count only with browsers: true".into());
+        return Err("origins: has no effect without browsers: true".into());
     }
     if spec.origins.len() > MOST {
-        return Err(format!("origins: want at most {MOST}"));
+        return Err(format!("origins: expected at most {MOST}"));
     }
     match spec.origins.iter().find(|text| !matches!(text.as_str(), OWN | ANY) && !is_origin(text)) {
         None => Ok(()),
         Some(text) => Err(format!(
-            "origins: want {OWN}, {ANY}, or an origin such as https://example.org or http://localhost:3000, in small \
-             letters and without a path or a default port, found \"{}\"",
+            "origins: expected {OWN}, {ANY}, or an origin such as https://example.org or http://localhost:3000, \
+                 in lowercase letters and without a path or a default port, found \"{}\"",
             printable::line(text, 100)
         )),
     }
@@ -46,7 +46,7 @@ fn is_origin(text: &str) -> bool {
 
 /// The state of a bucket that is to serve browsers, if the installation cannot do that.
 pub fn unserved(spec: &ObjectBucketSpec, config: &Config) -> Option<State> {
-    let cure = "an administrator runs `bko-install cluster init --set apps.buckets.host=HOST`";
+    let cure = "ask an administrator to run `bko-install cluster init --set apps.buckets.host=HOST`";
     (spec.browsers && config.bucket_host().is_none())
         .then(|| State::failed("NoPublicHost", format!("this installation has no public host for buckets: {cure}")))
 }
@@ -122,7 +122,7 @@ mod tests {
         assert_eq!(check(&spec(&["self", "*", "https://a.example", "http://[::1]:3000"])), Ok(()));
         let wrong = ["a.example", "https://a.example/", "https://A.example", "https://a.example:443", "null"];
         for text in wrong.into_iter().chain(["https://*.example", "https://a&b.example", "ftp://a.example"]) {
-            assert!(check(&spec(&[text])).unwrap_err().starts_with("origins: want self"), "{text}");
+            assert!(check(&spec(&[text])).unwrap_err().starts_with("origins: expected self"), "{text}");
         }
         assert!(check(&spec(&["self"; MOST + 1])).is_err());
         assert!(check(&ObjectBucketSpec { browsers: false, ..spec(&["self"]) }).is_err());

@@ -35,7 +35,7 @@ pub const CA: &str = "ca.crt";
 /// The key in that Secret for a URL that only backups use.
 pub const BACKUP_URL: &str = "backup-url";
 /// What the step `fetch` says if, and only if, the place holds neither a dump nor a base of that database.
-pub const NO_BACKUP: &str = "this project has no proved backup of a database of that name";
+pub const NO_BACKUP: &str = "this project has no verified backup of a database of that name";
 /// How many backups the status of a database lists.
 pub const LISTED: usize = 30;
 

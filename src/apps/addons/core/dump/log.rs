@@ -119,7 +119,7 @@ impl TryFrom<String> for Chain {
     type Error = String;
 
     fn try_from(name: String) -> Result<Self, String> {
-        Self::parse(&name)?.ok_or_else(|| "it names no chain".into())
+        Self::parse(&name)?.ok_or_else(|| "the file does not identify a log chain".into())
     }
 }
 
@@ -201,7 +201,9 @@ impl Base {
     pub fn parse(about: &Value) -> Result<Self, String> {
         match about["format"].as_u64() {
             Some(format) if format > u64::from(FORMAT) => Err(super::later_format(format, FORMAT).line()),
-            _ => Self::deserialize(about).map_err(|error| format!("its record describes no base: {error}")),
+            _ => {
+                Self::deserialize(about).map_err(|error| format!("the record does not describe a base backup: {error}"))
+            }
         }
     }
 }
@@ -238,8 +240,8 @@ mod tests {
         let chain = Chain::of_slot("bko_log_v1_20260301_020000_18446744073709551615_1").unwrap();
         assert_eq!(chain.name(), "v1-20260301-020000-18446744073709551615-1");
         assert_eq!((Chain::of_slot(&chain.slot()), Chain::parse(BASES)), (Some(chain), Ok(None)));
-        assert!(Chain::parse("v2-anything").unwrap_err().contains("has the format 2"));
-        assert!(Base::parse(&json!({"format": 2})).unwrap_err().contains("has the format 2"));
-        assert!(Base::parse(&json!({"format": 1})).unwrap_err().contains("describes no base"));
+        assert!(Chain::parse("v2-anything").unwrap_err().contains("has format 2"));
+        assert!(Base::parse(&json!({"format": 2})).unwrap_err().contains("has format 2"));
+        assert!(Base::parse(&json!({"format": 1})).unwrap_err().contains("does not describe a base backup"));
     }
 }

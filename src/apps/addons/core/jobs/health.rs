@@ -38,5 +38,5 @@ pub(crate) fn trouble(conditions: &[Condition], due: Option<Timestamp>, now: Tim
         return Some(failure.message.clone());
     }
     let late = now.duration_since(due?);
-    (late > OVERDUE).then(|| format!("a good backup is {} hours overdue", late.as_hours()))
+    (late > OVERDUE).then(|| format!("a successful backup is {} hours overdue", late.as_hours()))
 }

@@ -65,7 +65,7 @@ pub(crate) fn retention_hours(backups: &Backups) -> Result<u32, String> {
         .into_iter()
         .find_map(|(unit, hours)| text.strip_suffix(unit)?.parse::<u32>().ok()?.checked_mul(hours));
     hours.filter(|hours| (1..=LONGEST_RETENTION_HOURS).contains(hours)).ok_or_else(|| {
-        format!("backups.retention {text:?}: want hours, days or weeks from 1h to 3650d, such as \"14d\"")
+        format!("backups.retention {text:?}: expected hours, days or weeks from 1h to 3650d, such as \"14d\"")
     })
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn retention_hours(backups: &Backups) -> Result<u32, String> {
 pub(crate) fn disk_gibibytes(backups: &Backups) -> Result<Option<u128>, String> {
     let Some(text) = &backups.disk_space else { return Ok(None) };
     let bytes = Quantity::parse(text).map(Quantity::units).filter(|bytes| (1 << 30..=1 << 46).contains(bytes));
-    let want = || format!("backups.diskSpace {text:?}: want 1Gi to 64Ti, with a unit as in 100Gi");
+    let want = || format!("backups.diskSpace {text:?}: expected 1Gi to 64Ti, with a unit as in 100Gi");
     bytes.map(|bytes| Some(bytes.div_ceil(1 << 30))).ok_or_else(want)
 }
 

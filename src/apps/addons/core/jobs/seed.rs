@@ -16,7 +16,7 @@ use crate::pass::Write;
 pub(crate) fn find(secrets: &[Secret]) -> Result<&[u8], Failure> {
     let secret = secrets.iter().find(|secret| secret.metadata.name() == SEED_SECRET);
     let seed = secret.and_then(|secret| Some(secret.data.as_ref()?.get(SEED)?.0.as_slice()));
-    seed.ok_or_else(|| Failure::other(format!("the Secret \"{SEED_SECRET}\" is gone, or has no key \"{SEED}\"")))
+    seed.ok_or_else(|| Failure::other(format!("the Secret \"{SEED_SECRET}\" is missing or has no key \"{SEED}\"")))
 }
 
 /// Adds the write that makes `random` the seed, unless its Secret exists. Returns whether the Secret existed.

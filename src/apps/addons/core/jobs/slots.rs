@@ -16,7 +16,7 @@ use super::state::{ObservedJob, State, Timeouts};
 use crate::names::DUMP_OF;
 
 /// The message of a backup or a restore that has no slot yet.
-pub(crate) const WAITING: &str = "it waits for other backups and restores";
+pub(crate) const WAITING: &str = "queued behind other backups and restores";
 /// How often a waiting backup or restore looks for a free slot.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_CONCURRENT_JOBS: usize = 4;

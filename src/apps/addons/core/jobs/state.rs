@@ -5,6 +5,7 @@
 //! Such a Job has one pod. Its *steps* are the init containers and then one main container. A running step is limited
 //! only by the Job's deadline. The timeouts here apply while no step runs, and count from the end of the previous one.
 
+use bko_apps_core::scheduler;
 use bko_base::json;
 use bko_base::readiness::{Trouble, Why};
 use bko_workload::fields::{MetadataExt as _, container_statuses, pod_condition};
@@ -71,7 +72,7 @@ impl<'a> ObservedJob<'a> {
     pub(crate) fn state(&self, timeouts: Timeouts) -> State<'a> {
         // This comes before exit codes, because a container that the cluster has stopped has one too.
         if self.conditions().any(|condition| condition.reason.as_deref() == Some("DeadlineExceeded")) {
-            return State::Failed(Failure::new(Reason::DeadlineExceeded, "its Job has run for too long"));
+            return State::Failed(Failure::new(Reason::DeadlineExceeded, "the Job timed out"));
         }
         if let Some(failure) = self.pod.and_then(disruption) {
             return State::Failed(failure);
@@ -83,7 +84,7 @@ impl<'a> ObservedJob<'a> {
             return State::Failed(failure);
         }
         if job::end(self.job).is_some() || self.job.status.as_ref().is_some_and(|status| status.failed > Some(0)) {
-            return State::Failed(Failure::new(Reason::Disrupted, "its pod is gone"));
+            return State::Failed(Failure::new(Reason::Disrupted, "the Job's pod no longer exists"));
         }
         self.running_step().map_or_else(|| self.idle_state(timeouts), State::Running)
     }
@@ -151,8 +152,8 @@ impl<'a> ObservedJob<'a> {
         let hint = format!("see `kubectl -n {} get events`", self.job.metadata.namespace());
         State::Failed(match obstacle {
             Some(obstacle) => cannot_run(&obstacle),
-            None if self.pod.is_none() => Failure::new(Reason::NoPod, "its Job got no pod").hint(hint),
-            None => Failure::new(Reason::CannotStart, "its pod has not started").hint(hint),
+            None if self.pod.is_none() => Failure::new(Reason::NoPod, "the Job could not create a pod").hint(hint),
+            None => Failure::new(Reason::CannotStart, "the Job's pod did not start").hint(hint),
         })
     }
 
@@ -201,14 +202,14 @@ impl<'a> ObservedJob<'a> {
 
 /// Decodes the termination message of a Job that has succeeded. An exit code alone does not show that data is safe.
 pub(crate) fn decode_report<R: DeserializeOwned>(message: &str) -> Result<R, Failure> {
-    json::from_slice(message.as_bytes()).map_err(|_| Failure::other("its pod has ended without a report"))
+    json::from_slice(message.as_bytes()).map_err(|_| Failure::other("the Job's pod exited without reporting a result"))
 }
 
 /// The failure that one of our containers has reported, or else its exit code.
 pub(crate) fn exit_failure(step: &str, exit: &ContainerStateTerminated) -> Failure {
     let Some(message) = exit.message.as_deref().filter(|message| !message.is_empty()) else {
         let reason = exit.reason.as_deref().unwrap_or_default();
-        return Failure::other(format!("{step}: it ended with code {} ({reason})", exit.exit_code));
+        return Failure::other(format!("{step}: exited with code {} ({reason})", exit.exit_code));
     };
     let mut failure = Failure::decode(message);
     failure.step = Some(step.into());
@@ -222,7 +223,11 @@ pub(crate) fn cannot_run(obstacle: &Trouble) -> Failure {
         Why::Image(_) | Why::ImagePending(_) => Reason::ImageUnavailable,
         _ => Reason::CannotStart,
     };
-    Failure::new(reason, format!("its pod cannot run: {}", obstacle.describe()))
+    let why = match obstacle.why {
+        Why::Unschedulable => scheduler::explain(None, &obstacle.detail),
+        _ => format!("cannot run: {}", obstacle.describe()),
+    };
+    Failure::new(reason, format!("the Job's pod {why}"))
 }
 
 fn find_container<'a>(pod: &'a PodSpec, name: &str) -> Option<&'a Container> {
@@ -237,8 +242,8 @@ fn exit_of(step: &ContainerStatus) -> Option<&ContainerStateTerminated> {
 /// node, whose containers then seem to run for ever.
 fn disruption(pod: &Pod) -> Option<Failure> {
     let (reason, what) = match pod.status.as_ref().and_then(|status| status.reason.as_deref()) {
-        Some("Evicted") => (Reason::Evicted, "its pod was evicted"),
-        _ => (Reason::Disrupted, "its pod was removed"),
+        Some("Evicted") => (Reason::Evicted, "the Job's pod was evicted"),
+        _ => (Reason::Disrupted, "the Job's pod was removed"),
     };
     match disruption_message(pod) {
         Some(message) => Some(Failure::new(reason, message).context(what)),

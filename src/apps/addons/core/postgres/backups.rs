@@ -234,8 +234,8 @@ fn stored(Report { bytes, proof, expired, warning, unproved, .. }: Report, name:
     let summary = match &unproved {
         None => format!("{contents}, restored into a scratch server and read back"),
         Some(why) => format!(
-            "the dump of {contents} is stored, but not proved: {why}; \
-             `pg restore` takes it with `--backup {name}`, and `--skip-errors` leaves out what fails"
+            "the dump of {contents} is stored, but not verified: {why}; `pg restore` restores it with `--backup \
+                 {name}`, and `--skip-errors` skips whatever fails"
         ),
     };
     StoredBackup { is_verified: unproved.is_none(), summary, warning, bytes, expired }
@@ -245,25 +245,26 @@ fn stored(Report { bytes, proof, expired, warning, unproved, .. }: Report, name:
 fn set_condition(pass: &Pass<'_>, database: &Postgres, status: &mut PostgresStatus) -> Option<Write> {
     let retention = schedule::retention_hours(&database.spec.backups.clone().unwrap_or_default());
     let disk = database.spec.backups.as_ref().map_or(Ok(None), schedule::disk_gibibytes);
-    let limit =
-        if status.log.is_some() { "" } else { "; it can return to a backup, and not to a point in time between two" };
+    let limit = if status.log.is_some() { "" } else { "; point-in-time recovery is off" };
     let failure = health::last_failure(&status.backups);
     let (reason, message) = match (schedule::of_database(database, status), retention, failure) {
         _ if pass.config.backup.url.is_empty() => {
-            ("NoPlace", format!("it is not backed up: {}", Failure::no_location()))
+            ("NoPlace", format!("the database is not backed up: {}", Failure::no_location()))
         }
-        _ if pass.config.drill => ("NoPlace", format!("it is not backed up: {DRILL}")),
+        _ if pass.config.drill => ("NoPlace", format!("the database is not backed up: {DRILL}")),
         _ if pass.project.is_preview => (OF_PREVIEW, "the database of a preview is backed up only on request".into()),
-        (Some(Err(why)), ..) => ("InvalidSchedule", format!("it is backed up only on request: {why}")),
+        (Some(Err(why)), ..) => ("InvalidSchedule", format!("the database is backed up only on request: {why}")),
         (.., Some(failure)) => failure,
-        (_, Err(why), _) => ("InvalidRetention", format!("no old backup is deleted: {why}")),
+        (_, Err(why), _) => ("InvalidRetention", format!("old backups are not deleted: {why}")),
         _ if disk.is_err() => {
-            ("InvalidDiskSpace", format!("its Jobs get the default: {}", disk.err().unwrap_or_default()))
+            ("InvalidDiskSpace", format!("backup Jobs use the default disk space: {}", disk.err().unwrap_or_default()))
         }
         (None, ..) => {
             ("NotScheduled", "an external database is backed up on request, or once spec.backups is set".into())
         }
-        (Some(Ok(schedule)), ..) => ("Scheduled", format!("it is dumped at {:?} in UTC{limit}", schedule.cron)),
+        (Some(Ok(schedule)), ..) => {
+            ("Scheduled", format!("the database is backed up on the schedule {:?} (UTC){limit}", schedule.cron))
+        }
     };
     let message = bko_base::printable::line(&message, 1000);
     let conditions = &mut status.addon.conditions;
@@ -281,16 +282,16 @@ fn deleting_state(pass: &Pass<'_>, status: &PostgresStatus, server: &State) -> S
             format!("the database is not ready: {}", server.message)
         }
         Some(backup) if BackupPhase::of(backup) == BackupPhase::Failed => {
-            format!("backup {} has failed, and is tried again (see the condition {BACKUPS})", backup.name)
+            format!("backup {} failed and will be retried (see the condition {BACKUPS})", backup.name)
         }
-        _ => "it is being taken".to_owned(),
+        _ => "the backup is in progress".to_owned(),
     };
     let patch = r#"--type merge -p '{"spec":{"deletionPolicy":"Retain"}}'"#;
     let way = format!("`kubectl -n {} patch postgres {} {patch}`", pass.namespace, pass.name);
     State::new(
         Phase::Deleting,
         "FinalBackup",
-        format!("it waits for a final backup, and goes without one after {way}: {how}"),
+        format!("deletion is waiting for a final backup (to skip it, run {way}): {how}"),
     )
 }
 

@@ -68,7 +68,7 @@ pub(super) fn keep(
     let script = [prepare, log_script, run].concat();
     let init_script = [prepare, extensions::SCRIPT].concat();
     let passwords = [credentials.password.as_str(), log.as_ref().map_or("", |log| &log.password)].concat();
-    let caveat = if log.is_some() { "" } else { "; it can return to a dump, and not to any point in time" };
+    let caveat = if log.is_some() { "" } else { "; point-in-time recovery is off" };
     let mut server = Server {
         wanted,
         service: names::postgres_service(pass.name),
@@ -95,7 +95,7 @@ pub(super) fn keep(
         ],
         claim_annotations: vec![(VERSION, version)],
         allows_backups: true,
-        summary: format!("one server of PostgreSQL {version}{caveat}"),
+        summary: format!("a single PostgreSQL {version} server{caveat}"),
     };
     server.env.extend(log.into_iter().flat_map(|log| log.env));
     server.env.extend((!extensions.is_empty()).then(|| variable("EXTENSIONS", extensions.join(" "))));

@@ -47,7 +47,7 @@ pub(super) fn keep(
     pass.again(WHILE_UNWATCHED);
     let live: Option<Cluster> = pass.own(KIND, pass.name)?.map(decode).transpose()?;
     if live.as_ref().is_some_and(|live| live.metadata.deletion_timestamp.is_some()) {
-        return Ok(State::new(Phase::Pending, "Starting", "the earlier Cluster of its name is being deleted"));
+        return Ok(State::new(Phase::Pending, "Starting", "an earlier Cluster with the same name is being deleted"));
     }
     if live.is_none() {
         check_names(pass)?;

@@ -16,10 +16,10 @@ pub(super) const STATEMENTS: &str = "pg_stat_statements";
 /// Whether these are names of extensions. Their few characters are safe in a shell and in SQL.
 pub(super) fn check(names: &[String]) -> Result<(), String> {
     let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"_-".contains(&byte);
-    let want = "extensions: want up to 63 small letters, digits, _ and - in each, as in vector";
+    let want = "extensions: expected up to 63 lowercase letters, digits, _ and - in each, as in vector";
     match names.iter().find(|name| !(1..=63).contains(&name.len()) || !name.bytes().all(is_plain)) {
         Some(name) => Err(format!("{want}, found {name:?}")),
-        None if names.len() > MOST => Err(format!("extensions: want at most {MOST}, found {}", names.len())),
+        None if names.len() > MOST => Err(format!("extensions: expected at most {MOST}, found {}", names.len())),
         None => Ok(()),
     }
 }
@@ -39,10 +39,14 @@ pub(super) fn failure(pass: &Pass<'_>, version: &str) -> Option<State> {
     let container = statuses.flatten().find(|container| container.name == CONTAINER)?;
     let said = container.state.as_ref()?.terminated.as_ref()?.message.as_deref()?;
     let said = Some(Vec::from_iter(said.lines().take(3)).join("; ")).filter(|said| !said.is_empty())?;
-    let image =
-        format!("an administrator names an image that has it in the value apps.addons.images.postgres.{version}");
-    let without = format!("`bko-install app pg update {} --remove-extension NAME` does without", pass.name);
-    Some(State::failed(REASON, format!("its server runs, but lacks an extension: {said}; {image}, or {without}")))
+    let image = format!(
+        "ask an administrator to set the value apps.addons.images.postgres.{version} to an image that includes it"
+    );
+    let without = format!("remove it with `bko-install app pg update {} --remove-extension NAME`", pass.name);
+    Some(State::failed(
+        REASON,
+        format!("the server is running, but an extension is missing: {said}; {image}, or {without}"),
+    ))
 }
 
 /// The state of a Cluster of CloudNativePG that was made without one of them.
@@ -51,6 +55,6 @@ pub(super) fn too_late(database: &str, name: &str) -> State {
     let without = format!("`bko-install app pg update {database} --remove-extension {name}`");
     State::failed(
         REASON,
-        format!("with CloudNativePG only a new database gets {name}: run {without}, and then {again}"),
+        format!("with CloudNativePG, {name} can be added only to a new database: run {without}, and then {again}"),
     )
 }

@@ -11,19 +11,23 @@ use crate::project::text;
 
 const LONGEST_URL: usize = 2048;
 const LONGEST_CA: usize = 512 << 10;
-const WANT: &str = "want postgres://USER:PASSWORD@HOST[:PORT]/DATABASE, with special characters percent-encoded";
+const WANT: &str = "expected postgres://USER:PASSWORD@HOST[:PORT]/DATABASE, with special characters percent-encoded";
 /// In a query these would overrule the URL for some drivers, and not for the single variables.
 const OVERRULING: [&str; 7] = ["host", "hostaddr", "port", "user", "password", "dbname", "service"];
 
 pub(super) fn state() -> State {
-    State::new(Phase::Ready, "External", "somebody else runs it; its URL is well formed, and was not tried")
+    State::new(
+        Phase::Ready,
+        "External",
+        "the database is hosted externally; its URL is well formed, but no connection was tested",
+    )
 }
 
 pub(super) fn credentials(pass: &Pass<'_>, spec: &PostgresSpec) -> Result<Credentials, State> {
     let name = spec.url_from.as_ref().map_or("", |from| &from.name);
     let Some(url) = pass.project.secret(name).and_then(|secret| text(secret, "url")) else {
         let message =
-            format!("there is no Secret \"{name}\" with the key url: make it in namespace {}", pass.namespace);
+            format!("the Secret \"{name}\" is missing or has no key url: create it in namespace {}", pass.namespace);
         return Err(State::new(Phase::Pending, "SecretMissing", message));
     };
     parse(url.trim())
@@ -59,7 +63,7 @@ pub fn check_ca(pem: &str) -> Result<(), String> {
     let is_fit = pem.len() <= LONGEST_CA && pem.contains("-----BEGIN CERTIFICATE-----") && !pem.contains("PRIVATE KEY");
     is_fit
         .then_some(())
-        .ok_or_else(|| "the authority must be certificates in PEM, of at most 512 KiB and without a key".into())
+        .ok_or_else(|| "the CA must be PEM certificates of at most 512 KiB, without a private key".into())
 }
 
 /// Whether a database could have this URL.
@@ -72,25 +76,25 @@ pub fn check_url(url: &str) -> Result<(), String> {
 
 /// An error quotes nothing of the URL.
 fn parse(text: &str) -> Result<Credentials, &'static str> {
-    let url = Url::parse(text).map_err(|_| "is no URL of one host")?;
+    let url = Url::parse(text).map_err(|_| "is not a valid URL with a single host")?;
     let faults = [
         (text.len() > LONGEST_URL, "has more than 2048 characters"),
-        (!["postgres", "postgresql"].contains(&url.scheme()), "has another scheme"),
-        (url.fragment().is_some() || text.matches('@').count() > 1, "has a bare # or a second @"),
-        (text.contains(|it: char| it.is_whitespace() || it.is_control()), "has a blank"),
-        (url.query_pairs().any(|(key, _)| OVERRULING.contains(&&*key)), "names one of its parts again in its query"),
+        (!["postgres", "postgresql"].contains(&url.scheme()), "has the wrong scheme"),
+        (url.fragment().is_some() || text.matches('@').count() > 1, "contains an unencoded # or a second @"),
+        (text.contains(|it: char| it.is_whitespace() || it.is_control()), "contains white space"),
+        (url.query_pairs().any(|(key, _)| OVERRULING.contains(&&*key)), "overrides one of its own parts in its query"),
     ];
     if let Some((_, fault)) = faults.into_iter().find(|(is_wrong, _)| *is_wrong) {
         return Err(fault);
     }
     let host = match url.host().ok_or("has no host")? {
         Host::Ipv6(address) => address.to_string(),
-        Host::Domain(name) if name.contains([',', '%']) => return Err("is no URL of one host"),
+        Host::Domain(name) if name.contains([',', '%']) => return Err("is not a valid URL with a single host"),
         other => other.to_string(),
     };
     let (username, dbname) = (decode(url.username())?, decode(url.path().strip_prefix('/').unwrap_or_default())?);
     if username.is_empty() || dbname.is_empty() {
-        return Err("lacks the user or the database");
+        return Err("is missing the user or the database");
     }
     let password = decode(url.password().unwrap_or_default())?;
     Ok(Credentials { username, password, host, port: url.port().unwrap_or(PORT), dbname, uri: text.into() })
@@ -99,7 +103,7 @@ fn parse(text: &str) -> Result<Credentials, &'static str> {
 fn decode(part: &str) -> Result<String, &'static str> {
     let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
     let text = percent_decode_str(part).decode_utf8().ok().filter(|text| !text.contains('\0'));
-    text.filter(|_| part.split('%').skip(1).all(is_escape)).map(Into::into).ok_or("has a % that encodes no text")
+    text.filter(|_| part.split('%').skip(1).all(is_escape)).map(Into::into).ok_or("contains an invalid % escape")
 }
 
 #[cfg(test)]
@@ -118,15 +122,15 @@ mod tests {
     #[test]
     fn a_url_that_drivers_would_read_in_different_ways_is_refused() {
         for (text, fault) in [
-            ("mysql://u:p@h/d", "has another scheme"),
-            ("postgres://u:p@ss@h/d", "has a bare # or a second @"),
-            ("postgres://u:12#3@h/d", "has a bare # or a second @"),
-            ("postgres://u:100%@h/d", "has a % that encodes no text"),
-            ("postgres://u:p%00@h/d", "has a % that encodes no text"),
-            ("postgres://u:p\tq@h/d", "has a blank"),
-            ("postgres://u:p@a,b/d", "is no URL of one host"),
-            ("postgres://u:p@h/d?host=other", "names one of its parts again in its query"),
-            ("postgres://u:p@h", "lacks the user or the database"),
+            ("mysql://u:p@h/d", "has the wrong scheme"),
+            ("postgres://u:p@ss@h/d", "contains an unencoded # or a second @"),
+            ("postgres://u:12#3@h/d", "contains an unencoded # or a second @"),
+            ("postgres://u:100%@h/d", "contains an invalid % escape"),
+            ("postgres://u:p%00@h/d", "contains an invalid % escape"),
+            ("postgres://u:p\tq@h/d", "contains white space"),
+            ("postgres://u:p@a,b/d", "is not a valid URL with a single host"),
+            ("postgres://u:p@h/d?host=other", "overrides one of its own parts in its query"),
+            ("postgres://u:p@h", "is missing the user or the database"),
         ] {
             assert_eq!(parse(text).err(), Some(fault), "{text}");
         }

@@ -85,11 +85,11 @@ pub(super) fn choose(
     let version = stored.or(spec.version.as_deref()).unwrap_or(DEFAULT_VERSION);
     if asked.is_some_and(|asked| asked != provider) || spec.version.as_ref().is_some_and(|asked| asked != version) {
         let data = format!("version {version} and the provider {}", provider.name());
-        let cure = "name those in the spec, or choose another name; nothing was changed";
-        return Err(State::failed("OtherData", format!("the data under this name has {data}: {cure}")));
+        let cure = "set those in the spec, or choose another name; nothing was changed";
+        return Err(State::failed("OtherData", format!("the existing data under this name uses {data}: {cure}")));
     }
     if provider == Provider::Cnpg && !pass.project.has_cnpg {
-        let message = "the cluster does not serve CloudNativePG's Clusters: install it, or use the provider builtin";
+        let message = "CloudNativePG is not installed in the cluster: install it, or use the provider builtin";
         return Err(State::failed("NoProvider", message));
     }
     Ok((provider, version.into()))
@@ -105,12 +105,18 @@ pub(super) fn resolve(
     let is_external = provider == Provider::External;
     let has_server = spec.size.is_some() || spec.storage.is_some() || spec.instances.is_some();
     let faults = [
-        (is_external && spec.url_from.is_none(), "urlFrom: name the Secret whose key url leads to the database"),
+        (
+            is_external && spec.url_from.is_none(),
+            "urlFrom: specify the Secret whose key url contains the database's URL",
+        ),
         (!is_external && spec.url_from.is_some(), "urlFrom: is only for the provider external"),
         (is_external && has_server, "size, storage and instances have no effect on an external database"),
-        (is_external && spec.recovery.is_some(), "recovery: nothing is restored into an external database"),
-        (is_external && !spec.extensions.is_empty(), "extensions: those of an external database are its provider's"),
-        (spec.instances.is_some_and(|count| !(1..=9).contains(&count)), "instances: want 1 to 9"),
+        (is_external && spec.recovery.is_some(), "recovery: cannot restore into an external database"),
+        (
+            is_external && !spec.extensions.is_empty(),
+            "extensions: manage the extensions of an external database at its provider",
+        ),
+        (spec.instances.is_some_and(|count| !(1..=9).contains(&count)), "instances: expected 1 to 9"),
         (provider == Provider::Builtin && spec.instances > Some(1), "instances: more than 1 needs CloudNativePG"),
     ];
     if let Some((_, fault)) = faults.into_iter().find(|(is_wrong, _)| *is_wrong) {

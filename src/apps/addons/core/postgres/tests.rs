@@ -13,7 +13,7 @@ use jiff::SignedDuration;
 use serde_json::{Value, json};
 
 use self::world::{BEGIN, World, ended, names, order, steps};
-use crate::dump::job::{NO_BACKUP, Report};
+use crate::dump::job::Report;
 use crate::dump::listing::{self, Log};
 use crate::dump::log::Span;
 use crate::names::BACKUP_NAMESPACE;
@@ -73,10 +73,10 @@ fn no_step_has_both_the_database_and_the_location() {
 #[test]
 fn a_pod_that_never_stores_the_log_is_told_after_five_minutes() {
     let mut world = World::running(json!({}), true);
-    world.says("Log", "Starting", "not being stored yet");
+    world.says("Log", "Starting", "not being archived yet");
     assert!(world.job("base-").is_none() && world.trouble().is_none());
     world.wait(301);
-    assert!(world.trouble().unwrap().starts_with("its log is not being stored: "));
+    assert!(world.trouble().unwrap().starts_with("the write-ahead log is not being archived: "));
 }
 
 #[test]
@@ -87,11 +87,11 @@ fn a_gap_is_shown_and_gets_a_base_and_a_short_outage_gets_none() {
         world.says("Log", "Interrupted", "");
         assert_eq!(world.trouble(), None);
         world.stream(true);
-        world.says("Log", "Starting", "has yet to look for a gap");
+        world.says("Log", "Starting", "has not been checked for gaps yet");
         world.list(has_gap);
         assert_eq!(world.job("base-").is_some(), has_gap);
     }
-    world.says("Log", "Gap", "until it has a new base");
+    world.says("Log", "Gap", "until there is a new base backup");
     world.end("base-", 1, "the bucket is full");
     world.says("Log", "BaseFailed", "the bucket is full");
     assert!(world.job("base-").is_none() && world.trouble().is_some());
@@ -130,7 +130,7 @@ fn a_base_follows_the_dump_of_the_schedule_and_of_a_request() {
     }
     assert_eq!(world.trouble(), None);
     world.now += SignedDuration::from_hours(37);
-    assert_eq!(world.trouble().unwrap(), "a good base of its log is 13 hours overdue");
+    assert_eq!(world.trouble().unwrap(), "a base backup for point-in-time recovery is 13 hours overdue");
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn a_new_location_has_none_of_the_proofs_and_gets_a_dump_and_a_base_at_once() {
     world.wait(60);
     world.stream(true);
     assert_eq!(proofs(&world), [false, false]);
-    world.says("Log", "Starting", "waits for its first base");
+    world.says("Log", "Starting", "waiting for the first base backup");
     for job in ["dump-", "base-"] {
         assert_eq!(order(&world.job(job).unwrap()).place.url, "s3://other");
         world.end(job, 0, &proved);
@@ -169,7 +169,7 @@ fn a_proof_that_ends_its_pod_costs_no_base() {
     let second = world.job("base-").unwrap();
     assert!(names(&second) == ["take-base", "upload-base"] && order(&second).lost_proof.is_some());
     world.end("base-", 0, &json!(Report { unproved: Some("killed".into()), ..Report::default() }).to_string());
-    world.says("Log", "BaseFailed", "stored, but not proved: killed");
+    world.says("Log", "BaseFailed", "stored, but not verified: killed");
     world.wait(3600);
     assert!(world.job("base-").is_none() && world.database["status"]["log"]["lastGoodBase"].is_null());
 }
@@ -229,7 +229,7 @@ fn a_log_is_replayed_by_its_own_version_and_its_instant_is_told() {
         0,
         &json!(Report { name: "base".into(), instant: Some(world.now), ..Report::default() }).to_string(),
     );
-    world.says("Restored", "Restored", &format!("it began from the log of \"db\" at {BEGIN}: "));
+    world.says("Restored", "Restored", &format!("restored from the write-ahead log of \"db\" at {BEGIN}: "));
 }
 
 #[test]
@@ -245,8 +245,8 @@ fn a_database_that_is_restored_under_a_new_name_is_dumped_at_once() {
 #[test]
 fn a_failed_restore_names_its_way_out() {
     for (said, reason, way) in [
-        (NO_BACKUP, "NoBackup", "pg accept-empty db"),
-        ("the backup location does not answer", "RestoreFailed", "it is tried again"),
+        ("this project has no proved backup of a database of that name", "NoBackup", "pg accept-empty db"),
+        ("the backup location does not answer", "RestoreFailed", "the restore will be retried"),
         ("permission denied to create extension \"vector\"", "RestoreFailed", "pg update db --extension"),
     ] {
         let mut world = World::running(json!({"recovery": {"from": "db"}}), true);
@@ -263,8 +263,8 @@ fn a_log_that_fails_offers_the_newest_proved_dump_and_takes_it_only_when_asked()
     let metadata = json!({"name": listing::SECRET, "namespace": "app-shop"});
     world.put(json!({"kind": "Secret", "metadata": metadata, "stringData": {listing::KEY: listed.to_string()}}));
     world.end("dump-", 1, &"the base is damaged ".repeat(50));
-    let offer = "dump of 2026-01-01T02:00:00Z, 10h old: \
-                 `bko-install app pg restore db --as db --backup 20260101-020000 --app shop` takes it, and loses";
+    let offer = "dump from 2026-01-01T02:00:00Z, 10h old: \
+                 `bko-install app pg restore db --as db --backup 20260101-020000 --app shop` restores it, and loses";
     world.says("Ready", "RestoreFailed", offer);
     assert!(order(&world.job("dump-").unwrap()).log.is_some());
 
@@ -281,14 +281,14 @@ fn a_log_that_fails_offers_the_newest_proved_dump_and_takes_it_only_when_asked()
 #[test]
 fn a_restore_says_what_it_waits_for_and_a_late_failure_stays_to_be_seen() {
     for (type_, reason) in [("Ready", "Restoring"), ("WaitingForServer", "WaitingForServer")] {
-        World::new(json!({"recovery": {"from": "db"}}), true).says(type_, reason, "its server is not ready");
+        World::new(json!({"recovery": {"from": "db"}}), true).says(type_, reason, "the server is not ready");
     }
     let mut world = World::running(json!({"recovery": {"from": "db"}}), true);
     world.wait(601);
     world.wait(170);
-    world.says("Ready", "RestoreFailed", "its Job got no pod");
+    world.says("Ready", "RestoreFailed", "the Job could not create a pod");
     world.wait(10);
-    world.says("Ready", "Restoring", "its pod is starting");
+    world.says("Ready", "Restoring", "the Job's pod is starting");
 
     world.exit("dump-", "containerStatuses", &[]);
     let unplaced = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no room"});
@@ -313,14 +313,14 @@ fn a_missing_extension_is_told_and_stops_no_backup() {
     let status = json!({"initContainerStatuses": statuses, "conditions": [{"type": "Ready", "status": "True"}]});
     let metadata = json!({"name": "db-postgres-0", "namespace": "app-shop"});
     world.put(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": status}));
-    world.says("Ready", "NoExtension", "is not available; an administrator names an image that has it");
+    world.says("Ready", "NoExtension", "is not available; ask an administrator to set the value");
     world.stream(true);
     assert!(world.job("base-").is_some());
 
     world.database["spec"]["extensions"] = json!([]);
     assert!(world.server()["spec"]["initContainers"].is_null());
     world.database["spec"]["extensions"] = json!(["vector\"; DROP"]);
-    world.says("Ready", "InvalidSpec", "extensions: want up to 63 small letters");
+    world.says("Ready", "InvalidSpec", "extensions: expected up to 63 lowercase letters");
 }
 
 #[test]

@@ -92,7 +92,7 @@ fn begin(pass: &Pass<'_>, database: &Postgres, last: &Record, request: Request) 
     let record = Record { id: request.id, target, ..last.clone() };
     let refused = |why: &str| record.at(Stage::Failed, format!("nothing was changed: {why}"));
     if target == version {
-        return record.at(Stage::Done, format!("the database runs PostgreSQL {version}"));
+        return record.at(Stage::Done, format!("the database is running PostgreSQL {version}"));
     }
     if let Some(why) = pods::image(pass, target).err().filter(|_| request.action != Action::DeleteKept) {
         return refused(&why);
@@ -100,7 +100,7 @@ fn begin(pass: &Pass<'_>, database: &Postgres, last: &Record, request: Request) 
     match request.action {
         Action::Revert(_) if kept != Some(target) => refused(&format!("no data of version {target} is kept")),
         Action::Revert(_) if database.spec.version.is_some() => refused(PINNED),
-        Action::Revert(_) => record.switched(format!("the database has returned to its data of PostgreSQL {target}")),
+        Action::Revert(_) => record.switched(format!("the database was reverted to its PostgreSQL {target} data")),
         _ if !is_serving(database, version) => refused("the database is not ready"),
         Action::DeleteKept => record.at(Stage::Deleting, format!("deleting the kept data of version {target}")),
         _ if pass.project.is_preview => refused("a preview's database cannot be upgraded"),
@@ -143,7 +143,7 @@ fn proceed(
         history::running(&status.backups).is_some()
             || status.log.as_ref().is_some_and(|log| history::running(&log.bases).is_some())
     });
-    let message = format!("the database is closed while its data is copied to PostgreSQL {target}");
+    let message = format!("the database is offline while its data is copied to PostgreSQL {target}");
     Ok((!is_backing_up).then(|| Record { selects_data: true, ..record.at(Stage::Copying, message) }))
 }
 

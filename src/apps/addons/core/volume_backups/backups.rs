@@ -80,8 +80,8 @@ fn exclusion(pass: &BackupPass<'_>) -> Option<Failure> {
     } else if pass.config.drill {
         Some(Failure::other(DRILL))
     } else if !pass.config.backup.volumes {
-        let hint = "an administrator sets the value backup.volumes to true";
-        Some(Failure::other("the installation takes no such backups").hint(hint))
+        let hint = "ask an administrator to set the value backup.volumes to true";
+        Some(Failure::other("backups of volumes, buckets and Redis are disabled in this installation").hint(hint))
     } else if pass.observed.is_preview {
         Some(Failure::other("the data of a preview is not backed up"))
     } else {
@@ -93,11 +93,13 @@ fn exclusion(pass: &BackupPass<'_>) -> Option<Failure> {
 fn emptiness(pass: &BackupPass<'_>, is_filled: bool) -> Option<&'static str> {
     let claim = pass.observed.claim.as_ref().and_then(|claim| claim.status.as_ref()?.phase.as_deref());
     if !is_filled {
-        return Some("it is not filled from its backup yet");
+        return Some("the data has not been restored from its backup yet");
     }
     match pass.source.kind {
-        Kind::Bucket => pass.source.created_bucket().is_none().then_some("it has not been made yet"),
-        Kind::Volume | Kind::Redis => claim.is_none_or(|phase| phase == "Pending").then_some("it has no disk yet"),
+        Kind::Bucket => pass.source.created_bucket().is_none().then_some("the bucket has not been created yet"),
+        Kind::Volume | Kind::Redis => {
+            claim.is_none_or(|phase| phase == "Pending").then_some("the volume has no disk yet")
+        }
     }
 }
 
@@ -126,7 +128,7 @@ pub(super) fn keep(pass: &mut BackupPass<'_>, is_filled: bool) {
     }
     match (excluded, empty) {
         (Some(_), _) => pass.remove_condition(BACKUPS),
-        _ if is_opted_out => _ = pass.set_condition(BACKUPS, false, OPTED_OUT, "it is backed up only on request"),
+        _ if is_opted_out => _ = pass.set_condition(BACKUPS, false, OPTED_OUT, "the data is backed up only on request"),
         (_, Some(why)) => {
             pass.set_condition(BACKUPS, false, NO_DATA, why);
             pass.again(IDLE_INTERVAL);
@@ -169,8 +171,8 @@ fn advance(pass: &mut BackupPass<'_>, name: String) -> Result<Outcome<StoredBack
 fn stored(Report { contents, added, expired, warning, unproved, .. }: Report, kind: Kind) -> StoredBackup {
     let (described, added) = (contents.describe(kind), quantity::size(added));
     let summary = match &unproved {
-        None => format!("{described}, read back from the location, which has grown by {added}"),
-        Some(why) => format!("it holds {described}, and is not proved: {why}"),
+        None => format!("{described}, read back from the backup location, which grew by {added}"),
+        Some(why) => format!("the backup contains {described}, but is not verified: {why}"),
     };
     StoredBackup { is_verified: unproved.is_none(), summary, warning, bytes: contents.bytes, expired }
 }
@@ -179,10 +181,10 @@ fn stored(Report { contents, added, expired, warning, unproved, .. }: Report, ki
 fn report_schedule(pass: &mut BackupPass<'_>) {
     let failure = health::last_failure(&pass.data.backups);
     let (reason, message) = match (schedule(pass.source), failure, retention_hours(&settings(&pass.source.backups))) {
-        (Err(why), ..) => ("InvalidSchedule", format!("it is backed up only on request: {why}")),
+        (Err(why), ..) => ("InvalidSchedule", format!("the data is backed up only on request: {why}")),
         (_, Some(failure), _) => failure,
-        (.., Err(why)) => ("InvalidRetention", format!("no old backup is deleted: {why}")),
-        (Ok(schedule), ..) => ("Scheduled", format!("it is backed up at {:?} in UTC", schedule.cron)),
+        (.., Err(why)) => ("InvalidRetention", format!("old backups are not deleted: {why}")),
+        (Ok(schedule), ..) => ("Scheduled", format!("the data is backed up on the schedule {:?} (UTC)", schedule.cron)),
     };
     if pass.set_condition(BACKUPS, reason == "Scheduled", reason, &message)
         && health::INVALID_SPEC_REASONS.contains(&reason)

@@ -34,7 +34,7 @@ pub(super) enum Access<'a> {
 
 /// Mounts the claim in the pod's main container. The pod of a volume runs as the app's user, who owns the files.
 pub(super) fn attach(pod: &mut PodSpec, pass: &BackupPass<'_>, site: &Site, access: Access<'_>) -> Result<(), Failure> {
-    let claim = pass.observed.claim.as_ref().ok_or_else(|| Failure::other("its claim is gone"))?;
+    let claim = pass.observed.claim.as_ref().ok_or_else(|| Failure::other("the volume claim no longer exists"))?;
     let release = site.release(pass.observed.app.as_ref()).filter(|_| pass.source.kind == Kind::Volume);
     let volume = if let Access::ReadSnapshot(job) = access {
         snapshot::volume(VOLUME, claim, job)

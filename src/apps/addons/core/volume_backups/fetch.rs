@@ -31,9 +31,9 @@ pub(super) fn keep(pass: &mut BackupPass<'_>) {
         return;
     }
     let (reason, message) = match open(pass, token, backup) {
-        Ok(Outcome::Running(Progress::Step(step))) if step.is_last => ("Open", "its pod can read the backup".into()),
+        Ok(Outcome::Running(Progress::Step(step))) if step.is_last => ("Open", "the pod can read the backup".into()),
         Ok(Outcome::Running(progress)) => ("Starting", progress.to_string()),
-        Ok(Outcome::Succeeded(_)) => (FAILED, "its pod has ended".into()),
+        Ok(Outcome::Succeeded(_)) => (FAILED, "the pod that reads the backup has exited".into()),
         Err(failure) => (FAILED, failure.to_string()),
     };
     pass.set_condition(FETCH, reason == "Open", reason, &format!("{prefix}{message}"));
@@ -43,9 +43,11 @@ pub(super) fn keep(pass: &mut BackupPass<'_>) {
 fn open<'a>(pass: &mut BackupPass<'a>, token: &'a str, backup: Option<&str>) -> Result<Outcome<Report>, Failure> {
     let is_plain = token.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     if !is_plain || !(1..=MAX_TOKEN).contains(&token.len()) || token.starts_with('-') || token.ends_with('-') {
-        return Err(Failure::other(format!("want a token of at most {MAX_TOKEN} letters, digits and inner hyphens")));
+        return Err(Failure::other(format!(
+            "expected a token of at most {MAX_TOKEN} letters, digits and inner hyphens"
+        )));
     } else if let Some(name) = backup.filter(|name| dump::begun(name).is_none()) {
-        return Err(Failure::other(format!("want a backup such as \"20260301-020000\", found {name:?}")));
+        return Err(Failure::other(format!("expected a backup such as \"20260301-020000\", found {name:?}")));
     } else if !pass.has_location() {
         return Err(Failure::no_location());
     } else if !pass.has_seed() {

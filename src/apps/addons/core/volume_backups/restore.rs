@@ -29,13 +29,13 @@ use crate::unfilled::{EMPTY, INVALID, MISSING, OTHER_DATA, RESTORE_FAILED, failu
 const BACKOFF: [SignedDuration; 2] = [SignedDuration::from_secs(15), SignedDuration::from_mins(5)];
 /// The running time after which a restore's main container is assumed to have found its backup and to be writing data.
 const LOOKUP_TIME: SignedDuration = SignedDuration::from_secs(10);
-const STAYS: &str = "it has data, which stays as it is";
+const STAYS: &str = "data already exists, and was left unchanged";
 
 /// Validates `spec.recovery` of the source named `own`, and turns it into the instructions for a Job.
 fn order(recovery: &DataRecovery, own: &str) -> Result<Order, String> {
     // `recovery.from` becomes a part of a path in the backup location.
     if !dns::is_name(&recovery.from) {
-        return Err(format!("recovery.from: want a name, found {:?}", recovery.from));
+        return Err(format!("recovery.from: expected a name, found {:?}", recovery.from));
     }
     let not_after = dump::check_recovery(recovery.backup.as_deref(), recovery.target_time.as_deref())?;
     Ok(Order { name: recovery.backup.clone(), not_after, keeps_data: recovery.from == own, ..Order::default() })
@@ -75,7 +75,8 @@ fn fill<'a>(pass: &mut BackupPass<'a>, recovery: &'a DataRecovery, order: Order)
         return pass.again(Duration::from_secs(if age < 120 { 2 } else { 60 }));
     }
     if claim.is_some_and(|claim| claim.metadata.annotation(annotation::UNFILLED).is_none()) {
-        let why = "the disk of an earlier one was kept under this name: delete this one, and choose another name";
+        let why = "a disk from an earlier volume or add-on was kept under this name: delete the new one, and choose \
+             another name";
         return if is_own { succeed(pass, true, STAYS) } else { fail(pass, OTHER_DATA, why) };
     }
     if !pass.has_location() {
@@ -94,10 +95,10 @@ fn attempt<'a>(pass: &mut BackupPass<'a>, recovery: &'a DataRecovery, order: Ord
         .old_condition(RESTORED)
         .is_some_and(|reported| source.annotation(EMPTY) == Some(failure(reported).as_str()));
     let restoring = |pass: &mut BackupPass<'_>, how: &str| {
-        let what = if empties { "emptied".into() } else { format!("filled from a backup of {:?}", recovery.from) };
-        pass.set_condition(RESTORED, false, RESTORING, &format!("it is {what}: {how}"));
+        let what = if empties { "emptied".into() } else { format!("restored from a backup of {:?}", recovery.from) };
+        pass.set_condition(RESTORED, false, RESTORING, &format!("the data is being {what}: {how}"));
     };
-    let Some(reported) = pass.old_condition(RESTORED) else { return restoring(pass, "its Job is being made") };
+    let Some(reported) = pass.old_condition(RESTORED) else { return restoring(pass, "creating the restore Job") };
     let (since, has_failed) = (reported.last_transition_time.0, reported.reason != RESTORING && !empties);
     let created = source.metadata.creation_timestamp.as_ref().map_or(since, |time| time.0);
     let rest = since.duration_since(created).clamp(BACKOFF[0], BACKOFF[1]) - pass.now.duration_since(since);
@@ -120,7 +121,7 @@ fn attempt<'a>(pass: &mut BackupPass<'a>, recovery: &'a DataRecovery, order: Ord
             // The new condition gets the time of this failure.
             pass.remove_condition(RESTORED);
             match failure.reason {
-                _ if empties => fail(pass, RESTORE_FAILED, &format!("it cannot be emptied: {failure}")),
+                _ if empties => fail(pass, RESTORE_FAILED, &format!("cannot empty the data: {failure}")),
                 Reason::NoBackup => no_backup(pass, is_own, &failure.to_string()),
                 Reason::ImageUnavailable if expects_none => {
                     let why = format!("backup.volumes is off, and no Job can look for older backups: {failure}");
@@ -130,7 +131,7 @@ fn attempt<'a>(pass: &mut BackupPass<'a>, recovery: &'a DataRecovery, order: Ord
             }
         }
         Ok(Outcome::Succeeded(report)) if empties && report.warning.is_none() => {
-            succeed(pass, true, "it began empty, as a person has accepted after its restore failed");
+            succeed(pass, true, "started empty, because a user accepted that after the restore failed");
         }
         Ok(Outcome::Succeeded(report)) => {
             let message = origin(&report, source.kind, &recovery.from);
@@ -157,7 +158,7 @@ fn no_backup(pass: &mut BackupPass<'_>, is_own: bool, why: &str) {
 
 /// The message that says which backup the data came from.
 fn origin(report: &Report, kind: Kind, from: &str) -> String {
-    let message = format!("it began from the backup {} of {from:?}: {}", report.name, report.contents.describe(kind));
+    let message = format!("restored from the backup {} of {from:?}: {}", report.name, report.contents.describe(kind));
     match &report.warning {
         _ if report.name.is_empty() => STAYS.into(),
         Some(warning) => format!("{message}{}{warning}", dump::WARNING),
@@ -174,9 +175,9 @@ fn succeed(pass: &mut BackupPass<'_>, is_warning: bool, message: &str) {
 fn fail(pass: &mut BackupPass<'_>, reason: &str, why: &str) {
     let (verb, name) = (DataKind::from(pass.source.kind).verb(), pass.source.name());
     let (again, way) = match reason {
-        RESTORE_FAILED => ("; it is tried again", "begin empty"),
+        RESTORE_FAILED => ("; the restore will be retried", "start empty"),
         OTHER_DATA => ("", "use that disk"),
-        _ => ("", "begin empty"),
+        _ => ("", "start empty"),
     };
     let why = bko_base::printable::line(why, 800);
     let message = format!("{why}{again}; to {way}, run `bko-install app {verb} accept-empty {name}`");

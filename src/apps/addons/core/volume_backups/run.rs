@@ -109,11 +109,11 @@ impl<'a> Run<'a> {
 
     fn start_trusted(&self, pass: &mut BackupPass<'a>) -> Result<Progress, Failure> {
         if self.find_client(pass).is_some() {
-            return Err(Failure::other(format!("somebody has deleted its Job in {BACKUP_NAMESPACE}")));
+            return Err(Failure::other(format!("the Job in {BACKUP_NAMESPACE} was deleted")));
         }
         if self.has_earlier_pod(pass) {
             pass.again(Duration::from_secs(2));
-            return Ok(Progress::Waiting("it waits for the pod of an earlier try to end".into()));
+            return Ok(Progress::Waiting("waiting for the pod of an earlier attempt to stop".into()));
         }
         pass.again(slots::POLL_INTERVAL);
         if !slots::is_free(pass.source.namespace(), &pass.observed.turns, &pass.observed.trusted.pods, pass.now) {
@@ -209,7 +209,7 @@ fn client_progress(
     let refusal = pod_refusal(pass, client);
     match outcome {
         Err(failure) => Err(refusal.map_or(failure, Failure::other)),
-        Ok(Outcome::Succeeded(_)) => Ok(Progress::Waiting("it is being checked".into())),
+        Ok(Outcome::Succeeded(_)) => Ok(Progress::Waiting("the result is being checked".into())),
         Ok(Outcome::Running(Progress::Step(step))) if reads_snapshot => {
             Ok(Progress::Step(RunningStep { name: format!("{}, on a snapshot", step.name), ..step }))
         }
@@ -223,7 +223,7 @@ fn pod_refusal(pass: &mut BackupPass<'_>, client: &ObservedJob<'_>) -> Option<St
         return None;
     }
     let warning = pass.site()?.warning(&client.job.metadata)?;
-    Some(format!("the project has no room for its pod, or forbids it: {warning}"))
+    Some(format!("the project's quota or policy does not allow the Job's pod: {warning}"))
 }
 
 /// The password with which a client Job authenticates to this trusted Job, and to no other.
@@ -237,7 +237,7 @@ fn server_access(pass: &BackupPass<'_>) -> Result<(String, String), Failure> {
     let access = match &pass.source.status {
         Status::Bucket(status) => {
             let garage = pass.config.garage.as_ref();
-            let garage = garage.ok_or_else(|| Failure::other("the installation has no server for buckets"))?;
+            let garage = garage.ok_or_else(|| Failure::other("buckets are disabled in this installation"))?;
             let address = status.bucket.as_ref().map(|bucket| format!("{}/{bucket}", garage.endpoint));
             let key = secret(&status.addon.credentials_secret).and_then(Key::of);
             address.zip(key.map(|key| format!("{}:{}", key.access_key_id, key.secret_access_key)))
@@ -248,5 +248,5 @@ fn server_access(pass: &BackupPass<'_>) -> Result<(String, String), Failure> {
         }
         Status::Volume(_) => None,
     };
-    access.ok_or_else(|| Failure::other("it is not ready, or its Secret is gone"))
+    access.ok_or_else(|| Failure::other("the add-on is not ready, or its Secret is missing"))
 }

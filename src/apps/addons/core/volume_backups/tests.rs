@@ -82,7 +82,7 @@ fn a_failure_of_either_job_ends_both_and_is_tried_again() {
     let about = json!({"uid": world.job(PROJECT)["metadata"]["uid"]});
     world.site.warnings = vec![read(&json!({"metadata": {}, "involvedObject": about, "message": "exceeded quota"}))];
     world.wait(11);
-    world.says("Backups", "BackupFailed", "no room for its pod, or forbids it: exceeded quota");
+    world.says("Backups", "BackupFailed", "does not allow the Job's pod: exceeded quota");
 }
 
 #[test]
@@ -159,7 +159,10 @@ fn the_pod_of_a_project_takes_half_of_what_its_quota_has_left() {
 fn only_a_location_that_was_read_says_that_there_is_no_backup() {
     let mut world = World::unfilled("data");
     world.annotate("backup-at", "1");
-    assert_eq!(world.source().data.backups[0].message.as_deref(), Some("it is not filled from its backup yet"));
+    assert_eq!(
+        world.source().data.backups[0].message.as_deref(),
+        Some("the data has not been restored from its backup yet")
+    );
     world.end(TRUSTED, 1, "cannot reach the location");
     world.says("Restored", "RestoreFailed", "app volumes accept-empty data");
     assert!(world.is_at_rest());
@@ -168,7 +171,7 @@ fn only_a_location_that_was_read_says_that_there_is_no_backup() {
     world.wait(1);
     world.run(TRUSTED);
     world.run(PROJECT);
-    world.says("Restored", "NoBackup", "to begin empty");
+    world.says("Restored", "NoBackup", "to start empty");
     world.wait(1);
     world.says("Restored", "Restoring", "a backup of \"data\"");
     let fill = order(&world.job(PROJECT));
@@ -209,10 +212,10 @@ fn what_a_failed_restore_has_left_is_deleted_before_the_data_counts_as_empty() {
     world.settle();
     world.end(TRUSTED, 1, "a pack is damaged");
     accept(&mut world);
-    world.says("Restored", "Restoring", "it is emptied");
+    world.says("Restored", "Restoring", "is being emptied");
     world.wait(1);
     world.end(TRUSTED, 1, "it broke");
-    world.says("Restored", "RestoreFailed", "it cannot be emptied: it broke");
+    world.says("Restored", "RestoreFailed", "cannot empty the data: it broke");
     world.wait(5);
     assert!(!order(&world.job(TRUSTED)).empties, "it was accepted for another failure");
     accept(&mut world);
@@ -220,7 +223,7 @@ fn what_a_failed_restore_has_left_is_deleted_before_the_data_counts_as_empty() {
     let fill = order(&world.job(PROJECT));
     assert!(order(&world.job(TRUSTED)).empties && fill.empties && fill.restore == "c");
     world.end(TRUSTED, 0, &json!(Report::default()).to_string());
-    world.says("Restored", "Restored", "it began empty");
+    world.says("Restored", "Restored", "started empty");
     assert!(world.is_at_rest());
 }
 
@@ -254,7 +257,7 @@ fn data_that_is_there_is_never_restored_over() {
 fn a_fetch_has_a_pod_without_the_claim_while_it_is_asked_for() {
     let mut world = World::new("Volume", json!({}));
     world.annotate("fetch", "a/b");
-    world.says("Fetch", "Failed", "a/b: want a token");
+    world.says("Fetch", "Failed", "a/b: expected a token");
     world.annotate("fetch", "one@20251231-020000");
     assert_eq!(order(&world.job(TRUSTED)).name.as_deref(), Some("20251231-020000"));
     world.run(TRUSTED);

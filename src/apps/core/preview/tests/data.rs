@@ -31,7 +31,7 @@ fn a_consent_holds_for_one_database_and_the_previews_of_one_app_but_for_no_fork(
         data::consent(&own, ("staging", database), &staging(given)).map(|consent| consent.scrub)
     };
     assert_eq!(asked("1", false, "main", GIVEN).unwrap(), "TRUNCATE mail");
-    assert_eq!(asked("1", true, "main", GIVEN).unwrap_err(), "the preview of a fork gets no data");
+    assert_eq!(asked("1", true, "main", GIVEN).unwrap_err(), "previews of forks do not get a copy of the data");
     for (uid, database, given) in [("later", "main", GIVEN), ("1", "other", GIVEN), ("1", "main", "[{")] {
         let said = asked(uid, false, database, given).unwrap_err();
         assert!(said.contains(&format!("allow shop --database {database} --scrub FILE -a staging")), "{said}");

@@ -45,7 +45,7 @@ fn explain(name: &str, expected: i32, log: &str, usual: &str) -> String {
             "{closed}, and its log names port {port}: \"{line}\". Make the app listen on the port in $PORT, or set \
              processes.{name}.port to {port} in shpyrd.yaml, and deploy again"
         ),
-        Some((_, line)) => format!("{closed}, although its log says \"{line}\": {usual}"),
+        Some((_, line)) => format!("{closed}, although its log shows \"{line}\": {usual}"),
         None => format!("{closed} after {HINT_DELAY} seconds: {usual}"),
     }
 }

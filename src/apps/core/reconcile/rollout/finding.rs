@@ -61,5 +61,5 @@ impl From<Problem> for Finding<'_> {
 }
 
 pub(super) fn starts<'a>(name: &str) -> Health<'a> {
-    Health::Waiting(Finding::progress(format!("{name} starts")))
+    Health::Waiting(Finding::progress(format!("{name} is starting")))
 }

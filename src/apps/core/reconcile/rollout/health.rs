@@ -82,10 +82,10 @@ fn process<'a>(pass: &Pass<'a>, name: &str, live: &Deployment, status: &mut Proc
         if is_rolling && status.updated >= status.desired {
             all.extend(instance::redirected(pass, &pods, name)?);
         }
-        let up = if is_rolling { "is watched for a moment" } else { "is up" };
+        let up = if is_rolling { "is being monitored for crashes" } else { "is up" };
         all.push(match status.updated {
             updated if updated < status.desired => starts(name),
-            0 => Health::Waiting(Finding::progress(format!("{name} stops"))),
+            0 => Health::Waiting(Finding::progress(format!("{name} is stopping"))),
             _ => Health::Waiting(Finding::progress(format!("{name} {up}"))),
         });
     }

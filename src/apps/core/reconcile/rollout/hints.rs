@@ -26,10 +26,15 @@ pub(super) const LAUNCH_FAILED: &str = "failed to launch: path lookup: ";
 /// For a failure of which no more is known than its reason.
 pub(super) fn of_reason(reason: &str) -> Option<String> {
     let hint = match reason {
-        "QuotaExceeded" => "make room with `bko-install app scale` or `bko-install app resize`, or ask for more quota",
-        "ImagePull" => "`bko-install cluster check` shows whether each node can pull; then `bko-install app redeploy`",
-        "Misconfigured" | "WriteRefused" => "mend what it names, or show it to the cluster's administrator",
-        "DeadlineExceeded" => "if it only needs more time, raise rollout.deadline in shpyrd.yaml",
+        "QuotaExceeded" => {
+            "free up quota with `bko-install app scale` or `bko-install app resize`, or ask for a higher quota"
+        }
+        "ImagePull" => {
+            "run `bko-install cluster check` to see whether each node can pull images, and then `bko-install app \
+             redeploy`"
+        }
+        "Misconfigured" | "WriteRefused" => "fix the problem in the message, or show it to the cluster's administrator",
+        "DeadlineExceeded" => "if the app only needs more time, raise rollout.deadline in shpyrd.yaml",
         "ReleaseCommandFailed" => "`bko-install app redeploy` runs the release command again",
         "RestorePointFailed" => {
             "`bko-install app pg info NAME` shows why; fix that and run `bko-install app redeploy`, or deploy without \
@@ -41,30 +46,33 @@ pub(super) fn of_reason(reason: &str) -> Option<String> {
 }
 
 pub(super) fn memory(name: &str) -> String {
-    format!("give it more with `bko-install app resize {name}=SIZE`, or with processes.{name}.size in shpyrd.yaml")
+    format!(
+        "give the process more memory with `bko-install app resize {name}=SIZE`, or with processes.{name}.size in \
+         shpyrd.yaml"
+    )
 }
 
 pub(super) fn room(name: &str) -> String {
     format!(
-        "choose a smaller size with `bko-install app resize {name}=SIZE`, run fewer instances, or add a node; \
-         a rollout needs room for new instances beside the old ones"
+        "choose a smaller size with `bko-install app resize {name}=SIZE`, run fewer instances, or add a node; a \
+             rollout needs capacity for new instances beside the old ones"
     )
 }
 
 pub(super) fn unhealthy(name: &str) -> String {
-    format!("find what makes it hang, or loosen processes.{name}.healthCheck in shpyrd.yaml")
+    format!("find out why the process hangs, or relax processes.{name}.healthCheck in shpyrd.yaml")
 }
 
 /// For a process that ends with 0.
 pub(super) fn done(name: &str) -> String {
     format!(
-        "keep its command in the foreground; if it is a task for `bko-install app run`, remove it from the Procfile \
-         or set processes.{name}.replicas to 0 in shpyrd.yaml"
+        "keep the command running in the foreground; if it is a one-off task for `bko-install app run`, remove \
+             it from the Procfile or set processes.{name}.replicas to 0 in shpyrd.yaml"
     )
 }
 
 fn not_found(name: &str) -> String {
-    format!("install the program in the image, or mend its name in the Procfile, CMD or processes.{name}.command")
+    format!("install the program in the image, or fix its name in the Procfile, CMD or processes.{name}.command")
 }
 
 /// What the runtime means, and a hint, if it is about the command.
@@ -83,7 +91,7 @@ pub(in crate::reconcile) fn of_start_error(said: &str, name: &str) -> Option<(St
         _ => not_found(name),
     };
     let is_missing = why.contains("not found") || why.contains("no such file");
-    is_missing.then(|| (format!("the image has no \"{program}\""), hint))
+    is_missing.then(|| (format!("the image does not contain \"{program}\""), hint))
 }
 
 /// `line` is in lower case.
@@ -105,8 +113,8 @@ pub(super) fn of_missing_capability(pod: &Pod, tail: &str) -> Option<String> {
         return None;
     }
     Some(format!(
-        "it runs as root without capabilities, so it cannot switch users or change other users' files: have an \
-         administrator run `{}`, and then run `bko-install app redeploy`",
+        "the process runs as root without capabilities, so it cannot switch users or change other users' files: \
+             have an administrator run `{}`, and then run `bko-install app redeploy`",
         root::consent(label(&pod.metadata, label::APP)?)
     ))
 }
@@ -120,9 +128,9 @@ pub(super) fn of_exit(pod: &Pod, tail: &str) -> String {
     let not_launched = tail.lines().find_map(|line| of_start_error(line.split_once(LAUNCH_FAILED)?.1, name));
     let lacks_interpreter = |line: &str| line.starts_with("exec ") && line.ends_with("no such file or directory");
     if tail.contains("exec format error") {
-        "the program is for another architecture, or is a script without a `#!` line: mend that in the image".into()
+        "the program is for another architecture, or is a script without a `#!` line: fix that in the image".into()
     } else if tail.lines().any(lacks_interpreter) {
-        "the image lacks the program's interpreter or C library, or the script has Windows line ends".into()
+        "the image is missing the program's interpreter or C library, or the script has Windows line endings".into()
     } else if let Some(hint) = not_launched.map(|(_, hint)| hint).or_else(|| of_missing_capability(pod, &tail)) {
         hint
     } else if code == Some(127) {
@@ -130,16 +138,16 @@ pub(super) fn of_exit(pod: &Pod, tail: &str) -> String {
     } else if code == Some(126) {
         EXECUTABLE.into()
     } else if is_unprivileged && tail.lines().any(is_denied) {
-        "it does not run as root: give its user those files in the Dockerfile, or, if the image needs root, set \
-         `build.root: true` in shpyrd.yaml"
+        "the process does not run as root: make its user the owner of those files in the Dockerfile, or, if the \
+             image needs root, set `build.root: true` in shpyrd.yaml"
             .into()
     } else if tail.contains("heap out of memory") || tail.contains("outofmemoryerror") {
         memory(name)
     } else if tail.trim().is_empty() {
-        "it printed nothing: check its command, and let it log to standard output".into()
+        "the process printed nothing: check its command, and make it log to standard output".into()
     } else {
-        "fix what the last lines of output say and deploy again, or give it what it lacks: a variable with \
-         `bko-install app config set`, an add-on with `bko-install app attach`"
+        "fix the error in the last lines of output and deploy again, or add what is missing: a variable with \
+             `bko-install app config set`, an add-on with `bko-install app attach`"
             .into()
     }
 }

@@ -102,13 +102,14 @@ impl<'a> Instance<'a, '_> {
     fn health(&self) -> Health<'a> {
         let (name, trouble) = (self.name, pod::trouble([self.pod]));
         if let Some(Trouble { why: Why::Failed, detail, .. }) = &trouble {
-            let message = format!("{name}: its node has ended an instance: {detail}");
+            let message = format!("{name}: the node terminated an instance: {detail}");
             return Health::Waiting(Finding::obstacle(LATE, message));
         }
         if let Some(Trouble { why: Why::Crash(_), container: Some(container), detail }) = &trouble
             && container == WAIT_CONTAINER
         {
-            let message = format!("{name} has not started, since the platform's container {container} fails: {detail}");
+            let message =
+                format!("{name} has not started, because the platform's container {container} is failing: {detail}");
             let hint = Some("try a larger size; an administrator can read that container's log".to_owned());
             return Health::Failing(Finding { problem: Problem::new("CrashLoop", message), hint, pod: None });
         }
@@ -189,13 +190,14 @@ impl<'a> Instance<'a, '_> {
             let (seen, hint) = self.probed();
             (LATE, format!("{name} did not pass its health check within {allowed} s: {seen}"), Some(hint))
         } else if self.was_killed_by("liveness") {
-            let message = format!("{name} was well, and was then stopped by its health check: {}", self.probed().0);
+            let message =
+                format!("{name} was healthy, but then failed its health check and was stopped: {}", self.probed().0);
             ("Unhealthy", message, Some(hints::unhealthy(name)))
         } else if code == Some(0) {
-            ("CrashLoop", format!("{name} ends by itself with code 0, but must keep running"), Some(hints::done(name)))
+            ("CrashLoop", format!("{name} exited with code 0, but must keep running"), Some(hints::done(name)))
         } else {
-            let (ends, last) = if is_final { ("ends again and again", ", last") } else { ("has ended once", ",") };
-            let how = code.map(|code| format!("{last} with code {code}")).unwrap_or_default();
+            let (ends, last) = if is_final { ("keeps crashing", ", most recently") } else { ("crashed once", "") };
+            let how = code.map(|code| format!("{last} with exit code {code}")).unwrap_or_default();
             ("CrashLoop", format!("{name} {ends}{how}"), None)
         };
         Finding { problem: Problem::new(reason, message), hint, pod: Some(self.pod) }
@@ -243,10 +245,10 @@ impl<'a> Instance<'a, '_> {
     fn delay(&self, detail: &str) -> String {
         let last = self.events.last().filter(|event| event.reason.as_deref() != Some("Unhealthy"));
         match last.map(|event| (event.reason.as_deref(), event.type_.as_deref(), event.message.as_deref())) {
-            Some((Some("Pulling"), ..)) => "its node pulls the image".into(),
+            Some((Some("Pulling"), ..)) => "the node is pulling the image".into(),
             Some((_, Some("Warning"), Some(said))) if !is_slow_node(said) => (self.quote)(said),
-            _ if is_slow_node(detail) => "its node is busy".into(),
-            _ => "its node has not started it yet".into(),
+            _ if is_slow_node(detail) => "the node is busy".into(),
+            _ => "the node has not started the container yet".into(),
         }
     }
 }

@@ -29,9 +29,9 @@ pub(super) fn explain(
     let key = |key: &str| format!("processes.{name}.{key}");
     let grace = key("healthCheck.gracePeriod");
     let slow = if has_grace {
-        format!("if it only starts slowly, raise {grace}, which must fit into rollout.deadline")
+        format!("if the app only starts slowly, raise {grace}, which must be shorter than rollout.deadline")
     } else {
-        format!("if it only starts slowly, allow more time with rollout.deadline and {grace}")
+        format!("if the app only starts slowly, allow more time with rollout.deadline and {grace}")
     };
     // `Startup probe failed: …`, or `Startup probe errored …: …`.
     let seen = said.and_then(|said| Some(said.split_once(" probe ")?.1.split_once(':')?.1.trim()));
@@ -39,22 +39,22 @@ pub(super) fn explain(
 
     if probe.is_some_and(|probe| probe.exec.is_some()) {
         let command = key("healthCheck.command");
-        let mend = format!("mend {command} in shpyrd.yaml, or the image's HEALTHCHECK");
+        let mend = format!("fix {command} in shpyrd.yaml, or the image's HEALTHCHECK");
         let install = match port {
-            0 => format!("put the program into the image, or {mend}"),
-            _ => format!("check by {} instead, put the program into the image, or {mend}", key("healthCheck.path")),
+            0 => format!("add the program to the image, or {mend}"),
+            _ => format!("check by {} instead, add the program to the image, or {mend}", key("healthCheck.path")),
         };
         if let Some(why) = seen.and_then(of_runtime).map(quoted) {
             let why = hints::of_start_error(&why, name).map_or(why, |(why, _)| why);
-            return (format!("its health check cannot run: {why}"), install);
+            return (format!("the health check cannot run: {why}"), install);
         }
         // As dash, bash and the launcher of buildpacks say it.
         let is_not_found = |seen: &str| seen.ends_with(": not found") || seen.ends_with(": command not found");
         let is_missing = seen.is_some_and(|seen| is_not_found(seen) || seen.contains(hints::LAUNCH_FAILED));
         let seen = match seen.map(quoted).filter(|output| !output.is_empty()) {
-            Some(output) => format!("its health check's command fails: {output}"),
-            None if seen.is_none() => NOT_PASSED.write([&"its health check's command"]),
-            None => "its health check's command fails, and prints nothing".into(),
+            Some(output) => format!("the health check command failed: {output}"),
+            None if seen.is_none() => NOT_PASSED.write([&"the health check command"]),
+            None => "the health check command failed without output".into(),
         };
         return (seen, if is_missing { install } else { format!("{mend}; {slow}") });
     }
@@ -62,15 +62,15 @@ pub(super) fn explain(
     let path = get.map(path_of);
     let asked = path.map_or_else(|| format!("port {port}"), |path| format!("GET {path}"));
     let (path_key, host_key) = (key("healthCheck.path"), key("healthCheck.host"));
-    let answer_200 = format!("let {asked} answer with 200, or name another path as {path_key} in shpyrd.yaml");
+    let answer_200 = format!("make {asked} respond with 200, or set another path as {path_key} in shpyrd.yaml");
     let host_hint = get.and_then(host).map_or_else(
-        || format!("if it wants its own host or HTTPS, name that host as {host_key}"),
-        |host| format!("if it refuses the host {host}, allow that one or name another as {host_key}"),
+        || format!("if the app requires its own host name or HTTPS, set that host as {host_key}"),
+        |host| format!("if the app rejects the host {host}, allow that host or set another as {host_key}"),
     );
     if let Some((target, why)) = seen.zip(path).and_then(|(seen, path)| followed(seen, port, path)) {
         let target = quoted(without_query(target));
         let seen = if is_endless(why) {
-            format!("{asked} redirects without end, last to {target}")
+            format!("{asked} redirects in a loop, last to {target}")
         } else if is_timeout(why) {
             LATE_REDIRECT.write([&asked, &target, &timeout])
         } else {
@@ -87,20 +87,20 @@ pub(super) fn explain(
     // The kubelet names the address that it has asked, and that is in brackets where pods have IPv6.
     let is_ipv6 = seen.is_some_and(|seen| seen.contains("tcp ["));
     let address = if is_ipv6 { "::, not on 0.0.0.0 or ::1" } else { "0.0.0.0, not on 127.0.0.1" };
-    let other_port = format!("name your port as {} in shpyrd.yaml", key("port"));
+    let other_port = format!("set your port as {} in shpyrd.yaml", key("port"));
     let listen = format!("listen on {address}, and on the port in $PORT, or {other_port}; {slow}");
     match seen {
-        None if probe.is_none() => ("it runs, but its node does not call it ready".into(), slow),
-        None => (NOT_PASSED.write([&format!("its health check of {asked}")]), listen),
+        None if probe.is_none() => ("the instance is running, but its node does not report it as ready".into(), slow),
+        None => (NOT_PASSED.write([&format!("the health check of {asked}")]), listen),
         Some(seen) if seen.contains("connection refused") => (NOT_LISTENING.write([&format!("port {port}")]), listen),
         Some(seen) if is_timeout(seen) => (
             NO_ANSWER.write([&asked, &timeout]),
-            format!("let it answer sooner, or raise {} in shpyrd.yaml; {slow}", key("healthCheck.timeout")),
+            format!("make the app respond sooner, or raise {} in shpyrd.yaml; {slow}", key("healthCheck.timeout")),
         ),
         Some(seen) => {
             // Go puts the URL first, with the address of this one pod.
             let why = quoted(seen.split_once("\": ").map_or(seen, |(_, why)| why));
-            (format!("{asked} failed: {why}"), format!("let it speak plain HTTP on port {port}; {slow}"))
+            (format!("{asked} failed: {why}"), format!("make the app serve plain HTTP on port {port}; {slow}"))
         }
     }
 }

@@ -39,12 +39,12 @@ pub(super) fn request(pass: &mut Pass<'_>, domains: &mut Vec<DomainStatus>) -> V
 
 fn fault(entries: &[&HostCertificate]) -> Option<&'static str> {
     match entries {
-        [_, _, ..] => Some("has several entries, and the first counts: remove the others"),
+        [_, _, ..] => Some("has several entries, and only the first is used: remove the others"),
         [HostCertificate { secret_name: Some(name), .. }] if !dns::is_name(name) => {
-            Some("has a secretName that is no name of a Secret: use a-z, 0-9, - and .")
+            Some("has a secretName that is not a valid Secret name: use a-z, 0-9, - and .")
         }
         [HostCertificate { secret_name: Some(_), issuer: Some(_), .. }] => {
-            Some("has both issuer and secretName, and the Secret counts: remove one")
+            Some("has both issuer and secretName, and only secretName is used: remove one")
         }
         _ => None,
     }
@@ -70,21 +70,21 @@ fn tell(pass: &mut Pass<'_>, domain: &mut DomainStatus, name: &str, wanted: Opti
     let (is_stale, is_earlier) = (is_other(source), is_other(obtained_from));
     let (reason, message) = if is_stale { (None, None) } else { (reason, message) };
     let earlier = not_after.filter(|end| (is_stale || is_earlier) && *end > pass.now);
-    let meanwhile = earlier.map(|end| format!(" (the earlier one serves until {end})")).unwrap_or_default();
+    let meanwhile = earlier.map(|end| format!(" (the previous one is valid until {end})")).unwrap_or_default();
     let said = message.map(|text| format!(": {}", printable::line(&text, 500))).unwrap_or_default();
     let subject = format!("the certificate of {}", domain.host);
     domain.not_after = not_after.map(Time);
     domain.source = wanted.map(|source| source.kind().into());
     domain.certificate = Some(match (not_after.filter(|_| !is_stale && !is_earlier), reason) {
         (Some(end), _) if end <= pass.now => {
-            trouble(domain, "Expired", format!("{subject} ended at {end}{said}"));
+            trouble(domain, "Expired", format!("{subject} expired at {end}{said}"));
             CertificateState::Failed
         }
         (Some(end), reason) => {
             // No watch tells of its end.
             pass.again((end.as_second() - pass.now.as_second()).unsigned_abs().max(1));
             if let Some(reason) = reason {
-                trouble(domain, &reason, format!("{subject} serves until {end}, and was not renewed{said}"));
+                trouble(domain, &reason, format!("{subject} is valid until {end}, but could not be renewed{said}"));
             }
             if name == edge::WILDCARD { CertificateState::Wildcard } else { CertificateState::Ready }
         }
@@ -93,7 +93,7 @@ fn tell(pass: &mut Pass<'_>, domain: &mut DomainStatus, name: &str, wanted: Opti
             CertificateState::Failed
         }
         (None, None) => {
-            say(domain, format!("{subject} is on its way{meanwhile}{said}"));
+            say(domain, format!("{subject} is being issued{meanwhile}{said}"));
             CertificateState::Issuing
         }
     });

@@ -112,7 +112,7 @@ impl Claim<'_, '_> {
         let surplus = Vec::from_iter(addresses.iter().filter(|found| !known.contains(found)).map(address_record));
         (surplus.len() < addresses.len() && !surplus.is_empty()).then(|| {
             let (surplus, host) = (surplus.join(" and "), self.host);
-            format!("DNS also answers {surplus} for {host}: remove that, unless it leads to the edge too")
+            format!("DNS also resolves {host} to {surplus}: remove that, unless it also points to the edge")
         })
     }
 

@@ -50,7 +50,7 @@ fn checked<'a>(pass: &Pass<'a>, own: &'a str) -> Step<Vec<(&'a str, Option<Probl
     let (mut hosts, mut seen) = (vec![(own, of_console.or(of_buckets))], BTreeSet::from([own]));
     let further = pass.app.spec.domains.iter().map(String::as_str).filter(|host| seen.insert(host));
     for (index, host) in further.enumerate().take(MOST + 1) {
-        let over = format!("domains: an app has {MOST} hosts at most; remove this one and all after it");
+        let over = format!("domains: an app can have at most {MOST} hosts; remove this one and all after it");
         let fault = validate::host(host, pass.config).err();
         hosts.push((host, if index == MOST { Some(Problem::new("TooManyHosts", over)) } else { fault }));
     }
@@ -61,7 +61,7 @@ fn checked<'a>(pass: &Pass<'a>, own: &'a str) -> Step<Vec<(&'a str, Option<Probl
         None => return ask(Question::Hosts(asked)),
     };
     for (host, fault) in hosts.iter_mut().filter(|(host, _)| taken.iter().any(|other| other == host)) {
-        let message = Subject::Host(host).message("belongs to another project: remove it there, or here");
+        let message = Subject::Host(host).message("belongs to another project: remove it from one of the two");
         *fault = Some(Problem::new("HostTaken", message));
     }
     Ok(hosts)
@@ -89,17 +89,17 @@ fn accepted(claim: &Claim<'_, '_>, is_routed: bool) -> DomainStatus {
     let (host, is_own, finding) = (claim.host, claim.host == claim.own, claim.find());
     let (served, records) = (is_routed && (claim.is_held || finding.is_proved), claim.records());
     let wanted = Vec::from_iter(records.iter().map(|one| format!("{} {} {}", one.name, one.r#type, one.value)));
-    let mend = if wanted.is_empty() { "lead it to the edge".into() } else { format!("set {}", wanted.join(" and ")) };
+    let mend = if wanted.is_empty() { "point it to the edge".into() } else { format!("set {}", wanted.join(" and ")) };
     let answer = finding.answer.as_deref().unwrap_or("nothing");
     let (reason, message) = match finding.state {
         DnsState::Ok => (None, claim.surplus_advice(&finding.addresses)),
-        DnsState::Unknown => (None, (!served).then(|| format!("DNS has not answered for {host} yet"))),
+        DnsState::Unknown => (None, (!served).then(|| format!("the DNS lookup of {host} has not finished yet"))),
         // Until a host is served, a missing record is only the next step.
-        DnsState::Missing => (served.then_some("DnsMissing"), Some(format!("DNS lacks a record for {host}: {mend}"))),
+        DnsState::Missing => (served.then_some("DnsMissing"), Some(format!("{host} has no DNS record: {mend}"))),
         DnsState::Wrong if finding.is_fronted => {
-            (None, Some(format!("DNS answers {answer} for {host}: unless that is your CDN or proxy, {mend}")))
+            (None, Some(format!("DNS resolves {host} to {answer}: unless that is your CDN or proxy, {mend}")))
         }
-        DnsState::Wrong => (Some("DnsWrong"), Some(format!("DNS answers {answer} for {host}: {mend}"))),
+        DnsState::Wrong => (Some("DnsWrong"), Some(format!("DNS resolves {host} to {answer}: {mend}"))),
     };
     DomainStatus {
         host: host.into(),

@@ -157,7 +157,10 @@ mod tests {
         assert!(told(None, Some(LATE), None, Value::Null).starts_with("TimedOut: timed out, and may have lacked"));
         assert_eq!(told(stopped, Some(LATE), None, code), "Stopped: was stopped");
         for (said, why) in [
-            ("runc create failed: exec: \"nodee\": executable file not found in $PATH", ": the image has no \"nodee\""),
+            (
+                "runc create failed: exec: \"nodee\": executable file not found in $PATH",
+                ": the image does not contain \"nodee\"",
+            ),
             ("runc create failed: exec: \"./job\": permission denied", ": \"./job\" is not executable"),
             ("cannot enter hunter2", ": cannot enter ***"),
             ("", ""),

@@ -15,12 +15,16 @@ fn faults_have_a_line_and_a_suggestion() {
         ("processes:\n  web:\n    port: x", 3, "processes.web.port: want a whole number, found \"x\""),
         ("env:\n  A: 1.5\n  V: 1.10", 3, "env.V: YAML reads this as 1.1; put it in quotes"),
         ("build: {env: {A: true, H: 0x1F}}", 1, "build.env.H: YAML reads this as 31; put it in quotes"),
-        ("env: [A=1]", 1, "env: want lines such as `NAME: value`, and no list of NAME=value"),
-        ("processes:\n  web: node a.js", 2, "processes.web: want a mapping; put the line under its key `command`"),
+        ("env: [A=1]", 1, "env: expected lines such as `NAME: value`, not a list of NAME=value"),
+        ("processes:\n  web: node a.js", 2, "processes.web: expected a mapping; put the line under its key `command`"),
         ("projet: a", 1, "projet: unknown key; did you mean \"project\"?"),
         ("processes: {web: {memroy: 1Gi}}", 1, "processes.web.memroy: unknown key; did you mean \"memory\"?"),
         ("name: a\nproject: b", 2, "project: the app is also named \"a\"; keep one of the two"),
-        ("processes:\n  a-b: {}\n  a_b: {}", 3, "processes.a_b: another type is called \"a-b\" too; rename one"),
+        (
+            "processes:\n  a-b: {}\n  a_b: {}",
+            3,
+            "processes.a_b: another process type is also named \"a-b\"; rename one",
+        ),
         (
             "processes:\n  web:\n    command: [a, 1.10]",
             3,
@@ -29,24 +33,28 @@ fn faults_have_a_line_and_a_suggestion() {
         (
             "processes:\n  web:\n    command: a\n    args: [b]",
             4,
-            "processes.web.args: put them into the line of command, or make that a list",
+            "processes.web.args: add these arguments to command, or write command as a list",
         ),
         (
             "processes:\n  web:\n    cpu: 1\n    resources: {limits: {cpu: 2}}",
             3,
-            "processes.web.cpu: resources.limits has it too; keep one of the two",
+            "processes.web.cpu: is also set in resources.limits; keep one of the two",
         ),
         (
             "subPath: a\nbuild: {context: ..}",
             2,
-            "build.context: subPath names the folder to build too; keep one of the two",
+            "build.context: subPath also sets the folder to build; keep one of the two",
         ),
-        ("maintenance: true", 1, "maintenance: a deploy does not change it; use `bko-install app maintenance on`"),
+        (
+            "maintenance: true",
+            1,
+            "maintenance: a deploy does not change maintenance mode; use `bko-install app maintenance on`",
+        ),
         ("tls:\n- host: a.test\n  isuer: acme", 3, "tls.0.isuer: unknown key; did you mean \"issuer\"?"),
         (
             "config:\n  KEY: canary",
             2,
-            "config.KEY: want `{generate: true}` or `{required: true}`; a value belongs in env, or in `app config set`",
+            "config.KEY: expected `{generate: true}` or `{required: true}`; a value belongs in env, or in `app config set`",
         ),
         ("config: {KEY: {requierd: true}}", 1, "config.KEY.requierd: unknown key; did you mean \"required\"?"),
         ("name: a\nimage: b", 2, "image: unknown key"),
@@ -195,12 +203,12 @@ fn what_is_passed_over_is_told() {
     };
     for (text, key) in [("runtime: custom\nenv: flex", "runtime"), ("apiVersion: {{ .v }}\n---\nkind: a", "apiVersion")]
     {
-        let note = format!("app.yaml is not read: with the key \"{key}\", it is that of another platform");
+        let note = format!("app.yaml is ignored: its key \"{key}\" shows that it belongs to another platform");
         assert_eq!(found(&[("app.yaml", text), ("shpyrd.yml", "")]), Ok(("shpyrd.yml".into(), note)));
         assert_eq!(found(&[("app.yaml", text), ("shpyrd.yaml", "")]), Ok(("shpyrd.yaml".into(), String::new())));
         assert!(found(&[("shpyrd.yaml", text)]).is_err());
     }
-    let note = "warning: shpyrd.yml is not read, since app.yaml comes first";
+    let note = "warning: shpyrd.yml is ignored, because app.yaml takes precedence";
     assert_eq!(found(&[("app.yaml", "name: a"), ("shpyrd.yml", "")]), Ok(("app.yaml".into(), note.into())));
     for ours in ["proceses: {}", "image: a\nprocesses: {}"] {
         assert!(found(&[("app.yaml", ours)]).unwrap_err().contains("unknown key"), "{ours}");
@@ -221,8 +229,8 @@ fn a_time_without_a_unit_or_in_days_is_told_the_form() {
         ("processes: {job: {timeout: 300}}", "such as 5m or 1h30m, found 300"),
         ("processes: {web: {sleep: {after: 300}}}", "such as 5m or 1h30m, found 300"),
         ("processes: {web: {healthCheck: {interval: '10'}}}", "such as 5m"),
-        ("rollout: {deadline: 600}", "rollout.deadline: want a time"),
-        ("build: {timeout: 1d12h}", "d is no unit, so write a day as 24h"),
+        ("rollout: {deadline: 600}", "rollout.deadline: expected a duration"),
+        ("build: {timeout: 1d12h}", "d is not a supported unit, so write a day as 24h"),
     ] {
         let said = super::parse("f", text).err().unwrap().message;
         assert!(said.contains(want), "{said}");

@@ -95,7 +95,9 @@ impl<'a> Copies<'a> {
         let mut output = tar::Builder::new(output);
         while let Some(entry) = data.advance()? {
             if entry.is_file() && self.paths.contains(&entry.path) {
-                while copies.advance()?.context("the backup lacks the copy of a SQLite database")?.path != entry.path {}
+                while copies.advance()?.context("the backup is missing the copy of a SQLite database")?.path
+                    != entry.path
+                {}
                 copies.append_as(entry, &mut output)?;
             } else if !entry.is_file() || !self.is_journal(&entry.path) {
                 data.append_as(entry, &mut output)?;

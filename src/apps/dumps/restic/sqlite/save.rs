@@ -183,7 +183,7 @@ impl Fault {
         let (what, hint) = match self {
             Self::Damaged(error) => (
                 format!("fails its integrity check: {}", printable::line(&error.to_string(), 100)),
-                "repair it with `.recover` of sqlite3, fetch it from a proved backup, or delete it",
+                "repair it with `.recover` of sqlite3, fetch it from a verified backup, or delete it",
             ),
             Self::KeptChanging => (
                 "kept changing, and could not be locked for a copy".into(),
@@ -194,7 +194,7 @@ impl Fault {
                 "free disk space on the node, or back up while the app is stopped",
             ),
             Self::Unreadable(error) => {
-                (format!("cannot be copied: {error}"), "let the app's user read it and its journal")
+                (format!("cannot be copied: {error}"), "make it and its journal readable by the app's user")
             }
             Self::Appeared => ("appeared during the backup, and could not be verified".into(), "back up again"),
         };

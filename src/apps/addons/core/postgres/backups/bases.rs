@@ -89,7 +89,7 @@ fn advance(
 ) -> Result<Outcome<StoredBackup>, Failure> {
     let Some(url) = replication::url(pass) else {
         pass.again(Duration::from_secs(1));
-        return Ok(Outcome::waiting("it waits for the server's new password"));
+        return Ok(Outcome::waiting("waiting for the server to apply its new password"));
     };
     let order = Order { log: Some(LogOrder::default()), ..task::backup_order(database, name) };
     let mut task = Task::new(pass, (database, status), (job_name(pass.metadata, name), task::BASE), pass.name, order)?;
@@ -101,7 +101,7 @@ fn advance(
 fn stored(Report { bytes, proof, expired, warning, unproved, .. }: Report) -> StoredBackup {
     let summary = match &unproved {
         None => format!("{}, replayed in a scratch server and read back", proof.contents()),
-        Some(why) => format!("it is stored, but not proved: {why}"),
+        Some(why) => format!("the base backup is stored, but not verified: {why}"),
     };
     StoredBackup { is_verified: unproved.is_none(), summary, warning, bytes, expired }
 }

@@ -39,11 +39,11 @@ impl Source {
         key: &[u8],
     ) -> Result<Self, String> {
         let (app, name) = data::claimed(copy).unwrap_or_default();
-        let database = found.ok_or_else(|| format!("{app} has no database {name} any more"))?;
+        let database = found.ok_or_else(|| format!("{app} no longer has a database {name}"))?;
         let is_proved = database.status.as_ref().is_some_and(|status| status.last_good_backup.is_some());
         let seed = seed::find(secrets).ok().filter(|_| is_proved).ok_or_else(|| {
             format!(
-                "the database {name} of {app} has no proved backup: run `bko-install app pg backup {name} -a {app}`"
+                "the database {name} of {app} has no verified backup: run `bko-install app pg backup {name} -a {app}`"
             )
         })?;
         let namespace = bko_apps_core::project::namespace(app);
@@ -62,8 +62,8 @@ impl<'a> Task<'a> {
     pub(super) fn scrubbing(mut self, source: &Source, config: &'a Config) -> Result<Self, Failure> {
         let major = data::dumped_by(&source.database, config);
         let scratch_image = major.and_then(|major| task::scratch_image(config, &major.to_string()));
-        let scratch_image =
-            scratch_image.ok_or_else(|| Failure::other("the installation has no image of the source's PostgreSQL"))?;
+        let scratch_image = scratch_image
+            .ok_or_else(|| Failure::other("the installation has no image for the source's PostgreSQL version"))?;
         let disk_gibibytes = self.disk_gibibytes.max(task::disk_gibibytes(&source.database));
         let order = Order {
             place: self.order.place,

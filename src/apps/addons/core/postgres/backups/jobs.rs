@@ -194,7 +194,7 @@ fn is_verifying(job: &ObservedJob<'_>, steps: Steps) -> bool {
 /// Adds to a failure what helps the user of a database: the step, or the field that prevents an eviction.
 fn explain(failure: Failure) -> Failure {
     match failure.reason {
-        Reason::Evicted => failure.hint("spec.backups.diskSpace gives a Job more disk space"),
+        Reason::Evicted => failure.hint("raise spec.backups.diskSpace to give the Job more disk space"),
         _ => failure.with_step_name(),
     }
 }

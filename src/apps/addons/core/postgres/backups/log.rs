@@ -48,7 +48,8 @@ pub fn trouble(database: &Postgres, now: Timestamp) -> Option<String> {
         STREAMING => {
             let due = schedule::of_database(database, status)?.ok()?.due(log.last_good_base.as_ref()?.0, &[])?;
             let late = now.duration_since(due);
-            return (late > OVERDUE).then(|| format!("a good base of its log is {} hours overdue", late.as_hours()));
+            return (late > OVERDUE)
+                .then(|| format!("a base backup for point-in-time recovery is {} hours overdue", late.as_hours()));
         }
         BASE_FAILED => true,
         INTERRUPTED => lasted > STREAMER_START_TIMEOUT,
@@ -88,7 +89,9 @@ pub(super) fn keep(
             status.log = Some(log);
             reported
         }
-        Some(other) => ("NotSupported", format!("with the provider {other} it has only dumps")),
+        Some(other) => {
+            ("NotSupported", format!("the provider {other} supports only dumps, so point-in-time recovery is off"))
+        }
     };
     let (conditions, message) = (&mut status.addon.conditions, printable::line(&message, 1000));
     if reason == GAP && condition::find(conditions, LOG).is_none_or(|old| old.reason != GAP) {
@@ -111,26 +114,39 @@ fn while_stopped(pass: &mut Pass<'_>, status: &PostgresStatus, log: &DatabaseLog
         old.reason == STARTING && pass.now.duration_since(old.last_transition_time.0) < STREAMER_START_TIMEOUT
     });
     if is_young && log.bases.is_empty() {
-        return (STARTING, format!("its log is not being stored yet: {why}"));
+        return (STARTING, format!("the write-ahead log is not being archived yet: {why}"));
     }
-    (INTERRUPTED, format!("its log is not being stored: {why}"))
+    (INTERRUPTED, format!("the write-ahead log is not being archived: {why}"))
 }
 
 /// The reason and message for the condition `Log` while the write-ahead log is being stored.
 fn while_streaming(pass: &Pass<'_>, log: &DatabaseLog, listing: &Listing) -> (&'static str, String) {
     let about =
-        |base: &DatabaseBackup| format!("base {}: {}", base.name, base.message.as_deref().unwrap_or("it begins"));
-    let next = history::running(&log.bases).map_or("one is about to be taken".into(), about);
+        |base: &DatabaseBackup| format!("base {}: {}", base.name, base.message.as_deref().unwrap_or("starting"));
+    let next = history::running(&log.bases).map_or("one is about to start".into(), about);
     match history::last_finished(&log.bases) {
-        None => (STARTING, format!("its log is being stored, and waits for its first base; {next}")),
+        None => (
+            STARTING,
+            format!(
+                "the write-ahead log is being archived, and point-in-time recovery is waiting for the first base \
+             backup; {next}"
+            ),
+        ),
         Some(base) if BackupPhase::of(base) != BackupPhase::Proved => (BASE_FAILED, about(base)),
-        Some(_) if has_gap(pass, log, listing) => {
-            (GAP, format!("its log has a gap, and it can return to no later time until it has a new base; {next}"))
-        }
+        Some(_) if has_gap(pass, log, listing) => (
+            GAP,
+            format!(
+                "the write-ahead log has a gap, so later points in time cannot be restored until there is a new \
+                 base backup; {next}"
+            ),
+        ),
         Some(_) if listing.listed_at < log.streaming_since.as_ref().map(|time| time.0) => {
             let why = listing.problem.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-            (STARTING, format!("its log is being stored, and the controller has yet to look for a gap in it{why}"))
+            (STARTING, format!("the write-ahead log is being archived, but has not been checked for gaps yet{why}"))
         }
-        Some(base) => (STREAMING, format!("its log is being stored, so it can return to any second; {}", about(base))),
+        Some(base) => (
+            STREAMING,
+            format!("the write-ahead log is being archived, so point-in-time recovery is available; {}", about(base)),
+        ),
     }
 }

@@ -27,7 +27,7 @@ const RETRY_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
 const RETRY_DELAY: SignedDuration = SignedDuration::from_mins(3);
 /// How often the consent and the backups of another app are read for a copy. Nothing watches them.
 const SOURCE_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_secs(10);
-const WITHOUT: &str = "once spec.recovery is removed, the database is used as it is, which may be empty";
+const WITHOUT: &str = "if you remove spec.recovery, the database is used as it is, which may be empty";
 
 /// The recovery that a database still waits for.
 pub(super) fn pending<'a>(database: &'a Postgres, status: &PostgresStatus) -> Option<&'a Recovery> {
@@ -72,8 +72,12 @@ fn task<'a>(
     order.log = Some(LogOrder::default());
     let mut task = Task::new(pass, database, (name, task::REPLAY), from, order)?;
     if let Some(major) = log.and_then(|log| log.version_at(time)) {
-        let missing =
-            || format!("the log of {from:?} is of PostgreSQL {major}, and the installation has no image of that");
+        let missing = || {
+            format!(
+                "the write-ahead log of {from:?} is from PostgreSQL {major}, and the installation has no image for \
+                 that version"
+            )
+        };
         task.scratch_image =
             task::scratch_image(pass.config, &major.to_string()).ok_or_else(missing).map_err(Failure::other)?;
     }
@@ -90,8 +94,9 @@ fn fallback(pass: &Pass<'_>, order: &Order, failure: &Failure) -> Option<String>
     let (name, begun) = dated.find(|(_, begun)| order.not_after.is_none_or(|latest| *begun <= latest))?;
     let (database, app) = (pass.name, pass.namespace.strip_prefix("app-")?);
     Some(format!(
-        "if that cannot be mended, there is a proved dump of {begun}, {} old: `bko-install app pg restore {database} \
-         --as {database} --backup {name} --app {app}` takes it, and loses all that was written after it",
+        "if that cannot be fixed, there is a verified dump from {begun}, {} old: `bko-install app pg restore \
+             {database} --as {database} --backup {name} --app {app}` restores it, and loses everything written \
+             after it",
         elapsed::one_unit(elapsed::between(begun, pass.now))
     ))
 }
@@ -100,18 +105,23 @@ fn fallback(pass: &Pass<'_>, order: &Order, failure: &Failure) -> Option<String>
 fn failed_state(pass: &Pass<'_>, order: &Order, mut failure: Failure) -> State {
     let (pg, database) = ("bko-install app pg", pass.name);
     if failure.reason == Reason::NoBackup {
-        let ways =
-            format!("`{pg} accept-empty {database}` uses the database as it is, and `{pg} delete {database}` gives up");
-        return State::failed(MISSING, format!("{failure}; it is tried again; {ways}"));
+        let ways = format!(
+            "`{pg} accept-empty {database}` uses the database as it is, and `{pg} delete {database}` deletes it"
+        );
+        return State::failed(MISSING, format!("{failure}; the restore will be retried; {ways}"));
     }
     if failure.reason == Reason::MissingExtension {
         let other_hint = failure.hint.take().map(|hint| format!("; {hint}")).unwrap_or_default();
-        failure = failure.hint(format!("`{pg} update {database} --extension NAME` makes an extension{other_hint}"));
+        failure = failure.hint(format!("`{pg} update {database} --extension NAME` adds an extension{other_hint}"));
     }
     let message = match fallback(pass, order, &failure) {
         // The message of a condition is truncated, and must keep the command at its end.
-        Some(fallback) => format!("{}; it is tried again; {fallback}", printable::line(&failure.to_string(), 650)),
-        None => format!("{failure}; it is tried again, and {WITHOUT}; to give up, run `{pg} delete {database}`"),
+        Some(fallback) => {
+            format!("{}; the restore will be retried; {fallback}", printable::line(&failure.to_string(), 650))
+        }
+        None => {
+            format!("{failure}; the restore will be retried, and {WITHOUT}; to give up, run `{pg} delete {database}`")
+        }
     };
     State::failed(RESTORE_FAILED, message)
 }
@@ -125,7 +135,7 @@ pub(super) fn keep(
     server: State,
 ) -> (State, Vec<Write>) {
     let restoring = |how: &str| {
-        State::new(Phase::Restoring, RESTORING, format!("it is filled from a backup of {:?}: {how}", recovery.from))
+        State::new(Phase::Restoring, RESTORING, format!("restoring from a backup of {:?}: {how}", recovery.from))
     };
     let source = jobs.source.as_ref().filter(|_| data::claimed(database).is_some());
     let order = match source {
@@ -133,7 +143,7 @@ pub(super) fn keep(
         Some(Ok(source)) => Ok(Order { scrub: Some(source.scrub()), ..Order::default() }),
         Some(Err(why)) => {
             pass.again(SOURCE_POLL_INTERVAL);
-            let way = format!("`bko-install app pg accept-empty {}` does without", pass.name);
+            let way = format!("`bko-install app pg accept-empty {}` skips the restore", pass.name);
             return (State::failed("NoCopy", format!("{why}; {way}")), jobs.clear(pass.metadata, &[]));
         }
     };
@@ -148,12 +158,12 @@ pub(super) fn keep(
         let waiting = restoring(&format!("{NO_SERVER}: {}", server.message));
         return (if server.phase == Phase::Failed { server } else { waiting }, Vec::new());
     } else if !jobs::ensure_seed(pass) {
-        return (restoring("its Job is being made"), Vec::new());
+        return (restoring("creating the restore Job"), Vec::new());
     }
     let job = jobs.find(pass, &jobs::name(pass.metadata, "restore"));
     // A Job with outdated SQL may leave data that the new SQL would scrub.
     if job.and_then(|job| jobs::order_of(job.job)).is_some_and(|old| old.scrub != order.scrub) {
-        return (restoring("it is tried again"), jobs.clear(pass.metadata, &[]));
+        return (restoring("retrying"), jobs.clear(pass.metadata, &[]));
     }
     let mut task = task(pass, (database, status), &recovery.from, order.clone());
     if let Some(Ok(source)) = source {
@@ -171,7 +181,7 @@ pub(super) fn keep(
             (server, [vec![event], jobs.clear(pass.metadata, &[])].concat())
         }
         Err(_) if job.is_some_and(|job| is_outdated(pass, &job, &order)) => {
-            (restoring("it is tried again"), jobs.clear(pass.metadata, &[]))
+            (restoring("retrying"), jobs.clear(pass.metadata, &[]))
         }
         Err(failure) => {
             let retries = job.is_some_and(|job| is_retry_due(&job, status));
@@ -198,11 +208,11 @@ fn is_retry_due(job: &ObservedJob<'_>, status: &PostgresStatus) -> bool {
 /// The message of the condition `Restored`: where the data came from, and how it differs from the original.
 fn restored_message(Report { name, proof, warning, instant, .. }: Report, from: &str, order: &Order) -> String {
     let origin = match instant {
-        Some(instant) => format!("the log of {from:?} at {instant}"),
+        Some(instant) => format!("the write-ahead log of {from:?} at {instant}"),
         None if order.scrub.is_some() => format!("the backup {name} of {from:?}, scrubbed"),
         None => format!("the backup {name} of {from:?}"),
     };
-    let message = format!("it began from {origin}: {}", proof.contents());
+    let message = format!("restored from {origin}: {}", proof.contents());
     match warning {
         Some(nothing_restored) if name.is_empty() => nothing_restored,
         Some(warning) => format!("{message}{}{warning}", dump::WARNING),

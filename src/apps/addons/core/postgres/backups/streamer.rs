@@ -161,12 +161,12 @@ fn why_unready(pods: &[Pod], deployment: &str) -> Failure {
         Some((exit.finished_at.as_ref().map(|time| time.0), state::exit_failure(&step.name, exit).with_step_name()))
     };
     if let Some((_, mut failure)) = steps.clone().filter_map(last_exit).max_by_key(|(time, _)| *time) {
-        failure.message.insert_str(0, "the last error of its pod was in ");
+        failure.message.insert_str(0, "the archiver's last error was in ");
         failure
     } else if steps.any(|step| step.state.as_ref().is_some_and(|state| state.running.is_some())) {
         Failure::other(format!(
-            "its pod has yet to reach both the database and the backup location; \
-             see `kubectl -n {BACKUP_NAMESPACE} logs deployment/{deployment} --all-containers`"
+            "the archiver has not yet connected to both the database and the backup location; see `kubectl -n \
+                 {BACKUP_NAMESPACE} logs deployment/{deployment} --all-containers`"
         ))
     } else {
         Failure::other(Progress::Starting.to_string())

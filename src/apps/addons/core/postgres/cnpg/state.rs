@@ -25,12 +25,12 @@ pub(super) fn of(pass: &mut Pass<'_>, cluster: &Cluster, wanted: &Wanted, versio
         return problem(pass, cluster);
     }
     let ready = cluster.status.ready_instances.max(1);
-    let mut servers = format!("CloudNativePG runs {ready} of {instances} servers of PostgreSQL {version}");
+    let mut servers = format!("CloudNativePG is running {ready} of {instances} PostgreSQL {version} servers");
     if ready < instances {
         pass.again(INCOMPLETE_INTERVAL);
         servers = format!("{servers} ({})", problem(pass, cluster).message);
     }
-    let message = format!("{servers}; we archive no WAL, so it can return to a dump, and not to any point in time");
+    let message = format!("{servers}; point-in-time recovery is off");
     State::new(Phase::Ready, "Ready", message)
 }
 
@@ -57,15 +57,15 @@ fn problem(pass: &Pass<'_>, cluster: &Cluster) -> State {
     let status = &cluster.status;
     let phase = status.phase.as_deref().unwrap_or_default();
     if phase == "Not enough disk space" {
-        let hint = "raise its storage, and the server starts within five minutes of the disk's growth";
+        let hint = "increase the database's storage; the server starts within five minutes after the disk grows";
         return State::failed("DiskFull", format!("the disk of a server is full: {hint}"));
     }
     if let Ok(Some(state)) | Err(state) = health::diagnose(pass, &cluster.metadata, None) {
         return state;
     }
     let report = Vec::from_iter(status.phase.iter().chain(&status.phase_reason).map(String::as_str)).join(": ");
-    let report = if report.is_empty() { "nothing yet; does its operator run?" } else { &report };
-    let message = format!("CloudNativePG says {report}");
+    let report = if report.is_empty() { "nothing yet; is its operator running?" } else { &report };
+    let message = format!("CloudNativePG reports {report}");
     if phase.starts_with("Cluster is unrecoverable") {
         State::failed("Unrecoverable", message)
     } else {

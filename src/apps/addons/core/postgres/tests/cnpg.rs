@@ -58,7 +58,7 @@ fn a_cluster_grows_only_after_its_claims() {
     let all = writes(&world);
     let [Write::Attempt(claim), Write::Status(status)] = &all[..] else { panic!("{all:?}") };
     assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "20Gi");
-    assert!(status["phase"] == "Ready" && status.to_string().contains("has 512Mi and not yet 20Gi"), "{status}");
+    assert!(status["phase"] == "Ready" && status.to_string().contains("is still 512Mi instead of 20Gi"), "{status}");
     world.settle();
     assert_eq!(sizes(world.one("Cluster")), json!(["20Gi", true, "512MB", "1GB"]));
 }
@@ -76,7 +76,7 @@ fn a_full_disk_is_named_and_grown() {
     let mut world = running(json!({"storage": "1Gi"}));
     world.one("Pod")["status"] = json!({});
     world.one("Cluster")["status"] = json!({"phase": "Not enough disk space"});
-    world.says("Ready", "DiskFull", "raise its storage");
+    world.says("Ready", "DiskFull", "increase the database's storage");
     world.database["spec"]["storage"] = json!("2Gi");
     world.settle();
     assert_eq!(world.one(CLAIM)["spec"]["resources"]["requests"]["storage"], "2Gi");
@@ -88,24 +88,24 @@ fn no_cluster_is_made_whose_disks_exceed_the_quota() {
     let (hard, used) = (json!({"hard": {"requests.storage": "10Gi"}}), json!({"used": {"requests.storage": "1Gi"}}));
     let metadata = json!({"name": "bko", "namespace": "app-shop"});
     world.put(json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata, "spec": hard, "status": used}));
-    world.says("Ready", "QuotaExceeded", "need 10Gi beside the 1Gi");
+    world.says("Ready", "QuotaExceeded", "need 10Gi in addition to the 1Gi");
     assert!(world.all::<Value>("Cluster", "app-shop").is_empty());
     world.database["spec"]["storage"] = json!("4Gi");
-    world.says("Ready", "Starting", "does its operator run?");
+    world.says("Ready", "Starting", "is its operator running?");
     world.one("ResourceQuota")["status"]["used"]["requests.storage"] = json!("9Gi");
-    world.says("Ready", "Starting", "does its operator run?");
+    world.says("Ready", "Starting", "is its operator running?");
 }
 
 #[test]
 fn it_is_ready_while_a_primary_of_its_size_serves() {
     let mut world = running(json!({"instances": 2}));
     world.one("Cluster")["status"] = json!({"readyInstances": 1, "phase": "Creating a new replica"});
-    world.says("Ready", "Ready", "1 of 2 servers of PostgreSQL 17 (CloudNativePG says Creating a new replica)");
+    world.says("Ready", "Ready", "1 of 2 PostgreSQL 17 servers (CloudNativePG reports Creating a new replica)");
     world.one("Cluster")["status"] = json!({"readyInstances": 2, "conditions": [{"type": "Ready", "status": "True"}]});
     world.database["spec"]["size"] = json!("small");
     world.says("Ready", "Starting", "");
     start(&mut world);
-    world.says("Ready", "Ready", "2 of 2 servers of PostgreSQL 17;");
+    world.says("Ready", "Ready", "2 of 2 PostgreSQL 17 servers;");
     world.one("Pod")["metadata"]["labels"]["cnpg.io/instanceRole"] = json!("replica");
     world.says("Ready", "Starting", "");
     world.one("Cluster")["status"]["phase"] = json!("Cluster is unrecoverable and needs manual intervention");

@@ -61,8 +61,8 @@ fn a_job_ends_with_its_consent_and_begins_anew_with_other_sql() {
     world.source = Some(source(&world, "TRUNCATE mail, cards", Some(BEGIN)));
     world.settle();
     assert_ne!(order(&world.job("dump-").unwrap()).scrub, first);
-    world.source = Some(Err("the preview of a fork gets no data".into()));
-    world.says("Ready", "NoCopy", "a fork gets no data");
+    world.source = Some(Err("previews of forks do not get a copy of the data".into()));
+    world.says("Ready", "NoCopy", "forks do not get a copy of the data");
     assert!(world.job("dump-").is_none());
     world.source = Some(source(&world, SQL, None));
     world.says("Ready", "NoCopy", "run `bko-install app pg backup main -a staging`");

@@ -40,6 +40,6 @@ fn an_unschedulable_server_returns_to_its_last_size_and_stays_there() {
     assert_ne!(world.server(), before);
     world.wait(1);
     world.remove(&pod);
-    world.says("SizeRefused", "DoesNotFit", "keeps its last size");
+    world.says("SizeRefused", "DoesNotFit", "keeps its previous size");
     assert_eq!(world.server(), before);
 }

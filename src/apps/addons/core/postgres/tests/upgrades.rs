@@ -31,7 +31,7 @@ fn end_copy(world: &mut World, code: i32, message: &str) {
 fn begin_copy(world: &mut World, id: &str) {
     request(world, id, json!({"upgrade": 18}));
     end_job(world, 0, "");
-    world.says("Ready", "Upgrading", "closed");
+    world.says("Ready", "Upgrading", "offline");
     assert!(!world.server().to_string().contains("listen_addresses='*'"));
 }
 

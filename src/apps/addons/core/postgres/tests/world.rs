@@ -62,7 +62,7 @@ impl World {
         world.stream(true);
         world.end("base-", 0, &json!(Report::default()).to_string());
         world.list(false);
-        world.says("Log", "Streaming", "any second");
+        world.says("Log", "Streaming", "point-in-time recovery is available");
         world
     }
 

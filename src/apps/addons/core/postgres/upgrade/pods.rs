@@ -84,9 +84,9 @@ pub(super) fn copy_outcome(pass: &Pass<'_>, record: &Record) -> Result<Option<St
             if exit.exit_code != 0 && exit.reason.as_deref() == Some("OOMKilled") {
                 return Err("the copy ran out of memory: give the database a larger size".into());
             } else if exit.exit_code != 0 {
-                return Err(message.unwrap_or_else(|| format!("{} ended with code {}", step.name, exit.exit_code)));
+                return Err(message.unwrap_or_else(|| format!("{} exited with code {}", step.name, exit.exit_code)));
             } else if step.name == LOAD_STEP {
-                return message.map(Some).ok_or_else(|| "the copy has ended without a report".into());
+                return message.map(Some).ok_or_else(|| "the copy exited without reporting a result".into());
             }
             last_activity = exit.finished_at.as_ref().map_or(last_activity, |time| time.0);
         }
@@ -95,9 +95,9 @@ pub(super) fn copy_outcome(pass: &Pass<'_>, record: &Record) -> Result<Option<St
         }
     }
     if pass.now.duration_since(last_activity) > POD_START_TIMEOUT {
-        Err(format!("the pod that copies the data does not run: see `kubectl -n {} get events`", pass.namespace))
+        Err(format!("the pod that copies the data is not running: see `kubectl -n {} get events`", pass.namespace))
     } else if pass.now.duration_since(record.since).as_secs() > pod::DEADLINE_SECONDS {
-        Err(format!("the copy has taken more than {} hours", pod::DEADLINE_SECONDS / 3600))
+        Err(format!("the copy timed out after {} hours", pod::DEADLINE_SECONDS / 3600))
     } else {
         Ok(None)
     }
@@ -127,7 +127,10 @@ pub(super) fn run_job(pass: &mut Pass<'_>, record: &Record, extensions: &[String
     let patience = SignedDuration::from_mins(3);
     let Some(live) = jobs(pass).into_iter().find(|job| job.metadata.name() == name) else {
         if pass.now.duration_since(record.since) > patience {
-            return Err(format!("its Job was refused or is gone: see `kubectl -n {} get events`", pass.namespace));
+            return Err(format!(
+                "the upgrade's Job was rejected or deleted: see `kubectl -n {} get events`",
+                pass.namespace
+            ));
         }
         // The pod must not have the database's own label, by which its Service selects.
         let metadata = ObjectMeta { labels: Some(parts::string_map(&[(JOB_LABEL, pass.name)])), ..pass.owned(name) };

@@ -134,8 +134,8 @@ impl Record {
         let verb = format!("bko-install app pg upgrade {database}");
         let message = match self.kept.filter(|_| self.stage.has_ended()) {
             Some(kept) => format!(
-                "{}; the data of version {kept} is kept without later writes: `{verb} --revert --version {kept}` \
-                 returns to it, and `{verb} --delete-kept` frees its disk space",
+                "{}; the data of version {kept} is kept without later writes: `{verb} --revert --version \
+                     {kept}` reverts to it, and `{verb} --delete-kept` frees its disk space",
                 self.message
             ),
             None => self.message.clone(),

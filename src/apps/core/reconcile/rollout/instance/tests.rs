@@ -103,21 +103,21 @@ fn a_health_check_tells_what_it_saw() {
         (
             &exec,
             "Startup probe failed: hunter2:\nconnection refused\n",
-            "its health check's command fails: ***: connection refused",
+            "the health check command failed: ***: connection refused",
             "HEALTHCHECK",
         ),
         (
             &exec,
             "Startup probe failed: sh: 1: curl: not found\n",
-            "its health check's command fails: sh: 1: curl: not found",
+            "the health check command failed: sh: 1: curl: not found",
             "healthCheck.path",
         ),
-        (&exec, "Startup probe failed: ", "its health check's command fails, and prints nothing", "gracePeriod"),
+        (&exec, "Startup probe failed: ", "the health check command failed without output", "gracePeriod"),
     ] {
         let pod = pod(probe.clone(), &running(9), &json!({}), 0);
         says(told(&pod, &[("Unhealthy", REFUSED), ("Unhealthy", event)], false), &format!("waits: web: {want}"), hint);
     }
-    says(told(&pod(tcp(), &running(2), &json!({}), 0), &[("Unhealthy", REFUSED)], false), "waits: web starts", "");
+    says(told(&pod(tcp(), &running(2), &json!({}), 0), &[("Unhealthy", REFUSED)], false), "waits: web is starting", "");
 }
 
 #[test]
@@ -128,12 +128,12 @@ fn a_health_check_names_a_redirect_and_where_it_leads() {
         ("https://10.0.0.7:8080/up", late, "to https://10.0.0.7:8080/up, which gave no answer within 5 s"),
         ("https://10.0.0.7/up", "connection refused", "to https://10.0.0.7/up, which failed: connection refused"),
         ("http://[fd00::7]:8080/hunter2?token=t", "EOF", "to /***, which failed: EOF"),
-        ("/up", "stopped after 10 redirects", "without end, last to /up"),
-        ("http://10.0.0.7:8080/up", "stopped after 10 redirects", "without end, last to /up"),
+        ("/up", "stopped after 10 redirects", "in a loop, last to /up"),
+        ("http://10.0.0.7:8080/up", "stopped after 10 redirects", "in a loop, last to /up"),
     ] {
         let event = format!("Startup probe failed: Get \"{url}\": {why}");
         let want = format!("waits: web: GET /up redirects {want}");
-        says(told(&pod, &[("Unhealthy", &event)], false), &want, "name that host as processes.web.healthCheck.host");
+        says(told(&pod, &[("Unhealthy", &event)], false), &want, "set that host as processes.web.healthCheck.host");
     }
 }
 
@@ -142,7 +142,8 @@ fn a_health_check_that_is_refused_names_its_host() {
     let get = json!({"path": "/über", "port": "http", "httpHeaders": [{"name": "Host", "value": "shop.example"}]});
     let pod = pod(json!({"httpGet": get}), &running(9), &json!({}), 0);
     let told = |event: &str| told(&pod, &[("Unhealthy", &format!("Startup probe failed: {event}"))], false);
-    let hint = "if it refuses the host shop.example, allow that one or name another as processes.web.healthCheck.host";
+    let hint =
+        "if the app rejects the host shop.example, allow that host or set another as processes.web.healthCheck.host";
     says(told("HTTP probe failed with statuscode: 400"), "waits: web: GET /über answered 400", hint);
     says(told("Get \"http://10.0.0.7:8080/%C3%BCber\": EOF"), "waits: web: GET /über failed: EOF", "plain HTTP");
 }
@@ -180,12 +181,12 @@ fn a_container_that_a_probe_has_ended_has_not_crashed() {
     // It has run as long, but was ready meanwhile.
     let mut served = twice;
     served["status"]["conditions"][0]["lastTransitionTime"] = json!(ago(2));
-    says(told(&served, &events, true), "CrashLoop: web ends again and again, last with code 137", "");
+    says(told(&served, &events, true), "CrashLoop: web keeps crashing, most recently with exit code 137", "");
     let events = [
         ("Unhealthy", "Liveness probe failed: dial tcp 10.0.0.7:8080: i/o timeout"),
         ("Killing", "Container web failed liveness probe, will be restarted"),
     ];
-    let want = "Unhealthy: web was well, and was then stopped by its health check: port 8080 gave no answer within 5 s";
+    let want = "Unhealthy: web was healthy, but then failed its health check and was stopped: port 8080 gave no answer within 5 s";
     says(told(&served, &events, false), want, "healthCheck");
 }
 
@@ -193,13 +194,17 @@ fn a_container_that_a_probe_has_ended_has_not_crashed() {
 fn an_end_is_told_by_its_kind() {
     let looping =
         |last: &Value| told(&pod(tcp(), &waiting("CrashLoopBackOff"), last, 1), &[("Unhealthy", REFUSED)], true);
-    says(looping(&ended(1, 4, 2)), "CrashLoop: web ends again and again, last with code 1", "");
-    says(looping(&ended(0, 4, 2)), "CrashLoop: web ends by itself with code 0, but must keep running", "replicas to 0");
+    says(looping(&ended(1, 4, 2)), "CrashLoop: web keeps crashing, most recently with exit code 1", "");
+    says(looping(&ended(0, 4, 2)), "CrashLoop: web exited with code 0, but must keep running", "replicas to 0");
     let oom = json!({"terminated": {"exitCode": 137, "reason": "OOMKilled"}});
     says(looping(&oom), "CrashLoop: web ran out of memory at its limit of 64Mi (OOMKilled)", "app resize web=");
     for (said, want, hint) in [
-        ("\"/bin/sh\": stat /bin/sh: no such file or directory", "the image has no \"/bin/sh\"", "needs a shell"),
-        ("\"node\": executable file not found in $PATH", "the image has no \"node\"", "install"),
+        (
+            "\"/bin/sh\": stat /bin/sh: no such file or directory",
+            "the image does not contain \"/bin/sh\"",
+            "needs a shell",
+        ),
+        ("\"node\": executable file not found in $PATH", "the image does not contain \"node\"", "install"),
         ("\"./run\": permission denied", "\"./run\" is not executable", "chmod"),
     ] {
         let message = format!("OCI runtime create failed: unable to start container process: exec: {said}: unknown");
@@ -219,10 +224,10 @@ fn a_ready_instance_that_has_ended_is_watched() {
         pod["status"]["conditions"][0]["status"] = json!("True");
         told(&pod, &[], false).0
     };
-    assert_eq!(ready(&running(3), 1), "waits: web has ended once, with code 1");
-    assert_eq!(ready(&ended(1, 4, 0), 0), "waits: web has ended once, with code 1");
+    assert_eq!(ready(&running(3), 1), "waits: web crashed once with exit code 1");
+    assert_eq!(ready(&ended(1, 4, 0), 0), "waits: web crashed once with exit code 1");
     assert_eq!(ready(&running(25), 1), "well");
-    assert_eq!(ready(&running(25), 2), "CrashLoop: web ends again and again, last with code 1");
+    assert_eq!(ready(&running(25), 2), "CrashLoop: web keeps crashing, most recently with exit code 1");
 }
 
 #[test]
@@ -277,9 +282,14 @@ fn a_full_cluster_is_told_without_the_noise_of_the_scheduler() {
         pod["status"] = json!({"phase": "Pending", "conditions": [condition]});
         told(&pod, &[], false)
     };
-    let want = "waits: web: no node has 1 CPU free for it; `app resize` makes it smaller";
+    let want =
+        "waits: web: an instance needs 1 CPU, and no node has that much free; choose a smaller size with `app resize`";
     says(unplaced("Insufficient cpu"), want, "app resize web=");
-    says(unplaced("Too many pods"), "waits: web: no node takes it: 0/1 nodes are available: 1 Too many pods", "node");
+    says(
+        unplaced("Too many pods"),
+        "waits: web: the instance cannot be scheduled: 0/1 nodes are available: 1 Too many pods",
+        "node",
+    );
 }
 
 #[test]
@@ -327,8 +337,8 @@ fn root_without_capabilities_is_told_to_ask_for_consent() {
 fn a_health_check_that_cannot_run_names_its_program_and_no_attempt() {
     let pod = pod(json!({"exec": {"command": ["curl"]}}), &running(9), &json!({}), 0);
     for (why, word, want) in [
-        ("exec: \"curl\": executable file not found in $PATH", "Misconfigured", "the image has no \"curl\""),
-        ("exec: \"/up\": stat /up: no such file or directory", "waits", "the image has no \"/up\""),
+        ("exec: \"curl\": executable file not found in $PATH", "Misconfigured", "the image does not contain \"curl\""),
+        ("exec: \"/up\": stat /up: no such file or directory", "waits", "the image does not contain \"/up\""),
         ("exec: \"/up\": permission denied", "waits", "\"/up\" is not executable"),
         ("no hunter2", "waits", "OCI runtime exec failed: no ***"),
     ] {
@@ -336,7 +346,7 @@ fn a_health_check_that_cannot_run_names_its_program_and_no_attempt() {
             "Startup probe errored and resulted in unknown state: rpc error: code = Unknown desc = failed to exec in \
              container: failed to start exec \"8068\": OCI runtime exec failed: {why}"
         );
-        let want = format!("{word}: web: its health check cannot run: {want}");
+        let want = format!("{word}: web: the health check cannot run: {want}");
         says(told(&pod, &[("Unhealthy", &event)], false), &want, "processes.web.healthCheck.path");
     }
 }

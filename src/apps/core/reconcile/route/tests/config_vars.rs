@@ -149,7 +149,7 @@ fn nothing_is_built_while_a_required_variable_is_missing() {
     let mut world = World::new("edge", json!({"image": null, "source": {"blob": {"sha256": "a".repeat(64)}}}));
     let config = json!({"A": {"required": true, "description": "of the bank"}, "B": {"from": "${C}"}});
     world.change(1, json!({"config": config}));
-    let want = "the app needs config vars that are not set: A (of the bank), C (B is made of it)";
+    let want = "the app needs config vars that are not set: A (of the bank), C (used by B)";
     assert_eq!(world.status().conditions[0].message, want);
     assert!(world.status().hint.as_ref().unwrap().contains("`bko-install app config set A=VALUE C=VALUE -a shop`"));
     world.configure("C", Some("c"));
@@ -219,10 +219,7 @@ fn a_rollback_is_refused_while_a_part_of_its_variables_is_gone() {
     world.bucket("");
     world.request_at(annotation::ROLLBACK_TO, "1");
     let refusal = world.status().rollback.as_ref().unwrap().refusal.as_deref().unwrap();
-    assert!(
-        refusal.starts_with("v1 cannot run: the app needs BUCKET_PUBLIC_ENDPOINT (CDN is made of it)"),
-        "{refusal}"
-    );
+    assert!(refusal.starts_with("v1 cannot run: the app needs BUCKET_PUBLIC_ENDPOINT (used by CDN)"), "{refusal}");
     assert_eq!(world.outcome(), ("Running", 2));
 }
 

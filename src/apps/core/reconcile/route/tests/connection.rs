@@ -208,9 +208,9 @@ fn a_connection_tells_a_commit_the_verdict_of_its_rehearsal() {
     let failed = bko_base::condition::new("Ready", false, "RehearsalFailed", "", None, Timestamp::UNIX_EPOCH);
     for (release, rehearsal, state, words) in [
         (json!({"phase": "Pending"}), "Running", Progress::Pending, "is being rehearsed"),
-        (json!({"phase": "Pending"}), "Held", Progress::Pending, "is held by its rehearsal"),
+        (json!({"phase": "Pending"}), "Held", Progress::Pending, "is on hold until"),
         (json!({"phase": "Pending"}), "Passed", Progress::Pending, "is being released"),
-        (json!({"phase": "Failed", "conditions": [failed]}), "Failed", Progress::Failure, "has failed its rehearsal"),
+        (json!({"phase": "Failed", "conditions": [failed]}), "Failed", Progress::Failure, "failed its rehearsal"),
         (json!({"phase": "Live", "liveAt": "2026-01-01T00:00:00Z"}), "Passed", Progress::Success, "was rehearsed"),
     ] {
         let (found, description) = told(&mut world, release, rehearsal);

@@ -175,11 +175,11 @@ fn a_record_beside_the_right_one_is_named_and_the_host_is_still_served() {
     for host in [OWN, HOST] {
         for (address, record) in [("2001:db8::1", "AAAA 2001:db8::1"), (ELSEWHERE, "A 198.51.100.9")] {
             world.resolves(host, &[EDGE, address, "\"shop\""]);
-            let (domain, advice) = (world.domain(host), format!("DNS also answers {record} for {host}: remove"));
+            let (domain, advice) = (world.domain(host), format!("DNS also resolves {host} to {record}: remove"));
             assert!(domain.served && domain.message.as_deref().unwrap().contains(&advice), "{domain:?}");
         }
         world.resolves(host, &[EDGE, "\"shop\""]);
-        assert!(!world.domain(host).message.as_deref().unwrap_or_default().contains("also answers"));
+        assert!(!world.domain(host).message.as_deref().unwrap_or_default().contains("also resolves"));
     }
 }
 

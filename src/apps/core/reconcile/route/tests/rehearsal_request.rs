@@ -106,7 +106,7 @@ fn what_would_stop_the_deploy_fails_the_request_and_not_the_app() {
         ask(&mut world, "a", &patch);
         let told = answer(&world);
         assert_eq!((told.failed, told.reason.as_str()), (true, reason), "{told:?}");
-        assert!(!told.hint.unwrap_or_default().contains("by itself"));
+        assert!(!told.hint.unwrap_or_default().contains("continues automatically"));
         assert_eq!((world.status().phase, world.rehearsals.len()), (Some(AppPhase::Running), 0));
         assert!(world.warnings.is_empty() && RehearsalRequest::of(&world.observed.app).is_none());
     }
@@ -155,7 +155,10 @@ fn a_deploy_ends_its_build_and_it_ends_none_of_a_deploy() {
     assert_eq!((phases(&mut world, [1, 2]), answer(&world).build), ([BuildPhase::Queued; 2], Some(2)));
     deploy(&mut world, "c");
     assert_eq!(phases(&mut world, [2, 3]), [BuildPhase::Superseded, BuildPhase::Queued]);
-    assert_eq!((answer(&world).failed, &*answer(&world).message), (true, "build 2: a newer deploy has ended it"));
+    assert_eq!(
+        (answer(&world).failed, &*answer(&world).message),
+        (true, "build 2: a newer deploy cancelled this build")
+    );
     ask(&mut world, "y", &archive("d"));
     ask(&mut world, "z", &json!({"source": null, "image": image("2")}));
     assert_eq!(phases(&mut world, [3, 4]), [BuildPhase::Queued, BuildPhase::Superseded]);

@@ -112,14 +112,17 @@ fn a_log_gives_the_moment_and_a_failure_the_way_back_to_the_first_try() {
     (world.second, world.observed.jobs[0].spec.as_mut().unwrap().suspend) = (200, Some(true));
     world.proceed();
     world.end_command("Failed");
-    assert_eq!(world.points(), ["db at 1970-01-01T00:01:40Z from its log"]);
-    let want = "Postgres db may be half changed; `bko-install app rollback --data-before v2` returns to v1 and ";
+    assert_eq!(world.points(), ["db at 1970-01-01T00:01:40Z from its write-ahead log"]);
+    let want = "Postgres db may be partly migrated; `bko-install app rollback --data-before v2` rolls back to v1 and ";
     assert!(world.hint_of_latest().starts_with(want), "{}", world.hint_of_latest());
     world.edit(json!({"image": image("3")}));
     world.proceed();
     world.end_command("Failed");
     let hint = world.hint_of_latest();
-    assert!(hint.contains("--data-before v3` returns to v1") && hint.contains("v2` returns to before that"), "{hint}");
+    assert!(
+        hint.contains("--data-before v3` rolls back to v1") && hint.contains("v2` restores the state before that"),
+        "{hint}"
+    );
 }
 
 #[test]
@@ -134,7 +137,7 @@ fn without_a_log_the_command_waits_for_its_own_dump_and_overwrites_no_request() 
         let [request] = <[String; 1]>::try_from(world.proceed()).unwrap();
         world.change_database("db", dumped(&request, "Running"));
         assert_eq!((world.proceed().len(), world.observed.jobs.len()), (0, 0));
-        assert!(world.status().conditions[0].message.starts_with("v2 waits for a backup of Postgres db"));
+        assert!(world.status().conditions[0].message.starts_with("v2 is waiting for a backup of Postgres db"));
         world.change_database("db", dumped(&request, phase));
         assert_eq!(world.proceed(), [""; 0]);
         assert_eq!(world.points(), [want]);
@@ -145,7 +148,7 @@ fn without_a_log_the_command_waits_for_its_own_dump_and_overwrites_no_request() 
 
 #[test]
 fn the_command_does_not_run_after_its_dump_has_failed_or_vanished() {
-    for (is_listed, why) in [(true, "its backup b1 has failed"), (false, "its backup is no longer listed")] {
+    for (is_listed, why) in [(true, "its backup b1 failed"), (false, "its backup is no longer listed")] {
         let mut world = deploying(json!({}));
         let [request] = <[String; 1]>::try_from(world.proceed()).unwrap();
         let unlisted = json!({"status": {"observedBackupRequest": request}});
@@ -187,13 +190,13 @@ fn a_release_that_can_have_no_point_goes_on_and_says_why() {
         world
     };
     goes_on("the installation has no backup location", |world| world.settings.config.backup.url.clear());
-    goes_on("it is external, and has no spec.backups", |world| {
+    goes_on("the database is external and has no spec.backups", |world| {
         world.change_database("db", json!({"status": {"provider": "external"}}));
     });
     let mut world = goes_on("rollout.backup is false", |world| world.edit(json!({"rollout": {"backup": false}})));
     world.edit(json!({"rollout": null}));
     world.roll_back_to("2");
-    assert_eq!(world.points(), ["db has no restore point (a rollback waits for no backup)"]);
+    assert_eq!(world.points(), ["db has no restore point (rollbacks do not wait for a backup)"]);
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn miss_the_deadline(world: &mut World) {
 fn assert_stays_down(world: &World) {
     assert!(world.object("Deployment", "shop-web").is_null());
     let message = &world.status().conditions[0].message;
-    assert!(message.contains("stays down") && message.contains("app rollback 1"), "{message}");
+    assert!(message.contains("was not started") && message.contains("app rollback 1"), "{message}");
 }
 
 #[test]

@@ -55,7 +55,10 @@ fn a_gap_in_the_measurements_is_told_only_when_it_lasts() {
         assert!(second != 1179 || world.plan().again.is_some_and(|pause| pause.as_secs() <= 1));
     }
     let said = &world.status().conditions.last().unwrap().message;
-    assert!(said.starts_with("web does not scale: the autoscaler says \"the server is currently unable"), "{said}");
+    assert!(
+        said.starts_with("web cannot autoscale: the autoscaler reports \"the server is currently unable"),
+        "{said}"
+    );
     assert_eq!(world.warnings, ["NotMeasured"]);
 }
 

@@ -57,7 +57,7 @@ fn no_instance_starts_on_a_volume_before_it_is_filled() {
     assert_eq!(world.conditions()[0], "Ready False WaitingForData");
     world.restore_is("False", "NoBackup");
     assert_eq!(world.conditions()[0], "Ready False DataMissing");
-    assert_eq!(world.status().conditions[0].message, "v1 waits for volume data: why");
+    assert_eq!(world.status().conditions[0].message, "v1 is waiting for volume data: why");
     let status = world.observed.volumes[0].status.clone().unwrap();
     assert_eq!((status.phase, status.conditions[0].reason.as_str()), (Some(VolumePhase::Failed), "NoBackup"));
     assert!(world.is_unfilled() && world.object("Deployment", "shop-web").is_null());
@@ -76,7 +76,7 @@ fn a_restored_app_waits_until_its_empty_volume_is_accepted() {
     (world.observed.objects, world.observed.claims) = (Vec::new(), Vec::new());
     world.observed.app.status.as_mut().unwrap().restored = Some(Restored::default());
     world.restore_is("False", "NoBackup");
-    assert_eq!(world.status().conditions[0].message, "after its restore the app waits for volume data: why");
+    assert_eq!(world.status().conditions[0].message, "the restored app is waiting for volume data: why");
     assert!(world.is_unfilled() && world.object("Deployment", "shop-web").is_null());
     world.edit_volume(json!({"spec": {"recovery": null}}));
     world.run();

@@ -8,7 +8,7 @@ values:
   apps.drains.enabled:
     type: bool
     default: false
-    description: Whether the forwarder of log drains, the Deployment bko-drains, is installed; it has apps.replicas pods, of which one leads
+    description: Whether the forwarder of log drains, the Deployment bko-drains, is installed; it runs apps.replicas pods, of which one is the leader
   apps.drains.allowedNetworks:
     type: list
     items: string
@@ -19,7 +19,7 @@ values:
     type: string
     format: authorities
     default: ""
-    description: Certificate authorities of receivers in PEM, beside the public ones
+    description: CA certificates of drain receivers in PEM, in addition to the public ones
   apps.drains.memory:
     type: size
     default: 512Mi

@@ -9,17 +9,17 @@ values:
     type: string
     format: node-folder
     default: /etc/containerd/certs.d
-    description: Folder of the nodes that containerd's config_path names; a first init sets that of a distribution that it knows; empty writes nothing for containerd
+    description: Folder on the nodes that containerd's config_path points to; the first init detects it for known distributions; empty writes nothing for containerd
   apps.nodes.crioPath:
     type: string
     format: node-folder
     default: /etc/containers
-    description: Folder of the nodes with CRI-O's configuration of registries; empty writes nothing for CRI-O
+    description: Folder on the nodes with CRI-O's registry configuration; empty writes nothing for CRI-O
   apps.nodes.storagePath:
     type: string
     format: node-folder
     default: ""
-    description: Folder of the nodes in which local-path keeps volumes, which are then measured, so that an app that fills the disk is stopped; init sets it on one server with k3s; empty measures nothing
+    description: Folder on the nodes where local-path stores volumes; it is monitored so that an app that fills the disk is stopped; init sets it on a single k3s server; empty disables this
   apps.nodes.runtimeSocket:
     type: string
     format: node-socket

@@ -1,4 +1,4 @@
-description: The namespaces of apps' controller and registry, and of what prepares the nodes
+description: The namespaces of the apps controller, the registry and the node agents
 family: apps
 runlevel: rc0
 enabled: namespaces.create

@@ -8,7 +8,7 @@ values:
     type: string
     format: address
     default: 10.96.0.50
-    description: Address of the registry's Service, by which nodes reach it; a first init chooses another if this is no free address of the cluster's Service range
+    description: Address of the registry's Service, which nodes pull from; the first init chooses another if this one is taken or outside the cluster's Service range
   apps.registry.image:
     type: image
     default: $images.registry
@@ -27,7 +27,7 @@ values:
     type: duration
     min: 60
     default: 24h
-    description: How often images and sources that nothing names any more are deleted
+    description: How often unreferenced images and sources are deleted
   apps.registry.trimReleases:
     type: bool
     default: true
@@ -36,13 +36,13 @@ values:
     type: string
     format: registry
     default: ""
-    description: Registry, with a path where it has one, that holds apps' images instead of the bundled one
+    description: External registry, with an optional path, that stores the images of apps instead of the bundled one
   apps.registry.externalSecret:
     type: string
     format: name
     optional: true
     default: ""
-    description: Secret of bko-apps whose key ".dockerconfigjson" opens that registry to every project; yours to make
+    description: Secret in bko-apps whose key ".dockerconfigjson" gives every project access to the external registry; you create it
   apps.privateImages.detect:
     type: bool
     default: true
@@ -51,7 +51,7 @@ values:
     type: list
     items: image
     default: []
-    description: Images of the platform that need a login, exactly as other values name them; the bundled registry relays them to the pods of projects
+    description: Platform images that need a login, written exactly as in the other values; the bundled registry relays them to the pods of projects
   apps.registry.resources.requests.cpu:
     type: quantity
     default: 50m

@@ -1,4 +1,4 @@
-description: The controller of apps, its rights, and what lets its builds into the farm
+description: The apps controller, its permissions, and its access to the build farm
 family: apps
 runlevel: rc3
 needs: [namespaces]
@@ -7,7 +7,7 @@ values:
   apps.enabled:
     type: bool
     default: false
-    description: Whether apps are installed; they bring what they need of the farm's values
+    description: Whether apps are installed; this also sets the build farm's values that apps need
   apps.dedicatedCluster:
     type: bool
     default: false
@@ -17,17 +17,17 @@ values:
     min: 1
     max: 256
     default: 8
-    description: Builds of apps that run at once in the cluster
+    description: Maximum number of app builds that run at the same time in the cluster
   apps.builds.standbySeconds:
     type: int
     min: 0
     max: 86400
     default: 900
-    description: Seconds after a build of an app for which a pod stands by for its next one; 0 means none
+    description: Seconds for which a standby pod waits for an app's next build; 0 disables this
   apps.builds.allArchitectures:
     type: bool
     default: true
-    description: Whether an app without build.arch is built for every architecture of the nodes, and not only for that of most
+    description: Whether an app without build.arch is built for every architecture of the nodes, instead of only the most common one
   apps.builds.giveWay:
     type: bool
     default: true
@@ -41,7 +41,7 @@ values:
   apps.builds.daemonRule:
     type: bool
     default: true
-    description: Whether projects.defaults gets a last rule by which the daemons of apps reserve little, unless it has one for apps/*
+    description: Whether projects.defaults gets a final rule with small resource requests for the build daemons of apps, unless it already has a rule for apps/*
   apps.previews.buildInternet:
     type: bool
     default: true
@@ -51,18 +51,18 @@ values:
     min: 0
     max: 100
     default: 20
-    description: Most previews of pull requests that one app may ask for, each a project with the quota of that app; 0 means none
+    description: Maximum number of pull request previews for one app, each of which is a project with that app's quota; 0 disables previews
   apps.keep:
     type: int
     min: 1
     max: 1000
     default: 50
-    description: Releases and builds that an app keeps, beside the live one
+    description: Number of releases and builds that an app keeps in addition to the live one
   apps.builder:
     type: image
     optional: true
     default: $images.builder
-    description: Builder image of the strategy buildpacks, for apps that name none; empty means none
+    description: Default builder image for the strategy buildpacks; empty means none
   apps.sizes:
     type: map
     format: sizes
@@ -81,24 +81,24 @@ values:
       dedicated-l: {cpu: "4", memory: 8Gi}
       dedicated-xl: {cpu: "8", memory: 16Gi}
       dedicated-2xl: {cpu: "16", memory: 32Gi}
-    description: Sizes that a process may name, each with cpu and memory; cpuRequest reserves less than its cpu
+    description: Sizes that a process can use, each with cpu and memory; set cpuRequest to reserve less than cpu
   apps.defaultSize:
     type: string
     format: label
     default: standard
-    description: Size of a process that names none
+    description: Size of a process that does not specify one
   apps.defaultCpuPercent:
     type: int
     min: 1
     max: 100
     default: 10
-    description: How much of the default size's CPU a process reserves that names no size, in percent
+    description: Percentage of the default size's CPU that a process without a size reserves
   apps.defaultMemoryPercent:
     type: int
     min: 1
     max: 100
     default: 100
-    description: How much of the default size's memory a process reserves that names no size, in percent; add-ons reserve all of theirs
+    description: Percentage of the default size's memory that a process without a size reserves; add-ons reserve all of theirs
   apps.defaultAccess:
     type: enum
     choices: [public, authenticated, identified]
@@ -109,18 +109,18 @@ values:
     min: 0
     max: 300
     default: 0
-    description: Most seconds for which a new instance or run waits until its network policies apply; 0 means not at all. init chooses 30 on a k3s that enforces policies itself
+    description: Maximum seconds that a new instance or run waits for its network policies to apply; 0 disables the wait. init chooses 30 on a k3s that enforces policies itself
   apps.watchSeconds:
     type: int
     min: 0
     max: 300
     default: 7
-    description: Seconds for which a new instance must stay ready before an old one goes, for apps without rollout.watch
+    description: Seconds for which a new instance must stay ready before an old one is stopped, for apps without rollout.watch
   apps.globals:
     type: map
     items: string
     default: {}
-    description: Variables of every app; they are kept in a ConfigMap, so none may be secret
+    description: Environment variables for every app; they are stored in a ConfigMap, so do not put secrets here
   apps.quota:
     type: map
     items: string
@@ -151,29 +151,29 @@ values:
     type: map
     items: image
     default: {}
-    description: Images of PostgreSQL by major version in which dumps are verified, with its programs on their PATH and a user 999; one that is missing is that of apps.addons.images.postgres
+    description: Images of PostgreSQL by major version in which dumps are verified, with its programs on their PATH and a user 999; a missing version falls back to apps.addons.images.postgres
   apps.addons.storageClass:
     type: string
     format: name
     optional: true
     default: ""
-    description: StorageClass of the new disks of databases and key-value stores; empty means the cluster's default
+    description: StorageClass for the new disks of databases and Redis; empty means the cluster's default
   apps.addons.waitSeconds:
     type: int
     min: 0
     max: 300
     default: 20
-    description: Seconds for which a release command, a scheduled run or app run waits until its add-ons accept a connection; 0 means not at all
+    description: Seconds for which a release command, a scheduled run or app run waits for its add-ons to accept connections; 0 disables the wait
   apps.routing.mode:
     type: enum
     choices: [none, ingress, gateway-api, edge]
     default: edge
-    description: "What leads to an app's web process beside its Service: edge, the bundled Traefik; none; ingress, an Ingress; gateway-api, an HTTPRoute"
+    description: "How requests reach an app's web process, in addition to its Service: edge, the bundled Traefik; none; ingress, an Ingress; gateway-api, an HTTPRoute"
   apps.routing.domain:
     type: host
     optional: true
     default: ""
-    description: Domain under which every app has its name, such as apps.example.com; empty means apps.localhost for the edge
+    description: Domain under which every app gets a subdomain, such as apps.example.com; empty means apps.localhost for the edge
   apps.routing.ingressClass:
     type: string
     format: name
@@ -189,14 +189,14 @@ values:
     items: string
     format: label
     default: []
-    description: Namespaces whose pods may connect to every app; name that of your ingress controller or Gateway, or network policies keep it out
+    description: Namespaces whose pods may connect to every app; list that of your ingress controller or Gateway, or network policies will block it
   apps.routing.ports:
     type: list
     items: int
     min: 1
     max: 65535
     default: []
-    description: Ports of the pods in apps.routing.namespaces that apps may dial, to reach public addresses behind an ingress controller of your own
+    description: Ports of the pods in apps.routing.namespaces that apps may connect to, to reach public addresses behind your own ingress controller
   apps.routing.networks:
     type: list
     items: string
@@ -214,17 +214,17 @@ values:
     items: string
     format: cidr
     default: []
-    description: Private or in-cluster address ranges of the Git servers, forges and registries that every project may deploy from
+    description: Private or in-cluster address ranges of the Git hosts and registries that every project may deploy from
   apps.generateKey:
     type: bool
     default: true
-    description: Whether the Secret bko-apps-key is made when it is missing; if not, you make it, with 32 random bytes under "key"
+    description: Whether the Secret bko-apps-key is generated when it is missing; otherwise create it yourself, with 32 random bytes under "key"
   apps.replicas:
     type: int
     min: 1
     max: 5
     default: 1
-    description: Pods of the apps controller; one leads, and the others stand by. Use two on a cluster of several nodes
+    description: Replicas of the apps controller; one is the leader, and the others are on standby. Use two on a cluster with several nodes
   apps.resources.requests.cpu:
     type: quantity
     default: 50m
@@ -258,13 +258,13 @@ values:
     min: 0
     max: 3600
     default: 60
-    description: How long a fault that may pass, or the end of any fault, must last before a notification is sent
+    description: How long a possibly temporary problem, or the recovery from any problem, must last before a notification is sent
   notify.diskPercent:
     type: int
     min: 1
     max: 100
     default: 85
-    description: How full a disk is when a notification is sent, in percent
+    description: Disk usage in percent at which a notification is sent
   notify.diskSeconds:
     type: int
     min: 5

@@ -14,23 +14,23 @@ values:
     min: 1
     max: 50
     default: 2
-    description: Pods of the edge
+    description: Replicas of the edge
   edge.hostPorts:
     type: bool
     default: false
-    description: Whether the edge's one pod takes its node's ports 80 and edge.httpsPort, so that it needs no load balancer
+    description: Whether the edge's single pod binds ports 80 and edge.httpsPort on its node, so that it needs no load balancer
   edge.publicAddress:
     type: string
     format: address
     optional: true
     default: ""
-    description: With edge.hostPorts, the address at which clients reach that node, which `cluster init` reads from it; without apps.routing.domain, apps have their names by it under sslip.io
+    description: With edge.hostPorts, the address at which clients reach the node, which `cluster init` detects; without apps.routing.domain, apps get sslip.io names based on it
   edge.httpsPort:
     type: int
     min: 1
     max: 65535
     default: 443
-    description: Port of HTTPS as clients dial it, in the addresses of apps, in redirects and on a load balancer
+    description: HTTPS port that clients connect to, used in the URLs of apps, in redirects and on a load balancer
   edge.uploadSeconds:
     type: int
     min: 0
@@ -42,7 +42,7 @@ values:
     min: 0
     max: 600
     default: 5
-    description: Seconds for which a terminating pod of the edge still takes connections; raise it to what your load balancer needs to notice; on eks at least 180
+    description: Seconds for which a terminating pod of the edge still accepts connections; raise it to the time that your load balancer needs to notice, on eks at least 180
   edge.accessLog:
     type: bool
     default: false
@@ -56,11 +56,11 @@ values:
     items: string
     format: network
     default: []
-    description: Addresses of proxies and load balancers in front of the edge, which are trusted to name the client's address
+    description: Addresses of proxies and load balancers in front of the edge, which are trusted to report the client's address
   edge.proxyProtocol:
     type: bool
     default: false
-    description: Whether the trusted proxies name the client by the PROXY protocol
+    description: Whether the trusted proxies report the client's address with the PROXY protocol
   edge.service.type:
     type: enum
     choices: [auto, LoadBalancer, NodePort, ClusterIP]
@@ -76,7 +76,7 @@ values:
     items: string
     format: annotations
     default: {}
-    description: Annotations of that Service, over those that the value cloud gives it
+    description: Annotations of the edge's Service, which override those from the value cloud
   edge.service.sourceRanges:
     type: list
     items: string
@@ -88,69 +88,69 @@ values:
     type: enum
     choices: [Local, Cluster]
     default: Local
-    description: Whether traffic may cross nodes; Local keeps the clients' addresses, and only nodes with a pod of the edge answer
+    description: Whether traffic may cross nodes; Local preserves the clients' addresses, and only nodes with a pod of the edge respond
   edge.service.nodePorts.http:
     type: int
     min: 0
     max: 65535
     default: 0
-    description: Port of the nodes for HTTP; 0 lets the cluster choose
+    description: Node port for HTTP; 0 lets the cluster choose
   edge.service.nodePorts.https:
     type: int
     min: 0
     max: 65535
     default: 0
-    description: Port of the nodes for HTTPS; 0 lets the cluster choose
+    description: Node port for HTTPS; 0 lets the cluster choose
   edge.domains.verify:
     type: bool
     default: true
-    description: Whether a further host of an app is served only once DNS has named its project
+    description: Whether a custom domain of an app is served only after a DNS record shows that it belongs to the project
   edge.domains.resolvers:
     type: list
     items: string
     format: resolver
     default: []
-    description: DNS servers that are asked about hosts, each an address with or without a port; empty means the cluster's
+    description: DNS servers for checking custom domains, each an address with an optional port; empty means the cluster's DNS
   edge.certificates.issuer:
     type: enum
     choices: [auto, platform, acme, cert-manager]
     default: auto
-    description: Who signs the certificate of a host that names nobody; auto means acme with an email, else cert-manager with a name, else acme with acceptTerms and a domain of your own, else platform
+    description: Default certificate issuer; auto means acme if an email is set, else cert-manager if an issuer name is set, else acme with acceptTerms and your own domain, else platform
   edge.certificates.wildcardSecret:
     type: string
     format: name
     optional: true
     default: ""
-    description: Secret of bko-apps with tls.crt and tls.key for *.DOMAIN; yours to make and to renew
+    description: Secret in bko-apps with tls.crt and tls.key for *.DOMAIN; you create and renew it
   edge.certificates.dns01:
     type: map
     format: dns01
     default: {}
-    description: DNS-01 solver of cert-manager, by which the ACME authority signs *.DOMAIN; the Secrets that it names are in cert-manager's namespace
+    description: DNS-01 solver of cert-manager, used to get a certificate for *.DOMAIN from the ACME CA; the Secrets that it refers to are in cert-manager's namespace
   edge.certificates.acme.directory:
     type: string
     format: https-url
     default: https://acme-v02.api.letsencrypt.org/directory
-    description: Directory of the ACME authority
+    description: Directory URL of the ACME CA
   edge.certificates.acme.email:
     type: string
     format: email
     optional: true
     default: ""
-    description: Contact of the ACME account, which gets no warning of an expiry; giving one accepts the authority's terms
+    description: Contact email of the ACME account, which receives no expiry warnings; setting it accepts the CA's terms
   edge.certificates.acme.acceptTerms:
     type: bool
     default: false
-    description: Whether you accept the authority's terms without giving a contact
+    description: Whether you accept the CA's terms without giving a contact email
   edge.certificates.acme.caBundle:
     type: string
     format: authorities
     default: ""
-    description: Certificate authorities of the ACME server in PEM, beside the public ones
+    description: CA certificates of the ACME server in PEM, in addition to the public ones
   edge.certificates.acme.selfCheck:
     type: bool
     default: true
-    description: Whether an order waits until a test request from the cluster to its host has come back; switch it off if pods cannot reach the load balancer
+    description: Whether a certificate is requested only after a test request from the cluster to its host succeeds; turn it off if pods cannot reach the load balancer
   edge.certificates.certManager.name:
     type: string
     format: name
@@ -161,16 +161,16 @@ values:
     type: string
     format: kind
     default: ClusterIssuer
-    description: Its kind; one that has a namespace must be in bko-apps-edge
+    description: Kind of the cert-manager issuer; a namespaced issuer must be in bko-apps-edge
   edge.certificates.certManager.group:
     type: string
     format: name
     default: cert-manager.io
-    description: Its API group
+    description: API group of the cert-manager issuer
   edge.certificates.certManager.wildcard:
     type: bool
     default: false
-    description: Whether that issuer signs *.DOMAIN, which then serves every app's own name
+    description: Whether the cert-manager issuer signs *.DOMAIN, which then covers every app's default host
   edge.resources.requests.cpu:
     type: quantity
     default: 100m

@@ -13,11 +13,11 @@ values:
     type: host
     optional: true
     default: ""
-    description: Host at which the edge serves their S3 API to browsers, such as s3.apps.example.com; empty means none
+    description: Host at which the edge serves the buckets' S3 API to browsers, such as s3.apps.example.com; empty means none
   apps.buckets.image:
     type: image
     default: $images.garage
-    description: Image of that server, with version 2 of Garage at /garage
+    description: Image of the bucket server, with version 2 of Garage at /garage
   apps.buckets.storage:
     type: size
     default: 20Gi

@@ -46,7 +46,10 @@ pub(crate) async fn dumps(context: &Context, namespace: &str, seed: &[u8]) -> Re
 
 async fn open(context: &Context) -> Result<Place> {
     let config = &context.settings.config.backup;
-    ensure!(!config.url.is_empty(), hinted("none is configured", "ask an administrator to set the value backup.url"));
+    ensure!(
+        !config.url.is_empty(),
+        hinted("no backup location is configured", "ask an administrator to set the value backup.url")
+    );
     let name = format!("the Secret {BACKUP_NAMESPACE}/{}", config.secret);
     let secret = context.requests.of::<Secret>(Some(BACKUP_NAMESPACE)).get::<Secret>(&config.secret).await?;
     let data = secret.with_context(|| format!("{name} with the bucket's key is missing"))?.data.unwrap_or_default();
@@ -138,7 +141,7 @@ async fn judge(place: &Place, record: &Record, secret: &str) -> Result<(&'static
         None => place.read(&record.name).await?.is_opened_by(&Identity::from_hex(secret)?).await?,
     };
     let how = if about.is_proved {
-        "restored into a scratch server and read back"
+        "restored into a temporary server and read back"
     } else {
         "complete, but its verification failed"
     };

@@ -57,10 +57,10 @@ pub(crate) fn in_a_new_server<T>(
     let data = scratch::data(job);
     let mut init = Command::new("initdb");
     init.args(["--no-sync", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C.UTF-8"]).arg(data);
-    Program::output(&mut init, io::empty()).context("cannot create the scratch server")?;
+    Program::output(&mut init, io::empty()).context("cannot create the temporary server")?;
     scratch::serve(job, taken, Command::new("postgres").args(SETTINGS), |server| {
         let admin = scratch::database(job, "postgres", "postgres", None)?;
-        admin.wait(|| !matches!(server.child.try_wait(), Ok(None))).context("the scratch server did not start")?;
+        admin.wait(|| !matches!(server.child.try_wait(), Ok(None))).context("the temporary server did not start")?;
         work(&admin)
     })
 }
@@ -77,7 +77,7 @@ fn prove(job: &Job<'_>, taken: &Taken, admin: &Database) -> anyhow::Result<Optio
     load::whole(job, &settings.for_loading(&database)?).context("the dump cannot be restored")?;
     taken.counts.expect(&Counts::parse(&database.ask(COUNT)?)?)?;
     let left_out = settings.apply(&database)?;
-    let message = format!("the scratch server rejects the settings {}", listed(left_out.refused.iter()));
+    let message = format!("the temporary server rejects the settings {}", listed(left_out.refused.iter()));
     let hint = "reset them, or set another image in the value apps.addons.images.scratch";
     ensure!(left_out.refused.is_empty(), Failure::other(message).hint(hint));
     Ok(left_out.warning())

@@ -58,7 +58,7 @@ pub(crate) fn serve<T>(
     }
     match (done, server.finish(), limit) {
         (Err(_), _, Some(limit)) => Err(limit.into()),
-        (Err(error), Err(cause), None) => Err(error.context(format!("the scratch server exited: {cause}"))),
+        (Err(error), Err(cause), None) => Err(error.context(format!("the temporary server exited: {cause}"))),
         (done, ..) => done,
     }
 }
@@ -79,7 +79,7 @@ fn limit(job: &Job<'_>, taken: Option<Timestamp>) -> Option<Failure> {
     let is_late = taken.is_some_and(|taken| Timestamp::now().duration_since(taken) > PROOF_TIMEOUT);
     let late = || format!("the backup and its verification took more than {} hours", PROOF_TIMEOUT.as_hours());
     let written = size(job.scratch);
-    lacks_room(job, "the scratch server", written)
+    lacks_room(job, "the temporary server", written)
         .or_else(|| space::check(job.scratch, priority(job, taken), written, 0).err())
         .or_else(|| is_late.then(late).map(Failure::other))
 }

@@ -44,7 +44,7 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
         take(&output, &database, &recipients).ok().context("the scrubbed data cannot be dumped")
     });
     // The next step has this folder too.
-    let removed = std::fs::remove_dir_all(scratch::data(job)).context("cannot remove the scratch server");
+    let removed = std::fs::remove_dir_all(scratch::data(job)).context("cannot remove the temporary server");
     let taken = taken.and_then(|taken| removed.map(|()| taken))?;
     let (name, proof) = (fetched.report.name, taken.counts.proof(taken.version));
     let report = Report { name, bytes: taken.digest.size, proof, ..Report::default() };

@@ -117,7 +117,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: 'No app is built, rolled out or backed up. Run: bko-install cluster status'
+              summary: 'No apps are being built, rolled out or backed up. Run: bko-install cluster status'
               runbook_url: trouble.md#appshavenoleader
       - {alertname: AppsHaveNoLeader, eval_time: 32m}
   - name: FarmCertificateEnding outlasts a change of pods
@@ -147,7 +147,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, issuer: acme}
             exp_annotations:
-              summary: 'A certificate of the issuer "acme" ends within 14 days. Run: kubectl describe configmaps -n bko-apps-edge -l shpyrd.io/certificate'
+              summary: 'A certificate of the issuer "acme" expires within 14 days. Run: kubectl describe configmaps -n bko-apps-edge -l shpyrd.io/certificate'
               runbook_url: trouble.md#appcertificateending
       - {alertname: AppCertificateEnding, eval_time: 75m}
   - name: PackageFailed outlasts a change of pods
@@ -343,7 +343,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: app-shop, process: report}
             exp_annotations:
-              summary: 'The schedule of report skips runs. Run: bko-install app schedules --app shop'
+              summary: 'The schedule of report is skipping runs. Run: bko-install app schedules --app shop'
               runbook_url: trouble.md#scheduledrunsskipped
       - {alertname: ScheduledRunsSkipped, eval_time: 30m}
   - name: DrainFailing outlasts a change of pods
@@ -373,7 +373,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: bko-apps, exported_namespace: app-shop, name: db}
             exp_annotations:
-              summary: 'The backups of a database fail. Run: bko-install app pg backups db --app shop'
+              summary: 'The backups of a database are failing. Run: bko-install app pg backups db --app shop'
               runbook_url: trouble.md#databasebackupfailed
       - {alertname: DatabaseBackupFailed, eval_time: 75m}
   - name: DatabaseBackupIsOld needs no earlier success
@@ -387,7 +387,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: app-shop, name: db}
             exp_annotations:
-              summary: 'A good backup of a database is 12h 20m 0s overdue. Run: bko-install app pg backups db --app shop'
+              summary: 'A successful backup of a database is 12h 20m 0s overdue. Run: bko-install app pg backups db --app shop'
               runbook_url: trouble.md#databasebackupisold
       - {alertname: DatabaseBackupIsOld, eval_time: 31m}
   - name: DatabaseLogFailing spares a short outage
@@ -401,7 +401,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: app-shop, name: db}
             exp_annotations:
-              summary: 'The log of a database is not backed up. Run: bko-install app pg info db --app shop'
+              summary: 'The write-ahead log of a database is not being backed up. Run: bko-install app pg info db --app shop'
               runbook_url: trouble.md#databaselogfailing
       - {alertname: DatabaseLogFailing, eval_time: 45m}
   - name: DataBackupFailed tells a volume from a bucket of its name
@@ -416,7 +416,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: app-shop, kind: Volume, name: files}
             exp_annotations:
-              summary: 'The backups of Volume files fail. Run: bko-install app backups --app shop'
+              summary: 'The backups of Volume files are failing. Run: bko-install app backups --app shop'
               runbook_url: trouble.md#databackupfailed
   - name: DataBackupIsOld ends with a good backup
     interval: 1m
@@ -428,7 +428,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: app-shop, kind: Redis, name: queue}
             exp_annotations:
-              summary: 'A good backup of Redis queue is 12h 20m 0s overdue. Run: bko-install app backups --app shop'
+              summary: 'A successful backup of Redis queue is 12h 20m 0s overdue. Run: bko-install app backups --app shop'
               runbook_url: trouble.md#databackupisold
       - {alertname: DataBackupIsOld, eval_time: 31m}
   - name: DiskNearlyFull is silent on the claims of others

@@ -98,8 +98,8 @@ impl Recovery<'_> {
 
     fn unpack(&self, data: &Path) -> anyhow::Result<()> {
         let (own, version) = (major("postgres")?, self.base.version);
-        ensure!(own == version, "it is from PostgreSQL {version}, but the image of the scratch server has {own}");
-        if let Some(lack) = scratch::lacks_room(self.job, "the scratch server", self.base.bytes) {
+        ensure!(own == version, "it is from PostgreSQL {version}, but the image of the temporary server has {own}");
+        if let Some(lack) = scratch::lacks_room(self.job, "the temporary server", self.base.bytes) {
             bail!(lack);
         }
         let priority = scratch::priority(self.job, self.taken);

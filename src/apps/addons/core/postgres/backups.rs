@@ -232,7 +232,7 @@ fn advance(
 fn stored(Report { bytes, proof, expired, warning, unproved, .. }: Report, name: &str) -> StoredBackup {
     let contents = proof.contents();
     let summary = match &unproved {
-        None => format!("{contents}, restored into a scratch server and read back"),
+        None => format!("{contents}, restored into a temporary server and read back"),
         Some(why) => format!(
             "the dump of {contents} is stored, but not verified: {why}; `pg restore` restores it with `--backup \
                  {name}`, and `--skip-errors` skips whatever fails"

@@ -100,7 +100,7 @@ fn advance(
 /// Describes a stored base backup for the list in the status.
 fn stored(Report { bytes, proof, expired, warning, unproved, .. }: Report) -> StoredBackup {
     let summary = match &unproved {
-        None => format!("{}, replayed in a scratch server and read back", proof.contents()),
+        None => format!("{}, replayed in a temporary server and read back", proof.contents()),
         Some(why) => format!("the base backup is stored, but not verified: {why}"),
     };
     StoredBackup { is_verified: unproved.is_none(), summary, warning, bytes, expired }

@@ -71,6 +71,24 @@ fn traefik_reads_only_its_namespace_and_calls_nobody() {
 }
 
 #[test]
+fn with_the_log_store_the_edge_logs_only_failed_and_slow_requests_unless_all_are_asked_for() {
+    let access_log = |more: &[&str]| {
+        let rendered = apps(&[&["apps.drains.enabled=true", "apps.logs.enabled=true"], more].concat());
+        file(&rendered, "static.yaml")["accessLog"].take()
+    };
+    let failures = access_log(&[]);
+    assert_eq!(failures["filters"], json!({"statusCodes": ["500-599"], "minDuration": "2s"}));
+    assert!(failures["fields"]["defaultMode"] == "drop" && failures["fields"]["names"].get("ClientHost").is_none());
+    // Traefik before 3.7.2 does not start with this option.
+    assert!(failures["fields"].get("queryParameters").is_none());
+    assert_eq!(access_log(&["edge.logQueries=false"])["fields"]["queryParameters"], json!({"defaultMode": "drop"}));
+
+    let all = json!({"format": "json", "fields": {"headers": failures["fields"]["headers"]}});
+    assert_eq!(access_log(&["edge.accessLog=true"]), all);
+    assert_eq!(file(&apps(&["edge.accessLog=true"]), "static.yaml")["accessLog"], json!({"format": "json"}));
+}
+
+#[test]
 fn the_controller_has_the_rights_that_routes_and_certificates_ask_for() {
     let rendered = apps(&["edge.certificates.wildcardSecret=star"]);
     let needed = json!(project::rules(&[project::EDGE, bko_apps_certificates::RIGHTS].concat()));

@@ -44,33 +44,33 @@ const FAMILIES: [&str; 4] = ["farm", "delivery", "apps", "console"];
 
 #[derive(clap::Subcommand)]
 enum Verb {
-    /// Prove the installation in a scratch project, remove that again, and print a report
+    /// Test the installation in a temporary project, remove that project, and print a report
     #[command(examples = [
-        "cluster verify  # Build, deploy, ask over HTTPS, back up and restore a database",
+        "cluster verify  # Build, deploy, send an HTTPS request, back up and restore a database",
         "cluster verify --only apps --builder  # Also build apps in five languages",
-        "cluster verify --clean  # Only remove what a killed run has left",
+        "cluster verify --clean  # Only remove the leftovers of a killed run",
     ])]
     Verify(Box<VerifyArgs>),
 }
 
 #[derive(clap::Args)]
 struct VerifyArgs {
-    /// Try only these families [default: all that are installed]
+    /// Test only these families [default: all that are installed]
     #[arg(long, value_name = "FAMILY", value_delimiter = ',', value_parser = FAMILIES)]
     only: Vec<String>,
     /// Also build and run small apps in five languages with the default builder, which needs the internet
     #[arg(long)]
     builder: bool,
-    /// Only remove what killed runs have left
+    /// Only remove the leftovers of killed runs
     #[arg(long, conflicts_with_all = ["only", "builder"])]
     clean: bool,
-    /// What the scratch app is built on; it needs perl and psql [default: the installation's image of PostgreSQL]
+    /// The base image of the test app; it needs perl and psql [default: the installation's PostgreSQL image]
     #[arg(long, value_name = "IMAGE", value_parser = sources::image)]
     base_image: Option<String>,
-    /// Ask this DNS server instead of this machine's; may be repeated
+    /// Query this DNS server instead of this machine's; may be repeated
     #[arg(long, value_name = "ADDRESS", value_parser = bko_dns::server)]
     dns_server: Vec<SocketAddr>,
-    /// How long one step may take
+    /// The timeout for each step
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::at_most_an_hour)]
     timeout: Duration,
     #[command(flatten)]
@@ -94,7 +94,7 @@ async fn run(args: &VerifyArgs, global: &Global) -> Outcome {
         return Err(usage(format!("--only: {absent} is not installed")));
     }
     if args.builder && !trial.tries("apps") {
-        return Err(usage("--builder needs apps, which is not installed or is left out by --only"));
+        return Err(usage("--builder needs apps, which is not installed or is excluded by --only"));
     }
     let about = installation::about(trial).await;
     let mut is_stopped = false;
@@ -127,14 +127,14 @@ async fn in_scratch(trial: &Trial<'_>) -> Outcome<bool> {
             _ = stops.next() => true,
         };
         if is_stopped {
-            complain("interrupted; removing the scratch project, unless you interrupt again");
+            complain("interrupted; removing the temporary project, unless you interrupt again");
             // A write that was cut off may still arrive.
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
         tokio::select! {
             () = scratch.remove(trial, "removal") => Ok(is_stopped),
             _ = stops.next() => {
-                let failure = failed(format!("interrupted; {} is left", scratch.namespace()));
+                let failure = failed(format!("interrupted; {} was not removed", scratch.namespace()));
                 Err(Failure { code: Code::Interrupted, ..failure.hint(scratch::CLEAN) })
             }
         }

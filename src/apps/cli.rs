@@ -79,7 +79,7 @@ pub const APPS: Extension = Extension {
 enum Command {
     #[command(about = ABOUT)]
     App(Box<AppArgs>),
-    /// What the pods of apps run
+    /// Internal commands that run in the pods of apps
     #[command(subcommand, hide = true)]
     AppAgent(Box<Agent>),
 }
@@ -104,7 +104,7 @@ struct AppArgs {
 }
 
 /// The footnote of `app --help`. By it, tests/released finds the hidden verbs, and checks their defaults.
-const CONSOLE_VERBS: &str = "Also taken here, though they are top-level commands:
+const CONSOLE_VERBS: &str = "Also accepted here, although they are top-level commands:
   login
   logout
   whoami

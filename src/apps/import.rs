@@ -92,7 +92,7 @@ fn sources(request: &Request<'_>, load: Load<'_>) -> Result<Vec<Source>, String>
         };
     }
     let read = |file: &str| {
-        let text = load(file).ok_or_else(|| format!("there is no file {file}"))?;
+        let text = load(file).ok_or_else(|| format!("file {file} does not exist"))?;
         Source::parse(file, &text.map_err(|error| format!("cannot read {file}: {error}"))?)
     };
     files.into_iter().map(read).collect()
@@ -114,7 +114,7 @@ fn plan_by(sources: &[Source], service: Option<&str>, load: Load<'_>, plan: &mut
     let tops = Vec::from_iter(sources.iter().map(|source| (source.format, source.top())));
     let mut folder = Folder::of(sources.first().map_or("", |source| &source.file), service, load);
     if service.is_some() && !matches!(tops.first(), Some((Format::Render | Format::Compose, _))) {
-        return Err("there is only one app, so leave out --service".into());
+        return Err("there is only one app, so omit --service".into());
     }
     if let Some((Format::Fly | Format::Render | Format::Compose, top)) = tops.first()
         && folder.exists("Procfile")
@@ -135,7 +135,7 @@ fn plan_by(sources: &[Source], service: Option<&str>, load: Load<'_>, plan: &mut
         | [(Format::HerokuYml, manifest), (Format::AppJson, app)] => {
             heroku::read(Some(app), Some(manifest), &folder, plan);
         }
-        _ => return Err("only app.json and heroku.yml, or two Compose files, are read together".into()),
+        _ => return Err("only app.json and heroku.yml, or two Compose files, can be imported together".into()),
     }
     Ok(())
 }

@@ -68,10 +68,13 @@ impl Place {
         match record::parse(&bytes.with_context(|| format!("cannot read {location}"))?).map_err(|state| *state) {
             Ok(record) => Ok(self.read(name).await?.expecting(record.digest)),
             Err(State::Newer) => {
-                bail!(hinted(format!("a later release wrote {location}"), "use that release, or a later one"))
+                bail!(hinted(format!("{location} was written by a later release"), "use that release, or a later one"))
             }
             Err(_) => {
-                bail!(hinted(format!("the record {location} is damaged"), "move it away to read the backup without it"))
+                bail!(hinted(
+                    format!("the record {location} is damaged"),
+                    "move the record away to read the backup without it"
+                ))
             }
         }
     }

@@ -38,7 +38,9 @@ impl Download {
                 ensure!(
                     found == wanted,
                     hinted(
-                        format!("it is truncated or damaged: {wanted} were written, and {found} came back"),
+                        format!(
+                            "the backup is truncated or damaged: {wanted} were written, but {found} were read back"
+                        ),
                         "check the storage, and take another backup"
                     )
                 );
@@ -60,7 +62,7 @@ impl Download {
                 if plain.by_ref().take(CHUNK as u64).read_to_end(&mut chunk)? == 0 {
                     return anyhow::Ok(());
                 }
-                sender.blocking_send(Bytes::from(chunk)).map_err(|_| anyhow!("nobody reads on"))?;
+                sender.blocking_send(Bytes::from(chunk)).map_err(|_| anyhow!("the reader stopped reading"))?;
             }
         });
         let chunks = stream::try_unfold((receiver, work), |(mut receiver, work)| async move {
@@ -97,7 +99,7 @@ impl Download {
     pub async fn bytes(mut self, most: usize) -> anyhow::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         while let Some(chunk) = self.0.try_next().await? {
-            ensure!(bytes.len() + chunk.len() <= most, "it is longer than {most} bytes");
+            ensure!(bytes.len() + chunk.len() <= most, "the file is larger than {most} bytes");
             bytes.extend_from_slice(&chunk);
         }
         Ok(bytes)

@@ -14,13 +14,13 @@ pub struct S3Flags {
     /// AWS_SESSION_TOKEN
     #[arg(long, env = "AWS_ENDPOINT_URL", hide_env_values = true, value_name = "URL")]
     pub s3_endpoint: Option<String>,
-    /// Region of the bucket; us-east-1 if none is given
+    /// Region of the bucket; us-east-1 by default
     #[arg(long, env = "AWS_REGION", hide_env_values = true, value_name = "REGION")]
     pub s3_region: Option<String>,
-    /// Further authorities that the S3 server's certificate may come from
+    /// Additional certificate authorities to trust for the S3 server
     #[arg(long, env = "AWS_CA_BUNDLE", hide_env_values = true, value_name = "PEM|FILE")]
     pub s3_ca_bundle: Option<String>,
-    /// Where the bucket's name stands in a URL
+    /// Where the bucket's name goes in a URL
     #[arg(long, value_enum, default_value_t, value_name = "STYLE")]
     pub s3_addressing: Addressing,
 }
@@ -50,16 +50,14 @@ impl S3Flags {
     pub fn settings(&self) -> anyhow::Result<S3Settings> {
         let credentials = Credentials::from_env().ok_or_else(|| {
             hinted(
-                "there is no key for the bucket",
-                "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; \
-             neither a profile nor the role of the machine is used",
+                "no access key is set for the bucket",
+                "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; AWS profiles and instance roles are not used",
             )
         })?;
         let ca_bundle = match self.s3_ca_bundle.as_deref().unwrap_or_default() {
             pem if pem.is_empty() || pem.contains("-----BEGIN") => pem.into(),
-            file => {
-                bko_runtime::file::read(file).with_context(|| format!("cannot read the authorities in {file:?}"))?
-            }
+            file => bko_runtime::file::read(file)
+                .with_context(|| format!("cannot read the certificate authorities in {file:?}"))?,
         };
         Ok(S3Settings {
             endpoint: self.s3_endpoint.clone(),

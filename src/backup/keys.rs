@@ -32,14 +32,15 @@ impl FromStr for Recipient {
     fn from_str(text: &str) -> anyhow::Result<Self> {
         ensure!(
             !text.to_ascii_uppercase().contains("AGE-SECRET-KEY-"),
-            hinted("a private key was given as a recipient", "give its public key, which `age-keygen -y FILE` prints")
+            hinted("a private key was given as a recipient", "pass its public key, which `age-keygen -y FILE` prints")
         );
         text.trim().parse().map(Self).map_err(|reason| {
             let shown = printable::line(text, 16);
             anyhow!(hinted(
-                format!("the recipient that begins with {shown:?} is no public key of age: {reason}"),
+                format!("the recipient that begins with {shown:?} is not an age public key: {reason}"),
                 &format!(
-                    "give the `age1…` that `{KEYGEN} -o FILE` prints; post-quantum, SSH and plugin keys are not taken"
+                    "pass the `age1…` key that `{KEYGEN} -o FILE` prints; post-quantum, SSH and plugin keys are \
+                         not supported"
                 )
             ))
         })
@@ -87,17 +88,17 @@ impl Identity {
 
     /// Reads one key or more, as `age-keygen` writes them. No error quotes the text.
     pub fn parse(text: &str) -> anyhow::Result<Vec<Self>> {
-        let hint = format!("give the file that `{KEYGEN} -o FILE` wrote, without a passphrase");
+        let hint = format!("pass the file that `{KEYGEN} -o FILE` wrote, without a passphrase");
         let mut identities = Vec::new();
         for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {
             match line.parse() {
                 Ok(identity) => identities.push(Self(identity)),
                 Err(_) if line.is_empty() || line.starts_with('#') => {}
                 Err(_) if line.starts_with("age1") => bail!(hinted(format!("line {number} is a public key"), &hint)),
-                Err(_) => bail!(hinted(format!("line {number} is no private key of age"), &hint)),
+                Err(_) => bail!(hinted(format!("line {number} is not an age private key"), &hint)),
             }
         }
-        ensure!(!identities.is_empty(), hinted("there is no private key", &hint));
+        ensure!(!identities.is_empty(), hinted("the file contains no private key", &hint));
         Ok(identities)
     }
 
@@ -108,14 +109,14 @@ impl Identity {
                 if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
             let mut bytes = Vec::new();
             input.take(LONGEST + 1).read_to_end(&mut bytes)?;
-            ensure!(bytes.len() as u64 <= LONGEST, "it is longer than 1 MiB");
+            ensure!(bytes.len() as u64 <= LONGEST, "the file is larger than 1 MiB");
             Self::parse(&String::from_utf8_lossy(&bytes))
         };
         ensure!(
             !path.to_string_lossy().contains("AGE-SECRET-KEY-"),
             hinted(
                 "a private key was given in place of a file",
-                "give the file that holds it, or `-` for standard input"
+                "pass the file that contains the key, or `-` for standard input"
             )
         );
         read().with_context(|| format!("cannot read the identity in {path:?}"))
@@ -156,7 +157,7 @@ pub fn encrypt<W: Write>(recipients: &[Recipient], output: W) -> anyhow::Result<
         !recipients.is_empty(),
         hinted(
             "a backup needs a recipient",
-            &format!("make a key with `{KEYGEN} -o FILE`, and give the `age1…` that it prints")
+            &format!("create a key with `{KEYGEN} -o FILE`, and pass the `age1…` key that it prints")
         )
     );
     let recipients = recipients.iter().map(|recipient| &recipient.0 as &dyn age::Recipient);
@@ -171,12 +172,12 @@ pub fn decrypt<R: Read>(identities: &[Identity], input: R) -> anyhow::Result<imp
         Err(DecryptError::NoMatchingKeys) => {
             let tried: Vec<_> = identities.iter().map(|identity| identity.recipient().to_string()).collect();
             bail!(hinted(
-                format!("it was not encrypted to {}", tried.join(" or ")),
-                "give the private key of a recipient that it had when it was made"
+                format!("the backup was not encrypted to {}", tried.join(" or ")),
+                "pass the private key of one of the recipients that the backup was created with"
             ))
         }
         Err(DecryptError::Io(error)) => Err(explain(error).into()),
-        Err(_) => bail!(hinted("it is no file of age, or its header is damaged", OTHER)),
+        Err(_) => bail!(hinted("the file is not encrypted with age, or its header is damaged", OTHER)),
     }
 }
 
@@ -210,7 +211,7 @@ impl Write for Scratch {
     }
 }
 
-const OTHER: &str = "copy it again, or take another backup";
+const OTHER: &str = "copy the file again, or use another backup";
 
 struct Plain<R>(R);
 
@@ -223,7 +224,7 @@ impl<R: Read> Read for Plain<R> {
 fn explain(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData => {
-            io::Error::other(hinted("it is truncated or damaged", OTHER).line())
+            io::Error::other(hinted("the file is truncated or damaged", OTHER).line())
         }
         _ => error,
     }

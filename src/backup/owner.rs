@@ -51,13 +51,14 @@ impl fmt::Display for NotOwner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Drill => f.write_str(
-                "this installation is a restore drill, which only reads the backup location; \
-                 hint: for one that makes backups, restore on an empty cluster without --drill",
+                "this installation is a restore drill, which only reads the backup location; hint: to get an \
+                     installation that takes backups, restore on an empty cluster without --drill",
             ),
             Self::Replaced { marker } => write!(
                 f,
                 "this installation was replaced by a restore, and no longer writes to the backup location; \
-                 hint: switch it off or give it another backup.url; only if the restored one is gone, delete {marker}"
+                     hint: shut it down or give it another backup.url; only if the restored installation is gone, \
+                     delete {marker}"
             ),
         }
     }
@@ -115,13 +116,16 @@ async fn modified(folder: &Place, name: &str) -> Result<Option<Timestamp>> {
 async fn read<T: DeserializeOwned>(folder: &Place, name: &str) -> Result<T> {
     let location = folder.locate(name);
     let damaged = |error: serde_json::Error| {
-        hinted(format!("{location} is damaged: {error}"), "make sure that its installation is off, and delete it")
+        hinted(
+            format!("{location} is damaged: {error}"),
+            "make sure that the installation that wrote this file is shut down, and delete the file",
+        )
     };
     let bytes = folder.read(name).await?.bytes(MAX_FILE_BYTES).await?;
     let file: serde_json::Value = bko_base::json::from_slice(&bytes).map_err(damaged)?;
     ensure!(
         file["format"].as_u64() <= Some(FORMAT.into()),
-        hinted(format!("a later release wrote {location}"), "use that release")
+        hinted(format!("{location} was written by a later release"), "use that release")
     );
     Ok(bko_base::json::from_value(&file).map_err(damaged)?)
 }
@@ -155,7 +159,7 @@ pub async fn current(root: &Place, installation: &str) -> Result<String> {
         ensure!(
             !earlier.contains(&next),
             hinted(
-                "installations have replaced each other in a circle",
+                "installations have replaced each other in a loop",
                 &format!("delete {}", folder(root, &current)?.locate(REPLACED))
             )
         );
@@ -175,7 +179,7 @@ pub async fn replace(root: &Place, old: &str, new: &str) -> Result<()> {
     // Not every S3 server refuses the second of two writes.
     ensure!(
         current(root, old).await? == new,
-        hinted(format!("another restore has just taken over {root}"), "stop one of the two")
+        hinted(format!("another restore has just taken over {root}"), "stop one of the two restores")
     );
     Ok(())
 }

@@ -81,7 +81,10 @@ impl Place {
     /// The prefix `s3://BUCKET/PREFIX`. Nothing is sent yet.
     pub fn s3(url: &str, settings: S3Settings) -> anyhow::Result<Self> {
         let rest = url.strip_prefix("s3://").ok_or_else(|| {
-            hinted(format!("{:?} is no backup location", printable::line(url, 200)), "write s3://BUCKET/PREFIX")
+            hinted(
+                format!("{:?} is not a valid backup location", printable::line(url, 200)),
+                "write s3://BUCKET/PREFIX",
+            )
         })?;
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         Self(Kind::Bucket(Arc::new(s3::Bucket::new(bucket, settings)?), String::new())).below(prefix)
@@ -173,7 +176,7 @@ impl Place {
                 bucket.list(prefix, name).await.map(|found| found.objects.iter().any(|object| object.name == name))
             }
         };
-        found.with_context(|| format!("cannot look into {self}"))
+        found.with_context(|| format!("cannot read the contents of {self}"))
     }
 
     /// Reads an object as it is.
@@ -226,7 +229,7 @@ impl Place {
     /// Makes this folder for another program, and returns its path. A prefix of a bucket has none.
     pub async fn make(&self) -> anyhow::Result<Option<&Path>> {
         let Kind::Folder(path, mount) = self.reach().await? else { return Ok(None) };
-        folder::make(path, mount.as_deref()).await.with_context(|| format!("cannot make {self}"))?;
+        folder::make(path, mount.as_deref()).await.with_context(|| format!("cannot create {self}"))?;
         Ok(Some(path))
     }
 
@@ -269,7 +272,7 @@ fn shown(path: &Path, mount: Option<&Mount>) -> PathBuf {
 }
 
 fn name_taken() -> Problem {
-    hinted("it exists, and a backup is never overwritten", "choose another name")
+    hinted("the file already exists, and a backup is never overwritten", "choose another name")
 }
 
 #[derive(Default)]
@@ -320,7 +323,7 @@ fn checked(name: &str) -> anyhow::Result<&str> {
     ensure!(
         plain && (1..=255).contains(&name.len()) && !matches!(name, "." | ".."),
         hinted(
-            format!("{:?} cannot be a name in a backup location", printable::line(name, 80)),
+            format!("{:?} is not a valid name in a backup location", printable::line(name, 80)),
             "use up to 200 printable characters, and no slash"
         )
     );

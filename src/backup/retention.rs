@@ -49,7 +49,7 @@ impl FromStr for Keep {
         let wrong = || {
             let hint = "write a count such as 10, or hours, days, weeks and months such as 48h,7d,4w,6m, \
                         each once and from 1 to 65535";
-            hinted(format!("{:?} does not say which backups to keep", printable::line(text, 80)), hint).line()
+            hinted(format!("{:?} is not a valid backup retention", printable::line(text, 80)), hint).line()
         };
         let (mut keep, mut seen) = (Self::NEWEST, BTreeSet::new());
         for rule in text.split(',').map(str::trim) {

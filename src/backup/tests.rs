@@ -85,12 +85,12 @@ async fn what_another_writer_made_wrong_is_refused() {
     let index = json!({"format": 1, "version": "0", "created": Timestamp::now(), "entries": [entry]}).to_string();
     for (files, why) in [
         (&[("format", "2\n")][..], "has the format 2"),
-        (&[("a", "1")], "no archive of bko-install"),
+        (&[("a", "1")], "not a bko-install archive"),
         (&[("format", "1"), ("../a", "x")], "not a safe path"),
         (&[("format", "1"), ("/a", "x")], "not a safe path"),
         (&[("format", "1"), ("a", "x")], "it has no index"),
-        (&[("format", "1"), ("index.json", &index)], "lists 1 entries, and it holds 0"),
-        (&[("format", "1"), ("a", "x"), ("index.json", &index)], "not what the index says"),
+        (&[("format", "1"), ("index.json", &index)], "lists 1 entries, but the archive contains 0"),
+        (&[("format", "1"), ("a", "x"), ("index.json", &index)], "does not match the index"),
     ] {
         let (folder, mut tar) = (tempfile::tempdir().unwrap(), tar::Builder::new(Vec::new()));
         for (path, text) in files {
@@ -134,7 +134,7 @@ async fn the_values_of_all_entries_are_counted_before_they_are_built() {
     }
     writer.finish(Value::Null, Value::Null).await.unwrap();
     let open = async || Archive::open(&Place::folder(folder.path()), NAME, &[key()]).await.unwrap();
-    assert!(open().await.json::<Value>("many").unwrap_err().to_string().contains("more than 10000000 values"));
+    assert!(open().await.json::<Value>("many").unwrap_err().to_string().contains("more than 10000000 JSON values"));
     let archive = open().await.with_most_values(7);
     assert_eq!(["a", "a", "b"].map(|path| archive.json::<Value>(path).is_ok()), [true, true, false]);
 }

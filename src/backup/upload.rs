@@ -43,7 +43,7 @@ impl Upload {
     pub async fn begin_encrypted(place: &Place, name: &str, now: Timestamp) -> anyhow::Result<Self> {
         ensure!(
             name.ends_with(".age"),
-            hinted(format!("{name:?} cannot be the name of a backup"), "let it end with .age")
+            hinted(format!("{name:?} cannot be the name of a backup"), "use a name that ends with .age")
         );
         let mark = format!("{name}{BEGUN}");
         let begin = async {
@@ -55,7 +55,7 @@ impl Upload {
             let sink = place.create(name).await?;
             ensure!(
                 !place.has(&format!("{name}{RECORD}")).await?,
-                hinted("the record of an earlier backup of that name is there", "choose another name")
+                hinted("the record of an earlier backup with that name already exists", "choose another name")
             );
             if !was_begun {
                 place.put(&mark, format!("{now}\n").as_bytes()).await?;
@@ -134,7 +134,7 @@ impl Upload {
         ensure!(!self.has_gap, GAP);
         self.cipher.take().map(StreamWriter::finish).transpose()?;
         self.store().await?;
-        ensure!(self.stored.digest().size > 0, "it is empty");
+        ensure!(self.stored.digest().size > 0, "the backup is empty");
         self.sink.commit().await
     }
 
@@ -147,4 +147,4 @@ impl Upload {
     }
 }
 
-const GAP: &str = "an earlier write failed, so it is incomplete";
+const GAP: &str = "an earlier write failed, so the backup is incomplete";

@@ -53,7 +53,7 @@ async fn send(client: &Client, method: Method, path: &str, body: Option<(&str, &
         Ok(Ok(answer)) => Ok(Reply(Some(answer))),
         Ok(Err(kube::Error::Api(status))) if status.code == 404 && method != Method::POST => Ok(Reply(None)),
         Ok(Err(error)) => Err(failed(format!("{what}: {:#}", plain(&error)))),
-        Err(_) => Err(failed(format!("{what}: the API server does not answer"))),
+        Err(_) => Err(failed(format!("{what}: the API server is not responding"))),
     }
 }
 
@@ -87,7 +87,7 @@ pub(super) async fn exec(client: &Client, namespace: &str, pod: &str, command: V
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     let unreached = |error: kube::Error| {
         failed(format!("cannot run a command in pod {namespace}/{pod}: {:#}", plain(&error)))
-            .hint("you need the right to pods/exec, and the API server must reach the kubelets")
+            .hint("you need permission for pods/exec, and the API server must be able to reach the kubelets")
     };
     let run = async {
         let spec = pods.get(pod).await.map_err(unreached)?.spec;
@@ -104,10 +104,10 @@ pub(super) async fn exec(client: &Client, namespace: &str, pod: &str, command: V
             return Ok(printed);
         }
         let why = Some(complaint).filter(|text| !text.is_empty()).or(status.message);
-        Err(failed(format!("in pod {pod}: {}", why.as_deref().unwrap_or("the connection broke off"))))
+        Err(failed(format!("in pod {pod}: {}", why.as_deref().unwrap_or("the connection was lost"))))
     };
     let ran: Result<Outcome<String>, _> = tokio::time::timeout(EXEC_TIMEOUT, run).await;
-    ran.map_err(|_| failed(format!("a command in pod {namespace}/{pod} does not end")))?
+    ran.map_err(|_| failed(format!("a command in pod {namespace}/{pod} timed out")))?
 }
 
 async fn read(from: Option<impl AsyncRead + Unpin>) -> String {

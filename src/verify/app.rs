@@ -48,7 +48,7 @@ pub(super) async fn verify(trial: &Trial<'_>, scratch: &Scratch) {
         let labels = Some(string_map(&[(label::SCRATCH, "true")]));
         api::patch_metadata(&trial.client, &path, ObjectMeta { labels, ..ObjectMeta::default() }).await?;
         made = Some(app);
-        Ok(format!("made the app {}", scratch.app()))
+        Ok(format!("created the app {}", scratch.app()))
     };
     trial.step("project", &[], create).await;
     let Some(app) = &made else { return };
@@ -97,10 +97,10 @@ fn advice(cause: &Cause, image: &str) -> &'static str {
     let name = image.split_once('@').map_or(image, |(name, _)| name);
     let names_image = cause.tail.iter().chain([&cause.message]).any(|output| output.contains(name));
     if cause.reason == "BuildFailed" && names_image {
-        "if the daemons cannot pull the base image, name another with --base-image, or set the value \
-         registries.mirrors; --verbose shows the whole log"
+        "if the daemons cannot pull the base image, choose another with --base-image, or set the value \
+             registries.mirrors; --verbose shows the full log"
     } else {
-        "--verbose shows the whole log"
+        "--verbose shows the full log"
     }
 }
 
@@ -116,7 +116,8 @@ impl<'a> App<'a> {
         let newest = newest_version(&config).filter(|_| offered(DEFAULT_VERSION).is_none());
         let version = newest.map_or(DEFAULT_VERSION, String::as_str).to_owned();
         let image = trial.args.base_image.clone().or_else(|| offered(&version)).ok_or_else(|| {
-            failed("the installation has no image of PostgreSQL").hint("name one with perl and psql by --base-image")
+            failed("the installation has no PostgreSQL image")
+                .hint("specify an image with perl and psql with --base-image")
         })?;
         Ok(Self { trial, scratch, backend: Backend::Cluster(context.clone()), context, config, version, image })
     }
@@ -183,6 +184,6 @@ mod tests {
         let image = "postgres:17@sha256:00";
         let hint = advice(&cause("build 1: docker.io/library/postgres:17: not found"), image);
         assert!(hint.contains("--base-image") && hint.contains("registries.mirrors"), "{hint}");
-        assert_eq!(advice(&cause("build 1: exit code: 1"), image), "--verbose shows the whole log");
+        assert_eq!(advice(&cause("build 1: exit code: 1"), image), "--verbose shows the full log");
     }
 }

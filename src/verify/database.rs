@@ -52,7 +52,7 @@ pub(super) async fn create(app: &App<'_>) {
         }
         app.backend.create_addon(Postgres, DATABASE, Wanted { spec, ..Wanted::default() }).await?;
         app.backend.until_ready(Postgres, DATABASE, app.trial.args.timeout).await?;
-        Ok(format!("PostgreSQL {} runs on its disk", app.version))
+        Ok(format!("PostgreSQL {} is running on its disk", app.version))
     };
     app.trial.step("database", &[server(app, DATABASE)], work).await;
 }
@@ -70,7 +70,8 @@ pub(super) async fn write(app: &App<'_>) {
         let (project, pod) = (app.scratch.project(), app.pod().await?);
         let attempt = async || api::exec(&app.trial.client, &project, pod.metadata.name(), command.to_vec()).await;
         let read = persist(POLICY_TIMEOUT, attempt).await;
-        let hint = "the app must reach cluster DNS, as networkPolicy.dnsPeers says, and pods on other nodes";
+        let hint =
+            "the app must be able to reach cluster DNS, as set in networkPolicy.dnsPeers, and pods on other nodes";
         has_row(app, &read.map_err(|failure| if failure.hint.is_some() { failure } else { failure.hint(hint) })?)?;
         Ok("the app wrote a row into the attached database, and read it".into())
     };
@@ -79,7 +80,7 @@ pub(super) async fn write(app: &App<'_>) {
 
 fn has_row(app: &App<'_>, read: &str) -> Outcome {
     let want = app.scratch.app();
-    if read == want { Ok(()) } else { Err(failed(format!("want the row {want:?}, found {read:?}"))) }
+    if read == want { Ok(()) } else { Err(failed(format!("expected the row {want:?}, found {read:?}"))) }
 }
 
 /// Fails unless this database has the app's row, and no other.
@@ -98,7 +99,7 @@ pub(super) async fn back_up(app: &App<'_>) {
             let why = backup.message.unwrap_or_default();
             return Err(failed(format!("the backup is {}: {why}", backup.phase)));
         }
-        Ok("dumped, proved, stored and read back".into())
+        Ok("dumped, verified, stored and read back".into())
     };
     if let Some((why, hint)) = unavailable::backups(&app.config) {
         trial.skip("backup", why, hint);

@@ -34,14 +34,14 @@ pub(super) async fn verify(trial: &Trial<'_>, scratch: &Scratch) {
             let live: Option<PackageDeployment> = api::get(&trial.client, &format!("{all}/{name}")).await?.object()?;
             let status = live.and_then(|deployment| deployment.status).unwrap_or_default();
             if status.conditions.iter().any(|condition| condition.reason == "CellNotFound") {
-                return Ok("the controller answers a PackageDeployment; no package was run".to_owned());
+                return Ok("the controller responds to a PackageDeployment; no package was run".to_owned());
             }
             let namespace = trial.installation.text("delivery.namespace");
             Err(failed(format!(
-                "the controller has not answered a PackageDeployment in {} s",
+                "the controller did not respond to a PackageDeployment within {} s",
                 ANSWER_TIMEOUT.as_secs()
             ))
-            .hint(format!("read the log of its pod in namespace {namespace}")))
+            .hint(format!("read the log of the controller's pod in namespace {namespace}")))
         })
         .await
     };

@@ -109,13 +109,15 @@ pub(super) async fn verify(trial: &Trial<'_>, scratch: &Scratch) {
         let build = async || {
             let built = build(trial, scratch, &handover.credentials, folder.path()).await;
             built.map_err(|failure| match &handover.forward {
-                Some(forward) => failure.hint(format!("the gateway's domain means this machine, so run `{forward}`")),
+                Some(forward) => {
+                    failure.hint(format!("the gateway's domain resolves to this machine, so run `{forward}`"))
+                }
                 None => failure,
             })
         };
         build().await?;
         if !build().await?.contains("CACHED") {
-            return Err(failed("the second build has found nothing in the cache"));
+            return Err(failed("the second build found nothing in the cache"));
         }
         Ok("built through the gateway, and again from the cache".into())
     };
@@ -157,5 +159,5 @@ async fn build(trial: &Trial<'_>, scratch: &Scratch, credentials: &Credentials, 
     }
     let lines = Vec::from_iter(printed.lines().filter(|line| !line.trim().is_empty()));
     let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
-    Err(failed(format!("`bko-install build` has failed:\n  | {}", last.join("\n  | "))))
+    Err(failed(format!("`bko-install build` failed:\n  | {}", last.join("\n  | "))))
 }

@@ -109,7 +109,7 @@ pub(super) async fn check(trial: &Trial<'_>) -> bool {
         }
         let faults = faults(&seen);
         if !faults.is_empty() {
-            let hint = "nothing else was tried; see `bko-install cluster status`, and run `cluster init` again";
+            let hint = "nothing else was tested; see `bko-install cluster status`, and run `cluster init` again";
             return Err(failed(faults.join("\n")).hint(hint));
         }
         Ok(format!("all {} components of version {} are ready", seen.components.len(), seen.version))

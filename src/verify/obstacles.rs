@@ -213,7 +213,7 @@ fn describe(event: &Event) -> String {
 /// The obstacle of a workload without pods, given the workload's events.
 fn of_workload(events: &[Event]) -> Option<Obstacle> {
     let refusal = latest(events.iter().filter(|event| reason(event) == "FailedCreate"))?;
-    let hint = "a quota or an admission policy of the cluster refuses its pod; make an exception for this namespace";
+    let hint = "a quota or an admission policy of the cluster rejects the pod; make an exception for this namespace";
     Some(Obstacle { why: describe(refusal), hint, time_limit: SHORT })
 }
 
@@ -224,8 +224,10 @@ fn of_claim(events: &[Event]) -> Option<Obstacle> {
     let lacks_class =
         why.contains("no storage class is set") || (why.contains("storageclass.") && why.ends_with("not found"));
     let (hint, time_limit) = match (lacks_class, is_warning(event)) {
-        (true, _) => ("`kubectl get storageclass` must show the class that your values name, or a default one", SHORT),
-        (false, is_warning) => ("read the log of the provisioner of its storage class", LONG.filter(|_| is_warning)),
+        (true, _) => {
+            ("`kubectl get storageclass` must show the class that your values specify, or a default one", SHORT)
+        }
+        (false, is_warning) => ("read the log of the storage class's provisioner", LONG.filter(|_| is_warning)),
     };
     Some(Obstacle { why, hint, time_limit })
 }
@@ -235,23 +237,25 @@ fn of_pod(pod: &Pod, events: &[Event]) -> Option<Obstacle> {
     let trouble = trouble(&json::to_value(pod))?;
     let why = trouble.describe();
     let (hint, time_limit) = match trouble.why {
-        Why::Image(_) | Why::ImagePending(_) => {
-            ("the node must reach and trust that registry; `bko-install cluster check` tries the bundled one", SHORT)
-        }
-        Why::Config | Why::Crash(_) => ("`bko-install cluster check` tells what the nodes must allow", SHORT),
+        Why::Image(_) | Why::ImagePending(_) => (
+            "the node must be able to reach and trust that registry; `bko-install cluster check` tests the \
+                 bundled one",
+            SHORT,
+        ),
+        Why::Config | Why::Crash(_) => ("`bko-install cluster check` shows what the nodes must allow", SHORT),
         Why::Unschedulable => {
             let is_announced = |event: &Event| matches!(reason(event), "TriggeredScaleUp" | "Nominated");
             let is_nominated = pod.status.as_ref().is_some_and(|status| status.nominated_node_name.is_some());
             let gets_node = events.iter().any(is_announced) || is_nominated;
             // Its claim says more.
             let awaits_claim = why.contains("PersistentVolumeClaim");
-            ("make room on a node, or add one", MEDIUM.filter(|_| !gets_node && !awaits_claim))
+            ("free up capacity on a node, or add a node", MEDIUM.filter(|_| !gets_node && !awaits_claim))
         }
         Why::Failed | Why::Unready | Why::SlowNode => {
             if let Some(event) = latest(events.iter()).filter(|event| is_warning(event)) {
                 return Some(Obstacle {
                     why: describe(event),
-                    hint: "read the log of its node's kubelet",
+                    hint: "read the kubelet's log on the pod's node",
                     time_limit: LONG,
                 });
             }

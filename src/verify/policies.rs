@@ -27,7 +27,7 @@ const STRANGER: &str = "stranger";
 pub(super) async fn verify(app: &App<'_>) {
     let trial = app.trial;
     if !app.config.network_policy {
-        trial.skip(STEP, "the installation gives projects no network policies", None);
+        trial.skip(STEP, "the installation does not create network policies for projects", None);
     } else if trial.needs(STEP, &["deploy"]) {
         trial.step(STEP, &[Watched::Labelled(app.scratch.namespace(), String::new())], hold(app)).await;
     }
@@ -47,7 +47,7 @@ async fn hold(app: &App<'_>) -> Outcome<String> {
     .await?;
     // Otherwise a probe that cannot connect at all would prove every policy.
     if !reaches(app, &stranger, &stranger, PORT).await? {
-        return Err(failed("a pod does not reach its own address, so nothing is known of the policies"));
+        return Err(failed("a pod cannot reach its own address, so the policies could not be tested"));
     }
     let database;
     let mut ways = vec![
@@ -71,9 +71,9 @@ async fn expect_closed(app: &App<'_>, ways: &[(&str, &Pod, &Pod, u16)]) -> Outco
         return Ok(format!("closed {}", Vec::from_iter(ways.iter().map(|way| way.0)).join(", ")));
     }
     let hint = if open.len() == ways.len() {
-        "the cluster's network does not enforce NetworkPolicies; EKS, GKE and OKE do so only on request"
+        "the cluster's network does not enforce NetworkPolicies; on EKS, GKE and OKE you must enable that"
     } else {
-        "another NetworkPolicy opens that way, or pods have public addresses that the installation must close"
+        "another NetworkPolicy allows that connection, or pods have public addresses that the installation must block"
     };
     Err(failed(format!("a connection is open {}", open.join(", "))).hint(hint))
 }
@@ -85,7 +85,7 @@ async fn reaches(app: &App<'_>, from: &Pod, to: &Pod, port: u16) -> Outcome<bool
     match api::exec(&app.trial.client, from.metadata.namespace(), from.metadata.name(), command).await?.as_str() {
         "open" => Ok(true),
         "closed" => Ok(false),
-        other => Err(failed(format!("the probe in pod {} has printed {other:?}", from.metadata.name()))),
+        other => Err(failed(format!("the probe in pod {} printed unexpected output: {other:?}", from.metadata.name()))),
     }
 }
 

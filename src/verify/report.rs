@@ -99,7 +99,7 @@ impl Report {
         let [ok, warn, skip, fail] = [Verdict::Ok, Verdict::Warn, Verdict::Skip, Verdict::Fail]
             .map(|verdict| self.steps.iter().filter(|step| step.verdict == verdict).count());
         let cut = if self.interrupted { "; interrupted before the other steps" } else { "" };
-        lines.push(format!("\n{ok} ok, {warn} to know of, {skip} skipped, {fail} failed{cut}"));
+        lines.push(format!("\n{ok} ok, {warn} with warnings, {skip} skipped, {fail} failed{cut}"));
         printable(&lines.join("\n"))
     }
 }
@@ -123,7 +123,7 @@ FAIL  row                 cannot open postgres://…@db/app
                           hint: mend it
 ok    removal             all is gone
 
-2 ok, 0 to know of, 0 skipped, 1 failed";
+2 ok, 0 with warnings, 0 skipped, 1 failed";
         assert!(report.text().ends_with(want), "{}", report.text());
         assert!(!report.ok && !serde_json::to_string(&report).unwrap().contains("canary"));
     }

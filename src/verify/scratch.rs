@@ -120,13 +120,13 @@ impl Scratch {
 
     pub(super) async fn make(&self, trial: &Trial<'_>) -> Outcome<String> {
         if api::get(&trial.client, &path(&self.project())).await?.exists() {
-            return Err(refused(format!("namespace {} exists already", self.project())).hint("try again"));
+            return Err(refused(format!("namespace {} already exists", self.project())).hint("try again"));
         }
         let labels = string_map(&[(LABEL, self.id.as_str()), ("pod-security.kubernetes.io/enforce", "restricted")]);
         let metadata = ObjectMeta { name: Some(self.namespace()), labels: Some(labels), ..ObjectMeta::default() };
         let namespace = Namespace { metadata, ..Namespace::default() };
         api::create(&trial.client, NAMESPACES, &json::to_value(&namespace)).await?;
-        Ok(format!("made namespace {}", self.namespace()))
+        Ok(format!("created namespace {}", self.namespace()))
     }
 
     async fn annotate(&self, trial: &Trial<'_>, key: &str, value: &str) -> Outcome {
@@ -152,7 +152,7 @@ impl Scratch {
     pub(super) async fn remove(&self, trial: &Trial<'_>, step: &'static str) {
         let removed = async {
             self.removal(trial, step).await.map_err(|failure| failure.hint(CLEAN))?;
-            Ok(format!("removed {} and what belonged to it", self.namespace()))
+            Ok(format!("removed {} and everything that belonged to it", self.namespace()))
         };
         trial.step(step, &[], removed).await;
     }
@@ -214,10 +214,10 @@ impl Scratch {
         let why = match timeout(PLACE_TIMEOUT, emptied).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => format!("{error:#}"),
-            Err(_) => "the backup location does not answer this machine".into(),
+            Err(_) => "the backup location cannot be reached from this machine".into(),
         };
-        let hint = format!("delete {} in the backup location, if they are there", folders.join(", "));
-        trial.warn(step, failed(format!("a backup may be left: {why}")).hint(hint));
+        let hint = format!("delete {} in the backup location, if they exist", folders.join(", "));
+        trial.warn(step, failed(format!("a test backup may be left over: {why}")).hint(hint));
         Ok(())
     }
 
@@ -232,7 +232,7 @@ impl Scratch {
         let volumes: Vec<Volume> = volumes.and_then(Reply::items).unwrap_or_default();
         let kept = Vec::from_iter(volumes.iter().filter(is_kept).map(|volume| volume.metadata.name())).join(", ");
         if !kept.is_empty() {
-            let failure = failed(format!("their reclaim policy keeps the volumes {kept}"));
+            let failure = failed(format!("the volumes {kept} are kept because of their reclaim policy"));
             trial.warn(step, failure.hint("delete these PersistentVolumes, and their disks"));
         }
     }
@@ -249,7 +249,7 @@ pub(super) async fn until_gone(trial: &Trial<'_>, path: &str) -> Outcome {
         let Some(object) = api::get(&trial.client, path).await?.object::<Terminating>()? else { return Ok(()) };
         let blocking = object.status.conditions.into_iter().flatten().filter(|condition| condition.status == "True");
         let why = String::from_iter(blocking.map(|condition| format!("\n{}", condition.message.unwrap_or_default())));
-        Err(failed(format!("{} {} does not go{why}", object.kind, object.metadata.name())))
+        Err(failed(format!("{} {} is still not deleted{why}", object.kind, object.metadata.name())))
     })
     .await
 }
@@ -258,7 +258,7 @@ pub(super) async fn until_gone(trial: &Trial<'_>, path: &str) -> Outcome {
 pub(super) async fn sweep(trial: &Trial<'_>) {
     match dead(trial).await {
         Ok(dead) if dead.is_empty() && trial.args.clean => {
-            trial.step("leftovers", &[], async { Ok("there are none".into()) }).await;
+            trial.step("leftovers", &[], async { Ok("none found".into()) }).await;
         }
         Ok(dead) => {
             for scratch in dead {
@@ -277,7 +277,7 @@ async fn dead(trial: &Trial<'_>) -> Outcome<Vec<Scratch>> {
     if before.is_empty() {
         return Ok(Vec::new());
     }
-    bko_engine::cli::report::message(trial.global, "waiting to see whether an earlier run still lives");
+    bko_engine::cli::report::message(trial.global, "waiting to see whether an earlier run is still active");
     sleep(SILENCE).await;
     Ok(silent(&before, &api::get(&trial.client, &path).await?.items::<Metadata>()?))
 }

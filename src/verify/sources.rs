@@ -66,7 +66,7 @@ pub(super) fn settings() -> Value {
 pub(super) fn image(text: &str) -> Result<String, &'static str> {
     let is_name = text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '[')
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@[]".contains(c));
-    if is_name { Ok(text.into()) } else { Err("want an image, such as docker.io/library/postgres:17-bookworm") }
+    if is_name { Ok(text.into()) } else { Err("expected an image, such as docker.io/library/postgres:17-bookworm") }
 }
 
 /// Its step `RUN` shows that the nodes let a daemon start containers.

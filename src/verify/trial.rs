@@ -97,8 +97,8 @@ impl<'a> Trial<'a> {
             () = sleep(limit) => None,
         };
         let late = || {
-            failed(format!("it has not ended within {}", elapsed::two_units(self.args.timeout)))
-                .hint("--verbose shows how far it comes, and --timeout gives it longer")
+            failed(format!("the step did not finish within {}", elapsed::two_units(self.args.timeout)))
+                .hint("--verbose shows the step's progress, and --timeout gives it more time")
         };
         let step = match outcome.unwrap_or_else(|| Err(late())) {
             Ok(message) => Step::new(name, Verdict::Ok, &message, None),
@@ -116,7 +116,7 @@ impl<'a> Trial<'a> {
     /// Whether all these steps have passed. Otherwise the step `name` is skipped.
     pub(super) fn needs(&self, name: &'static str, earlier: &[&str]) -> bool {
         let lacking = earlier.iter().find(|earlier| !self.has_passed(earlier));
-        lacking.iter().for_each(|lacking| self.skip(name, &format!("it needs the step {lacking}"), None));
+        lacking.iter().for_each(|lacking| self.skip(name, &format!("requires the step {lacking}"), None));
         lacking.is_none()
     }
 

@@ -28,13 +28,13 @@ const LONGEST_ANSWER: usize = 200;
 pub(super) async fn app(app: &App<'_>) {
     let trial = app.trial;
     if app.config.routing.mode == RoutingMode::None {
-        let hint = "apps.routing.mode=edge gives each an address";
+        let hint = "apps.routing.mode=edge gives each app an address";
         return trial.skip("https", "apps have no address outside the cluster", Some(hint));
     }
     let host = &bko_apps_core::project::host(&app.scratch.app(), &app.config);
     let dns = async {
         let addresses = persist(patience(app), async || resolve(trial, host).await).await?;
-        Ok(format!("{host} leads to {}", listed(&addresses)))
+        Ok(format!("{host} resolves to {}", listed(&addresses)))
     };
     let has_edge = app.config.routing.mode == RoutingMode::Edge;
     // Another router's records may come only with the app's route.
@@ -59,14 +59,19 @@ async fn certificate(app: &App<'_>) -> Outcome<String> {
         loop {
             let own = app.backend.domains().await?.into_iter().next().ok_or_else(|| failed("the app has no host"))?;
             let Some(why) = trouble(&own) else {
-                return Ok(format!("the app has one from {}", own.source.as_deref().unwrap_or("the wildcard")));
+                return Ok(format!(
+                    "the app has a certificate from {}",
+                    own.source.as_deref().unwrap_or("the wildcard")
+                ));
             };
             if own.certificate != Some(CertificateState::Issuing) || own.reason.is_some() {
                 return Err(failed(why));
             }
             if start.elapsed() > app.trial.args.timeout / 2 {
                 let hint = format!("see `kubectl -n {NAMESPACE} logs deployment/bko-apps`");
-                return Err(failed(format!("{why}, and its issuer has given neither it nor a reason")).hint(hint));
+                return Err(
+                    failed(format!("{why}, and the issuer has returned neither a certificate nor an error")).hint(hint)
+                );
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
@@ -79,7 +84,7 @@ pub(super) async fn answer(app: &App<'_>, language: &str) -> Outcome<String> {
     let url = app.backend.info().await?.status.url.ok_or_else(|| failed("the app has no address"))?;
     let want = format!("{language} {}", app.scratch.app());
     persist(patience(app), async || match ask(app.trial, &url).await? {
-        (StatusCode::OK, body) if body.trim() == want => Ok(format!("answers at {url}")),
+        (StatusCode::OK, body) if body.trim() == want => Ok(format!("responds at {url}")),
         (status, body) => Err(foreign(&url, status, &body)),
     })
     .await
@@ -97,7 +102,9 @@ pub(super) async fn console(trial: &Trial<'_>) {
     };
     let url = format!("{}/api/me", origin.trim_end_matches('/'));
     let work = persist(PATIENCE, async || match ask(trial, &url).await? {
-        (StatusCode::UNAUTHORIZED, _) => Ok(format!("it answers at {origin}, and refuses who has not signed in")),
+        (StatusCode::UNAUTHORIZED, _) => {
+            Ok(format!("the console responds at {origin}, and rejects visitors who have not signed in"))
+        }
         (status, body) => Err(foreign(&url, status, &body)),
     });
     trial.step("console", &[], work).await;
@@ -105,8 +112,8 @@ pub(super) async fn console(trial: &Trial<'_>) {
 
 fn foreign(url: &str, status: StatusCode, body: &str) -> Failure {
     let hint = match status.as_u16() {
-        502..=504 => "the router does not reach the pod; look at firewalls between nodes, and at network policies",
-        _ => "another server may have this address or this port",
+        502..=504 => "the router cannot reach the pod; check the firewalls between nodes, and the network policies",
+        _ => "another server may be using this address or this port",
     };
     failed(format!("{url} answers {status}: {}", bko_base::printable::line(body, LONGEST_ANSWER))).hint(hint)
 }
@@ -126,7 +133,7 @@ async fn resolve(trial: &Trial<'_>, host: &str) -> Outcome<Vec<IpAddr>> {
     };
     if found.is_empty() {
         let domain = host.split_once('.').map_or(host, |(_, domain)| domain);
-        let hint = format!("create a record *.{domain} with the address that `bko-install cluster init` prints");
+        let hint = format!("create a DNS record *.{domain} with the address that `bko-install cluster init` prints");
         return Err(failed(format!("DNS has no address for {host}")).hint(hint));
     }
     Ok(found)
@@ -152,10 +159,13 @@ async fn ask(trial: &Trial<'_>, url: &str) -> Outcome<(StatusCode, String)> {
     let unanswered = |error: reqwest::Error| {
         let (why, port) = (http_client::causes(&error).last().map(ToString::to_string), url.port_or_known_default());
         let hint = match http_client::of_tls(&error) {
-            Some(_) => "another server may have this address; for an authority of your own, set SSL_CERT_FILE".into(),
+            Some(_) => {
+                "another server may be using this address; for a private certificate authority, set SSL_CERT_FILE"
+                    .into()
+            }
             None => format!("that address must be the cluster's, and firewalls must open port {}", port.unwrap_or(443)),
         };
-        failed(format!("{url} at {} does not answer: {}", listed(&addresses), why.unwrap_or_default())).hint(hint)
+        failed(format!("{url} at {} is not responding: {}", listed(&addresses), why.unwrap_or_default())).hint(hint)
     };
     let mut response = client.get(url.clone()).send().await.map_err(unanswered)?;
     let body = http_client::read_bounded(&mut response, LONGEST_ANSWER).await.map_err(unanswered)?;

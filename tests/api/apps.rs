@@ -82,12 +82,12 @@ async fn a_fault_reads_the_same_by_kubeconfig_and_signed_in(cluster: Arc<Cluster
     let mut told = Vec::new();
     for (words, codes, part) in [
         ("rollback -a faults", [1, 5], "nothing is deployed yet\n\nhint: run"),
-        ("info -a nobody", [1, 1], "there is no app"),
-        ("destroy --delete-data -a nobody", [1, 1], "there is no app"),
-        ("volumes create data --size much -a faults", [2, 2], "want a size"),
+        ("info -a nobody", [1, 1], "app \"nobody\" does not exist"),
+        ("destroy --delete-data -a nobody", [1, 1], "app \"nobody\" does not exist"),
+        ("volumes create data --size much -a faults", [2, 2], "expected a size"),
         ("volumes create data --size 1Gi --storage-class a/b -a faults", [2, 2], "storageClass"),
-        ("logs --process a/b -a faults", [2, 2], "want the name of a process type"),
-        ("logs --build 7 -a faults", [1, 1], "no build 7"),
+        ("logs --process a/b -a faults", [2, 2], "expected the name of a process type"),
+        ("logs --build 7 -a faults", [1, 1], "build 7 does not exist"),
         ("pg info db -a faults", [1, 1], "db"),
     ] {
         let both = async {
@@ -203,7 +203,7 @@ async fn calm_pages_name_what_an_app_would_lose_or_ignore(cluster: Arc<Cluster>)
 
     let pasted = json!({"dotenv": "REDIS_URL=canary-config-var"});
     let answer = console.admin.send("POST /api/projects/warned/secrets/import", pasted).await?;
-    mentions(text(&answer["warnings"][0]), &["Redis cache hides the config var REDIS_URL"])?;
+    mentions(text(&answer["warnings"][0]), &["Redis cache overrides the config var REDIS_URL"])?;
     project.reaches("Running").await?;
     let (hidden, unsaved) = ("REDIS_URL</code> has no effect", "The schedule copy runs without the volume");
     let change = format!("/changes/{}", text(&answer["handle"]));
@@ -241,7 +241,7 @@ async fn metrics_say_whether_they_are_off_or_down(cluster: Arc<Cluster>) -> Resu
     let (_project, _) = console.project(&cluster, "measured").await?;
     let refused = async |line: &str, why| console.admin.refused(line, Value::Null, why).await;
     for line in BOTH {
-        mentions(&refused(line, (409, "Refused")).await?, &["switched off"])?;
+        mentions(&refused(line, (409, "Refused")).await?, &["metrics are disabled"])?;
     }
     mentions(&refused("GET /api/projects/measured/metrics?range=2h", (400, "Invalid")).await?, &["15m"])?;
 
@@ -254,5 +254,5 @@ async fn metrics_say_whether_they_are_off_or_down(cluster: Arc<Cluster>) -> Resu
     endpoints.create(&Default::default(), &serde_json::from_value(none)?).await?;
     let down = futures::future::try_join_all(BOTH.map(|line| refused(line, (503, "Unavailable")))).await;
     services.delete("prometheus", &Default::default()).await?;
-    down?.iter().try_for_each(|said| mentions(said, &["there are no metrics now"]))
+    down?.iter().try_for_each(|said| mentions(said, &["metrics are unavailable"]))
 }

@@ -125,13 +125,16 @@ async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Resu
     let run = async |code: i32, words: &str| {
         terminal.exits(code, &format!("app {words} -a {NAME} --kubeconfig {kubeconfig}")).await
     };
-    mentions(&run(0, "connect").await?, &["trunk", &hook, "is not built: the commit's check \"test\" did not pass"])?;
+    mentions(&run(0, "connect").await?, &["trunk", &hook, "was not built: the commit's check \"test\" did not pass"])?;
     ensure!(project.list("Build", "").await?.len() == 1, "a commit was built that should not be");
     gitea("POST", &format!("statuses/{second}"), json!({"context": "test", "state": "success"})).await?;
     project.until("Build", "monorepo-b2", "/spec/revision", json!(second)).await?;
 
     let image = project.image("1").await?;
-    mentions(&run(0, &format!("deploy --image {image}")).await?, &["no longer deploy the app"])?;
+    mentions(
+        &run(0, &format!("deploy --image {image}")).await?,
+        &["automatic deploys of the connected branch are now paused"],
+    )?;
     ensure!(dana.get(PATH).await?["status"]["state"] == "Paused");
     mentions(&run(0, "info").await?, &["automatic deploys are paused"])?;
     mentions(&run(0, "connect --resume --no-wait").await?, &["Each push to trunk deploys"])?;
@@ -140,10 +143,10 @@ async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Resu
     let hooks = gitea("GET", "hooks", Value::Null).await?;
     ensure!(hooks.as_array().map(Vec::len) == Some(1) && hooks[0]["config"]["url"] == hook, "{hooks}");
 
-    mentions(&run(0, "rollback 1 --no-wait").await?, &["after a rollback, pushes no longer deploy"])?;
+    mentions(&run(0, "rollback 1 --no-wait").await?, &["a rollback pauses automatic deploys"])?;
     run(0, "disconnect").await?;
     ensure!(gitea("GET", "hooks", Value::Null).await? == json!([]), "the webhook is left");
-    mentions(&run(1, "disconnect").await?, &["connected to no repository"])?;
+    mentions(&run(1, "disconnect").await?, &["not connected to a repository"])?;
     gitea("POST", "branches", json!({"new_branch_name": "release/1.0"})).await?;
     let linked =
         run(0, &format!("connect {url} --forge forgejo --branch release/1.0 --stored-token --no-deploy")).await?;

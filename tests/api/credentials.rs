@@ -97,7 +97,7 @@ async fn credentials_open_a_private_repository_and_end_with_the_app(cluster: Arc
 
     mentions(
         &typing(&terminal, "canary-wrong", 5, &set(&first)).await?,
-        &["refuses this token", "nothing was stored"],
+        &["rejected this token", "nothing was stored"],
     )?;
     mentions(&typing(&terminal, "canary-wrong", 2, &set(&open)).await?, &["is public"])?;
     mentions(&typing(&terminal, token, 5, &set(&first.replace("first", "absent"))).await?, &["no such repository"])?;
@@ -141,12 +141,12 @@ async fn credentials_open_a_private_image(cluster: Arc<Cluster>) -> Result<()> {
 
     // Gitea gives bearer tokens, and the other one takes the password itself.
     for address in [gitea.url(), own.clone()] {
-        mentions(&dana.refused(&set, registry(&address, "canary-wrong"), REFUSED).await?, &["refuses this login"])?;
+        mentions(&dana.refused(&set, registry(&address, "canary-wrong"), REFUSED).await?, &["rejected this login"])?;
     }
     let absent = registry(&format!("http://{repository}:2"), PASSWORD);
     mentions(&dana.refused(&set, absent, REFUSED).await?, &["no such registry or image"])?;
     let open = registry(&project.platform.public.host(), "canary-wrong");
-    mentions(&dana.refused(&set, open, INVALID).await?, &["asks for no login"])?;
+    mentions(&dana.refused(&set, open, INVALID).await?, &["requires no login"])?;
     ensure!(dana.get(ALL).await? == json!({"credentials": []}));
 
     let deploy = json!({"image": format!("{repository}:1")});
@@ -187,7 +187,7 @@ async fn credentials_are_stored_and_removed_by_forms(cluster: Arc<Cluster>) -> R
 
     let form = browser.click(&browser.open(&format!("{app}/deploy?from=git")).await?, "credentials/set").await?;
     let form = browser.submit(&form, &[("address", url), ("token", "canary-wrong")]).await?;
-    ensure!(form.body.contains("refuses this token") && !form.body.contains("canary"), "{form}");
+    ensure!(form.body.contains("rejected this token") && !form.body.contains("canary"), "{form}");
     let deploy = browser.submit(&form, &[("address", url), ("token", keep(gitea.token()))]).await?.is(200)?;
     mentions(&deploy.body, &[&format!("There is a token for {}", gitea.host()), "connected.git"])?;
     mentions(&browser.submit(&deploy, &[("git", url)]).await?.is(200)?.body, &["What will happen"])?;

@@ -101,8 +101,8 @@ async fn the_advice_of_destroy_can_be_followed(console: &Console) -> Result<()> 
     ensure!(has_succeeded, "{printed}");
     let printed = terminal.exits(0, "app destroy -a kept-blog --confirm kept-blog").await?;
     let (ended, kept) = printed.split_once("Kept for the next app").with_context(|| printed.clone())?;
-    mentions(ended, &["log drains, with their headers: old", "www.kept-blog.test", "the consent to root"])?;
-    mentions(kept, &["config vars: KEY", "A platform-admin can make the app again", "You can delete what is kept"])?;
+    mentions(ended, &["log drains, with their headers: old", "www.kept-blog.test", "the permission to run as root"])?;
+    mentions(kept, &["config vars: KEY", "A platform-admin can create the app again", "You can delete the kept data"])?;
 
     let is_listed = async || mentions(&terminal.exits(0, "app list").await?, &["kept-blog", "cleo@example.org"]);
     eventually("the kept project is listed", is_listed).await?;
@@ -143,7 +143,10 @@ async fn an_app_without_a_record_comes_back_closed(console: &Console) -> Result<
     kubectl("-n app-kept-old delete app kept-old").await?;
     console.admin.refused(CREATE, json!({"name": "kept-old"}), REFUSED).await?;
     let made = console.admin.send(CREATE, json!({"name": "kept-old", "inherit": true})).await?;
-    ensure!(column(&made["inherited"]["ends"], "what") == ["log drains, with their headers", "the consent to root"]);
+    ensure!(
+        column(&made["inherited"]["ends"], "what")
+            == ["log drains, with their headers", "the permission to run as root"]
+    );
     has_no_drain_and_no_root("kept-old").await?;
     let access = console.admin.get("/api/projects/kept-old/access").await?;
     ensure!(access["access"] == "authenticated", "{access}");

@@ -54,7 +54,7 @@ async fn furnish(console: &Console, ana: &Client) -> Result<()> {
         console.admin.send("POST /api/projects?wait=true", json!({"name": name})).await?;
     }
     let (line, on) = (format!("PATCH {PARENT}/previews"), json!({"enabled": true}));
-    mentions(&ana.refused(&line, on.clone(), REFUSED).await?, &["connected to no repository"])?;
+    mentions(&ana.refused(&line, on.clone(), REFUSED).await?, &["not connected to a repository"])?;
     // Without a token nothing is asked of this forge.
     let spec = json!({"spec": {"connection": {"forge": ForgeKind::Gitea, "url": URL}}});
     kubectl(&format!("-n app-pv-shop patch app pv-shop --type=merge -p {spec}")).await?;
@@ -132,7 +132,7 @@ async fn only_an_admin_of_the_source_gives_its_data(console: &Console, ana: &Cli
     let (allow, sql) = (format!("PUT {DATA}/pv-shop"), json!({"scrub": "TRUNCATE canary_of_the_scrub"}));
     ana.refused(&allow, sql.clone(), FORBIDDEN).await?;
     console.turns(eve, DATA, 403, 200).await?;
-    mentions(&eve.refused(&allow, sql.clone(), FORBIDDEN).await?, &["no viewer in pv-shop"])?;
+    mentions(&eve.refused(&allow, sql.clone(), FORBIDDEN).await?, &["need the role viewer in pv-shop"])?;
     console.grant("eve", "viewer", "pv-shop").await?;
     console.turns(eve, PARENT, 403, 200).await?;
     let all = eve.send(&allow, sql).await?;
@@ -147,7 +147,7 @@ async fn only_an_admin_of_the_source_gives_its_data(console: &Console, ana: &Cli
 
     eve.send(&format!("DELETE {DATA}/pv-shop"), Value::Null).await?;
     let settings = ana.get(&format!("{PARENT}/previews")).await?;
-    mentions(&settings["dataProblem"].to_string(), &["may have no data of pv-staging"])?;
+    mentions(&settings["dataProblem"].to_string(), &["are not allowed to use the data of pv-staging"])?;
     ensure!(ana.send(&set, json!({"dataFrom": ""})).await?["dataFrom"].is_null(), "the source stays");
     Ok(())
 }
@@ -164,10 +164,10 @@ async fn the_verbs_work(console: &Console) -> Result<()> {
         (2, "on --ttl soon", "ttl"),
         (2, "on --max 1000", "max"),
         (0, "on --max 2 --ttl 48h", "up to 2 previews"),
-        (5, "on --data-from pv-staging", "may have no data"),
-        (0, "data", "No preview may begin"),
+        (5, "on --data-from pv-staging", "are not allowed to use the data"),
+        (0, "data", "No previews are allowed"),
         (2, "data allow pv-shop --scrub /dev/null", "has no statement"),
-        (2, "approve 9 --commit 0123456", "whole hash"),
+        (2, "approve 9 --commit 0123456", "full hash"),
         (5, &outdated, "nothing was approved"),
         (0, &approve, "is approved"),
         (0, "list --json", "\"approvedBy\":\"dana@example.org\""),

@@ -69,8 +69,8 @@ async fn by_the_api(console: &Console, staging: &Project, shop: &Project) -> Res
     let plan = eve.send(&get, Value::Null).await?;
     ensure!(plan["release"] == 3 && plan["liveRelease"] == 2 && plan["isCurrent"] == false, "{plan}");
     ensure!(column(&plan["commits"], "subject").first() == Some(&"Add a cart"), "{plan}");
-    ensure!(plan["processes"] == json!(["web gets another port", "worker is added"]), "{plan}");
-    ensure!(plan["warnings"] == json!(["staged has variables that promoted lacks: DEBUG"]), "{plan}");
+    ensure!(plan["processes"] == json!(["web gets a different port", "worker is added"]), "{plan}");
+    ensure!(plan["warnings"] == json!(["staged has variables that are missing in promoted: DEBUG"]), "{plan}");
     let stale = dana.refused(&post, json!({"from": "staged", "release": 2}), (409, "Refused")).await?;
     mentions(&stale, &["staged runs v3 now"])?;
 
@@ -105,7 +105,7 @@ async fn by_the_command_line(cluster: &Cluster, console: &Console, staging: &Pro
     mentions(&run(0, "promote").await?, &["nothing to promote"])?;
     shop.live(3).await?;
     mentions(&run(2, "promote --from promoted").await?, &["to itself"])?;
-    mentions(&run(1, "promote --from no-such-app").await?, &["there is no app \"no-such-app\""])?;
+    mentions(&run(1, "promote --from no-such-app").await?, &["app \"no-such-app\" does not exist"])?;
     run(0, "rollback").await?;
     let (before, back) = (shop.release_is(2, "Superseded").await?["spec"].take(), shop.live(4).await?["spec"].take());
     ensure!(back["image"] == before["image"] && back["processes"] == before["processes"], "{back}");

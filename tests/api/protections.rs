@@ -61,6 +61,6 @@ async fn by_the_command_line(cluster: &Cluster, project: &Project) -> Result<()>
     let printed = run(&format!("deploy --no-wait --file {file} --image {}", project.image("1").await?)).await?;
     mentions(&printed, &["warning: releases of guarded are no longer rehearsed"])?;
     has(project, "internal", Value::Null).await?;
-    mentions(&run("exposure external").await?, &["is external. Anybody may open it."])?;
+    mentions(&run("exposure external").await?, &["is external. Anybody can open it."])?;
     has(project, "external", Value::Null).await
 }

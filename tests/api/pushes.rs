@@ -169,7 +169,12 @@ async fn only_an_admins_push_opens_an_internal_app(cluster: Arc<Cluster>) -> Res
         developer.does(&format!("git -C app remote add {role} {url}")).await?;
     }
     let pushes = [
-        ("developer", "echo 'exposure: internal' >shpyrd.yaml", "Nobody outside the cluster", "internal"),
+        (
+            "developer",
+            "echo 'exposure: internal' >shpyrd.yaml",
+            "cannot be reached from outside the cluster",
+            "internal",
+        ),
         ("developer", "echo 'name: opening' >shpyrd.yaml", "Release v2 is live", "internal"),
         ("admin", "rm shpyrd.yaml", "Release v3 is live", "internal"),
         ("developer", "echo 'exposure: external' >shpyrd.yaml", "only an admin may make it external", "internal"),
@@ -202,8 +207,8 @@ async fn token(console: &Console, role: &str, project: &str) -> Result<String> {
 async fn refusals(developer: &Developer) -> Result<()> {
     developer.is_refused("push wrong main", &["remote: hint: use a token as the password"]).await?;
     developer.is_refused("push viewer main", &["needs at least the role developer"]).await?;
-    developer.is_refused("push absent main", &["there is no app \"absent\"", "app create absent"]).await?;
-    developer.is_refused("fetch shpyrd", &["only takes pushes"]).await?;
+    developer.is_refused("push absent main", &["app \"absent\" does not exist", "app create absent"]).await?;
+    developer.is_refused("fetch shpyrd", &["only accepts pushes"]).await?;
     let other = ["[remote rejected] main -> $(id)<b> (only main and master are deployed)", "BRANCH:main"];
     developer.is_refused("push shpyrd 'main:$(id)<b>'", &other).await?;
     developer.is_refused("push -o foldr=a shpyrd main", &["\"foldr=a\" is unknown", "-o folder=DIR"]).await?;
@@ -229,7 +234,7 @@ async fn deploys(developer: &Developer, first: &str) -> Result<()> {
     // The branch is still at the first commit, and any replica knows that.
     let mended = developer.commit("echo 3 >version").await?;
     let printed = developer.pushes("cd app; git tag -am a v3; git push --follow-tags replica main", 3, true).await?;
-    mentions(&printed, &[&format!("{first:.7}..{mended:.7}"), "tags are not kept", "Release v2 is live"])?;
+    mentions(&printed, &[&format!("{first:.7}..{mended:.7}"), "tags are not stored", "Release v2 is live"])?;
     let lengths = developer.stored(3, &mended).await?;
     ensure!(lengths.len() == 2 && lengths[1] < 10_000, "it has sent all again: {lengths:?}");
 

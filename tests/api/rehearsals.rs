@@ -70,11 +70,14 @@ async fn foretell(project: &Project, number: u32, release: u32, phase: &str) -> 
 
 async fn a_deploy_is_held(project: &Project) -> Result<()> {
     let printed = run(1, &foretell(project, 1, 3, "Held").await?).await?;
-    mentions(&printed, &["5,000  4.2s", "error: WaitingForAcceptance", "v2 still runs", "app rehearsals accept r1"])?;
+    mentions(
+        &printed,
+        &["5,000  4.2s", "error: WaitingForAcceptance", "v2 is still running", "app rehearsals accept r1"],
+    )?;
     ensure!(printed.matches("Rehearsal r1 of v3 is held.").count() == 1, "{printed}");
     ensure!(!printed.contains('\u{1b}') && !printed.contains("==> WaitingForAcceptance"), "{printed:?}");
     for (words, parts) in [
-        ("info", ["Running, last change held", "r1 of v3 is held", "accept r1"].as_slice()),
+        ("info", ["Running, last change on hold", "r1 of v3 is held", "accept r1"].as_slice()),
         ("releases", &["Pending (r1: Held)"]),
         ("releases 3", &["Rehearsal r1 of v3 is held.", "4.2s"]),
         ("rehearsals", &["r1", "Held", "v3"]),
@@ -117,7 +120,7 @@ async fn it_is_accepted(console: &Console, project: &Project) -> Result<()> {
 
 async fn other_verdicts_need_no_person(project: &Project, way: &str) -> Result<()> {
     let printed = run(1, &format!("{} {way}", foretell(project, 3, 5, "Failed").await?)).await?;
-    mentions(&printed, &["Rehearsal r3 of v5 has failed.", "error: RehearsalFailed", "v4 still runs"])?;
+    mentions(&printed, &["Rehearsal r3 of v5 has failed.", "error: RehearsalFailed", "v4 is still running"])?;
     mentions(&run(5, &format!("rehearsals accept r3 {way}")).await?, &["cannot be accepted"])?;
     let printed = run(0, &format!("{} {way}", foretell(project, 4, 6, "Passed").await?)).await?;
     mentions(&printed, &["Rehearsal r4 of v6 has passed.", "Starting v6"])

@@ -88,7 +88,10 @@ async fn a_build_fails_or_is_cancelled(project: &Project, cluster: &Cluster) -> 
 }
 
 async fn a_deploy_asks_or_declines(console: &Console, image: &str) -> Result<()> {
-    mentions(&run(1, &format!("deploy --rehearse --image {image}")).await?, &["RehearsalFailed", "v2 still runs"])?;
+    mentions(
+        &run(1, &format!("deploy --rehearse --image {image}")).await?,
+        &["RehearsalFailed", "v2 is still running"],
+    )?;
     mentions(&run(0, &format!("deploy --rehearse=false --image {image}")).await?, &["v4"])?;
     let trail = console.admin.get("/api/audit?action=deploy&outcome=ok").await?;
     mentions(&trail.to_string(), &["rehearse=true", "rehearse=false"])?;

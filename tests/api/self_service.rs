@@ -172,7 +172,7 @@ async fn a_quota_is_set_kept_and_reset(terminal: &Terminal) -> Result<()> {
     let hard = async || kubectl("-n app-held get resourcequota bko -o jsonpath={.spec.hard}").await;
     terminal.exits(0, "app create held").await?;
     mentions(&quota(0, "").await?, &["has no quota"])?;
-    mentions(&quota(0, "set pods=7 count/apps.shpyrd.io=3").await?, &["a quota of its own", "pods"])?;
+    mentions(&quota(0, "set pods=7 count/apps.shpyrd.io=3").await?, &["its own quota", "pods"])?;
     quota(0, &format!("set requests.memory=1Gi --kubeconfig {KUBECONFIG}")).await?;
     quota(0, "unset count/apps.shpyrd.io").await?;
     let limit = |resource, limit| json!({"resource": resource, "limit": limit, "used": "0"});
@@ -185,7 +185,7 @@ async fn a_quota_is_set_kept_and_reset(terminal: &Terminal) -> Result<()> {
     eventually("the use is counted", is_counted).await?;
 
     mentions(&quota(2, "set requests.memry=1Gi").await?, &["requests.memry"])?;
-    mentions(&quota(2, "set requests.memory=512m").await?, &["want an amount"])?;
+    mentions(&quota(2, "set requests.memory=512m").await?, &["expected an amount"])?;
     // As after a restore, which has the namespace and makes the rest anew.
     kubectl("-n app-held delete resourcequota bko").await?;
     terminal.exits(0, "app create held").await?;

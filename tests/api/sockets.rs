@@ -110,12 +110,12 @@ async fn no_pod_is_left(console: &Console) -> Result<()> {
 async fn wrong_starts_are_told(client: &Client) -> Result<()> {
     for (path, first, reason, words) in [
         ("run", json!("cancel"), "Invalid", "expected {\"start\""),
-        ("run", json!({"start": {}}), "Invalid", "command: want a program"),
+        ("run", json!({"start": {}}), "Invalid", "command: expected a program"),
         ("run", json!({"start": {"comand": ["ls"]}}), "Invalid", "unknown field `comand`"),
         ("run", json!({"start": {"command": ["a".repeat(140_000)]}}), "TooLarge", "131072 bytes"),
         ("shell", json!({"start": {"instance": "../../app-matrix/pods/web"}}), "Failed", "no instance"),
         ("resources/ObjectBucket/files/tunnel", json!({"start": {}}), "NotFound", "has no server"),
-        ("resources/Redis/cache/export", json!({"start": {}}), "NotFound", "only a Postgres"),
+        ("resources/Redis/cache/export", json!({"start": {}}), "NotFound", "only Postgres add-ons"),
     ] {
         let socket = Socket::open(client, &format!("/api/projects/sockets/{path}"), first).await?;
         socket.fails(reason, words).await.context(path)?;

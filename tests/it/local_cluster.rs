@@ -102,14 +102,14 @@ fn flags_and_values_reach_kind() {
 fn wrong_input_is_refused_before_a_cluster_is_made() {
     let kind = Kind::with_clusters("");
     for (flags, words) in [
-        ("--name=My_Cluster", "at most 49 of a-z and 0-9"),
+        ("--name=My_Cluster", "at most 49 characters from a-z and 0-9"),
         (&format!("--name={}", "a".repeat(50)), "at most 49"),
         ("--workers=17", "--workers"),
         ("--http-port=0", "--http-port"),
-        ("--http-port=443", "port 443 is that of HTTP"),
-        ("--http-port=8080 --https-port=80", "port 80 is that of HTTP"),
-        ("--domain=a,image=b", "want a domain"),
-        ("--domain=127.0.0.1", "want a domain"),
+        ("--http-port=443", "port 443 is already used for HTTP"),
+        ("--http-port=8080 --https-port=80", "port 80 is already used for HTTP"),
+        ("--domain=a,image=b", "expected a domain"),
+        ("--domain=127.0.0.1", "expected a domain"),
         ("--context=production", "choose the cluster with --name"),
         ("--set=edge.httpsPort=8443", "use --https-port"),
         ("--set=edge.replica=1", "edge.replicas"),
@@ -125,9 +125,19 @@ fn wrong_input_is_refused_before_a_cluster_is_made() {
 fn what_stops_kind_is_told_with_its_mend() {
     let [http, rootless] = ["--http-port 8080", "ip_unprivileged_port_start=80`"];
     for (verb, said, meaning, mend) in [
-        ("get", "Cannot connect to the Docker daemon at unix:///var/run/docker.sock.", "does not run", "start Docker"),
-        ("get", "failed to connect to the docker API at unix:///var/run/docker.sock", "does not run", "start Docker"),
-        ("get", "permission denied while trying to connect to the docker API", "may not use Docker", "group `docker`"),
+        (
+            "get",
+            "Cannot connect to the Docker daemon at unix:///var/run/docker.sock.",
+            "is not running",
+            "start Docker",
+        ),
+        ("get", "failed to connect to the docker API at unix:///var/run/docker.sock", "is not running", "start Docker"),
+        (
+            "get",
+            "permission denied while trying to connect to the docker API",
+            "does not have permission to use Docker",
+            "group `docker`",
+        ),
         ("create", "Bind for 127.0.0.1:80 failed: port is already allocated", "is in use", http),
         ("create", "Failed to bind port 80 (Address already in use)", "is in use", http),
         ("create", "rootlessport cannot expose privileged port 80", "below 1024", rootless),
@@ -176,7 +186,7 @@ fn only_a_cluster_whose_name_is_repeated_is_deleted() {
     kind.refuses("delete --context=kind-dev --confirm=bko", 2, &["choose the cluster with --name"]);
     let (out, err) = kind.run("delete --name=gone -o json", 0);
     assert_eq!(out, "{\"name\":\"gone\",\"deleted\":false}\n");
-    assert_eq!(err, "there is no cluster \"gone\"; kind has bko, dev\n");
+    assert_eq!(err, "cluster \"gone\" does not exist; kind has bko, dev\n");
     assert!(!kind.read("calls").contains("delete"));
 
     let (out, _) = kind.run("delete --name=dev --confirm=dev --kubeconfig=mine", 0);

@@ -49,7 +49,7 @@ pub struct Remote {
 fn endpoint(operation: &str) -> Outcome<&'static Endpoint> {
     static ALL: LazyLock<Vec<Endpoint>> = LazyLock::new(routes::endpoints);
     let found = ALL.iter().find(|endpoint| endpoint.route.id == operation);
-    found.ok_or_else(|| failed(format!("apps has no operation \"{operation}\"")))
+    found.ok_or_else(|| failed(format!("the API has no operation \"{operation}\"")))
 }
 
 impl Connection {

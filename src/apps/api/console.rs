@@ -159,7 +159,7 @@ impl Console {
         let apps = self.apps().await?;
         let databases = data.databases.filled("databases").await?.all();
         let volumes = data.volumes.filled("volumes").await?.all();
-        let stores = data.stores.filled("key-value stores").await?.all();
+        let stores = data.stores.filled("Redis add-ons").await?.all();
         let buckets = data.buckets.filled("buckets").await?.all();
         Ok(Objects { apps, databases, volumes, stores, buckets })
     }

@@ -75,7 +75,10 @@ impl Feed {
     fn run(&self, work: impl Future<Output = Outcome> + Send + 'static) -> AbortOnDropHandle<()> {
         let feed = self.clone();
         AbortOnDropHandle::new(tokio::spawn(async move {
-            let ended = AssertUnwindSafe(work).catch_unwind().await.unwrap_or_else(|_| Err(failed("it has panicked")));
+            let ended = AssertUnwindSafe(work)
+                .catch_unwind()
+                .await
+                .unwrap_or_else(|_| Err(failed("internal error: the operation panicked")));
             feed.push(ended.map_or_else(|failure| Item::Problem(problem(failure)), |()| Item::End {}));
         }))
     }

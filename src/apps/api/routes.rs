@@ -117,7 +117,7 @@ fn number(call: &Call, name: &str) -> Outcome<u32> {
         "rehearsal" => text.strip_prefix('r'),
         _ => None,
     };
-    digits.unwrap_or(text).parse().map_err(|_| crate::ops::usage(format!("{name}: want a number, such as 3")))
+    digits.unwrap_or(text).parse().map_err(|_| crate::ops::usage(format!("{name}: expected a number, such as 3")))
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::ops::Outcome;
 
 #[derive(Args)]
 pub(super) struct AccessArgs {
-    /// Who may open the app [default: only show it]
+    /// Who can open the app [default: show the current setting]
     #[arg(value_parser = PossibleValuesParser::new(["public", "authenticated", "identified"]).try_map(|name| name.parse::<Access>()))]
     mode: Option<Access>,
     /// Do not wait for the controller
@@ -26,13 +26,13 @@ pub(super) async fn run(cli: &Cli, args: AccessArgs) -> Outcome {
         None => app.access().await?,
     };
     let effect = match access {
-        Access::Public => "Anybody may open it.",
-        Access::Authenticated => "Only those who sign in and have a role in it may open it.",
-        Access::Identified => "Anybody may open it, and it is told who has signed in.",
+        Access::Public => "Anybody can open the app.",
+        Access::Authenticated => "Only people who sign in and have a role in the app can open it.",
+        Access::Identified => "Anybody can open the app, and it receives the identity of visitors who are signed in.",
     };
     let mut text = format!("Access to {} is {}. {effect}", app.name(), access.as_str());
     if args.mode.is_some() {
-        text = format!("{text} {} Until then, the earlier access holds.", edge_follows(args.no_wait));
+        text = format!("{text} {} Until then, the previous access setting applies.", edge_follows(args.no_wait));
     }
     cli.show(&json!({"app": app.name(), "access": access}), &text)
 }

@@ -32,63 +32,63 @@ use crate::ops::{Order, Outcome, failed, instant, usage};
 
 #[derive(Subcommand)]
 pub(super) enum SharedVerb {
-    /// List them
+    /// List the app's add-ons of this kind
     List,
-    /// Show its state, its settings and the names of its variables
+    /// Show an add-on's state, settings and variable names
     Info {
-        /// Its name
+        /// The add-on's name
         name: String,
     },
-    /// Delete one that is not attached. Its data is kept
+    /// Delete an add-on that is not attached, and keep its data
     Delete {
-        /// Its name
+        /// The add-on's name
         name: String,
-        /// Delete its data too
+        /// Delete the add-on's data too
         #[arg(long)]
         delete_data: bool,
-        /// Its name again, instead of being asked for it before data is deleted
+        /// Confirm the deletion of data by repeating the add-on's name, instead of at a prompt
         #[arg(long, value_name = "NAME")]
         confirm: Option<String>,
         #[command(flatten)]
         wait: WaitArgs,
     },
-    /// Let one whose restore has failed begin without its data, so that its app starts
+    /// Start an add-on empty after its restore failed, so that the app can start
     AcceptEmpty(AcceptArgs),
 }
 
 #[derive(Args)]
 pub(super) struct WaitArgs {
-    /// Return once the request is written
+    /// Return as soon as the request is submitted
     #[arg(long)]
     pub(super) no_wait: bool,
-    /// How long to wait. The time in which a backup or a restore runs does not count
+    /// How long to wait, not counting the time that a backup or a restore is running
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = at_most_an_hour)]
     pub(super) timeout: Duration,
 }
 
 #[derive(Args)]
 struct ServerArgs {
-    /// Its name
+    /// The add-on's name
     name: String,
-    /// A size of the catalog, or `default`
+    /// A size from the catalog, or `default`
     #[arg(long)]
     size: Option<String>,
 }
 
 #[derive(Args)]
 pub(super) struct ClientArgs {
-    /// Its name
+    /// The add-on's name
     name: String,
-    /// Arguments of the client
+    /// Arguments to pass to the client
     #[arg(value_name = "ARGS", last = true)]
     arguments: Vec<String>,
 }
 
 #[derive(Args)]
 pub(super) struct BindingArgs {
-    /// A database, a key-value store or a bucket of the project
+    /// The name of a database, Redis or bucket in the project
     name: String,
-    /// postgres, redis or bucket, if several have that name
+    /// postgres, redis or bucket, if several add-ons have that name
     #[arg(long)]
     kind: Option<AddonKind>,
     #[command(flatten)]
@@ -141,7 +141,7 @@ impl WaitArgs {
     async fn update(&self, cli: &Cli, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome {
         if wanted.is_empty() {
             let hint = format!("see `bko-install app {} update --help`", kind.verb());
-            return Err(usage("no setting is named").hint(hint));
+            return Err(usage("no setting was specified").hint(hint));
         }
         let app = &cli.open().await?;
         let awaits_size = wanted.spec.contains_key("size") && !self.no_wait;
@@ -174,8 +174,8 @@ fn older_store(name: &str, old: &RedisSpec, new: &RedisSpec) -> Option<String> {
     let (from, to) = (version(old).parse::<u32>().ok()?, version(new).parse::<u32>().ok()?);
     (old.persistent && to < from).then(|| {
         format!(
-            "version {to} may not read what {from} has stored. The store is then Crashing and keeps its file, until \
-             `bko-install app redis update {name} --version {from}`"
+            "version {to} may be unable to read data stored by {from}. In that case Redis is Crashing and keeps \
+                 its data file until you run `bko-install app redis update {name} --version {from}`"
         )
     })
 }
@@ -208,7 +208,7 @@ impl BindingArgs {
     pub(super) async fn detach(self, cli: &Cli) -> Outcome {
         let app = &cli.open().await?;
         let kind = kind_of(app, &self.name, self.kind, "is attached", |one| one.attached).await?;
-        let said = format!("Detached {kind} {}. It runs on, and keeps its data", self.name);
+        let said = format!("Detached {kind} {}. The add-on keeps running, and keeps its data", self.name);
         self.submit(cli, app, Order::Detach(kind, self.name.clone()), said).await
     }
 
@@ -232,13 +232,15 @@ pub(super) async fn kind_of(
     match Vec::from_iter(app.addons().await?.iter().filter(|one| one.name == name && fits(one)))[..] {
         [only] => Ok(only.kind),
         [] if that == "exists" => Err(failed(format!("no add-on \"{name}\" {that}")).hint(missing_hint(name))),
-        [] => Err(failed(format!("no add-on \"{name}\" {that}")).hint("`bko-install app info` lists them")),
+        [] => Err(failed(format!("no add-on \"{name}\" {that}")).hint("list the add-ons with `bko-install app info`")),
         _ => Err(usage(format!("several add-ons are named \"{name}\"")).hint("pass --kind")),
     }
 }
 
 fn missing_hint(name: &str) -> String {
-    format!("`bko-install app info` lists them, and `bko-install app pg create {name}` makes a database")
+    format!(
+        "list the add-ons with `bko-install app info`, or create a database with `bko-install app pg create {name}`"
+    )
 }
 
 /// `-V` for a verb whose `--version` is the add-on's version.
@@ -262,7 +264,7 @@ mod tests {
             older_store("queue", &old, &RedisSpec { version: to.map(Into::into), ..old.clone() })
         };
         assert!(warning(true, "9", Some("8")).unwrap().ends_with("`bko-install app redis update queue --version 9`"));
-        assert!(warning(true, "10", None).unwrap().starts_with("version 8 may not read what 10 has stored"));
+        assert!(warning(true, "10", None).unwrap().starts_with("version 8 may be unable to read data stored by 10"));
         for (persistent, from, to) in [(false, "9", "8"), (true, "9", "10"), (true, "9", "9")] {
             assert_eq!(warning(persistent, from, Some(to)), None);
         }

@@ -10,15 +10,15 @@ use clap::Subcommand;
 pub(super) enum Agent {
     /// Copy this executable into a folder
     Install(bko_apps_builder::InstallArgs),
-    /// Carry out one build
+    /// Run one build
     Build(bko_apps_builder::BuildArgs),
     /// Wait until the add-ons of a run accept a connection
     Await(bko_apps_builder::AwaitArgs),
-    /// Carry out one step of a database's backup or restore
+    /// Run one step of a database's backup or restore
     Dump(bko_apps_dumps::Args),
-    /// Carry out one step of the backup or restore of a volume, a bucket or a key-value store
+    /// Run one step of the backup or restore of a volume, a bucket or a Redis add-on
     Restic(bko_apps_dumps::ResticArgs),
-    /// Carry out one step of a rehearsal
+    /// Run one step of a rehearsal
     Rehearse(bko_apps_dumps::RehearseArgs),
     /// Serve the registry, its tokens and the sources
     Registry(bko_apps_registry::RegistryArgs),

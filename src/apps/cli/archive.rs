@@ -44,7 +44,8 @@ struct Sink {
 
 impl Write for Sink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let full = || io::Error::other("the archive is larger than 512 MiB; leave out what the build does not need");
+        let full =
+            || io::Error::other("the archive is larger than 512 MiB; exclude files that the build does not need");
         self.room = self.room.checked_sub(bytes.len() as u64).ok_or_else(full)?;
         self.hash.update(bytes);
         self.file.write_all(bytes).map(|()| bytes.len())
@@ -92,7 +93,7 @@ fn within(room: u64, tree: &Tree, say: &dyn Fn(&str)) -> anyhow::Result<Archive>
     let Sink { mut file, hash, room: left } = told.out.finish()?;
     if !pointers.is_empty() {
         let what = if pointers.len() == 1 { "is a Git LFS pointer" } else { "are Git LFS pointers" };
-        let mend = "for the content, run `git lfs install` and `git lfs pull`, and deploy again";
+        let mend = "to deploy the actual content, run `git lfs install` and `git lfs pull`, and deploy again";
         say(&format!("warning: {} {what}; {mend}", some(&pointers)));
     }
     file.rewind()?;
@@ -124,7 +125,7 @@ fn append(tar: &mut tar::Builder<impl Write>, tree: &Tree, path: &Path, entry: &
                 tar.append_data(&mut header, path, start.as_slice().chain(&mut content))?;
                 match content.limit() {
                     0 => Ok(bytes < 1024 && start == POINTER),
-                    _ => Err(io::Error::other("it has changed while it was read")),
+                    _ => Err(io::Error::other("the file changed while it was being read")),
                 }
             });
         }

@@ -21,21 +21,21 @@ pub(super) use self::notify::health as notifications;
 
 #[derive(Subcommand)]
 pub(super) enum Verb {
-    /// Make a cluster on this machine with kind, and install apps in it; safe to run again
+    /// Create a local cluster with kind, and install the app platform in it; safe to run again
     Create(Box<create::CreateArgs>),
-    /// Delete a cluster of kind, with all that is in it
+    /// Delete a kind cluster and everything in it
     Delete(delete::DeleteArgs),
-    /// Print the authority that signs the certificates of apps, and say how to trust it
+    /// Print the certificate authority that signs the certificates of apps, and how to trust it
     Ca(ca::CaArgs),
-    /// List what only you may delete or rebuild: backups of deleted data, unused data and old builds
+    /// List what needs manual cleanup: backups of deleted data, unused data and old builds
     Housekeeping(Box<housekeeping::HousekeepingArgs>),
-    /// Say who hears of failed deploys, backups, certificates and add-ons, and of filling disks
+    /// Manage notifications for failed deploys, backups, certificates and add-ons, and for low disk space
     #[command(subcommand)]
     Notify(notify::Verb),
-    /// Decide about data that a restored archive did not know
+    /// Recover data that is newer than the restored cluster backup
     #[command(subcommand)]
     Recover(recover::Verb),
-    /// Show what uses the disks and the memory, by project and by kind, and how to free it
+    /// Show disk and memory usage by project and by kind, and how to free up space
     Usage(usage::UsageArgs),
 }
 

@@ -26,7 +26,7 @@ enum ConfigVerb {
     List,
     /// Set config vars, in one release
     Set {
-        /// The variables
+        /// The variables to set
         #[arg(value_name = "NAME=VALUE", required_unless_present = "from_file")]
         pairs: Vec<String>,
         /// A .env file, or - for standard input
@@ -37,7 +37,7 @@ enum ConfigVerb {
     },
     /// Remove config vars, in one release
     Unset {
-        /// Their names
+        /// The names of the variables to remove
         #[arg(value_name = "NAME", required = true)]
         names: Vec<String>,
         #[command(flatten)]
@@ -47,7 +47,7 @@ enum ConfigVerb {
 
 #[derive(Args)]
 struct WriteArgs {
-    /// Write only if the config vars still have the version that `config list --json` printed
+    /// Apply the change only if the config vars are still at the version that `config list --json` printed
     #[arg(long, value_name = "VERSION")]
     if_match: Option<String>,
     #[command(flatten)]
@@ -60,7 +60,7 @@ pub(super) async fn run(cli: &Cli, args: ConfigArgs) -> Outcome {
         ConfigVerb::Set { pairs, from_file, write } => (assignments(cli, &pairs, from_file)?, write),
         ConfigVerb::Unset { names, write } => (removals(names)?, write),
     };
-    let subject = config::subject(&changes).unwrap_or_else(|| "warning: the file sets no variable".into());
+    let subject = config::subject(&changes).unwrap_or_else(|| "warning: the file does not set any variables".into());
     let order = Order::Config { changes, if_match: args.if_match };
     args.change.submit(cli, &cli.open().await?, order, instant(), Some(&subject)).await
 }
@@ -77,14 +77,15 @@ pub(super) fn assignments(cli: &Cli, pairs: &[String], from_file: Option<PathBuf
 
 pub(super) fn removals(names: Vec<String>) -> Outcome<Changes> {
     if names.iter().any(|name| name.contains('=')) {
-        return Err(usage("want names without values"));
+        return Err(usage("expected names without values"));
     }
     Ok(names.into_iter().map(|name| (name, None)).collect())
 }
 
 /// After a stray space, an argument is a part of a value, so the error repeats nothing of it.
 fn assignment(pair: &str) -> Result<(&str, &str), String> {
-    let wrong = || "want NAME=VALUE, with a name of letters, digits and _, and no digit first".to_owned();
+    let wrong =
+        || "expected NAME=VALUE, with a name of letters, digits and _ that does not start with a digit".to_owned();
     // Base64 ends so.
     let (name, value) = pair.split_once('=').filter(|(_, value)| *value != "=").ok_or_else(wrong)?;
     validate::variable(name).map_err(|why| if validate::RESERVED.contains(&name) { why } else { wrong() })?;
@@ -108,7 +109,7 @@ async fn list(cli: &Cli) -> Outcome {
         return cli.show(&json, &format!("version {version}\n{}", names.join("\n")));
     }
     if names.is_empty() {
-        cli.say("No config var is set");
+        cli.say("No config vars are set");
         return Ok(());
     }
     cli.show(&json, &names.join("\n"))

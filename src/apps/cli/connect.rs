@@ -13,36 +13,36 @@ use crate::ops::{Outcome, failed, instant, usage};
 
 #[derive(Args)]
 pub(super) struct ConnectArgs {
-    /// The repository. Its token is asked for or read from standard input [default: show the connection]
+    /// The repository's URL. Its token is read from a prompt or from standard input [default: show the connection]
     url: Option<String>,
-    /// What a server of your own runs: github, gitlab, gitea or forgejo
+    /// The kind of a self-hosted Git server: github, gitlab, gitea or forgejo
     #[arg(long, value_name = "KIND", requires = "url")]
     forge: Option<ForgeKind>,
-    /// The branch whose pushes deploy [default: the repository's default branch]
+    /// The branch to deploy at each push [default: the repository's default branch]
     #[arg(long, value_name = "NAME", requires = "url")]
     branch: Option<String>,
     /// The app's folder in a monorepo
     #[arg(long, value_name = "DIR", requires = "url")]
     path: Option<String>,
-    /// Build only a push that changes such a path; `!` leaves paths out [default: the folder that is built]
+    /// Build only pushes that change a matching path; `!` excludes paths [default: the folder that is built]
     #[arg(long, value_name = "PATTERN", requires = "url")]
     watch: Vec<String>,
     /// Build a pushed commit only once all its checks have passed
     #[arg(long, requires = "url")]
     wait_for_checks: bool,
-    /// Wait for this check, and for none that is not named
+    /// Wait only for the checks named with this flag
     #[arg(long, value_name = "NAME", requires = "url")]
     check: Vec<String>,
     /// Give each pull request a preview
     #[arg(long, requires = "url")]
     previews: bool,
-    /// Deploy the branch neither now nor at a push
+    /// Do not deploy the branch, either now or at a push
     #[arg(long, requires = "url")]
     no_deploy: bool,
-    /// Use the token that the project has for that host
+    /// Use the token that the project already has for that host
     #[arg(long, requires = "url")]
     stored_token: bool,
-    /// Deploy the connected branch, and each push again, after another deploy or a rollback
+    /// Deploy the connected branch, and resume automatic deploys after a manual deploy or a rollback paused them
     #[arg(long, conflicts_with = "url")]
     resume: bool,
     #[command(flatten)]
@@ -83,7 +83,7 @@ pub(super) async fn connect(cli: &Cli, args: ConnectArgs) -> Outcome {
         if let Some(Connection { url, branch: Some(branch), .. }) = &view.connection {
             cli.say(&format!("Connected {url}. Each push to {branch} deploys {}.", app.name()));
         }
-        submitted.ok_or_else(|| failed("the repository is connected, but its branch is not deployed"))
+        submitted.ok_or_else(|| failed("the repository is connected, but its branch was not deployed"))
     };
     args.change.carry_out(cli, &app, Box::pin(submit), instant(), None).await
 }
@@ -94,7 +94,7 @@ async fn write(app: &Backend, asked: &NewConnection) -> Outcome<Connected> {
 
 /// The same connection, with the stored token.
 fn again(app: &str, view: ConnectionView) -> Outcome<NewConnection> {
-    let none = || usage(format!("{app} is connected to no repository")).hint("run `bko-install app connect URL`");
+    let none = || usage(format!("{app} is not connected to a repository")).hint("run `bko-install app connect URL`");
     let Connection { forge, url, branch, path, watch, wait_for_checks, checks } = view.connection.ok_or_else(none)?;
     let forge = Some(forge);
     Ok(NewConnection { url, forge, branch, path, watch, wait_for_checks, checks, ..NewConnection::default() })
@@ -103,13 +103,13 @@ fn again(app: &str, view: ConnectionView) -> Outcome<NewConnection> {
 pub(super) async fn disconnect(cli: &Cli) -> Outcome {
     let app = cli.open().await?;
     let view: ConnectionView = app.reported(app.call("disconnect", &[])?.slow()).await?;
-    let token = "The token stays until `bko-install app credentials remove`.";
-    cli.print(&view, &format!("Disconnected {}, which runs on as it is. {token}", app.name()))
+    let token = "The token is kept until you run `bko-install app credentials remove`.";
+    cli.print(&view, &format!("Disconnected {}, which keeps running. {token}", app.name()))
 }
 
 fn describe(app: &str, view: &ConnectionView) -> String {
     let Some(Connection { forge, url, branch, path, watch, wait_for_checks, checks }) = &view.connection else {
-        return format!("{app} is connected to no repository. Connect one with `bko-install app connect URL`.");
+        return format!("{app} is not connected to a repository. Connect one with `bko-install app connect URL`.");
     };
     let webhook = match (&view.webhook, &view.notified_at) {
         (None, _) => "none, so the branch is polled".into(),

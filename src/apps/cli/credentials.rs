@@ -13,21 +13,21 @@ use crate::ops::{Outcome, usage};
 pub(super) enum CredentialVerb {
     /// List the hosts that have a credential
     List,
-    /// Try a token, which is asked for or read from standard input, and store it for its host
+    /// Verify a token and store it for its host. The token is read from a prompt or from standard input
     Set {
-        /// What it opens
+        /// What the credential is for
         kind: Kind,
-        /// The URL of a private repository; or a registry such as ghcr.io, or an image there
+        /// The URL of a private repository, a registry such as ghcr.io, or an image in that registry
         address: String,
-        /// Whose token it is; a registry needs it [default for git: x-access-token]
+        /// The username for the token; required for a registry [default for git: x-access-token]
         #[arg(long, value_name = "NAME")]
         username: Option<String>,
     },
     /// Remove the credential for a host
     Remove {
-        /// What it opens
+        /// What the credential is for
         kind: Kind,
-        /// The host, as the list shows it
+        /// The host, as shown by `app credentials list`
         host: String,
     },
 }
@@ -58,7 +58,7 @@ pub(super) async fn run(cli: &Cli, verb: CredentialVerb) -> Outcome {
             cli.print(&all, rows.trim_end())
         }
         CredentialVerb::Set { kind: Kind::Registry, username: None, .. } => {
-            Err(usage("a registry needs --username").hint("give the one that `docker login` takes"))
+            Err(usage("a registry needs --username").hint("pass the username that you use for `docker login`"))
         }
         CredentialVerb::Set { kind, address, username } => {
             let app = cli.open().await?;
@@ -69,7 +69,7 @@ pub(super) async fn run(cli: &Cli, verb: CredentialVerb) -> Outcome {
                 Kind::Git => "repositories",
                 Kind::Registry => "images",
             };
-            let said = format!("{} takes the token. {} uses it for all {what} there.", stored.host, app.name());
+            let said = format!("{} accepted the token. {} uses it for all {what} there.", stored.host, app.name());
             cli.print(&stored, &said)
         }
         CredentialVerb::Remove { kind, host } => {

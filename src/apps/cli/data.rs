@@ -22,14 +22,14 @@ use crate::ops::{BackupSettings, Outcome, failed, refused};
 
 #[derive(Subcommand)]
 pub(super) enum DataVerb {
-    /// List its backups
+    /// List the backups
     Backups {
-        /// Its name. It may have been deleted since
+        /// The name of the volume or add-on. It may have been deleted since
         name: String,
     },
-    /// Back it up now, and wait until the backup is proved
+    /// Take a backup now, and wait until it is verified
     Backup {
-        /// Its name
+        /// The name of the volume or add-on
         name: String,
         #[command(flatten)]
         wait: WaitArgs,
@@ -38,18 +38,18 @@ pub(super) enum DataVerb {
 
 #[derive(Args)]
 pub(super) struct RestoreArgs {
-    /// The one that was backed up. It may have been deleted since
+    /// The volume or add-on that was backed up. It may have been deleted since
     name: String,
-    /// The name of the new one
+    /// The name of the new volume or add-on
     #[arg(long = "as", value_name = "NEW")]
     new: String,
-    /// Take the newest proved backup that is not later, such as 2026-03-01T14:30:00Z or "2 days ago"
+    /// Restore the newest verified backup up to this time, such as 2026-03-01T14:30:00Z or "2 days ago"
     #[arg(long, value_name = "TIME", conflicts_with = "backup")]
     to: Option<String>,
-    /// Take this one [default: the newest proved one]
+    /// The backup to restore [default: the newest verified backup]
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
-    /// The new one's disk, unless it is a bucket [default: as the old one's]
+    /// The size of the new disk; not for buckets [default: same as the original]
     #[arg(long, value_name = "SIZE")]
     storage: Option<String>,
     #[command(flatten)]
@@ -58,35 +58,35 @@ pub(super) struct RestoreArgs {
 
 #[derive(Args)]
 pub(super) struct FetchArgs {
-    /// Its name
+    /// The name of the volume or add-on
     name: String,
-    /// A path from the top of the volume, or the key of an object. A folder comes as a tar file
+    /// A path relative to the root of the volume, or the key of an object. A folder is downloaded as a tar file
     path: String,
-    /// Where it goes; - for standard output. A file is replaced only by a whole one
+    /// The file to write, or - for standard output. An existing file is replaced only when the download is complete
     file: PathBuf,
-    /// Take it from this backup [default: the newest proved one]
+    /// The backup to download from [default: the newest verified backup]
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
 }
 
 #[derive(Args)]
 pub(super) struct AcceptArgs {
-    /// Its name
+    /// The name of the volume or add-on
     name: String,
-    /// Its name again, instead of being asked
+    /// Confirm by repeating the name, instead of at a prompt
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
 }
 
 #[derive(Args)]
 pub(super) struct BackupFlags {
-    /// Back it up only on request
+    /// Turn off scheduled backups, and back up only on request
     #[arg(long)]
     no_backups: bool,
-    /// Take that back
+    /// Turn scheduled backups back on
     #[arg(long, conflicts_with = "no_backups")]
     backups: bool,
-    /// When it is backed up, in UTC [default: "0 2 * * *"]
+    /// The backup schedule, as a cron expression in UTC [default: "0 2 * * *"]
     #[arg(long, value_name = "CRON")]
     schedule: Option<String>,
     /// How long backups are kept, in h, d or w [default: 14d]
@@ -145,7 +145,7 @@ async fn back_up(cli: &Cli, kind: DataKind, name: &str, wait: &WaitArgs) -> Outc
 /// Prints a finished backup of `name`, or fails if it was not verified.
 pub(super) fn show_finished(cli: &Cli, name: &str, backup: DatabaseBackup) -> Outcome {
     if backup.phase != "Proved" {
-        let how = if backup.phase == "Unproved" { "is unproved" } else { "has failed" };
+        let how = if backup.phase == "Unproved" { "could not be verified" } else { "has failed" };
         return Err(failed(format!("the backup of {name} {how}: {}", backup.message.unwrap_or_default())));
     }
     cli.print(&backup, &shown::backups(std::slice::from_ref(&backup)))
@@ -178,7 +178,7 @@ impl RestoreArgs {
             }
         };
         let origin = data.restored.as_deref().unwrap_or_default();
-        cli.print(&data, &format!("Made {kind} {new}: {origin}.\nTo move the app to it, {switch}."))
+        cli.print(&data, &format!("Created {kind} {new}: {origin}.\nTo switch the app to it, {switch}."))
     }
 }
 
@@ -198,18 +198,20 @@ impl AcceptArgs {
     pub(super) async fn run(self, cli: &Cli, kind: DataKind) -> Outcome {
         let (Self { name, confirm }, app) = (self, cli.open().await?);
         let question = format!(
-            "The app will start without the data of {kind} {name}. A volume or a bucket loses all that was written to \
-             it since its restore began. Go on?"
+            "The app will start without the data of {kind} {name}. A volume or a bucket loses everything that \
+                 was written to it since its restore began. Continue?"
         );
         let is_confirmed = match confirm {
             Some(confirm) => confirm == name,
             None => terminal::can_ask() && terminal::agrees(&question)?,
         };
         if !is_confirmed {
-            return Err(refused("empty storage needs a confirmation").hint(format!("pass --confirm {name}")));
+            return Err(
+                refused("starting with empty storage needs a confirmation").hint(format!("pass --confirm {name}"))
+            );
         }
         app.call("acceptEmpty", &[kind.name(), &name])?.send::<IgnoredAny>().await?;
-        let text = format!("{kind} {name} is no longer filled from a backup, and the app starts without its data.");
+        let text = format!("The restore of {kind} {name} was abandoned, and the app starts without that data.");
         cli.show(&json!({"kind": kind.name(), "name": name}), &text)
     }
 }

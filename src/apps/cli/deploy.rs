@@ -26,8 +26,8 @@ use context::Context;
 pub(super) struct DeployArgs {
     #[command(flatten)]
     source: SourceArgs,
-    /// Try the release on copies of the app's databases first, or with =false skip that once [default: as
-    /// rehearsal.enabled says]
+    /// Test the release on copies of the app's databases first; =false skips the rehearsal once [default: the setting
+    /// rehearsal.enabled]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     rehearse: Option<bool>,
     /// Build without the cache this once, on freshly pulled base images
@@ -42,31 +42,31 @@ pub(super) struct SourceArgs {
     /// The folder with the source and shpyrd.yaml. Its last commit is deployed
     #[arg(value_name = "DIR", default_value = ".")]
     folder: PathBuf,
-    /// Take the settings from this file, as it is on the disk, instead of shpyrd.yaml
+    /// Read the settings from this file on disk, instead of shpyrd.yaml
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Deploy the files as they are, without those that .gitignore names
+    /// Deploy the working tree, including uncommitted changes, without the files that .gitignore excludes
     #[arg(long, conflicts_with_all = ["image", "git"])]
     working_tree: bool,
-    /// Run this image, and build nothing
+    /// Deploy this prebuilt image, without a build
     #[arg(long, value_name = "REF", conflicts_with = "git")]
     image: Option<String>,
     /// Build this Git repository
     #[arg(long, value_name = "URL")]
     git: Option<String>,
-    /// Its branch, tag or commit [default: HEAD]
+    /// The repository's branch, tag or commit [default: HEAD]
     #[arg(long, value_name = "R", requires = "git")]
     revision: Option<String>,
-    /// A Secret in the app's namespace whose key `token` opens it
+    /// A Secret in the app's namespace whose key `token` gives access to the repository
     #[arg(long, value_name = "NAME", requires = "git")]
     git_secret: Option<String>,
-    /// Take the settings from the repository's shpyrd.yaml, although this folder has one
+    /// Use the settings in the repository's shpyrd.yaml, even if this folder has its own
     #[arg(long, requires = "git", conflicts_with = "file")]
     settings_from_source: bool,
-    /// Keep the app's settings, whatever the repository's shpyrd.yaml says now or later
+    /// Keep the app's settings, and ignore the repository's shpyrd.yaml now and in later commits
     #[arg(long, requires = "git", conflicts_with_all = ["file", "settings_from_source"])]
     keep_settings: bool,
-    /// Let it give the variables of another add-on to this one, instead of being asked
+    /// Confirm that this add-on replaces another one that provides the same variables, instead of at a prompt
     #[arg(long, value_name = "ADDON")]
     switch_to: Vec<String>,
 }
@@ -119,8 +119,8 @@ pub(super) async fn prepare(
     if let Some(File { place, name: Some(name), .. }) = &file
         && name != app.name()
     {
-        let effect = if is_dry { "is tried on" } else { "replaces the settings of" };
-        cli.say(&format!("warning: {place} is that of \"{name}\", and {effect} \"{}\"", app.name()));
+        let effect = if is_dry { "is rehearsed on" } else { "replaces the settings of" };
+        cli.say(&format!("warning: {place} belongs to \"{name}\", but {effect} \"{}\"", app.name()));
     } else if !is_dry && file.as_ref().is_some_and(|file| file.create && file.name.is_some()) {
         super::lifecycle::create_if_missing(cli, &app).await?;
     }
@@ -128,9 +128,9 @@ pub(super) async fn prepare(
     let settings_from_source = args.git.is_some() && follows_file(args, file.as_ref(), context.as_ref());
     if args.git.is_some() && !is_dry {
         cli.say(match (settings_from_source, &file) {
-            (true, None) => "The settings come from the repository's shpyrd.yaml, also those of each new commit",
-            (true, Some(_)) => "Each new commit brings the settings of its own shpyrd.yaml",
-            (false, _) => "New commits leave the app's settings as they are",
+            (true, None) => "The settings come from the repository's shpyrd.yaml, now and at each new commit",
+            (true, Some(_)) => "Each new commit applies the settings in its own shpyrd.yaml",
+            (false, _) => "New commits do not change the app's settings",
         });
     }
     let mut deploy = Deploy {
@@ -150,7 +150,7 @@ pub(super) async fn prepare(
     if uploads {
         // What would be refused is not packed.
         let checked = app.check(&deploy).await.map_err(advise)?;
-        context.iter().for_each(|context| cli.say(&format!("The source is all of {}", context.folder.display())));
+        context.iter().for_each(|context| cli.say(&format!("The source includes all of {}", context.folder.display())));
         let tree = committed.filter(|_| context.is_none()).map_or_else(|| Tree::of(top, commit.as_ref()), Ok)?;
         let sha256 = upload(cli, &app, &checked, tree).await?;
         deploy.author = commit.as_ref().filter(|_| checked.accepts_author).map(|commit| commit.author.clone());
@@ -190,8 +190,8 @@ fn settings(cli: &Cli, args: &SourceArgs, committed: Option<&Tree>) -> Outcome<O
     match &file {
         Some(file) => cli.say(&format!("Using the settings of {}", file.place)),
         None if args.git.is_some() => {}
-        None if committed.is_some() => cli.say("No shpyrd.yaml is committed, so the app's settings stay as they are"),
-        None => cli.say("There is no shpyrd.yaml, so the app's settings stay as they are"),
+        None if committed.is_some() => cli.say("No shpyrd.yaml is committed, so the app's settings are unchanged"),
+        None => cli.say("There is no shpyrd.yaml, so the app's settings are unchanged"),
     }
     // Of a repository, the build says it.
     if file.is_none() && args.git.is_none() {
@@ -245,7 +245,7 @@ async fn upload(cli: &Cli, app: &Backend, checked: &Checked, mut tree: Tree) -> 
     let count = |files: usize| format!("{files} file{}", if files == 1 { "" } else { "s" });
     cli.say(&match tree.files() {
         kept if kept == all => format!("Packing {}", count(kept)),
-        kept => format!("Packing {}; .dockerignore leaves out {}", count(kept), all - kept),
+        kept => format!("Packing {}; .dockerignore excludes {}", count(kept), all - kept),
     });
     let archive = archive::pack(&tree, &|line| cli.say(line))?;
     drop(tree);

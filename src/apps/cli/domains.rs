@@ -17,13 +17,13 @@ use crate::ops::{Outcome, usage};
 
 #[derive(Subcommand)]
 pub(super) enum DomainVerb {
-    /// List hosts, with what DNS answers and the state of their certificates
+    /// List hosts, with their DNS results and the state of their certificates
     List,
     /// Add hosts, or change their certificate, and print the DNS records to create
     Add(AddArgs),
     /// Remove hosts
     Remove {
-        /// Such as www.example.com
+        /// Host names, such as www.example.com
         #[arg(value_name = "HOST", required = true)]
         hosts: Vec<String>,
         /// Do not wait for the controller
@@ -34,26 +34,26 @@ pub(super) enum DomainVerb {
 
 #[derive(Args)]
 pub(super) struct AddArgs {
-    /// Such as www.example.com
+    /// Host names, such as www.example.com
     #[arg(value_name = "HOST", required = true)]
     hosts: Vec<String>,
-    /// Who signs their certificates [default: the installation's issuer]
+    /// The issuer of the hosts' certificates [default: the installation's issuer]
     #[arg(long, conflicts_with_all = ["certificate", "key", "secret"])]
     #[arg(value_parser = PossibleValuesParser::new(["platform", "acme", "cert-manager"]).try_map(issuer))]
     issuer: Option<Issuer>,
     /// Your own certificate in PEM, followed by its intermediates. It replaces an earlier one
     #[arg(long, value_name = "FILE")]
     certificate: Option<PathBuf>,
-    /// Its key in PEM, without a password [default: the one in the file of --certificate]
+    /// The certificate's key in PEM, without a password [default: the key in the file of --certificate]
     #[arg(long, value_name = "FILE", requires = "certificate")]
     key: Option<PathBuf>,
     /// A Secret in the app's namespace with tls.crt and tls.key
     #[arg(long, value_name = "NAME", conflicts_with_all = ["certificate", "key"])]
     secret: Option<String>,
-    /// Wait until they are served with a certificate
+    /// Wait until the hosts are served with a certificate
     #[arg(long)]
     wait: bool,
-    /// How long --wait waits
+    /// The timeout for --wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = at_most_an_hour, requires = "wait")]
     timeout: Duration,
     /// Do not wait for the controller
@@ -63,7 +63,7 @@ pub(super) struct AddArgs {
 
 #[derive(Args)]
 pub(super) struct MaintenanceArgs {
-    /// Whether the app's hosts answer 503 with a page
+    /// Whether the app's hosts respond with 503 and a maintenance page
     #[arg(value_parser = ["on", "off"])]
     state: String,
     /// Do not wait for the controller
@@ -82,7 +82,7 @@ pub(super) async fn run(cli: &Cli, verb: DomainVerb) -> Outcome {
         DomainVerb::Remove { hosts, no_wait } => {
             let app = &cli.open().await?;
             let removed = app.remove_domains(&hosts, !no_wait).await?;
-            let text = format!("Removed {}. Delete the DNS records that lead here.", removed.join(", "));
+            let text = format!("Removed {}. Delete the DNS records that point here.", removed.join(", "));
             cli.show(&json!({"app": app.name(), "removed": removed}), &text)
         }
     }
@@ -109,7 +109,7 @@ async fn add(cli: &Cli, args: AddArgs) -> Outcome {
 }
 
 fn read(flag: &str, path: &Path) -> Outcome<Vec<u8>> {
-    let hint = "name a file in PEM, which has -----BEGIN";
+    let hint = "specify a PEM file, which contains -----BEGIN";
     let unreadable = |error| usage(format!("{flag}: cannot read {}: {error}", path.display())).hint(hint);
     file::text_at(path).map(String::into_bytes).map_err(unreadable)
 }
@@ -118,9 +118,9 @@ pub(super) async fn maintenance(cli: &Cli, args: MaintenanceArgs) -> Outcome {
     let (app, is_on) = (&cli.open().await?, args.state == "on");
     app.maintenance(is_on, !args.no_wait).await?;
     let effect = if is_on {
-        "Its hosts will answer 503 with a page, and its instances run on."
+        "The app's hosts will respond with 503 and a maintenance page, and its instances keep running."
     } else {
-        "Its hosts will lead to it."
+        "The app's hosts will serve the app."
     };
     let text = format!("Maintenance of {} is {}. {effect} {}", app.name(), args.state, edge_follows(args.no_wait));
     cli.show(&json!({"app": app.name(), "maintenance": is_on}), &text)
@@ -129,9 +129,9 @@ pub(super) async fn maintenance(cli: &Cli, args: MaintenanceArgs) -> Outcome {
 /// When a change of the route takes effect. Traefik reads the Ingress by itself, after the controller has written it.
 pub(super) fn edge_follows(no_wait: bool) -> &'static str {
     if no_wait {
-        "The edge follows about a second after the controller has seen this."
+        "The change takes effect about a second after the controller has seen it."
     } else {
-        "The edge follows within about a second."
+        "The change takes effect within about a second."
     }
 }
 
@@ -163,13 +163,13 @@ fn text(hosts: &[DomainStatus]) -> String {
 /// What is to be said about a host beyond its row.
 fn advice(host: &DomainStatus) -> Option<String> {
     let mut lines = Vec::from_iter(host.message.clone());
-    lines.extend(host.answer.as_ref().map(|answer| format!("DNS answers: {answer}")));
+    lines.extend(host.answer.as_ref().map(|answer| format!("DNS result: {answer}")));
     if host.dns != DnsState::Ok && !host.records.is_empty() {
         let rows = host.records.iter().map(|record| [record.r#type.clone(), record.name.clone(), record.value.clone()]);
         lines.push("Create these DNS records:".into());
         lines.extend(table::plain(["TYPE", "NAME", "VALUE"], rows).lines().map(|line| format!("  {line}")));
     } else if let Some(target) = host.target.as_ref().filter(|_| host.dns == DnsState::Unknown) {
-        lines.push(format!("DNS must lead it to {target}, such as by a CNAME record."));
+        lines.push(format!("Point the host to {target} in DNS, for example with a CNAME record."));
     }
     (!lines.is_empty()).then(|| format!("{}\n  {}", host.host, lines.join("\n  ")))
 }
@@ -187,7 +187,7 @@ mod tests {
         .unwrap();
         let words = |host: &DomainStatus| Vec::from_iter(text(std::slice::from_ref(host)).split_whitespace()).join(" ");
         let want = "HOST SERVED DNS CERTIFICATE EXPIRES SOURCE a.test no wrong - - - a.test it leads elsewhere \
-                    DNS answers: A 192.0.2.1 Create these DNS records: TYPE NAME VALUE CNAME a.test shop.apps.test";
+                    DNS result: A 192.0.2.1 Create these DNS records: TYPE NAME VALUE CNAME a.test shop.apps.test";
         assert_eq!(words(&host), want);
         assert_eq!([&describe(&host)["served"], &describe(&host)["dns"]], [&json!(false), &json!("wrong")]);
         host.dns = DnsState::Ok;

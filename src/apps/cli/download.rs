@@ -18,8 +18,8 @@ const STANDARD_OUTPUT: &str = "-";
 /// Refuses standard output where that is no pipe or file of its own. `example` is the name of a file for the hint.
 pub(super) fn refuse_terminal(cli: &Cli, file: &Path, what: &str, example: &str) -> Outcome {
     if file == Path::new(STANDARD_OUTPUT) && (cli.json || std::io::stdout().is_terminal()) {
-        let failure = usage(format!("{what} goes neither to a terminal nor beside JSON"));
-        return Err(failure.hint(format!("name a file, such as {example}")));
+        let failure = usage(format!("{what} cannot be written to a terminal or combined with JSON output"));
+        return Err(failure.hint(format!("specify a file, such as {example}")));
     }
     Ok(())
 }

@@ -14,12 +14,12 @@ use crate::ops::drains::{Drain, NewDrain, SWITCH_ON};
 use crate::ops::{Event, Outcome, usage};
 
 /// No sender can tell that a receiver of syslog misreads it.
-const FRAMING: &str = "Note: each message begins with its length. A receiver that splits at line breaks loses them \
-    without a sign, and needs --format syslog-lines. Check that the first lines arrive.";
+const FRAMING: &str = "Note: each message is prefixed with its length. A receiver that splits at line breaks drops such messages \
+     silently, and needs --format syslog-lines. Check that the first lines arrive.";
 
 #[derive(Subcommand)]
 pub(super) enum DrainVerb {
-    /// List drains, with what they have sent
+    /// List drains, with their delivery statistics
     List,
     /// Send the app's logs to a receiver from now on
     Add(AddArgs),
@@ -34,19 +34,19 @@ pub(super) enum DrainVerb {
 pub(super) struct AddArgs {
     /// https://HOST/PATH, syslog://HOST:PORT, syslog+tls://HOST:PORT, or http:// in an allowed network; - reads it from standard input
     url: String,
-    /// Its name [default: the host, with hyphens]
+    /// The drain's name [default: the host, with hyphens]
     #[arg(long)]
     name: Option<String>,
-    /// What the receiver gets [default: json for HTTP, else syslog]
+    /// The format of the messages [default: json for HTTP, else syslog]
     #[arg(long, value_parser = Format::ALL.map(Format::name))]
     format: Option<String>,
     /// An HTTP header, or Structured-Data for syslog; may be repeated
     #[arg(long = "header", value_name = "NAME: VALUE")]
     headers: Vec<String>,
-    /// A file with one such header a line, for those that are secret; - is standard input
+    /// A file with one header per line, for secret headers; - is standard input
     #[arg(long, value_name = "FILE")]
     headers_file: Option<PathBuf>,
-    /// Only the logs of these process types, with commas [default: all]
+    /// Send only the logs of these process types, separated by commas [default: all]
     #[arg(long, value_name = "TYPES", value_delimiter = ',')]
     processes: Vec<String>,
     /// Do not wait for the forwarder
@@ -93,12 +93,12 @@ impl AddArgs {
     fn drain(self) -> Outcome<NewDrain> {
         let Self { url, name, format, headers, headers_file, processes, .. } = self;
         if url == "-" && headers_file.as_deref() == Some(Path::new("-")) {
-            return Err(usage("standard input can give the URL or the headers, but not both"));
+            return Err(usage("standard input can provide the URL or the headers, but not both"));
         }
         let url = if url == "-" { read(Path::new("-"))?.trim().into() } else { url };
         let text = headers_file.as_deref().map(read).transpose()?.unwrap_or_default();
         if headers_file.is_some() && text.trim().is_empty() {
-            return Err(usage("--headers-file has no header").hint("write one a line, as NAME: VALUE"));
+            return Err(usage("--headers-file contains no headers").hint("write one header per line, as NAME: VALUE"));
         }
         let lines = headers.iter().map(String::as_str).chain(text.lines().filter(|line| !line.trim().is_empty()));
         Ok(NewDrain { url, name, format, headers: pairs(lines).map_err(usage)?, processes })
@@ -114,7 +114,7 @@ fn read(path: &Path) -> Outcome<String> {
 fn pairs<'a>(lines: impl Iterator<Item = &'a str>) -> Result<BTreeMap<String, String>, String> {
     let mut all = BTreeMap::new();
     for (line, at) in lines.zip(1..) {
-        let wrong = || format!("header {at}: want NAME: VALUE, and each name once");
+        let wrong = || format!("header {at}: expected NAME: VALUE, with each name used only once");
         let (name, value) = line.split_once(':').filter(|(_, value)| !value.trim().is_empty()).ok_or_else(wrong)?;
         if all.insert(name.trim().into(), value.trim().into()).is_some() {
             return Err(wrong());
@@ -134,7 +134,7 @@ fn unknown_types<'a>(wanted: &[String], live: impl Iterator<Item = &'a String>) 
     let known = BTreeSet::from_iter(live.map(String::as_str).chain([RELEASE, "run"]));
     let unknown = Vec::from_iter(wanted.iter().map(String::as_str).filter(|name| !known.contains(name))).join(", ");
     let known = Vec::from_iter(known).join(", ");
-    let why = format!("the app has no process type {unknown}, so nothing of that is sent; it has {known}");
+    let why = format!("the app has no process type {unknown}, so no logs are sent for it; the app has {known}");
     (!unknown.is_empty()).then_some(Event::Warning(why))
 }
 
@@ -199,7 +199,7 @@ mod tests {
         for second in ["canary", "canary: ", "A: canary"] {
             assert_eq!(
                 pairs(["A: b", second].into_iter()).unwrap_err(),
-                "header 2: want NAME: VALUE, and each name once"
+                "header 2: expected NAME: VALUE, with each name used only once"
             );
         }
     }

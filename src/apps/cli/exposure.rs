@@ -15,7 +15,7 @@ enum Mode {
 
 #[derive(Args)]
 pub(super) struct ExposureArgs {
-    /// Whether the app gets a route from outside the cluster [default: only show it]
+    /// Whether the app can be reached from outside the cluster [default: show the current setting]
     mode: Option<Mode>,
     /// Do not wait for the controller
     #[arg(long, requires = "mode")]
@@ -30,9 +30,9 @@ pub(super) async fn run(cli: &Cli, args: ExposureArgs) -> Outcome {
         None => app.exposure().await?,
     };
     let state = match (exposure, app.access().await?) {
-        (Exposure::Internal, _) => "internal. Nobody outside the cluster may open it.",
-        (Exposure::External, Access::Authenticated) => "external. People who sign in and have a role may open it.",
-        (Exposure::External, _) => "external. Anybody may open it.",
+        (Exposure::Internal, _) => "internal. The app cannot be reached from outside the cluster.",
+        (Exposure::External, Access::Authenticated) => "external. People who sign in and have a role can open it.",
+        (Exposure::External, _) => "external. Anybody can open it.",
     };
     cli.show(&json!({"app": app.name(), "exposure": exposure}), &format!("The exposure of {} is {state}", app.name()))
 }

@@ -25,7 +25,7 @@ pub(super) fn text_at(path: &Path) -> io::Result<String> {
 pub(super) fn bytes(from: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if from.take(LONGEST + 1).read_to_end(&mut bytes)? as u64 > LONGEST {
-        return Err(io::Error::other("it has more than 1 MiB"));
+        return Err(io::Error::other("the file is larger than 1 MiB"));
     }
     Ok(bytes)
 }
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn a_file_has_a_limit() {
-        assert_eq!(text(io::repeat(b'#')).unwrap_err().to_string(), "it has more than 1 MiB");
+        assert_eq!(text(io::repeat(b'#')).unwrap_err().to_string(), "the file is larger than 1 MiB");
     }
 
     #[test]

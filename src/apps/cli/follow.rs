@@ -29,7 +29,7 @@ pub(super) struct ChangeArgs {
     /// A note for the release
     #[arg(long, short, value_name = "NOTE")]
     message: Option<String>,
-    /// Return once the request is written
+    /// Return as soon as the request is submitted
     #[arg(long)]
     no_wait: bool,
 }
@@ -103,7 +103,7 @@ async fn follow(app: &Backend, submitted: &Submitted, stop: impl Future<Output =
         // Following comes first, since it gives the advice.
         biased;
         report = app.follow(submitted, &mut advice) => report,
-        () = stop => Err(interrupted("goes on in the cluster").hint(advice)),
+        () = stop => Err(interrupted("continues in the cluster").hint(advice)),
     }
 }
 
@@ -124,7 +124,7 @@ async fn unless_stopped<T>(write: impl Future<Output = Outcome<T>>, stop: impl F
     };
     tokio::select! {
         written = write => written,
-        () = late => Err(interrupted("may have been written").hint("see `bko-install app info`")),
+        () = late => Err(interrupted("may have been submitted").hint("see `bko-install app info`")),
     }
 }
 
@@ -143,8 +143,8 @@ fn end(cli: &Cli, Report { info, problem, log_tail, .. }: Report, mut json: Valu
         (Some(live), Some(target)) if live != target => {
             format!("v{live} is still the live release, but the processes are at v{target}.")
         }
-        (Some(_), _) if info.status.processes.is_empty() => "No release runs.".into(),
-        (Some(live), _) => format!("Release v{live} still runs."),
+        (Some(_), _) if info.status.processes.is_empty() => "No release is running.".into(),
+        (Some(live), _) => format!("Release v{live} is still running."),
         (None, _) => "No release is live.".into(),
     });
     if cli.json {
@@ -166,7 +166,7 @@ pub(super) async fn cancel(cli: &Cli, no_wait: bool) -> Outcome {
     let names = [("build ", build), ("release v", release), ("rehearsal r", rehearsal)];
     let names = names.map(|(what, number)| number.map(|number| format!("{what}{number}")));
     match Vec::from_iter(names.into_iter().flatten()).join(" and ").as_str() {
-        "" => cli.show(&json, "Nothing to cancel: no build and no release is under way."),
+        "" => cli.show(&json, "Nothing to cancel: no build or release is in progress."),
         _ if no_wait => requested(cli, app, &json),
         what => cli.show(&json, &format!("Cancelled {what}.")),
     }

@@ -19,8 +19,8 @@ async fn check_controller(call: Outcome<Operation>) -> bool {
     let Ok(call) = call else { return false };
     let Ok(ControllerState { stale_since: Some(since) }) = call.send().await else { return false };
     report::complain(&format!(
-        "warning: this status is stale, because the controller has not run for {}. `bko-install app ps` shows what \
-         runs now, and `bko-install cluster check` looks for the cause.",
+        "warning: this status is stale, because the controller has not run for {}. `bko-install app ps` shows \
+             what is running now, and `bko-install cluster check` looks for the cause.",
         age(Some(&since))
     ));
     true

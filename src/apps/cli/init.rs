@@ -16,7 +16,7 @@ const PATH: &str = file::NAMES[0];
 
 #[derive(Args)]
 pub(super) struct InitArgs {
-    /// The app's name [default: that in the file that is read, or the folder's]
+    /// The app's name [default: the name in the imported file, or the folder's name]
     name: Option<String>,
     /// Read this app.json, heroku.yml, fly.toml, render.yaml or Compose file. Give it twice for two that belong together
     #[arg(long, value_name = "FILE")]
@@ -24,14 +24,14 @@ pub(super) struct InitArgs {
     /// Which service of a Compose file or a render.yaml is the app
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
-    /// Read no file of another platform
+    /// Do not import another platform's files
     #[arg(long, conflicts_with_all = ["from", "service"])]
     blank: bool,
 }
 
 pub(super) fn run(cli: &Cli, args: InitArgs) -> Outcome {
     if let Some(found) = file::NAMES.iter().find(|name| file::is_ours(Path::new(name))) {
-        return Err(refused(format!("{found} exists already")).hint("edit it, or delete it first"));
+        return Err(refused(format!("{found} already exists")).hint("edit it, or delete it first"));
     }
     let here = std::env::current_dir()?;
     let folder = here.file_name().unwrap_or_default().to_string_lossy().to_lowercase().replace(['_', '.', ' '], "-");
@@ -44,7 +44,7 @@ pub(super) fn run(cli: &Cli, args: InitArgs) -> Outcome {
         Request { from: &from, service: args.service.as_deref(), name: name.as_deref(), default_name: &folder };
     let load = |path: &str| file::on_disk(Path::new(path));
     let imported = if args.blank { Ok(None) } else { import::import(&request, &load) };
-    let hint = "mend that, choose another file with --from FILE, or read none with --blank";
+    let hint = "fix the file, choose another one with --from FILE, or skip the import with --blank";
     match imported.map_err(|why| usage(why).hint(hint))? {
         Some(imported) => {
             write(&imported.name, &imported.text)?;

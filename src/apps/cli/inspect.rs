@@ -38,7 +38,7 @@ pub(super) fn newest_commit(status: &ConnectionStatus) -> Option<String> {
     match (status.head.as_deref().filter(|_| status.state != HeadState::Unknown), &status.message) {
         (None, message) => message.clone(),
         (head, None) => Some(short(head)),
-        (head, Some(message)) => Some(format!("{} is not built: {message}", short(head))),
+        (head, Some(message)) => Some(format!("{} was not built: {message}", short(head))),
     }
 }
 
@@ -73,13 +73,13 @@ fn state(status: &AppStatus) -> String {
     let (phase, processes) = (status.phase.unwrap_or_default(), || status.processes.values());
     let serves = processes().any(|one| one.ready > 0) && processes().all(|one| one.reason.is_none());
     if ready(&status.conditions).0 == WAITING_FOR_ACCEPTANCE && status.live_release.is_some() && serves {
-        return "Running, last change held".into();
+        return "Running, last change on hold".into();
     }
     if phase == AppPhase::Failed && status.live_release.is_some() && serves {
         return "Running, last change failed".into();
     }
     if ready(&status.conditions).0 == STOPPED_FOR_DISK {
-        return "Failed, stopped for a full disk".into();
+        return "Failed, stopped because the disk is full".into();
     }
     if condition::is_true(&status.conditions, DRILL) {
         return format!("{phase:?}, restore drill");
@@ -125,7 +125,7 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         ("Processes", has_instances.then(|| format!("{} ready", ready_counts(&status.processes)))),
         ("Schedules", (!schedules.is_empty()).then_some(schedules)),
         ("Hosts", (!troubles.is_empty()).then_some(troubles)),
-        ("Visitors", info.maintenance.then(|| "see the maintenance page, until `app maintenance off`".into())),
+        ("Visitors", info.maintenance.then(|| "see the maintenance page until you run `app maintenance off`".into())),
         ("URL", status.url.clone()),
     ]);
     (json, text)
@@ -180,7 +180,7 @@ pub(super) async fn info(cli: &Cli) -> Outcome {
     json["warnings"] = json!(warnings);
     json["addons"] = json!(addons);
     if let Some(rehearsal) = latest_rehearsal(app, &info.status).await {
-        let report = format!("`bko-install app rehearsals r{}` has its report", rehearsal.spec.number);
+        let report = format!("see the report with `bko-install app rehearsals r{}`", rehearsal.spec.number);
         text += &format!("\nRehearsal  {}; {report}", verdict(&rehearsal));
         json["rehearsal"] = rehearsal_json(&rehearsal);
     }
@@ -252,7 +252,7 @@ fn build_row(build: &Build) -> [String; 7] {
     let took = status.started_at.zip(status.ended_at).map(|(from, to)| to.0.duration_since(from.0).as_secs());
     [
         build.spec.number.to_string(),
-        format!("{:?}{}", build.phase(), if is_rehearsal_build(build) { ", to rehearse" } else { "" }),
+        format!("{:?}{}", build.phase(), if is_rehearsal_build(build) { ", for a rehearsal" } else { "" }),
         short(build.spec.revision.as_deref()),
         format!("{}/{}", status.cached_steps, status.total_steps),
         cell(took.map(|seconds| format!("{seconds}s"))),

@@ -13,7 +13,7 @@ pub(super) async fn list(cli: &Cli) -> Outcome {
     let json = kept.iter().map(|it| {
         json!({"app": it.name, "namespace": it.namespace, "destroyedAt": it.destroyed_at, "destroyedBy": it.destroyed_by})
     });
-    cli.show(&json.collect(), &if kept.is_empty() { "No project is kept.".into() } else { listing(&kept) })
+    cli.show(&json.collect(), &if kept.is_empty() { "There are no kept projects.".into() } else { listing(&kept) })
 }
 
 /// The table, and what the caller can do with its first project.
@@ -32,8 +32,8 @@ pub(super) fn advice(name: &str, kept: &[KeptProject]) -> String {
     let who = |may: bool| if may { "You can" } else { "A platform-admin can" };
     let flag = if holds(|it| it.may_create && !it.needs_inherit) { "" } else { " --inherit" };
     format!(
-        "{} make the app again, with what is kept: `bko-install app create {name}{flag}`\n\
-         {} delete what is kept: `bko-install app destroy -a {name} --delete-data`",
+        "{} create the app again with the kept data: `bko-install app create {name}{flag}`\n{} delete the kept \
+             data: `bko-install app destroy -a {name} --delete-data`",
         who(holds(|it| it.may_create)),
         who(holds(|it| it.may_delete)),
     )

@@ -16,7 +16,7 @@ use crate::ops::{Outcome, refused};
 
 #[derive(Args)]
 pub(super) struct DestroyArgs {
-    /// The app's name again, instead of being asked for it
+    /// Confirm by repeating the app's name, instead of at a prompt
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
     /// Delete the namespace too, with all volumes, add-ons and config vars
@@ -32,8 +32,8 @@ pub(super) async fn create(cli: &Cli, name: Option<String>, no_wait: bool, inher
     let mut json =
         json!({"app": app.name(), "namespace": app.namespace(), "created": is_new, "repository": repository});
     if let Some(inherited) = inherited {
-        text += &section("It inherits from the destroyed app of this name", &inherited.stays);
-        text += &section("Removed, since they end with that app", &inherited.ends);
+        text += &section("Inherited from the destroyed app with this name", &inherited.stays);
+        text += &section("Removed, because they belonged to the destroyed app", &inherited.ends);
         json["inherited"] = json!(inherited);
     }
     cli.show(&json, &text)
@@ -41,10 +41,13 @@ pub(super) async fn create(cli: &Cli, name: Option<String>, no_wait: bool, inher
 
 fn creation(app: &Backend, Created { is_new, repository, is_external, .. }: &Created) -> String {
     let name = app.name();
-    let text = if *is_new { format!("Created app {name}") } else { format!("App {name} exists already") };
+    let text = if *is_new { format!("Created app {name}") } else { format!("App {name} already exists") };
     let mut text = format!("{text} in namespace {}.", app.namespace());
     if *is_external {
-        text += &format!("\nIts images go to {repository}. Create that repository, unless the first push does.");
+        text += &format!(
+            "\nThe app's images are pushed to {repository}. Create that repository, unless your registry creates it \
+             at the first push."
+        );
     }
     text
 }
@@ -58,7 +61,9 @@ pub(super) async fn create_if_missing(cli: &Cli, app: &Backend) -> Outcome {
     }
     if app.kept().await.is_ok() {
         let failure = refused(format!("app {} was destroyed, and its data is kept", app.name()));
-        return Err(failure.hint(format!("make it again, with that data: `bko-install app create {}`", app.name())));
+        return Err(
+            failure.hint(format!("create the app again with that data: `bko-install app create {}`", app.name()))
+        );
     }
     match app.create(true).await {
         Ok(created) => cli.say(&creation(app, &created)),
@@ -83,7 +88,7 @@ pub(super) async fn destroy(cli: &Cli, args: DestroyArgs) -> Outcome {
         format!("Destroyed app {name}. Namespace {space} is being deleted, with its volumes, add-ons and config vars.")
     } else {
         json["remains"] = json!({"stays": stays, "ends": ends});
-        let parts = section("Ended with it", &ends) + &section("Kept for the next app of this name", &stays);
+        let parts = section("Removed with the app", &ends) + &section("Kept for the next app with this name", &stays);
         let advice = advice(name, app.kept().await.ok().as_slice());
         format!("Destroyed app {name}. Its data is kept in namespace {space}.{parts}\n{advice}")
     };
@@ -108,11 +113,12 @@ pub(super) async fn allow_root(cli: &Cli, revoke: bool) -> Outcome {
     let (name, space, level) = (app.name(), app.namespace(), root::level(!revoke));
     let next = match app.allow_root(!revoke).await? {
         Some(Effect::RootCannotStart) => {
-            "\nIts instances that run as root go on, but no new one can start. Deploy an image that needs no root."
+            "\nInstances that run as root keep running, but new ones cannot start. Deploy an image that does \
+                 not need root."
                 .into()
         }
         Some(Effect::DeployResumes) => {
-            format!("\nThe deploy that waited goes on; `bko-install app info -a {name}` shows it.")
+            format!("\nThe waiting deploy now continues; see `bko-install app info -a {name}`.")
         }
         Some(Effect::NeedsRelease) => {
             format!("\nRoot gets its capabilities with the next release: `bko-install app redeploy -a {name}`.")

@@ -15,7 +15,7 @@ const WIDTH: usize = 30;
 pub(super) struct MetricsArgs {
     #[command(flatten)]
     query: MetricsQuery,
-    /// Show the capacity of the cluster's nodes instead. It needs an administrator
+    /// Show the capacity of the cluster's nodes instead. Requires an administrator
     #[arg(long, conflicts_with_all = ["range", "by", "mode"])]
     cluster: bool,
 }
@@ -27,7 +27,10 @@ pub(super) async fn run(cli: &Cli, args: MetricsArgs) -> Outcome {
     }
     let metrics = cli.open().await?.metrics(args.query).await?;
     if metrics.usage.is_empty() {
-        cli.say("No instance was measured. If one has run for a minute, Prometheus cannot read its kubelet: see prometheus.kubeletInsecureTls.");
+        cli.say(
+            "No instance has metrics yet. If one has been running for a minute, Prometheus cannot read its kubelet: \
+             see prometheus.kubeletInsecureTls.",
+        );
     }
     cli.print(&metrics, &of_app(&metrics))
 }

@@ -15,10 +15,10 @@ use crate::ops::one_off::Input;
 
 #[derive(Args)]
 pub(super) struct RunArgs {
-    /// Give the command no standard input and no terminal
+    /// Run the command without standard input or a terminal
     #[arg(long)]
     no_input: bool,
-    /// Give the command standard input, but no terminal
+    /// Run the command with standard input, but without a terminal
     #[arg(long)]
     no_tty: bool,
     #[command(flatten)]

@@ -17,7 +17,8 @@ const PORT: u16 = 8080;
 
 #[derive(Args)]
 pub(super) struct OpenArgs {
-    /// Serve the app at this port of 127.0.0.1 until Ctrl-C, also with a route or without a terminal. 0 is any free one
+    /// Forward this port of 127.0.0.1 to the app until Ctrl-C, even if the app has a route or there is no terminal. 0
+    /// picks a free port
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
 }
@@ -26,7 +27,7 @@ pub(super) async fn run(cli: &Cli, args: OpenArgs) -> Outcome {
     let app = &cli.open().await?;
     let status = app.info().await?.status;
     if !status.processes.contains_key(WEB) {
-        return Err(failed("the app runs no process `web`").hint("see `bko-install app info`"));
+        return Err(failed("the app has no running `web` process").hint("see `bko-install app info`"));
     }
     match status.url.filter(|url| is_routed(url) && args.port.is_none()) {
         Some(url) => {
@@ -40,7 +41,10 @@ pub(super) async fn run(cli: &Cli, args: OpenArgs) -> Outcome {
         None => {
             let service = project::workload(app.name(), WEB);
             let line = format!("kubectl -n {} port-forward service/{service} 8080:80", app.namespace());
-            cli.say("No route leads to the app from outside. `--port 8080` serves it at that port, as does this:");
+            cli.say(
+                "The app has no route from outside the cluster. Forward a local port to it with `--port 8080`, or \
+                 with this command:",
+            );
             cli.show(&json!({"url": null, "portForward": line}), &line)
         }
     }
@@ -69,7 +73,7 @@ fn show(cli: &Cli, url: &str) -> Outcome {
 async fn forward(cli: &Cli, app: &Backend, port: Option<u16>) -> Outcome {
     let call = || app.call("connectToApp", &[]);
     let listener = tunnel::listen(cli, call()?, port, PORT).await?;
-    cli.say("The app is served at this address of your machine until you press Ctrl-C:");
+    cli.say("The app is available at this local address until you press Ctrl-C:");
     show(cli, &format!("http://{}", listener.local_addr()?))?;
     tunnel::serve(cli, &listener, call).await
 }

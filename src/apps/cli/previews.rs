@@ -28,44 +28,45 @@ pub(super) struct PreviewArgs {
 enum PreviewVerb {
     /// List the open pull requests with their previews
     List,
-    /// Give each open pull request a preview, or change their settings
+    /// Create a preview for each open pull request, or change the preview settings
     On {
-        /// How many there may be [default: as before, at first 5]
+        /// The maximum number of previews [default: unchanged, initially 5]
         #[arg(long, value_name = "N")]
         max: Option<i32>,
-        /// How long one is kept after its last new commit [default: as before, at first 120h]
+        /// How long a preview is kept after its last new commit [default: unchanged, initially 120h]
         #[arg(long, value_name = "DURATION")]
         ttl: Option<String>,
-        /// Who may open them; never more people than their parent [default: as before, at first authenticated]
+        /// Who can open the previews; never more people than the parent app [default: unchanged, initially
+        /// authenticated]
         #[arg(long, value_parser = PossibleValuesParser::new(["public", "authenticated", "identified"]).try_map(|name| name.parse::<Access>()))]
         access: Option<Access>,
-        /// After how long without requests they sleep [default: as before, at first 30m]
+        /// How long a preview can go without requests before it sleeps [default: unchanged, initially 30m]
         #[arg(long, value_name = "DURATION")]
         sleep_after: Option<String>,
-        /// The app whose scrubbed data new ones begin with, once its admin has allowed that [default: as before]
+        /// The app whose scrubbed data new previews start with, once its admin has allowed that [default: unchanged]
         #[arg(long, value_name = "APP", value_parser = NonEmptyStringValueParser::new())]
         data_from: Option<String>,
-        /// Let new ones begin with empty databases again
+        /// Start new previews with empty databases again
         #[arg(long, conflicts_with = "data_from")]
         no_data: bool,
     },
-    /// Remove all previews with their data, and make no more
+    /// Turn previews off, and remove all of them with their data
     Off,
-    /// Let one commit of a fork's pull request be built and run, or bring an expired preview back
+    /// Allow one commit of a fork's pull request to be built and run, or bring back an expired preview
     Approve {
-        /// The pull request
+        /// The pull request's number
         #[arg(value_name = "N")]
         number: u32,
-        /// The whole hash of the commit that you have read
+        /// The full hash of the commit that you reviewed
         #[arg(long, value_name = "HASH")]
         commit: String,
     },
-    /// List, set and unset the config vars that previews get. Those of forks get none
+    /// List, set and unset the config vars of previews. Previews of forks get no config vars
     Config {
         #[command(subcommand)]
         verb: Option<VarVerb>,
     },
-    /// Say whose previews may begin with a scrubbed copy of this app's data
+    /// Manage which apps' previews can start with a scrubbed copy of this app's data
     Data {
         #[command(subcommand)]
         verb: Option<DataVerb>,
@@ -74,20 +75,20 @@ enum PreviewVerb {
 
 #[derive(Subcommand)]
 enum VarVerb {
-    /// List their names. Values are never shown
+    /// List the names of the previews' config vars. Values are never shown
     List,
-    /// Set some, also in the previews that run
+    /// Set config vars for previews, including the running ones
     Set {
-        /// The variables
+        /// The variables to set
         #[arg(value_name = "NAME=VALUE", required_unless_present = "from_file")]
         pairs: Vec<String>,
         /// A .env file, or - for standard input
         #[arg(long, value_name = "FILE")]
         from_file: Option<PathBuf>,
     },
-    /// Remove some
+    /// Remove config vars from previews
     Unset {
-        /// Their names
+        /// The names of the variables to remove
         #[arg(value_name = "NAME", required = true)]
         names: Vec<String>,
     },
@@ -103,7 +104,7 @@ pub(super) async fn run(cli: &Cli, args: PreviewArgs) -> Outcome {
             (set(PreviewSettings { enabled: Some(true), max, ttl, access, sleep_after, data_from })?, None)
         }
         PreviewVerb::Off => {
-            let done = format!("Previews of {} are off. Those that exist are removed with their data.", app.name());
+            let done = format!("Previews of {} are off. Existing previews are removed with their data.", app.name());
             (set(PreviewSettings { enabled: Some(false), ..PreviewSettings::default() })?, Some(done))
         }
         PreviewVerb::Approve { number, commit } => {
@@ -130,7 +131,7 @@ async fn configure(cli: &Cli, app: &Backend, verb: VarVerb) -> Outcome {
         }
     };
     if vars.names.is_empty() && !cli.json {
-        cli.say("Previews get no config var");
+        cli.say("No config vars are set for previews");
         return Ok(());
     }
     cli.print(&vars, &vars.names.join("\n"))
@@ -139,20 +140,23 @@ async fn configure(cli: &Cli, app: &Backend, verb: VarVerb) -> Outcome {
 fn text(name: &str, all: &Previews) -> String {
     if !all.enabled {
         let verb = if all.connected { "previews on" } else { "connect URL --previews" };
-        return format!("App {name} has no previews. `bko-install app {verb} -a {name}` switches them on.");
+        return format!("App {name} has no previews. Enable them with `bko-install app {verb} -a {name}`.");
     }
     let mut lines = vec![format!(
-        "App {name} has up to {} previews, with the access {}. Each sleeps after {}, and goes {} after its last commit.",
+        "App {name} has up to {} previews, with the access {}. Each sleeps after {}, and is removed {} after \
+             its last commit.",
         cell(all.max),
         cell(all.access.map(Access::as_str)),
         cell(all.sleep_after.as_ref()),
         cell(all.ttl.as_ref()),
     )];
     lines.extend(all.data_from.iter().map(|source| match &all.data_problem {
-        None => format!("New ones begin with the scrubbed data of {source}, except those of forks."),
-        Some(problem) => format!("New ones begin with empty databases, since {problem}"),
+        None => format!("New previews start with the scrubbed data of {source}, except previews of forks."),
+        Some(problem) => format!("New previews start with empty databases, because {problem}"),
     }));
-    lines.extend(all.problem.iter().map(|problem| format!("None is made or removed at present: {problem}")));
+    lines.extend(
+        all.problem.iter().map(|problem| format!("Previews cannot be created or removed at the moment: {problem}")),
+    );
     let row = |one: &Preview| {
         let state = match one.phase.filter(|_| one.state == PreviewState::Active) {
             Some(phase) => format!("{phase:?}"),
@@ -162,7 +166,7 @@ fn text(name: &str, all: &Previews) -> String {
         [one.number.to_string(), state, short(Some(&one.commit)), app, url, one.author.clone(), one.title.clone()]
     };
     lines.push(if all.previews.is_empty() {
-        "No open pull request is known.".into()
+        "No open pull requests were found.".into()
     } else {
         table::plain(["NUMBER", "STATE", "COMMIT", "APP", "URL", "AUTHOR", "TITLE"], all.previews.iter().map(row))
     });
@@ -170,7 +174,7 @@ fn text(name: &str, all: &Previews) -> String {
         lines.extend(message.iter().map(|message| format!("{number}: {message}")));
         let command = format!("bko-install app previews approve {number} --commit {commit} -a {name}");
         let needs_approval = *state == PreviewState::WaitingForApproval;
-        lines.extend(needs_approval.then(|| format!("{number}: read it, then `{command}`")));
+        lines.extend(needs_approval.then(|| format!("{number}: review the commit, then run `{command}`")));
     }
     lines.join("\n")
 }

@@ -12,10 +12,10 @@ use crate::ops::{Order, Outcome, instant};
 
 #[derive(Args)]
 pub(super) struct PromoteArgs {
-    /// The app that runs the image [default: that of the last promotion]
+    /// The app whose live image is promoted [default: the source of the last promotion]
     #[arg(long, value_name = "APP")]
     from: Option<String>,
-    /// Show what it would bring, and change nothing
+    /// Show what would be promoted, without changing anything
     #[arg(long, conflicts_with_all = ["message", "no_wait"])]
     dry_run: bool,
     #[command(flatten)]
@@ -33,7 +33,7 @@ pub(super) async fn run(cli: &Cli, PromoteArgs { from, dry_run, change }: Promot
     if plan.is_done {
         let (mut json, _) = summary(&app, &app.info().await?);
         (json["ok"], json["request"]) = (json!(true), json!(null));
-        return cli.show(&json, "There is nothing to promote, so no release was made.");
+        return cli.show(&json, "There is nothing to promote, so no release was created.");
     }
     change.submit(cli, &app, Order::Promote { from: plan.from, release: Some(plan.release) }, start, None).await
 }
@@ -49,10 +49,12 @@ fn describe(plan: &Plan, to: &str) -> String {
     let (total, plural) = (brings.total, if brings.total == 1 { "" } else { "s" });
     lines.push(match brings.commits_from {
         _ if plan.is_current => "Both have the same image.".into(),
-        _ if total == 0 => "It brings no new commit.".into(),
-        Witness::Forge => format!("It brings {total} commit{plural}:"),
-        Witness::Releases if brings.is_forward.is_some() => format!("It brings {total} deploy{plural} of {from}:"),
-        Witness::Releases => format!("{to} runs none of the kept releases of {from}, whose last deploys are:"),
+        _ if total == 0 => "The promotion includes no new commits.".into(),
+        Witness::Forge => format!("The promotion includes {total} commit{plural}:"),
+        Witness::Releases if brings.is_forward.is_some() => {
+            format!("The promotion includes {total} deploy{plural} of {from}:")
+        }
+        Witness::Releases => format!("{to} runs none of the retained releases of {from}, whose last deploys are:"),
     });
     for commit in &brings.commits {
         let author = if commit.author.is_empty() { String::new() } else { format!("({})", commit.author) };
@@ -65,7 +67,7 @@ fn describe(plan: &Plan, to: &str) -> String {
     }
     lines.extend(plan.processes.iter().map(|change| format!("The process type {change}.")));
     if brings.is_forward == Some(false) {
-        lines.push(format!("warning: {to} runs commits that {from} lacks, and would lose them"));
+        lines.push(format!("warning: {to} runs commits that are missing in {from}, and would lose them"));
     }
     lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
     lines.join("\n")
@@ -82,9 +84,9 @@ mod tests {
             "isCurrent": false, "commits": [{"id": "b".repeat(40), "subject": "Add a cart", "author": "ada"}],
             "total": 3, "commitsFrom": "forge", "isForward": false, "processes": ["worker is added"], "warnings": ["w"],
         });
-        let want = "staging runs v7 (bbbbbbbbbbbb), and shop runs v3.\nIt brings 3 commits:\n  \
+        let want = "staging runs v7 (bbbbbbbbbbbb), and shop runs v3.\nThe promotion includes 3 commits:\n  \
                     bbbbbbbbbbbb  Add a cart  (ada)\n  and 2 earlier ones\nThe process type worker is added.\n\
-                    warning: shop runs commits that staging lacks, and would lose them\nwarning: w";
+                    warning: shop runs commits that are missing in staging, and would lose them\nwarning: w";
         assert_eq!(describe(&bko_base::json::from_value(&plan).unwrap(), "shop"), want);
     }
 }

@@ -16,24 +16,24 @@ pub(super) struct QuotaArgs {
 
 #[derive(Subcommand)]
 enum QuotaVerb {
-    /// Set limits for this project. The others stay. It needs a platform-admin
+    /// Set limits for this project, and keep its other limits. Requires a platform-admin
     Set {
-        /// Such as requests.cpu=4, limits.memory=8Gi, requests.storage=50Gi or pods=20
+        /// The limits, such as requests.cpu=4, limits.memory=8Gi, requests.storage=50Gi or pods=20
         #[arg(value_name = "RESOURCE=AMOUNT", required = true, value_parser = limit)]
         limits: Vec<(String, String)>,
     },
-    /// Remove limits. It needs a platform-admin
+    /// Remove limits. Requires a platform-admin
     Unset {
-        /// Such as requests.cpu
+        /// The limits to remove, such as requests.cpu
         #[arg(value_name = "RESOURCE", required = true)]
         resources: Vec<String>,
     },
-    /// Return to the installation's quota. It needs a platform-admin
+    /// Reset the project to the installation's quota. Requires a platform-admin
     Reset,
 }
 
 fn limit(text: &str) -> Result<(String, String), &'static str> {
-    let (resource, amount) = text.split_once('=').ok_or("want a resource, = and an amount, such as pods=20")?;
+    let (resource, amount) = text.split_once('=').ok_or("expected RESOURCE=AMOUNT, such as pods=20")?;
     Ok((resource.into(), amount.into()))
 }
 
@@ -49,7 +49,8 @@ pub(super) async fn run(cli: &Cli, args: QuotaArgs) -> Outcome {
     let quota: Quota = call?.send().await?;
     for QuotaLimit { resource, .. } in quota.limits.iter().filter(|limit| limit.is_exceeded()) {
         cli.say(&format!(
-            "warning: {resource} is over its limit: what runs goes on, but nothing that needs more starts"
+            "warning: {resource} is over its limit: running instances continue, but nothing that needs more of \
+                 it can start"
         ));
     }
     cli.show(&json!({"app": app.name(), "isOwn": quota.is_own, "limits": quota.limits}), &text(app.name(), &quota))
@@ -60,7 +61,7 @@ fn text(name: &str, quota: &Quota) -> String {
         return format!("Project {name} has no quota.");
     }
     let row = |one: &QuotaLimit| [one.resource.clone(), cell(one.used.as_ref()), one.limit.clone()];
-    let whose = if quota.is_own { "a quota of its own" } else { "the installation's quota" };
+    let whose = if quota.is_own { "its own quota" } else { "the installation's quota" };
     let limits = table::plain(["RESOURCE", "USED", "LIMIT"], quota.limits.iter().map(row));
     format!("Project {name} has {whose}.\n{limits}")
 }

@@ -42,7 +42,7 @@ fn subject(release: &Release) -> Option<String> {
 /// The phase `Phase` says nothing beside its label.
 fn phase(release: &Release) -> String {
     match release.phase() {
-        ReleasePhase::Phase => "Its release command runs".into(),
+        ReleasePhase::Phase => "Running the release command".into(),
         other => format!("{other:?}"),
     }
 }

@@ -23,7 +23,7 @@ const DETAIL_WIDTH: usize = 160;
 /// The exit code is 1 unless all is safe.
 pub(super) async fn run(cli: &Cli, all: bool) -> Outcome<u8> {
     let safety: Safety = match (all, &cli.app) {
-        (true, Some(_)) => return Err(usage("want --all or --app, not both")),
+        (true, Some(_)) => return Err(usage("pass either --all or --app, not both")),
         (true, None) => cli.connect().await?.call("listData")?.send().await?,
         (false, _) => cli.open().await?.call("listProjectData", &[])?.send().await?,
     };
@@ -45,7 +45,7 @@ fn report(all: &[Piece]) -> String {
         _ if all.is_empty() => return "There is no data to back up.".into(),
         _ if open.is_empty() => "Everything is safe.".into(),
         Some(first) if first.kind != ARCHIVE => format!("{count} Run `{}`.", first.command),
-        Some(first) => format!("{count} An administrator with a kubeconfig runs `{}`.", first.command),
+        Some(first) => format!("{count} Ask an administrator with a kubeconfig to run `{}`.", first.command),
         None => count,
     };
     format!("{}\n\n{verdict}", rows.trim_end())
@@ -70,13 +70,13 @@ fn judge(all: &[Piece]) -> Option<Finding> {
     let bad = with(&[State::Failed, State::Overdue, State::Missing]);
     let Some(first) = bad.first() else {
         let is_any = !with(&[State::Proved, State::Waiting]).is_empty();
-        return is_any.then(|| DATA.ok("no backup of a log, a volume, a bucket or a key-value store is overdue"));
+        return is_any.then(|| DATA.ok("no backup of a database log, a volume, a bucket or a Redis add-on is overdue"));
     };
     let named = Vec::from_iter(bad.iter().take(SHOWN).map(|one| {
         format!("{} {}/{} ({})", one.kind, cell(one.project.as_ref()), one.name, printable::line(&one.detail, 200))
     }));
     let more = if bad.len() > SHOWN { format!(" and {} more", bad.len() - SHOWN) } else { String::new() };
-    let hint = format!("`{}` says more, and `bko-install app backups --all` lists all data", first.command);
+    let hint = format!("`{}` shows the details, and `bko-install app backups --all` lists all data", first.command);
     Some(DATA.fail(format!("data is not safe: {}{more}", named.join(", ")), hint))
 }
 
@@ -84,16 +84,16 @@ fn judge(all: &[Piece]) -> Option<Finding> {
 fn advice(Config { backup, external_registry, .. }: &Config) -> Option<Finding> {
     let Place { url, log, volumes, images, .. } = backup;
     let switches = [
-        (*log, "log", "what databases write between two dumps"),
-        (*volumes, "volumes", "volumes, buckets or key-value stores"),
+        (*log, "log", "database writes between two dumps"),
+        (*volumes, "volumes", "volumes, buckets or Redis add-ons"),
         (*images || !external_registry.is_empty(), "images", "the images of releases"),
     ];
     let off = switches.iter().filter(|(is_on, ..)| !is_on && !url.is_empty());
     let (flags, lacking): (Vec<_>, Vec<_>) =
         off.map(|(_, name, what)| (format!("--set backup.{name}=true"), *what)).unzip();
-    let restart = if *log { "" } else { "; that restarts each builtin database once" };
+    let restart = if *log { "" } else { "; this restarts each builtin database once" };
     let hint = format!("run `bko-install cluster init {}`{restart}", flags.join(" "));
-    (!flags.is_empty()).then(|| DATA.warn(format!("no backup holds {}", lacking.join(", nor ")), hint))
+    (!flags.is_empty()).then(|| DATA.warn(format!("backups do not include {}", lacking.join(", nor ")), hint))
 }
 
 #[cfg(test)]
@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(end([State::Proved, State::Waiting]), "Not safe: 1 of 2. Run `more`.");
         let archive = Piece { command: "archive".into(), ..piece(ARCHIVE, State::Incomplete) };
         assert!(report(&[archive.clone(), piece("Postgres", State::Waiting)]).ends_with("Run `more`."));
-        assert!(report(&[archive]).ends_with("with a kubeconfig runs `archive`."));
+        assert!(report(&[archive]).ends_with("with a kubeconfig to run `archive`."));
         assert_eq!(end([State::Off, State::Off]), "Not safe: 2 of 2.");
     }
 }

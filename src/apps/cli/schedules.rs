@@ -28,21 +28,21 @@ pub(super) struct ScheduleArgs {
 enum ScheduleVerb {
     /// List schedules, with their next run, their last result and skipped runs
     List,
-    /// Start a run at once
+    /// Start a run now
     Run {
         /// The process type that has the schedule
         #[arg(value_name = "TYPE")]
         process: String,
-        /// Wait for its end, and fail unless it succeeds
+        /// Wait for the run to finish, and fail if the run fails
         #[arg(long)]
         wait: bool,
     },
-    /// End the run that is under way. The schedule goes on
+    /// Stop the current run. The schedule stays active
     Stop {
         /// The process type that has the schedule
         #[arg(value_name = "TYPE")]
         process: String,
-        /// Wait for its end
+        /// Wait for the run to stop
         #[arg(long)]
         wait: bool,
     },
@@ -94,13 +94,13 @@ pub(super) async fn run(cli: &Cli, args: ScheduleArgs) -> Outcome {
 async fn start(cli: &Cli, app: &Backend, process: &str, wait: bool) -> Outcome {
     let run: ScheduledRun = app.call("startRun", &[process])?.send().await?;
     let logs = format!("`bko-install app logs -a {} -p {process}`", app.name());
-    let begun = format!("A run of {process} has begun. {logs} shows its output.");
+    let begun = format!("A run of {process} has started. {logs} shows its output.");
     if !wait {
         return cli.print(&run, &begun);
     }
     cli.say(&begun);
     let run = ended(app, process, run).await?;
-    let how = run.message.as_deref().unwrap_or("has ended");
+    let how = run.message.as_deref().unwrap_or("has finished");
     if run.result != Some(RunResult::Succeeded) {
         return Err(failed(format!("the run of {process} {how}")).hint(hint(how, process, &logs)));
     }
@@ -110,9 +110,12 @@ async fn start(cli: &Cli, app: &Backend, process: &str, wait: bool) -> Outcome {
 /// A run that has never started has no log.
 fn hint(how: &str, process: &str, logs: &str) -> String {
     if marker::RUN_NOT_STARTED.read(how).is_some() {
-        format!("mend processes.{process}.command in shpyrd.yaml, or that program in the image, and deploy again")
+        format!("fix processes.{process}.command in shpyrd.yaml, or that program in the image, and deploy again")
     } else if how == marker::RUN_NOT_SCHEDULED {
-        format!("choose a smaller size with `bko-install app resize {process}=SIZE`, or ask for a node or more quota")
+        format!(
+            "choose a smaller size with `bko-install app resize {process}=SIZE`, or ask an administrator for \
+             another node or more quota"
+        )
     } else {
         format!("see {logs}")
     }
@@ -123,7 +126,7 @@ async fn ended(app: &Backend, process: &str, mut run: ScheduledRun) -> Outcome<S
         tokio::time::sleep(POLL_INTERVAL).await;
         let status = app.info().await?.status;
         let found = status.processes.get(process).and_then(|one| one.schedule.as_ref()?.run(&run.name)).cloned();
-        let lost = || failed(format!("the run of {process} is gone, and its result with it"));
+        let lost = || failed(format!("the run of {process} no longer exists, so its result is unknown"));
         run = found.ok_or_else(|| lost().hint("see `bko-install app schedules`"))?;
     }
     Ok(run)

@@ -20,9 +20,9 @@ pub(super) struct ShellArgs {
 
 #[derive(Args)]
 pub(super) struct VolumeShellArgs {
-    /// Its name
+    /// The volume's name
     name: String,
-    /// A command and its arguments, which starts in the volume's folder [default: sh]
+    /// A command and its arguments, run in the volume's folder [default: sh]
     #[arg(value_name = "COMMAND", last = true)]
     command: Vec<String>,
 }

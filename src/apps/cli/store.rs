@@ -16,14 +16,15 @@ use crate::ops::{Event, Outcome, POLL_INTERVAL, store, usage};
 
 #[derive(Subcommand)]
 pub(super) enum RegistryVerb {
-    /// Print a Docker configuration that may push to and pull from farm/NAME
+    /// Print a Docker configuration that can push to and pull from farm/NAME
     Login {
         /// A user or a team of the farm
         name: String,
     },
-    /// Delete the images and sources that nothing uses any more
+    /// Delete unused images and sources
     Collect {
-        /// If the disk is at least 68% full, also delete those of old releases, which ends rollbacks to them
+        /// If the disk is at least 68% full, also delete the images and sources of old releases. You can then no longer
+        /// roll back to them
         #[arg(long)]
         trim_releases: bool,
     },
@@ -35,7 +36,7 @@ pub(super) async fn run(cli: &Cli, verb: RegistryVerb) -> Outcome {
             // A wrong name needs no cluster.
             validate::name(&name).map_err(usage)?;
             let config = store::login(&cli.cluster("`app registry`").await?, &name).await?;
-            cli.say(&format!("It opens {REGISTRY}/farm/{name} and the repositories below it."));
+            cli.say(&format!("This login gives access to {REGISTRY}/farm/{name} and the repositories below it."));
             cli.show(&serde_json::from_str(&config)?, &config)
         }
         RegistryVerb::Collect { trim_releases } => {
@@ -50,7 +51,7 @@ pub(super) async fn run(cli: &Cli, verb: RegistryVerb) -> Outcome {
 pub(super) async fn upload(cli: &Cli, app: &Backend, archive: &Archive) -> Outcome {
     let say = |line: &str| cli.say(line);
     if app.has_source(&archive.sha256).await? {
-        say("The source is uploaded already");
+        say("The source is already uploaded");
         return Ok(());
     }
     let title = format!("Uploading the source, {}", size(archive.bytes));

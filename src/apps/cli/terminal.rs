@@ -15,12 +15,12 @@ pub(super) fn confirm(action: &str, lost: &str, name: &str, given: Option<&str>)
     let typed = match given {
         Some(typed) => typed.to_owned(),
         None if io::stdin().is_terminal() => {
-            complain(&format!("This deletes {lost}. Type its name to go on:"));
+            complain(&format!("This deletes {lost}. Type its name to continue:"));
             io::stdin().lines().next().transpose()?.unwrap_or_default()
         }
         None => return Err(refused(format!("{action} needs a confirmation")).hint(format!("pass --confirm {name}"))),
     };
-    let mismatch = || refused(format!("the confirmation is not \"{name}\"; nothing was deleted"));
+    let mismatch = || refused(format!("the confirmation does not match \"{name}\"; nothing was deleted"));
     if typed.trim() == name { Ok(()) } else { Err(mismatch()) }
 }
 

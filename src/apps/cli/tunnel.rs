@@ -21,12 +21,12 @@ use crate::ops::{Outcome, failed};
 
 #[derive(Args)]
 pub(super) struct TunnelArgs {
-    /// A database or a key-value store of the project
+    /// The name of a database or Redis add-on in the project
     name: String,
     /// postgres or redis, if both have that name
     #[arg(long)]
     kind: Option<AddonKind>,
-    /// The port of 127.0.0.1. 0 is any free one [default: 15432 or 16379 if that is free, or else any]
+    /// The local port on 127.0.0.1. 0 picks a free port [default: 15432 or 16379 if that is free, or else any]
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
 }
@@ -41,7 +41,7 @@ pub(super) async fn run(cli: &Cli, args: TunnelArgs) -> Outcome {
     let mut url = Url::parse(&login.url).map_err(|_| failed(format!("the URL of {} cannot be read", args.name)))?;
     let moved = url.set_ip_host(address.ip()).and(url.set_port(Some(address.port())));
     moved.map_err(|()| failed(format!("the URL of {} has no host", args.name)))?;
-    cli.say(&format!("{kind} {} is served at this address of your machine until you press Ctrl-C:", args.name));
+    cli.say(&format!("{kind} {} is available at this local address until you press Ctrl-C:", args.name));
     let result = json!({"kind": kind, "name": args.name, "port": address.port(), "url": url.as_str()});
     // `show` would hide the password. A parsed URL has no control characters.
     report::print(&if cli.json { result.to_string() } else { url.into() })?;

@@ -14,66 +14,69 @@ use crate::ops::{Order, Outcome};
 
 #[derive(Subcommand)]
 pub(super) enum Verb {
-    /// Write shpyrd.yaml into the current folder, from the files of Heroku, Fly, Render or Compose if it has some
+    /// Create shpyrd.yaml in the current folder, importing any Heroku, Fly, Render or Compose files
     #[command(examples = [
-        "app init shop  # Read what is there, and name what cannot be carried over",
+        "app init shop  # Import the files in this folder, and list what cannot be converted",
         "app init --from compose.yaml --service api  # Choose the file, and the service that is the app",
     ])]
     Init(init::InitArgs),
-    /// Make an app and its namespace
-    #[command(examples = ["app create shop  # Make the app shop"])]
+    /// Create an app and its namespace
+    #[command(examples = ["app create shop  # Create the app shop"])]
     Create {
         /// The app's name [default: as for --app]
         name: Option<String>,
         /// Do not wait for the controller
         #[arg(long)]
         no_wait: bool,
-        /// Take over the data that somebody else's destroyed app of this name has left. A kubeconfig always does
+        /// Inherit the data of a destroyed app with this name that belonged to someone else. Always on with a
+        /// kubeconfig
         #[arg(long)]
         inherit: bool,
     },
-    /// List all apps, and the kept projects of destroyed ones
+    /// List all apps, and destroyed apps whose data is kept
     List {
-        /// Only the kept projects, which --json otherwise leaves out
+        /// List only destroyed apps whose data is kept, which --json otherwise omits
         #[arg(long)]
         kept: bool,
     },
-    /// Show what an app runs
+    /// Show an app's status, release, processes and add-ons
     Info,
-    /// Build a folder or a Git repository, or take an image, and release it
+    /// Deploy a folder, a Git repository or a prebuilt image
     #[command(examples = [
         "app deploy -a shop  # Build and release this folder",
-        "app deploy -a shop --image registry.example.org/shop:1  # Release an image as it is",
+        "app deploy -a shop --image registry.example.org/shop:1  # Release a prebuilt image",
         "app deploy -a shop --git https://git.example.org/shop.git  # Build a repository",
-        "app deploy -a shop --rehearse  # Try the release on copies of the databases first",
+        "app deploy -a shop --rehearse  # Test the release on copies of the databases first",
     ])]
     Deploy(deploy::DeployArgs),
-    /// Try what a deploy would release on copies of the app's databases, and release nothing
+    /// Test a deploy on copies of the app's databases, without releasing it
     #[command(examples = [
         "app rehearse -a shop  # Build this folder, and run its release command on a copy of the data",
-        "app rehearse -a shop --image registry.example.org/shop:2 --json  # For CI: it exits with 1 unless it passes",
+        "app rehearse -a shop --image registry.example.org/shop:2 --json  # For CI: exit with 1 unless the \
+             rehearsal passes",
     ])]
     Rehearse(rehearse::RehearseArgs),
-    /// Deploy each push to a repository of GitHub, GitLab, Gitea or Forgejo, or show that connection
+    /// Deploy automatically from a GitHub, GitLab, Gitea or Forgejo repository, or show the connection
     #[command(examples = [
         "app connect https://github.com/acme/shop -a shop  # Deploy its default branch, now and at each push",
         "app connect https://github.com/acme/all --path web --wait-for-checks -a web  # One app of a monorepo",
-        "app connect -a shop  # What became of the newest commit",
+        "app connect -a shop  # Show the status of the newest commit",
     ])]
     Connect(connect::ConnectArgs),
-    /// End that connection, with its webhook and its previews. The app runs on
+    /// Disconnect the Git repository, and remove its webhook and previews. The app keeps running
     Disconnect,
-    /// List the previews of pull requests, switch them on or off, approve a commit, and set their config vars
+    /// Manage previews of pull requests
     #[command(examples = [
-        "app previews -a shop  # The open pull requests, with the address of each preview",
-        "app previews on --max 3 --ttl 48h -a shop  # Up to three, each for two days after its last commit",
-        "app previews config set SECRET_KEY=for-previews -a shop  # Previews get no config var of their parent",
+        "app previews -a shop  # List the open pull requests, with the address of each preview",
+        "app previews on --max 3 --ttl 48h -a shop  # Up to three previews, each kept for two days after its \
+             last commit",
+        "app previews config set SECRET_KEY=for-previews -a shop  # Previews do not inherit the app's config vars",
     ])]
     Previews(previews::PreviewArgs),
-    /// List, set and remove the tokens of Git servers and the logins of registries
+    /// Manage credentials for Git servers and image registries
     #[command(subcommand)]
     Credentials(credentials::CredentialVerb),
-    /// List builds, or show the steps of one
+    /// List builds, or show the steps of one build
     Builds {
         /// The build to show
         #[arg(value_name = "N")]
@@ -86,38 +89,38 @@ pub(super) enum Verb {
         "app logs -a shop --build 3  # The log of one build",
     ])]
     Logs(logs::LogsArgs),
-    /// List, add and remove the receivers of the app's logs
+    /// Manage log drains, which send the app's logs to another service
     #[command(subcommand)]
     Drains(drains::DrainVerb),
-    /// List releases, or show what one changed and why it failed
+    /// List releases, or show what a release changed and why it failed
     Releases {
         /// The release to show, such as 3 or v3
         #[arg(value_name = "N", value_parser = release_number)]
         number: Option<u32>,
     },
-    /// List rehearsals, show the report of one, or accept one that holds a release
+    /// List rehearsals, show a report, or accept a rehearsal that is holding a release
     #[command(examples = [
-        "app rehearsals r2 -a shop  # What its release command locked, rewrote and removed",
-        "app rehearsals accept r2 -a shop  # Let the release go on in spite of that",
+        "app rehearsals r2 -a shop  # Show what the release command locked, rewrote and removed",
+        "app rehearsals accept r2 -a shop  # Continue the release despite the findings",
     ])]
     Rehearsals(rehearsals::RehearsalArgs),
-    /// End the build, the release or the rehearsal that is under way
+    /// Cancel the build, release or rehearsal that is in progress
     Cancel {
-        /// Return once the request is written
+        /// Return as soon as the request is submitted
         #[arg(long)]
         no_wait: bool,
     },
-    /// Release again exactly what an earlier release ran
+    /// Roll back to an earlier release
     #[command(examples = [
-        "app rollback -a shop  # To the release that was live before",
-        "app rollback v3 -a shop  # To a certain one",
-        "app rollback --data-before v4 -a shop  # Code and data, to before the release command of v4",
+        "app rollback -a shop  # Roll back to the release that was live before",
+        "app rollback v3 -a shop  # Roll back to a specific release",
+        "app rollback --data-before v4 -a shop  # Roll back code and data to before the release command of v4",
     ])]
     Rollback {
         /// The release, such as 3 or v3 [default: the one that was live before]
         #[arg(value_name = "N", value_parser = release_number)]
         number: Option<u32>,
-        /// Return code and databases to just before the release command of this release
+        /// Roll back code and databases to just before the release command of this release
         #[arg(long, value_name = "N", value_parser = release_number, conflicts_with = "number")]
         data_before: Option<u32>,
         #[command(flatten)]
@@ -125,11 +128,11 @@ pub(super) enum Verb {
     },
     /// Release the image that another app runs, without a build
     #[command(examples = [
-        "app promote --from staging -a shop  # Give shop what staging runs",
-        "app promote --from staging --dry-run -a shop  # Only show the commits that this would bring",
+        "app promote --from staging -a shop  # Release the live image of staging to shop",
+        "app promote --from staging --dry-run -a shop  # Only show the commits that would be promoted",
     ])]
     Promote(promote::PromoteArgs),
-    /// Replace all instances by a new release of the same content
+    /// Create a new release with the same content, and replace all instances
     Redeploy {
         /// Build the source again, or resolve the image again
         #[arg(long)]
@@ -145,15 +148,15 @@ pub(super) enum Verb {
     /// Set the number of instances of process types
     #[command(examples = ["app scale web=3 worker=1 -a shop  # Three instances of web, and one of worker"])]
     Scale {
-        /// Such as web=3
+        /// Process types and their numbers of instances, such as web=3
         #[arg(value_name = "TYPE=N", required = true, value_parser = count)]
         counts: Vec<(String, i32)>,
         #[command(flatten)]
         change: ChangeArgs,
     },
-    /// Set the size of the instances of process types
+    /// Set the instance size of process types
     Resize {
-        /// Such as web=small
+        /// Process types and their sizes, such as web=small
         #[arg(value_name = "TYPE=SIZE", required = true, value_parser = process_size)]
         sizes: Vec<(String, String)>,
         #[command(flatten)]
@@ -163,91 +166,91 @@ pub(super) enum Verb {
     Ps,
     /// Show requests, errors, latency, CPU and memory
     Metrics(metrics::MetricsArgs),
-    /// Run a command once in a new instance of the live release, and exit with its code
+    /// Run a one-off command in a new instance of the live release, and exit with its exit code
     #[command(examples = [
         "app run -a shop -- python manage.py migrate  # Run a command with the config vars of the app",
     ])]
     Run(one_off::RunArgs),
-    /// List schedules with their last runs, start or stop a run, or pause a cron job
+    /// List cron jobs with their last runs, start or stop a run, or pause a job
     #[command(examples = [
-        "app schedules -a shop  # When each runs next, and how its last run ended",
-        "app schedules run report --wait -a shop  # Run one now, and fail if it does",
+        "app schedules -a shop  # Show each schedule's next run and last result",
+        "app schedules run report --wait -a shop  # Start a run now, and fail if the run fails",
         "app schedules pause report -a shop  # Start no scheduled runs until `resume`",
-        "app schedules stop report -a shop  # End the run that is under way",
+        "app schedules stop report -a shop  # Stop the current run",
     ])]
     Schedules(schedules::ScheduleArgs),
-    /// Open a shell, or run a command, in an instance that runs
+    /// Open a shell, or run a command, in a running instance
     Shell(shell::ShellArgs),
     /// List, set and unset config vars
     #[command(examples = [
-        "app config list -a shop  # The names of the config vars",
-        "app config set LOG_LEVEL=debug -a shop  # Set one, which makes a release",
-        "app config set --from-file .env -a shop  # Set all of a file",
+        "app config list -a shop  # List the names of the config vars",
+        "app config set LOG_LEVEL=debug -a shop  # Set a config var, which creates a release",
+        "app config set --from-file .env -a shop  # Set all variables in a file",
     ])]
     Config(config::ConfigArgs),
-    /// Say whether all data is safe: each database, volume, bucket and key-value store, with the age of its last proof
+    /// Check that each database, volume, bucket and Redis add-on has a recent verified backup
     #[command(examples = [
-        "app backups -a shop  # Exit with 1 unless each has a recent proved backup",
-        "app backups --all  # The same for all apps",
+        "app backups -a shop  # Exit with 1 unless each has a recent verified backup",
+        "app backups --all  # Check all apps",
     ])]
     Backups {
-        /// Of all apps that you may view
+        /// Check all apps that you can view
         #[arg(long)]
         all: bool,
     },
-    /// Make, resize, back up and restore volumes
+    /// Create, resize, back up and restore volumes
     #[command(subcommand)]
     Volumes(volumes::VolumeVerb),
-    /// Make, use, back up and restore PostgreSQL databases
+    /// Create, use, back up and restore PostgreSQL databases
     #[command(subcommand, alias = "postgres")]
     #[command(examples = [
-        "app pg create db --storage 10Gi -a shop  # Make a database; `app attach db` gives it to the app",
+        "app pg create db --storage 10Gi -a shop  # Create a database; `app attach db` attaches it to the app",
     ])]
     Pg(addons::postgres::PostgresVerb),
-    /// Make, use, back up and restore Valkey or Redis servers
+    /// Create, use, back up and restore Valkey or Redis servers
     #[command(subcommand)]
     Redis(addons::redis::RedisVerb),
-    /// Make, back up and restore S3 buckets
+    /// Create, back up and restore S3 buckets
     #[command(subcommand)]
     Bucket(addons::bucket::BucketVerb),
-    /// Serve a database or a key-value store at a port of this machine, for your own tools
+    /// Forward a local port to a database or a Redis add-on
     #[command(examples = ["app tunnel db -a shop  # Print a URL for psql or any other client, until Ctrl-C"])]
     Tunnel(tunnel::TunnelArgs),
-    /// Give the app the variables of an add-on, by a new release
+    /// Attach an add-on, and create a release with its variables
     Attach {
         #[command(flatten)]
         addon: addons::BindingArgs,
-        /// The first word of its variables [default: DATABASE, REDIS or BUCKET]
+        /// The prefix of the add-on's variables [default: DATABASE, REDIS or BUCKET]
         #[arg(long)]
         prefix: Option<String>,
-        /// Take the variables from this add-on in the same release. It keeps its data
+        /// Detach this other add-on in the same release, and reuse its variable names. Its data is kept
         #[arg(long, value_name = "OLD", conflicts_with = "prefix")]
         replace: Option<String>,
     },
-    /// Take them away. The add-on and its data stay
+    /// Remove an add-on's variables from the app, and keep its data
     Detach(addons::BindingArgs),
-    /// List, add and remove the app's hosts
+    /// List, add and remove custom domains
     #[command(subcommand)]
     Domains(domains::DomainVerb),
-    /// Show a maintenance page instead of the app, or end that
+    /// Turn maintenance mode on or off
     Maintenance(domains::MaintenanceArgs),
     /// Show or set whether visitors must sign in
     Access(access::AccessArgs),
     /// Show or set whether the app can be reached from outside the cluster
     Exposure(exposure::ExposureArgs),
-    /// Open the app in a browser, through a port of this machine if no route leads to it
+    /// Open the app in a browser, through a local port if the app has no route
     Open(open::OpenArgs),
     /// Delete an app. Its volumes, add-ons, config vars and access are kept
     Destroy(lifecycle::DestroyArgs),
-    /// Let an app's images run as root. It needs an administrator
+    /// Allow an app's images to run as root. Requires an administrator
     AllowRoot {
-        /// Take that back
+        /// Revoke the permission to run as root
         #[arg(long)]
         revoke: bool,
     },
-    /// Show the project's quota and its use, or set one
+    /// Show or set the project's quota, and show its usage
     Quota(quota::QuotaArgs),
-    /// Use and clean the bundled registry
+    /// Log in to the bundled registry, or clean it up
     #[command(subcommand)]
     Registry(store::RegistryVerb),
     #[command(flatten)]
@@ -255,17 +258,20 @@ pub(super) enum Verb {
 }
 
 fn release_number(text: &str) -> Result<u32, &'static str> {
-    text.strip_prefix('v').unwrap_or(text).parse().map_err(|_| "want a release, such as 3 or v3")
+    text.strip_prefix('v').unwrap_or(text).parse().map_err(|_| "expected a release, such as 3 or v3")
 }
 
 fn process_size(text: &str) -> Result<(String, String), &'static str> {
-    let want = "want TYPE=SIZE, such as web=small; for a volume, run `bko-install app volumes resize data 5Gi`";
+    let want = "expected TYPE=SIZE, such as web=small; for a volume, run `bko-install app volumes resize data 5Gi`";
     text.split_once('=').map(|(name, value)| (name.into(), value.into())).ok_or(want)
 }
 
 fn count(text: &str) -> Result<(String, i32), &'static str> {
-    let (name, count) = text.split_once('=').ok_or("want TYPE=N, such as web=3")?;
-    Ok((name.into(), count.parse().ok().filter(|count| (0..=1000).contains(count)).ok_or("want 0 to 1000 instances")?))
+    let (name, count) = text.split_once('=').ok_or("expected TYPE=N, such as web=3")?;
+    Ok((
+        name.into(),
+        count.parse().ok().filter(|count| (0..=1000).contains(count)).ok_or("expected 0 to 1000 instances")?,
+    ))
 }
 
 impl Verb {
@@ -334,6 +340,6 @@ mod tests {
     fn an_argument_without_a_value_gets_an_example() {
         let error = process_size("data").unwrap_err();
         assert!(error.contains("web=small") && error.contains("app volumes resize"), "{error}");
-        assert_eq!(count("web"), Err("want TYPE=N, such as web=3"));
+        assert_eq!(count("web"), Err("expected TYPE=N, such as web=3"));
     }
 }

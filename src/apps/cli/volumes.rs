@@ -21,17 +21,17 @@ use crate::ops::{BackupSettings, Outcome, ready, usage};
 pub(super) enum VolumeVerb {
     /// List volumes
     List,
-    /// Make a volume, which processes mount by `volumes` in shpyrd.yaml
+    /// Create a volume, which processes mount with `volumes` in shpyrd.yaml
     Create {
-        /// Its name
+        /// The volume's name
         name: String,
-        /// Such as 1Gi
+        /// The volume's size, such as 1Gi
         #[arg(long)]
         size: String,
-        /// Its storage class [default: the cluster's]
+        /// The storage class [default: the cluster's]
         #[arg(long, value_name = "C")]
         storage_class: Option<String>,
-        /// Let many instances mount it (ReadWriteMany)
+        /// Allow several instances to mount the volume (ReadWriteMany)
         #[arg(long)]
         shared: bool,
         #[command(flatten)]
@@ -40,36 +40,36 @@ pub(super) enum VolumeVerb {
         #[arg(long)]
         no_wait: bool,
     },
-    /// Let a volume grow
+    /// Enlarge a volume
     Resize {
-        /// Its name
+        /// The volume's name
         name: String,
-        /// Such as 5Gi
+        /// The new size, such as 5Gi
         size: String,
         /// Do not wait for the controller
         #[arg(long)]
         no_wait: bool,
     },
-    /// Open a shell, or run a command, in a volume, also while its app is stopped
+    /// Open a shell, or run a command, in a volume, even while its app is stopped
     Shell(VolumeShellArgs),
     /// Change whether and when a volume is backed up
     Update {
-        /// Its name
+        /// The volume's name
         name: String,
         #[command(flatten)]
         backups: BackupFlags,
     },
     #[command(flatten)]
     Data(DataVerb),
-    /// Make a new one of a backup
+    /// Create a new volume from a backup
     Restore(RestoreArgs),
-    /// Write one file of a backup to a file of your machine
+    /// Download one file from a backup
     Fetch(FetchArgs),
-    /// Let a volume whose restore has failed begin without its files, so that its app starts
+    /// Start a volume empty after its restore failed, so that the app can start
     AcceptEmpty(AcceptArgs),
-    /// Delete a volume that nothing mounts. Its claim, with the data, is kept
+    /// Delete a volume that is not mounted. Its PersistentVolumeClaim, with the data, is kept
     Delete {
-        /// Its name
+        /// The volume's name
         name: String,
     },
 }
@@ -98,11 +98,11 @@ pub(super) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome<u8> {
             show(volume, &measured)
         }
         VolumeVerb::Update { name, backups } => {
-            let none = || usage("no setting is named").hint("see `bko-install app volumes update --help`");
+            let none = || usage("no setting was specified").hint("see `bko-install app volumes update --help`");
             let settings = backups.settings().ok_or_else(none)?;
             let call = cli.open().await?.call("changeDataBackups", &[DataKind::Volume.name(), &name])?;
             let data: Data = call.json(&settings).send().await?;
-            cli.print(&data, &format!("Changed the backups of volume {name}."))
+            cli.print(&data, &format!("Changed the backup settings of volume {name}."))
         }
         VolumeVerb::Data(verb) => verb.run(cli, DataKind::Volume).await,
         VolumeVerb::Restore(args) => args.run(cli, DataKind::Volume).await,
@@ -114,7 +114,8 @@ pub(super) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome<u8> {
             let mut text = format!("Deleted volume {name}.");
             if kept {
                 let delete = format!("kubectl -n {} delete pvc {claim}", app.namespace());
-                text += &format!(" Its claim {claim} is kept, with the data; `{delete}` deletes that.");
+                text +=
+                    &format!(" Its PersistentVolumeClaim {claim} is kept, with the data; delete that with `{delete}`.");
             }
             cli.show(&json!({"name": name, "claim": claim, "claimKept": kept}), &text)
         }
@@ -136,8 +137,8 @@ fn excess_warning(volume: &Volume, measured: &[VolumeUse]) -> Option<String> {
     let (name, size, used) = (volume.name_any(), &volume.spec.size, used_bytes(volume, measured)?);
     (i128::from(used) * 1000 > quantity::millis(size)?).then(|| {
         format!(
-            "warning: volume {name} holds {}, more than its size of {size}, so the app can be stopped when the disk \
-             fills; delete files, or raise the size",
+            "warning: volume {name} contains {}, more than its size of {size}, so the app may be stopped when \
+                 the disk fills up; delete files, or enlarge the volume",
             readable(used)
         )
     })
@@ -187,6 +188,6 @@ mod tests {
         let volume = Volume::new("data", VolumeSpec { size: "1Gi".into(), ..VolumeSpec::default() });
         let warning = |bytes: u64| excess_warning(&volume, &[VolumeUse { name: "data".into(), used_bytes: bytes }]);
         assert_eq!([warning(1 << 30), excess_warning(&volume, &[])], [None, None]);
-        assert!(warning(3 << 30).unwrap().contains("data holds 3.0 GiB, more than its size of 1Gi"));
+        assert!(warning(3 << 30).unwrap().contains("data contains 3.0 GiB, more than its size of 1Gi"));
     }
 }

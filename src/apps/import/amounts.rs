@@ -21,7 +21,7 @@ pub(super) fn set_time(plan: &mut Plan, from: &Node<'_>, path: &[&str], text: Op
     let Some(text) = text else { return };
     match time(&text, unit) {
         Some(time) => plan.set(from, path, time),
-        None => from.leave("want a time, such as 30s"),
+        None => from.leave("expected a time, such as 30s"),
     }
 }
 

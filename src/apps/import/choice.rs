@@ -7,8 +7,8 @@ pub(crate) fn of_files(unread: &[String]) -> String {
     let cure = "delete shpyrd.yaml and pass --from";
     match unread {
         [] => String::new(),
-        [file] => format!("Passed over {file}. To read it, {cure} {file}.\n"),
-        files => format!("Passed over {}. To choose another file, {cure} FILE.\n", files.join(", ")),
+        [file] => format!("Skipped {file}. To import it, {cure} {file}.\n"),
+        files => format!("Skipped {}. To choose another file, {cure} FILE.\n", files.join(", ")),
     }
 }
 

@@ -30,13 +30,15 @@ use super::{Folder, Node, Plan, wiring};
 pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Result<(), String> {
     let files = Merged::of([top.clone()].into_iter().chain(folder.overriding.clone()));
     if let Some(services) = folder.overriding.as_ref().map(|file| file.get("services")) {
-        services
-            .remark("it is merged in, as Compose does; if it is only for development, name the other file with --from");
+        services.remark(
+            "this file is merged in, as Compose does; if it is only for development, pass the other file with \
+                 --from",
+        );
     }
     let dotenv = Dotenv::of(folder, &top.get("services"));
     let all = service::all(&files, folder, &dotenv);
     if all.is_empty() {
-        return Err(format!("it has no `services`; {}", service::FLATTEN));
+        return Err(format!("the file has no `services`; {}", service::FLATTEN));
     }
     for (name, entry) in all.iter().flat_map(|service| &service.environment.entries) {
         plan.conceal(name, &entry.value.plain().unwrap_or_default());
@@ -47,7 +49,9 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
     let main = main(&all, folder.service, &dotenv)?;
     let (started, resting): (Vec<_>, Vec<_>) = all.iter().partition(|one| one.is_started(main, &dotenv));
     for service in resting {
-        service.keys.leave("it starts only with a profile; --service NAME reads it, with the services of that profile");
+        service.keys.leave(
+            "this service starts only with a profile; --service NAME imports it, with the services of that profile",
+        );
     }
     let (servers, apps): (Vec<_>, Vec<_>) = started.into_iter().partition(|one| one.addon.is_some());
     let (own, others): (Vec<_>, Vec<_>) =
@@ -59,7 +63,7 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
         plan.name(&from, &name);
     }
     if own.is_empty() {
-        top.get("services").remark("no service is an app, so this folder is built, and gets the add-ons");
+        top.get("services").remark("none of the services is an app, so this folder is built and gets the add-ons");
     }
     let servers = addons::used(&servers, &own, &others);
     let processes = process::read(&own, &all, folder, &dotenv, plan);
@@ -84,7 +88,7 @@ fn main<'s, 'a>(
     if let Some(name) = wanted {
         let names = Vec::from_iter(apps.iter().map(|one| one.name.as_str())).join(", ");
         let found = apps.into_iter().find(|one| one.name == name);
-        return found.map(Some).ok_or_else(|| format!("--service: want a service that is no add-on ({names})"));
+        return found.map(Some).ok_or_else(|| format!("--service: expected a service that is not an add-on ({names})"));
     }
     let has_addons = all.iter().any(|one| one.addon.is_some());
     if apps.is_empty() && !has_addons {
@@ -122,17 +126,17 @@ fn main<'s, 'a>(
 fn rest(files: &Merged<'_>) {
     for volume in files.get("volumes").nodes().flat_map(Node::entries) {
         if ["driver", "driver_opts"].iter().any(|key| volume.get(key).exists() && volume.get(key).peek() != "local") {
-            volume.leave("for other storage, make it with `bko-install app volumes create --storage-class`");
+            volume.leave("for other storage, create the volume with `bko-install app volumes create --storage-class`");
         } else {
-            volume.needless("a deploy makes the volumes that a process mounts");
+            volume.needless("a deploy creates the volumes that a process mounts");
         }
     }
-    files.get("version").needless("it is the version of the format");
+    files.get("version").needless("this is only the version of the file format");
     files.get("networks").needless("each app has a network of its own");
     files.get("secrets").leave(process::SECRETS);
     files.get("configs").leave(process::CONFIGS);
     files.get("include").leave(&format!("other files are not read; {}", service::FLATTEN));
     for (_, extension) in files.entries().iter().filter(|(key, _)| key.starts_with("x-")) {
-        extension.needless("it counts where an alias names it");
+        extension.needless("this is imported wherever an alias refers to it");
     }
 }

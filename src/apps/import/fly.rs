@@ -40,18 +40,18 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) {
     machines::read(top, &groups, plan);
     top.needless_all(&[("primary_region", "the cluster decides where it runs, and sets no PRIMARY_REGION")]);
     top.leave_all(&[
-        ("console_command", "give it to `bko-install app run`"),
+        ("console_command", "run it with `bko-install app run`"),
         ("swap_size_mb", "there is no swap; raise the process's `memory`"),
-        ("statics", "the edge serves no files; let the app serve them"),
+        ("statics", "the edge proxy does not serve files; serve them from the app"),
         ("files", "copy the file into the image, or write it from a config var at the start"),
-        ("metrics", "an app's own metrics are not collected; `bko-install app metrics` has its load and requests"),
+        ("metrics", "an app's own metrics are not collected; `bko-install app metrics` shows its load and requests"),
         ("host_dedication_id", "the cluster decides where it runs"),
     ]);
     let experimental = top.get("experimental");
     experimental.needless_all(&[
         ("auto_rollback", "a failed rollout is rolled back, unless `rollout.onFailure` is `hold`"),
         ("private_network", "each app has a network of its own"),
-        ("allowed_public_ports", "the edge serves the ports 80 and 443"),
+        ("allowed_public_ports", "the edge proxy serves ports 80 and 443"),
     ]);
     experimental.leave_all(&[("enable_consul", "there is no Consul; start the app without LiteFS, on its volume")]);
 }
@@ -66,7 +66,7 @@ fn build(build: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) {
         // Fly takes a leading slash for the folder of its file.
         match folder.path(path.trim_start_matches('/')).filter(|_| !path.contains("://")) {
             Some(path) => plan.set(&dockerfile, &["build", "dockerfile"], path),
-            None => dockerfile.leave("put the Dockerfile into this folder, and name it in `build.dockerfile`"),
+            None => dockerfile.leave("put the Dockerfile into this folder, and set it as `build.dockerfile`"),
         }
     }
     for target in [build.get("build-target"), build.get("build_target")] {
@@ -92,7 +92,7 @@ fn build(build: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) {
     }
     let ignored = build.get("ignorefile");
     if dockerfile.peek().as_str().is_some_and(|path| *ignored.peek() == format!("{path}.dockerignore")) {
-        ignored.needless("a file of this name counts beside its Dockerfile");
+        ignored.needless("a file with this name is used automatically next to its Dockerfile");
     } else {
         ignored.leave("call it .dockerignore, or name it after the Dockerfile, as in Dockerfile.dockerignore");
     }
@@ -131,7 +131,7 @@ fn groups(top: &Node<'_>, service: Option<&Node<'_>>, plan: &mut Plan) -> Vec<Gr
         if start(&experimental, &group, &process, plan) || process == WEB {
             groups.push(Group { name, process });
         } else if group.peek() == "" {
-            group.leave("only web runs the image's own command; write that out under `processes`");
+            group.leave("only web runs the image's default command; write out the command under `processes`");
         }
     }
     groups
@@ -173,7 +173,7 @@ fn chosen<'g>(section: &Node<'_>, groups: &'g [Group]) -> Vec<&'g Group> {
     let list = section.get("processes");
     let names = list.words().or_else(|| list.text().map(|name| vec![name])).unwrap_or_default();
     if !names.iter().all(|name| groups.iter().any(|group| group.name == *name)) {
-        list.leave("it names a process group that is not carried over");
+        list.leave("this refers to a process group that is not carried over");
     }
     groups.iter().filter(|group| names.is_empty() || names.contains(&group.name)).collect()
 }
@@ -187,7 +187,7 @@ fn variables(env: &Node<'_>, port: Option<u16>, plan: &mut Plan) {
         }
         let mut hosts = value.split(['/', ':', ',', '@', ' ']);
         if hosts.any(|host| [".internal", ".flycast", ".fly.dev"].iter().any(|end| host.ends_with(end))) {
-            variable.remark("it names a host at Fly; change it to the new one");
+            variable.remark("this refers to a host at Fly; change it to the new one");
         } else if value.contains("/litefs") {
             variable.remark("there is no LiteFS here; change it to a path on the volume");
         }
@@ -202,11 +202,11 @@ fn deploy(deploy: &Node<'_>, experimental: &Node<'_>, plan: &mut Plan) {
     }
     let wait = deploy.get("wait_timeout");
     amounts::set_time(plan, &wait, &["rollout", "deadline"], wait.text(), SECOND);
-    let order = "a new instance is ready before an old one goes, unless it has a volume";
+    let order = "a new instance is ready before an old one stops, unless it has a volume";
     deploy.needless_all(&[("strategy", order), ("max_unavailable", order)]);
     deploy.leave_all(&[
         ("release_command_timeout", "raise `rollout.deadline` if the release command needs more than ten minutes"),
         ("release_command_vm", "set `memory` or `size` of the process `release`"),
-        ("seed_command", "give it to `bko-install app run` after the first deploy"),
+        ("seed_command", "run it with `bko-install app run` after the first deploy"),
     ]);
 }

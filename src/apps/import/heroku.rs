@@ -48,12 +48,13 @@ fn has_service(types: &Types) -> bool {
 
 fn set_variable(entry: &Node<'_>, value: &str, plan: &mut Plan) {
     if value.contains(".herokuapp.com") {
-        entry.remark("it names a host at Heroku; change it to the new one, also in the config vars that you copy");
+        entry
+            .remark("this refers to a host at Heroku; change it to the new one, also in the config vars that you copy");
     }
     // It is not rewritten, because it may be the path of a URL, or of an image that a Dockerfile describes.
     if mounts::names_path(value, "/app") && !value.contains("://app") {
         entry.remark(
-            "buildpacks put the app in /workspace here; if they build it and this names its files, change /app",
+            "buildpacks put the app in /workspace here; if they build it and this refers to its files, change /app",
         );
     }
     plan.variable(entry, entry.key(), value);

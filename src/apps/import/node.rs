@@ -185,8 +185,8 @@ impl<'a> Node<'a> {
             Value::Null | Value::Array(_) | Value::Object(_) if is_seen => {
                 self.children().iter().for_each(Self::name_the_rest);
             }
-            _ if is_seen => self.leave("its value is not understood here; set it in shpyrd.yaml if the app needs it"),
-            _ => self.leave("it is not understood; check its spelling, and whether the app needs it"),
+            _ if is_seen => self.leave("this value is not supported here; set it in shpyrd.yaml if the app needs it"),
+            _ => self.leave("this key is not recognized; check its spelling, and whether the app needs it"),
         }
     }
 }

@@ -106,7 +106,7 @@ impl Plan {
         let value = value.into();
         // They come with what is copied from a web page.
         let has_odd_space = value.to_string().contains(['\u{a0}', '\u{200b}', '\u{202f}']);
-        let remark = "it has a no-break or zero-width space, which a shell takes for a letter; type it again";
+        let remark = "this contains a no-break or zero-width space, which a shell treats as a letter; type it again";
         self.edit(from, vec![set(path, value)], has_odd_space.then(|| from.origin().note(Kind::Remark, remark)));
     }
 
@@ -142,7 +142,7 @@ impl Plan {
     pub(super) fn name(&mut self, from: &Node<'_>, name: &str) {
         let plain = label(name);
         if validate::name(&plain).is_err() {
-            return self.refuse(from, "no app can have this name; name it with `bko-install app init NAME`");
+            return self.refuse(from, "this is not a valid app name; choose one with `bko-install app init NAME`");
         }
         from.take();
         self.name = Some(plain);
@@ -155,8 +155,8 @@ impl Plan {
         } else if value.is_empty() && is_for_secret(name) {
             // It is not required, since an empty password may be what the app wants.
             let remark = format!(
-                "{name} is empty; if the app needs this secret, take it out of `env` and set it with \
-                 `bko-install app config set`"
+                "{name} is empty; if the app needs this secret, remove it from `env` and set it with \
+                     `bko-install app config set`"
             );
             self.edit(from, vec![set(&["env", name], value)], Some(from.origin().note(Kind::Remark, &remark)));
         } else {
@@ -253,7 +253,7 @@ impl Plan {
     /// Asks for root if a pulled image has a volume in the home of root. A build gives that home to the user it adds.
     pub(super) fn root_for_volume(&mut self, from: &Node<'_>, path: &str) {
         if self.image.is_some() && mounts::is_in_root_home(path) {
-            self.root(from, "only root writes to a volume in /root");
+            self.root(from, "only root can write to a volume in /root");
         }
     }
 
@@ -272,8 +272,9 @@ impl Plan {
     pub(super) fn root(&mut self, from: &Node<'_>, why: &str) {
         self.has_root = true;
         self.assume(&["build", "root"], true);
-        let remark =
-            format!("{why}, so `build.root` is set; an administrator allows that with `bko-install app allow-root`");
+        let remark = format!(
+            "{why}, so `build.root` is set; ask an administrator to allow that with `bko-install app allow-root`"
+        );
         self.say(from, Kind::Remark, &remark);
     }
 
@@ -297,10 +298,10 @@ impl Plan {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"./:@_-".contains(&byte);
         let is_word = reference.starts_with(|c: char| c.is_ascii_alphanumeric()) && reference.bytes().all(is_plain);
         if !is_word || reference.contains("://") {
-            return self.refuse(from, "this is no name of an image; pass one to `bko-install app deploy --image`");
+            return self.refuse(from, "this is not a valid image name; pass one to `bko-install app deploy --image`");
         }
         if self.image.as_ref().is_some_and(|first| first != reference) {
-            return self.refuse(from, "an app has one image; deploy this one as an app of its own");
+            return self.refuse(from, "an app has only one image; deploy this one as a separate app");
         }
         from.take();
         self.image = Some(reference.into());

@@ -17,8 +17,8 @@ use super::{Folder, Node, Plan, choice, folder};
 /// The runtimes for which the default builder has a buildpack.
 const NATIVE: [&str; 4] = ["node", "python", "ruby", "go"];
 pub(super) const PREVIEWS: &str =
-    "previews follow shpyrd.yaml; switch them on and give them variables with `bko-install app previews`";
-const OUTSIDE: &str = "the Dockerfile lies outside of the folder that is built; move it there";
+    "previews follow shpyrd.yaml; enable them and set their variables with `bko-install app previews`";
+const OUTSIDE: &str = "the Dockerfile is outside the folder that is built; move it into that folder";
 const ANYWHERE: &str = "the cluster decides where it runs";
 
 /// What the file defines for one environment.
@@ -97,7 +97,7 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
     }
     variables::unused_groups(&blueprint, &own);
     top.leave_all(&[("previews", PREVIEWS), ("previewsEnabled", PREVIEWS), ("previewsExpireAfterDays", PREVIEWS)]);
-    top.needless_all(&[("version", "it is the version of the format")]);
+    top.needless_all(&[("version", "this is only the version of the file format")]);
     Ok(())
 }
 
@@ -110,7 +110,7 @@ fn blueprint<'a>(top: &Node<'a>, wanted: Option<&str>) -> Blueprint<'a> {
         (!has_wanted, !text(environment, "name").to_ascii_lowercase().starts_with("prod"))
     });
     for environment in environments.iter().skip(1) {
-        environment.leave("another environment is another app; choose one of its services with --service");
+        environment.leave("each environment is a separate app; choose one of its services with --service");
     }
     environments.truncate(1);
     for named in projects.iter().chain(&environments) {
@@ -128,9 +128,11 @@ fn blueprint<'a>(top: &Node<'a>, wanted: Option<&str>) -> Blueprint<'a> {
 fn main<'b, 'a>(blueprint: &'b Blueprint<'a>, wanted: Option<&str>) -> Result<&'b Node<'a>, String> {
     let all = Vec::from_iter(blueprint.services.iter().filter(|service| can_run(service)));
     if all.is_empty() {
-        return Err("it has no web service, private service, worker or cron job; a static site needs a Dockerfile \
-                    with a web server"
-            .into());
+        return Err(
+            "the file has no web service, private service, worker or cron job; a static site needs a Dockerfile \
+             with a web server"
+                .into(),
+        );
     }
     let rank = |service: &&&Node<'_>| {
         let uses_addon = variables::references(service).iter().any(|name| {
@@ -141,17 +143,18 @@ fn main<'b, 'a>(blueprint: &'b Blueprint<'a>, wanted: Option<&str>) -> Result<&'
     };
     let found = all.iter().filter(|one| wanted.is_none_or(|name| text(one, "name") == name)).min_by_key(rank);
     let names = || Vec::from_iter(all.iter().map(|one| text(one, "name"))).join(", ");
-    found.copied().ok_or_else(|| format!("--service: want one of {}", names()))
+    found.copied().ok_or_else(|| format!("--service: expected one of {}", names()))
 }
 
 fn other(service: &Node<'_>) -> String {
     if can_run(service) {
         let name = text(service, "name");
-        format!("{name} has another image, so it is another app; {}", choice::of_service(name))
+        format!("{name} has a different image, so it is a separate app; {}", choice::of_service(name))
     } else if runtime(service).peek() == "static" {
-        "a static site is another app; give it a Dockerfile with a web server, or let this app serve its files".into()
+        "a static site is a separate app; give it a Dockerfile with a web server, or serve its files from this app"
+            .into()
     } else {
-        "want the type web, pserv, worker, cron or keyvalue".into()
+        "expected the type web, pserv, worker, cron or keyvalue".into()
     }
 }
 
@@ -169,7 +172,7 @@ fn build(service: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Option<Str
     let (context, file) = (service.get("dockerContext"), service.get("dockerfilePath"));
     let Some(built) = below(&context, ".") else {
         for from in [root, context] {
-            from.leave("it lies outside of this folder; name it in `build.context`");
+            from.leave("this is outside the current folder; set it as `build.context`");
         }
         return None;
     };
@@ -213,7 +216,7 @@ fn addons<'a>(blueprint: &Blueprint<'a>, own: &[&Node<'a>], others: &[&Node<'a>]
         let name = text(node, "name");
         let uses = |services: &[&Node<'_>]| services.iter().any(|one| variables::references(one).contains(&name));
         if name.is_empty() {
-            node.leave("want a name");
+            node.leave("expected a name");
         } else if uses(others) && !uses(own) {
             node.leave("only another app uses it");
         } else {
@@ -238,7 +241,7 @@ fn settings(blueprint: &Blueprint<'_>, addon: &Addon<'_>, name: &str) {
     node.get("type").take();
     node.needless_all(&[
         ("region", ANYWHERE),
-        ("ipAllowList", "only the app reaches it, and `bko-install app tunnel`"),
+        ("ipAllowList", "only the app and `bko-install app tunnel` can reach the add-on"),
         ("databaseName", "the add-on names its database"),
         ("user", "the add-on names its user"),
     ]);

@@ -45,12 +45,12 @@ impl Source {
             return Err(format!("{file} is empty"));
         }
         if !value.is_object() {
-            return Err(format!("{file}: want a mapping, found {}", document::kind_of(&value)));
+            return Err(format!("{file}: expected a mapping, found {}", document::kind_of(&value)));
         }
         if count(&value) > MOST_VALUES {
             return Err(format!("{file} has more than {MOST_VALUES} values"));
         }
-        let unknown = || format!("{file} is no app.json, heroku.yml, fly.toml, render.yaml or Compose file");
+        let unknown = || format!("{file} is not an app.json, heroku.yml, fly.toml, render.yaml or Compose file");
         let format = format.or_else(|| format_of_yaml(&name, &value)).ok_or_else(unknown)?;
         Ok(Self { file: file.into(), format, value, ledger: RefCell::default(), spellings: spellings(text) })
     }
@@ -142,7 +142,7 @@ fn plain(value: yaml::Value) -> Result<Value, String> {
         }
         yaml::Value::Tagged(tagged) => match tagged.tag.to_string() {
             tag if ["!reset", "!override"].contains(&tag.as_str()) => Value::from_iter([(tag, plain(tagged.value)?)]),
-            _ => return Err("YAML takes a value that begins with ! for a tag; put it in quotes".into()),
+            _ => return Err("YAML treats a value that begins with ! as a tag; put it in quotes".into()),
         },
     })
 }

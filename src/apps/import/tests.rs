@@ -134,7 +134,10 @@ fn no_example_shows_a_secret_or_gets_a_warning() {
 #[test]
 fn a_key_that_no_reader_knows_is_named_at_any_depth() {
     let top = json!({"adons": ["a"], "env": {"A": {"vaule": "1"}}, "formation": {"web": {"quantity": "many"}}});
-    has(&app_json(&top).1, &["app.json: adons: it is not", "env.A.vaule: it is not", "web.quantity: its value is not"]);
+    has(
+        &app_json(&top).1,
+        &["app.json: adons: this key is not", "env.A.vaule: this key is not", "web.quantity: this value is not"],
+    );
 }
 
 #[test]
@@ -153,11 +156,11 @@ fn what_a_deploy_would_refuse_is_named_and_left_out() {
         &notes,
         &[
             "env.PORT: env: PORT is set by the platform",
-            "env.A-B: env: \"A-B\" is no name",
+            "env.A-B: env: \"A-B\" is not a valid variable name",
             "env.DATABASE_URL: Postgres db gives DATABASE_URL",
-            "quantity: processes.web: want 0 to 1000",
+            "quantity: processes.web: expected 0 to 1000",
             "cron[0].schedule: processes.cron-1",
-            "cron[0].command: its process type is left out",
+            "cron[0].command: its process type was skipped",
         ],
     );
 }
@@ -179,11 +182,11 @@ fn a_secret_is_asked_for_and_never_repeated() {
     }));
     assert_eq!(Vec::from_iter(file["config"].as_object().unwrap().keys()), ["API_TOKEN", "AMQP", "SIGNING"]);
     assert_eq!(file["env"], json!({"SESSION_DRIVER": "cookie"}));
-    has(&format!("{file}{notes}"), &["cron[0].command: it seems to hold a secret", "app:$PASS@db"]);
+    has(&format!("{file}{notes}"), &["cron[0].command: this seems to contain a secret", "app:$PASS@db"]);
     for (name, text, want) in [
         ("fly.toml", "[env]\nKEY = s3cr3t\n", "fly.toml:2: "),
         ("app.json", "{\"env\": {\n\"KEY\": s3cr3t}}", "app.json:2: expected value"),
-        ("heroku.yml", "setup: {config: {KEY: !s3cr3t }}", "heroku.yml: setup: config: KEY: YAML takes"),
+        ("heroku.yml", "setup: {config: {KEY: !s3cr3t }}", "heroku.yml: setup: config: KEY: YAML treats"),
     ] {
         has(&with(&request(), &[(name, text)]).err().unwrap(), &[want]);
     }
@@ -198,7 +201,7 @@ fn values_arrive_as_they_are_written() {
     assert_eq!(file["env"], json!({"A": "1.10", "B": "1.1", "C": "0x1F", "D": "True", "E": "022"}));
     assert_eq!(import(&[("heroku.yml", "setup:\r  config:\r    A: 1.10\r")]).0["env"]["A"], "1.10");
     assert_eq!(app_json(&json!({"formation": {"web": {"quantity": 2.0}}})).0["processes"]["web"]["replicas"], 2);
-    has(&import(&[("heroku.yml", "run: {web: serve\u{a0}now}")]).1, &["run.web: it has a no-break"]);
+    has(&import(&[("heroku.yml", "run: {web: serve\u{a0}now}")]).1, &["run.web: this contains a no-break"]);
     has(&with(&request(), &[("heroku.yml", "# nothing\n")]).err().unwrap(), &["heroku.yml is empty"]);
     has(&with(&request(), &[("app.json", r#"{"env": {"A": "1", "A": "2"}}"#)]).err().unwrap(), &["A has two values"]);
     assert_eq!(import(&[("app.json", r#"{"env": {"A": "1", "A": "1"}}"#)]).0["env"], json!({"A": "1"}));
@@ -212,7 +215,10 @@ fn the_languages_of_an_early_manifest_are_buildpacks() {
 
 #[test]
 fn an_address_at_heroku_is_pointed_out() {
-    has(&app_json(&json!({"env": {"URL": {"value": "https://a.herokuapp.com"}}})).1, &["env.URL: it names a host"]);
+    has(
+        &app_json(&json!({"env": {"URL": {"value": "https://a.herokuapp.com"}}})).1,
+        &["env.URL: this refers to a host"],
+    );
 }
 
 #[test]
@@ -230,12 +236,12 @@ fn the_files_of_heroku_are_read_together_and_others_are_named() {
     let (file, notes) = import(&files);
     assert_eq!(file["bindings"], json!([{"kind": "Redis", "name": "redis"}]));
     assert_eq!(file["processes"], json!({"mail": {"command": "./send", "replicas": 2}}));
-    has(&notes, &["app.json: env.A: env.A has another value already"]);
+    has(&notes, &["app.json: env.A: env.A already has another value"]);
 
     let from = ["compose.yaml".to_owned(), "app.json".to_owned()];
     assert_eq!(with(&Request { from: &from[..1], ..request() }, &files).unwrap().unread, ["app.json", "heroku.yml"]);
-    has(&with(&Request { from: &from, ..request() }, &files).err().unwrap(), &["are read together"]);
-    has(&with(&Request { service: Some("web"), ..request() }, &files).err().unwrap(), &["leave out --service"]);
+    has(&with(&Request { from: &from, ..request() }, &files).err().unwrap(), &["can be imported together"]);
+    has(&with(&Request { service: Some("web"), ..request() }, &files).err().unwrap(), &["omit --service"]);
 }
 
 #[test]
@@ -271,7 +277,7 @@ fn an_app_json_that_seems_to_be_another_tools_is_named() {
     for text in [r#"{"name": "a", "image": "heroku/nodejs"}"#, r#"{"envs": {"A": "1"}}"#] {
         let load = |name: &str| (name == "app.json").then(|| Ok(text.to_owned()));
         assert!(super::import(&request(), &load).unwrap().is_none());
-        has(&choice::of_files(&unread(&[], &load)), &["Passed over app.json", "--from app.json"]);
+        has(&choice::of_files(&unread(&[], &load)), &["Skipped app.json", "--from app.json"]);
         let files = [("app.json", text), ("compose.yaml", "services: {web: {build: .}}")];
         assert_eq!(with(&request(), &files).unwrap().unread, ["app.json"]);
         let from = ["app.json".to_owned()];

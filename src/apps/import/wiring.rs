@@ -51,7 +51,8 @@ pub(super) fn shared<'a>(services: Vec<(Node<'a>, Vec<Variable<'a>>)>) -> Vec<Va
             match sources.get(&one.name) {
                 Some(first) if *first == one.source => one.from.take(),
                 Some(_) => one.from.leave(&format!(
-                    "another process has another {0}, and all share their variables; put {0}=… before its command",
+                    "another process has a different {0}, and all processes share their variables; put {0}=… \
+                         before its command",
                     one.name
                 )),
                 None => {
@@ -137,7 +138,7 @@ fn summary(at: usize, addon: &Addon<'_>, prefix: &str, variables: &[Variable<'_>
         text += &format!("; change the app to read {}", missing.join(", "));
     }
     if !names.is_empty() {
-        text += &format!("; it gives {}", names.join(", "));
+        text += &format!("; it provides {}", names.join(", "));
     }
     text
 }

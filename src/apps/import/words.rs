@@ -14,7 +14,7 @@ pub(super) fn other_type(plan: &mut Plan, from: &Node<'_>, name: &str) -> String
         return plan.separate_process(from, name);
     }
     let name = format!("{}-2", name.to_ascii_lowercase());
-    from.remark(&format!("runs as {name}, since its name has a meaning here"));
+    from.remark(&format!("runs as {name}, since its name is reserved here"));
     plan.separate_process(from, &name)
 }
 
@@ -26,7 +26,7 @@ pub(super) fn split(from: &Node<'_>, line: &str) -> Option<Vec<String>> {
         return None;
     };
     if words.iter().any(|word| OPERATORS.contains(&word.as_str())) {
-        from.remark("it has several commands, so a shell reads it here");
+        from.remark("this has several commands, so it runs in a shell here");
         return Some(in_shell(line));
     }
     Some(words.iter().map(|word| word.replace('\0', "#")).collect())
@@ -47,7 +47,7 @@ pub(super) fn command(plan: &mut Plan, from: &Node<'_>, process: &str, words: &[
         return false;
     }
     if words.iter().any(|word| word.contains('\u{a0}')) {
-        from.remark("it has a no-break space, which separates no words");
+        from.remark("this contains a no-break space, which does not separate words");
     }
     // Any other line would reach the image's entrypoint wrapped in a shell.
     let is_plain = |word: &String| !word.contains(['$', '`', '\\', '\n', '\'']);
@@ -87,7 +87,9 @@ pub(super) fn is_public(from: &Node<'_>, words: &[String]) -> bool {
         is_literal && is_secret(&name.replace('-', "_"), value.trim_matches(['"', '\'']))
     });
     if has_secret {
-        from.leave("it seems to hold a secret; put that into a config var, and write the command with its name");
+        from.leave(
+            "this seems to contain a secret; store the secret in a config var, and refer to it by name in the command",
+        );
     }
     !has_secret
 }

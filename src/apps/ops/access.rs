@@ -16,7 +16,7 @@ pub async fn get(ctx: &Context) -> Outcome<Access> {
 pub async fn set(ctx: &Context, access: Access, wait: bool) -> Outcome {
     if access != Access::Public {
         let config = ctx.config().await?;
-        needs_edge(&config, "the sign-in")?;
+        needs_edge(&config, "requiring a sign-in")?;
         validate::access(access, &config).map_err(|problem| usage(problem.message))?;
     }
     let app = assign(ctx, &|app| settings_file::assign_access(app, access)).await?;
@@ -29,8 +29,8 @@ pub(crate) async fn set_exposure(ctx: &Context, exposure: Exposure, wait: bool) 
     let app = assign(ctx, &|app| settings_file::assign_exposure(app, exposure)).await?;
     if let Some(live) = live.filter(|live| exposure == Exposure::External && live.spec.app_image().is_internal()) {
         ctx.warn(format!(
-            "the source of v{} says \"exposure: internal\", so the app gets its route only once you deploy it without \
-             that line",
+            "the source of v{} sets \"exposure: internal\", so the app gets a route only after you deploy it \
+                 without that line",
             live.spec.number
         ));
     }
@@ -40,5 +40,5 @@ pub(crate) async fn set_exposure(ctx: &Context, exposure: Exposure, wait: bool) 
 async fn until_routed(ctx: &Context, app: &App) -> Outcome {
     let status = observed(ctx, app).await?.status.unwrap_or_default();
     let Some(message) = facts::route_refusal(&status.conditions) else { return Ok(()) };
-    Err(because(Reason::Refused, format!("the App asks for it, but its route is as it was: {message}")))
+    Err(because(Reason::Refused, format!("the change is saved in the App, but its route has not changed: {message}")))
 }

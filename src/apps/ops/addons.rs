@@ -65,9 +65,9 @@ impl Resource {
             Some(phase) if status.observed_generation >= object.metadata.generation => {
                 (phase, ready(&status.conditions))
             }
-            _ if object.metadata.deletion_timestamp.is_some() => ("Deleting", ("Unseen", "it is about to be deleted")),
-            Some(_) => ("Pending", ("Unseen", "it is about to be changed")),
-            None => ("Pending", ("Unseen", "it is about to be set up")),
+            _ if object.metadata.deletion_timestamp.is_some() => ("Deleting", ("Unseen", "waiting to be deleted")),
+            Some(_) => ("Pending", ("Unseen", "waiting for the change to be applied")),
+            None => ("Pending", ("Unseen", "waiting to be set up")),
         };
         let phase = if object.metadata.deletion_timestamp.is_some() { "Deleting" } else { phase };
         let own = bindings.iter().filter(|binding| binding.is_to(kind, &name));
@@ -90,7 +90,7 @@ impl Resource {
     }
 
     fn missing(kind: AddonKind, name: &str, bindings: &[Binding]) -> Self {
-        let message = format!("it is attached, and does not exist: run `app {} create {name}`", kind.verb());
+        let message = format!("the add-on is attached, but does not exist: run `app {} create {name}`", kind.verb());
         let empty = Self::new(kind, &DynamicObject::new(name, &kind.resource()), bindings);
         Self { phase: MISSING.into(), reason: MISSING.into(), message, ..empty }
     }
@@ -125,7 +125,7 @@ pub(super) fn api(ctx: &Context, kind: AddonKind) -> Api<DynamicObject> {
 async fn request<T>(ctx: &Context, what: String, call: impl Future<Output = kube::Result<T>>) -> Outcome<T> {
     ask(what, call).await.map_err(|failure| {
         let is_forbidden = failure.error.as_ref().is_some_and(|error| error.to_string().contains("forbidden: User "));
-        let hint = format!("an administrator renews the Roles with `bko-install app create {}`", ctx.name);
+        let hint = format!("ask an administrator to update the Roles with `bko-install app create {}`", ctx.name);
         if is_forbidden { failure.hint(hint) } else { failure }
     })
 }
@@ -149,8 +149,8 @@ pub(super) async fn existing(ctx: &Context, kind: AddonKind, name: &str) -> Outc
 
 pub(crate) fn absent(kind: AddonKind, name: &str) -> Failure {
     let (verb, name) = (kind.verb(), bko_base::printable::line(name, 64));
-    because(Reason::NotFound, format!("there is no {kind} \"{name}\""))
-        .hint(format!("see `bko-install app {verb} list`, or make it with `bko-install app {verb} create`"))
+    because(Reason::NotFound, format!("{kind} \"{name}\" does not exist"))
+        .hint(format!("see `bko-install app {verb} list`, or create it with `bko-install app {verb} create`"))
 }
 
 async fn patch(ctx: &Context, kind: AddonKind, name: &str, patch: Value) -> Outcome<DynamicObject> {
@@ -221,7 +221,7 @@ mod tests {
             let object = json!({"metadata": {"generation": 2}, "status": status});
             Resource::new(AddonKind::Redis, &bko_base::json::from_value(&object).unwrap(), &[]).message
         };
-        assert_eq!(message(json!({})), "the add-on is about to be set up");
-        assert_eq!(message(json!({"phase": "Ready", "observedGeneration": 1})), "it is about to be changed");
+        assert_eq!(message(json!({})), "waiting to be set up");
+        assert_eq!(message(json!({"phase": "Ready", "observedGeneration": 1})), "waiting for the change to be applied");
     }
 }

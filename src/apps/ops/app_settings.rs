@@ -35,8 +35,11 @@ async fn submit(
     // The controller builds a source anew when its `build` differs, so that request is followed as a deploy is.
     let builds = wanted.source.is_some() && wanted.build != app.spec.build;
     if builds && owner(&app) == Some(SettingsOwner::Source) {
-        let hint = "change `build` in that file, or first deploy with the app's own settings";
-        return Err(refused("the shpyrd.yaml in the source owns `build`, and a build would undo this").hint(hint));
+        let hint = "change `build` in that file, or first deploy with `--keep-settings`";
+        return Err(refused(
+            "`build` is set by the shpyrd.yaml in the source, so the next build would undo this change",
+        )
+        .hint(hint));
     }
     let goal = if builds { Goal::stamped(annotation::REBUILD_AT, String::new()) } else { Goal::default() };
     let change = Change::new(goal, move |app| {

@@ -27,7 +27,8 @@ impl Change {
             bindings::check(&app.spec.bindings).map_err(|why| {
                 let is_rival = |old: &&Binding| old.name != new.name && old.variables() == variables;
                 let rival = app.spec.bindings.iter().find(is_rival);
-                let hint = rival.map(|old| format!("to move the app in one release, pass --replace {}", old.name));
+                let hint =
+                    rival.map(|old| format!("to switch the app over in one release, pass --replace {}", old.name));
                 Failure { hint, ..usage(why) }
             })
         }))

@@ -33,9 +33,9 @@ pub(super) async fn delete_app(ctx: &Context, with_data: bool) -> Outcome {
     // Only now, or a build would bring the daemon back.
     let (outcome, left) = if with_data {
         let repos = repos(ctx);
-        (delete(ctx).await, format!("the daemons and caches of the BuildProjects of {repos}* are left"))
+        (delete(ctx).await, format!("the daemons and caches of the BuildProjects of {repos}* were not deleted"))
     } else {
-        (kept, "an app that is made again will begin with an empty cache".into())
+        (kept, "if the app is created again, it starts with an empty build cache".into())
     };
     ctx.warn_of_rest(outcome, &left);
     Ok(())

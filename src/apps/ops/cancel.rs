@@ -59,12 +59,15 @@ async fn under_way(ctx: &Context) -> Outcome<Option<(Option<u32>, Option<u32>)>>
 /// Whether the request came in time, once that is known.
 async fn ended(ctx: &Context, build: Option<u32>, release: Option<u32>) -> Outcome<Option<Outcome>> {
     let late = |what: String, hint: &str| {
-        Ok(Some(Err(because(Reason::Refused, format!("it is too late: {what}")).hint(hint))))
+        Ok(Some(Err(because(Reason::Refused, format!("too late to cancel: {what}")).hint(hint))))
     };
     if let Some(number) = build {
         match ctx.build(number).await?.map(|build| build.phase()) {
             Some(BuildPhase::Succeeded) => {
-                return late(format!("build {number} has succeeded"), "run this again to cancel what follows it");
+                return late(
+                    format!("build {number} has succeeded"),
+                    "run this command again to cancel the step after the build",
+                );
             }
             Some(phase) if !phase.has_ended() => return Ok(None),
             _ => {}
@@ -72,7 +75,7 @@ async fn ended(ctx: &Context, build: Option<u32>, release: Option<u32>) -> Outco
     }
     match ctx.release(release).await?.map(|release| (release.spec.number, release.phase())) {
         Some((number, ReleasePhase::Live)) => {
-            late(format!("v{number} is live"), "go back with `bko-install app rollback`")
+            late(format!("v{number} is live"), "roll back with `bko-install app rollback`")
         }
         Some((_, phase)) if phase.is_under_way() => Ok(None),
         _ => Ok(Some(Ok(()))),

@@ -43,7 +43,7 @@ impl Cause {
             return Self::of_build(app, number, failure);
         }
         let own = status.hint.clone().filter(|_| ready(&status.conditions).0 == reason);
-        let logs = format!("see what it printed with `bko-install app logs -n 20 -a {app}`");
+        let logs = format!("see the app's output with `bko-install app logs -n 20 -a {app}`");
         Self { hint: own.or((reason == "CrashLoop").then_some(logs)), ..cause }
     }
 
@@ -55,7 +55,7 @@ impl Cause {
 
     pub(crate) fn of_build(app: &str, number: u32, failure: BuildFailure) -> Self {
         let (first, rest) = failure.cause.split_once('\n').unzip();
-        let hint = format!("the whole log is in `bko-install app logs --build {number} -a {app}`");
+        let hint = format!("see the full log with `bko-install app logs --build {number} -a {app}`");
         let hint = failure.step.is_some().then_some(hint);
         let place = [Some(format!("build {number}")), failure.line.map(|line| format!("line {line}")), failure.step];
         let place = Vec::from_iter(place.into_iter().flatten()).join(": ");

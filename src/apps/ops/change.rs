@@ -54,7 +54,7 @@ impl Change {
             edit(app)?;
             if app.spec.source.is_none() {
                 let hint = "`bko-install app redeploy --rebuild` looks up the image's tag again";
-                return Err(refused("an app that runs a ready-made image has no build cache to skip").hint(hint));
+                return Err(refused("the app runs a prebuilt image, so it has no build cache to skip").hint(hint));
             }
             bko_apps_core::no_cache::request(app);
             Ok(())
@@ -70,9 +70,10 @@ impl Change {
         {
             let number = latest.spec.number;
             let hint = format!(
-                "`bko-install app rollback {live}` restarts what runs; `bko-install app redeploy` tries v{number} again"
+                "restart the live release with `bko-install app rollback {live}`, or retry v{number} with \
+                     `bko-install app redeploy`"
             );
-            let why = format!("v{live} runs, but a restart would try v{number} again, which did not go live");
+            let why = format!("v{live} is live, but a restart would retry v{number}, which did not go live");
             return Err(refused(why).hint(hint));
         }
         Ok(Self::redeploy(false))
@@ -86,14 +87,16 @@ impl Change {
             for (name, count) in &counts {
                 let process = app.spec.processes.entry(name.clone()).or_default();
                 if name == "release" || process.schedule.is_some() {
-                    let why = format!("\"{name}\" does not run all the time, so it has no instances to scale");
+                    let why = format!("\"{name}\" does not run continuously, so it has no instances to scale");
                     let verb = if *count == 0 { "pause" } else { "resume" };
                     let hint = format!("to {verb} this cron job, run `bko-install app schedules {verb} {name}`");
                     return Err(if name == "release" { usage(why) } else { usage(why).hint(hint) });
                 }
                 if process.autoscale.is_some() {
                     let hint = "change its `autoscale` in shpyrd.yaml";
-                    return Err(usage(format!("\"{name}\" scales by itself")).hint(hint));
+                    return Err(
+                        usage(format!("\"{name}\" uses autoscaling, so it cannot be scaled manually")).hint(hint)
+                    );
                 }
                 process.replicas = Some(*count);
             }
@@ -152,7 +155,7 @@ impl Change {
         }
         if goal.stamp.as_ref().is_some_and(|(key, _)| *key == annotation::ROLLBACK_TO) && connection::follows(&app) {
             let cure = format!("`bko-install app connect --resume -a {}`", ctx.name);
-            ctx.warn(format!("after a rollback, pushes no longer deploy the app, until {cure}"));
+            ctx.warn(format!("a rollback pauses automatic deploys of pushes; resume them with {cure}"));
         }
         Ok(Request::new(ctx.clone(), goal, token, Before::of_app(&app)))
     }
@@ -193,7 +196,7 @@ fn one_of(what: &str, name: &str, known: &BTreeSet<&str>) -> Outcome {
     }
     let all = if known.is_empty() { "none yet".into() } else { Vec::from_iter(known.iter().copied()).join(", ") };
     let near = did_you_mean(name, known.iter().copied());
-    Err(usage(format!("there is no {what} \"{name}\"{near}")).hint(format!("there are: {all}")))
+    Err(usage(format!("{what} \"{name}\" does not exist{near}")).hint(format!("available: {all}")))
 }
 
 pub(super) async fn write(ctx: &Context, marks: &[(&str, Option<String>)], edit: &Edit<'_>) -> Outcome<App> {

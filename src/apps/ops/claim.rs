@@ -68,6 +68,6 @@ async fn require_room(ctx: &Context, of_person: &ListParams, most: Option<NonZer
     if others.len() < most.get() {
         return Ok(());
     }
-    let error = format!("you have reached the limit of {most} for the projects of one person: {}", others.join(", "));
-    Err(refused(error).hint("destroy one of them together with its data, or ask a platform-admin to create this one"))
+    let error = format!("you have reached the limit of {most} for projects per person: {}", others.join(", "));
+    Err(refused(error).hint("destroy one of your projects with its data, or ask a platform-admin to create this one"))
 }

@@ -80,8 +80,9 @@ pub(super) async fn store(
     let edited = || async {
         let mut secret = ctx.get::<Secret>(name).await?.unwrap_or_default();
         if let Some(wanted) = if_match.filter(|wanted| *wanted != version(&secret)) {
-            let failure = outdated(format!("the config vars have version {}, not {wanted}", version(&secret)));
-            let hint = "somebody has changed them, and nothing was written; see `bko-install app config list`";
+            let failure = outdated(format!("the config vars are at version {}, not {wanted}", version(&secret)));
+            let hint =
+                "someone else changed the config vars, so your change was not saved; see `bko-install app config list`";
             return Err(failure.hint(hint));
         }
         let data = secret.data.get_or_insert_default();
@@ -108,7 +109,7 @@ fn check_total(app: &App, config: &BTreeMap<String, ByteString>) -> Outcome {
     let env = app.spec.env.iter().filter(|one| !config.contains_key(&one.name));
     let env = env.map(|one| (one.name.as_str(), one.value.as_bytes()));
     let total = validate::Total::of(config.iter().map(|(name, value)| (name.as_str(), value.0.as_slice())).chain(env));
-    let hint = "nothing was written; unset some, or keep long values in a volume or a bucket";
+    let hint = "nothing was saved; unset some config vars, or store long values in a volume or a bucket";
     total.check().map_err(|fault| usage(format!("with this change, {fault}")).hint(hint))
 }
 

@@ -93,7 +93,7 @@ fn status(app: &App) -> Option<ConnectionStatus> {
     if app.spec.connection.is_none() || connection::follows(app) || is_told {
         return told;
     }
-    let (message, trouble) = (Some("pushes do not deploy the app".into()), told.and_then(|told| told.trouble));
+    let (message, trouble) = (Some("automatic deploys are paused".into()), told.and_then(|told| told.trouble));
     Some(ConnectionStatus { state: HeadState::Paused, message, trouble, ..ConnectionStatus::default() })
 }
 
@@ -124,7 +124,7 @@ pub(crate) async fn connect(
     let login = match (asked.token.as_deref(), stored) {
         (Some(token), _) => credentials::stamped(ctx, &typed(token), server).await?,
         (None, Some(login)) => login,
-        (None, None) => return Err(usage(format!("the project has no token for {server}")).hint("give one")),
+        (None, None) => return Err(usage(format!("the project has no token for {server}")).hint("provide a token")),
     };
     let repository = Repository { forge: connection.forge, url: connection.url.clone(), token: login.token.clone() };
     let known = config.clone().unwrap_or_default();
@@ -156,7 +156,7 @@ pub(crate) async fn connect(
 async fn branch(forge: &bko_forge::Repository, connection: &Connection) -> Outcome<String> {
     let url = &connection.url;
     let default = forge.default_branch().await.map_err(|trouble| {
-        let shape = "the URL must be the repository's HTTPS URL, and end after its name";
+        let shape = "the URL must be the repository's HTTPS URL, with nothing after the repository's name";
         refused(format!("{url}: {}", trouble.message)).hint(format!("{}; {shape}", trouble.hint))
     })?;
     let Some(name) = connection.branch.clone().filter(|name| *name != default) else { return Ok(default) };
@@ -173,7 +173,7 @@ fn require_right_to_previews(app: &App, may_manage: bool, what: &str) -> Outcome
         return Ok(());
     }
     let why = format!("{what} removes the previews with their data, and only an admin of the project may do that");
-    Err(because(Reason::Forbidden, why).hint("ask one to run `bko-install app previews off`"))
+    Err(because(Reason::Forbidden, why).hint("ask an admin of the project to run `bko-install app previews off`"))
 }
 
 /// The app runs on as it is, and its previews go. The token stays, since a build of that commit needs it.
@@ -181,7 +181,7 @@ pub(crate) async fn disconnect(ctx: &Context, asker: Asker, may_manage: bool) ->
     let app = ctx.app().await?;
     version::check(ctx, &app)?;
     if app.spec.connection.is_none() {
-        return Err(because(Reason::NotFound, format!("{} is connected to no repository", ctx.name)));
+        return Err(because(Reason::NotFound, format!("{} is not connected to a repository", ctx.name)));
     }
     let edit = |app: &mut App| -> Outcome {
         require_right_to_previews(app, may_manage, "a disconnect")?;
@@ -197,7 +197,7 @@ pub(crate) async fn disconnect(ctx: &Context, asker: Asker, may_manage: bool) ->
     let previews = Vec::from_iter(requests.filter_map(|request| request.app.as_deref()));
     if !previews.is_empty() {
         let (count, names) = (previews.len(), previews.join(", "));
-        ctx.warn(format!("its previews are removed with their data, {count} in all: {names}"));
+        ctx.warn(format!("the app's previews ({count}) are removed with their data: {names}"));
     }
     webhook::remove(ctx, &app, asker).await;
     Ok(())
@@ -207,13 +207,13 @@ pub(crate) async fn disconnect(ctx: &Context, asker: Asker, may_manage: bool) ->
 pub(super) async fn warn_of_pause(ctx: &Context, source: Option<&Source>) {
     let Ok(mut app) = ctx.app().await else { return };
     if preview::parent(&app.metadata).is_some() {
-        ctx.warn(format!("{} is a preview, so the next commit of its pull request replaces this", ctx.name));
+        ctx.warn(format!("{} is a preview, so the next commit to its pull request overwrites this change", ctx.name));
     }
     let followed = connection::follows(&app);
     app.spec.source = source.cloned();
     if followed && !connection::follows(&app) {
         let cure = format!("`bko-install app connect --resume -a {}`", ctx.name);
-        ctx.warn(format!("pushes to the connected branch no longer deploy the app, until {cure}"));
+        ctx.warn(format!("automatic deploys of the connected branch are now paused; resume them with {cure}"));
     }
 }
 
@@ -264,8 +264,9 @@ impl NewConnection {
         // `HOST:PORT/owner/name` would be read as an address of SSH.
         let is_url = typed.contains("://") || typed.contains('@');
         let address = Address::of_remote(typed).filter(|_| is_url && !has_more && typed.len() <= LONGEST_URL);
-        let address = address
-            .ok_or_else(|| usage("url: want one such as https://github.com/acme/shop, without a user or a token"))?;
+        let address = address.ok_or_else(|| {
+            usage("url: expected a repository URL such as https://github.com/acme/shop, without a user or a token")
+        })?;
         let url = format!("{}/{}.git", address.origin, address.repository);
         let public = address.kind().map(|kind| match kind {
             Kind::GitHub => ForgeKind::GitHub,
@@ -275,8 +276,8 @@ impl NewConnection {
         let earlier = old.filter(|old| origin(&old.url) == origin(&url)).map(|old| old.forge);
         let connection = Connection {
             forge: self.forge.or(earlier).or(public).ok_or_else(|| {
-                usage(format!("forge: it is not known what runs at {}", address.origin))
-                    .hint("name it, as with --forge: github, gitlab, gitea or forgejo")
+                usage(format!("forge: cannot detect which kind of Git server runs at {}", address.origin))
+                    .hint("specify it with --forge: github, gitlab, gitea or forgejo")
             })?,
             url,
             branch: self.branch.clone().filter(|branch| !branch.is_empty()),

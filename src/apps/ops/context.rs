@@ -93,7 +93,9 @@ impl Context {
             return self.clone();
         }
         let reviews = Api::<SelfSubjectReview>::all(self.client.clone());
-        let review = ask("ask who calls", reviews.create(&PostParams::default(), &SelfSubjectReview::default())).await;
+        let review =
+            ask("identify the current user", reviews.create(&PostParams::default(), &SelfSubjectReview::default()))
+                .await;
         self.acting_as(review.ok().and_then(|review| review.status?.user_info?.username))
     }
 
@@ -154,13 +156,17 @@ impl Context {
                 subresource: Some(subresource.into()),
                 ..ResourceAttributes::default()
             });
-            let answer = ask("ask for rights", reviews.create(&PostParams::default(), &review)).await;
+            let answer = ask("check permissions", reviews.create(&PostParams::default(), &review)).await;
             if answer.ok().and_then(|review| review.status).is_some_and(|status| !status.allowed) {
                 let hint = format!(
-                    "the Role bko-developer may, once an administrator has run `bko-install app create {}` again",
+                    "the Role bko-developer allows this after an administrator runs `bko-install app create {}` again",
                     self.name
                 );
-                return Err(failed(format!("you may not {verb} pods/{subresource} in {}", self.namespace)).hint(hint));
+                return Err(failed(format!(
+                    "you do not have permission to {verb} pods/{subresource} in {}",
+                    self.namespace
+                ))
+                .hint(hint));
             }
         }
         Ok(())
@@ -193,11 +199,11 @@ pub(crate) async fn settings(client: Client) -> Outcome<Config> {
 
 /// One request, which cannot hang.
 pub(crate) async fn ask<T>(what: impl Display, request: impl Future<Output = kube::Result<T>>) -> Outcome<T> {
-    let late = |_| because(Reason::Unavailable, format!("cannot {what}: the API server does not answer"));
+    let late = |_| because(Reason::Unavailable, format!("cannot {what}: the API server is not responding"));
     tokio::time::timeout(SILENCE_TIMEOUT / 2, request).await.map_err(late)?.map_err(|error| {
         let failure = because(reason(&error), format!("cannot {what}: {}", plain(&error)));
         let is_over_quota = matches!(&error, kube::Error::Api(status) if status.message.contains("exceeded quota: "));
-        if is_over_quota { failure.hint("see what the project may take with `bko-install app quota`") } else { failure }
+        if is_over_quota { failure.hint("see the project's limits with `bko-install app quota`") } else { failure }
     })
 }
 
@@ -241,21 +247,26 @@ pub(super) fn outdated(message: impl Display) -> Failure {
 
 pub(super) fn no_app(name: &str) -> Failure {
     let hint = match name.rsplit_once("-pr-").filter(|(_, number)| number.parse::<u32>().is_ok()) {
-        Some(_) => "a preview goes with its pull request; `bko-install app previews -a PARENT` lists them".into(),
-        None => format!("make it with `bko-install app create {name}`"),
+        Some(_) => {
+            "a preview is removed when its pull request is closed; list the previews with `bko-install app previews \
+             -a PARENT`"
+                .into()
+        }
+        None => format!("create it with `bko-install app create {name}`"),
     };
-    because(Reason::NotFound, format!("there is no app \"{name}\"")).hint(hint)
+    because(Reason::NotFound, format!("app \"{name}\" does not exist")).hint(hint)
 }
 
 pub(super) fn not_installed() -> Failure {
-    because(Reason::Unavailable, "apps is not installed in this cluster")
+    because(Reason::Unavailable, "the app platform is not installed in this cluster")
         .hint("install it with `bko-install cluster init --profile apps`, or with `--profile server` on one server")
 }
 
 pub(super) fn unanswered() -> Failure {
-    let message = format!("the controller has not answered in {} s", SILENCE_TIMEOUT.as_secs());
+    let message = format!("the controller did not respond within {} s", SILENCE_TIMEOUT.as_secs());
     because(Reason::Unavailable, message).hint(format!(
-        "it acts once it runs; see `bko-install cluster check` and `kubectl -n {NAMESPACE} logs deployment/bko-apps`"
+        "the request is handled once the controller is running; see `bko-install cluster check` and `kubectl -n \
+             {NAMESPACE} logs deployment/bko-apps`"
     ))
 }
 

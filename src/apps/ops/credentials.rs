@@ -67,7 +67,9 @@ pub(super) async fn store(ctx: &Context, app: &App, login: &Login) -> Outcome {
     edit(ctx, app, |all| {
         all.retain(|other| (other.kind, other.host()) != (login.kind, login.host()));
         if all.len() >= MOST {
-            return Err(refused(format!("a project has at most {MOST} credentials")).hint("remove one"));
+            return Err(
+                refused(format!("a project can have at most {MOST} credentials")).hint("remove a credential first")
+            );
         }
         all.push(login.clone());
         all.sort_by(|one, other| (one.kind, one.host()).cmp(&(other.kind, other.host())));
@@ -99,7 +101,7 @@ pub(crate) fn check_host(host: &str) -> Outcome {
     if is_plain && (1..=LONGEST_HOST).contains(&host.len()) {
         return Ok(());
     }
-    Err(usage("host: want one such as github.com, as `app credentials list` shows it"))
+    Err(usage("host: expected a host such as github.com, as shown by `app credentials list`"))
 }
 
 /// The Secret stays when its last login goes, since releases name it.
@@ -122,13 +124,13 @@ impl Typed<'_> {
     fn login(&self) -> Result<(String, String), String> {
         let username = self.username.map(str::trim).filter(|name| !name.is_empty());
         let username = username.or((self.kind == CredentialKind::Git).then_some(GIT_USER));
-        let username = username.ok_or("username: want the one that `docker login` takes")?;
+        let username = username.ok_or("username: expected the username that you use for `docker login`")?;
         if username.len() > LONGEST_USERNAME || username.contains(|c: char| c == ':' || c.is_control()) {
-            return Err(format!("username: want one line of up to {LONGEST_USERNAME} bytes, without a colon"));
+            return Err(format!("username: expected one line of up to {LONGEST_USERNAME} bytes, without a colon"));
         }
         let token = self.token.trim();
         if !(1..=LONGEST_TOKEN).contains(&token.len()) || token.contains(char::is_control) {
-            return Err(format!("token: want one line of 1 to {LONGEST_TOKEN} bytes"));
+            return Err(format!("token: expected one line of 1 to {LONGEST_TOKEN} bytes"));
         }
         Ok((username.into(), token.into()))
     }

@@ -95,7 +95,7 @@ async fn existing(ctx: &Context, kind: DataKind, name: &str) -> Outcome<DynamicO
 }
 
 pub(crate) fn absent(kind: DataKind, name: &str) -> Failure {
-    because(Reason::NotFound, format!("there is no {kind} \"{}\"", printable::line(name, 64)))
+    because(Reason::NotFound, format!("{kind} \"{}\" does not exist", printable::line(name, 64)))
         .hint(format!("see `bko-install app {} list`", kind.verb()))
 }
 
@@ -122,9 +122,9 @@ fn typed(kind: DataKind, object: &DynamicObject) -> Outcome<BackupSource> {
         }
         DataKind::Redis => {
             let failure = because(Reason::Refused, format!("Redis {name} is a cache, which has no backups"));
-            return Err(failure.hint("one that was made with --persistent has"));
+            return Err(failure.hint("only a Redis created with --persistent has backups"));
         }
-        DataKind::Postgres => return Err(failed(format!("Postgres {name} has dumps"))),
+        DataKind::Postgres => return Err(failed(format!("Postgres {name} is backed up by dumps"))),
     })
 }
 
@@ -172,7 +172,7 @@ pub(crate) async fn backups(ctx: &Context, kind: DataKind, name: &str) -> Outcom
         // No status could carry the warning.
         (_, Some(why)) => {
             let name = printable::line(name, 64);
-            Err(failed(format!("there is no {kind} \"{name}\", and its backups cannot be listed: {why}")))
+            Err(failed(format!("{kind} \"{name}\" does not exist, and its backups cannot be listed: {why}")))
         }
         (all, None) if all.is_empty() => Err(absent(kind, name)),
         (all, None) => Ok(all),
@@ -187,7 +187,7 @@ pub(crate) async fn ask_for(ctx: &Context, kind: DataKind, name: &str) -> Outcom
         return Err(refusal(why));
     }
     if backup_source.recovery.is_some() && !condition::is_true(&backup_source.conditions, RESTORED) {
-        return Err(refusal("it is not restored yet"));
+        return Err(refusal("its restore has not finished"));
     }
     let request = uuid()?;
     patch(ctx, kind, name, annotation_patch(annotation::BACKUP_AT, Some(&request))).await?;
@@ -208,11 +208,11 @@ pub(crate) async fn accept_empty(ctx: &Context, kind: DataKind, name: &str) -> O
         let object = existing(ctx, kind, name).await?;
         let status = json::from_value::<AddonStatus>(&object.data["status"]).unwrap_or_default();
         if object.data["spec"]["recovery"].is_null() || condition::is_true(&status.conditions, RESTORED) {
-            return Err(because(Reason::Refused, format!("{kind} {name} waits for no data")));
+            return Err(because(Reason::Refused, format!("{kind} {name} is not waiting for a restore")));
         }
         if status.phase.as_deref() != Some("Failed") {
             let failure = because(Reason::Refused, format!("{kind} {name} is being restored"));
-            return Err(failure.hint("wait until that has ended; `bko-install app backups` shows it"));
+            return Err(failure.hint("wait for the restore to finish; `bko-install app backups` shows its progress"));
         }
         // A try that begins meanwhile may succeed.
         patch(ctx, kind, name, if_unchanged(&object, acceptance(kind, &status))).await

@@ -100,7 +100,7 @@ impl Deploy {
         self.apply(&mut app.clone(), config)?;
         let is_named = |old: &&Binding| spec.bindings.iter().any(|new| new.kind == old.kind && new.name == old.name);
         for old in app.spec.bindings.iter().filter(|old| !is_named(old)) {
-            ctx.warn(format!("{place} does not name {old}, so it is detached; its data stays"));
+            ctx.warn(format!("{place} does not list {old}, so the add-on is detached; its data is kept"));
         }
         addons::spec::provide(ctx, &spec.bindings).await
     }

@@ -33,7 +33,8 @@ fn check_report(report: &Report, namespace: &str, owner: (DataKind, &str), wante
     };
     let (noun, name) = (owner.0.row().noun, owner.1);
     let (capacity, free) = (size(disk.capacity_bytes), size(disk.available_bytes));
-    let why = format!("{noun} {name} cannot have {wanted}: it shares a disk of {capacity}, of which {free} is free");
+    let why =
+        format!("{noun} {name} cannot have the size {wanted}: it shares a disk of {capacity}, of which {free} is free");
     Err(usage(why).hint("choose a smaller size, or enlarge the server's disk first"))
 }
 

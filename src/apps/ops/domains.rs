@@ -114,8 +114,13 @@ async fn take_back_if_refused(ctx: &Context, before: &App, added: &[DomainStatus
 pub(crate) fn refusal(added: &DomainStatus) -> Failure {
     let host = &added.host;
     let (why, hint) = match added.reason.as_deref() {
-        Some(TAKEN) => ("belongs to another project", format!("its owner frees it with `app domains remove {host}`")),
-        _ => ("is one more than an app may have", "remove others; see `bko-install app domains list`".into()),
+        Some(TAKEN) => {
+            ("belongs to another project", format!("its owner can release it with `app domains remove {host}`"))
+        }
+        _ => (
+            "exceeds the limit of hosts per app",
+            "remove other hosts first; see `bko-install app domains list`".into(),
+        ),
     };
     refused(format!("{host} {why}, so no host was added")).hint(hint)
 }
@@ -128,7 +133,7 @@ pub async fn remove(ctx: &Context, hosts: &[String], wait: bool) -> Outcome<Vec<
         hosts.iter().map(|text| edit::existing_host(&before, own.as_deref(), text)).collect::<Outcome<Vec<_>>>()?;
     let app = take_out(ctx, &hosts).await?;
     for host in hosts.iter().filter(|host| !edit::added(&before).contains(host)) {
-        ctx.warn(format!("the next deploy adds {host} again if shpyrd.yaml still names it"));
+        ctx.warn(format!("the next deploy adds {host} again if shpyrd.yaml still lists it"));
     }
     if wait {
         observed(ctx, &app).await?;
@@ -153,6 +158,6 @@ pub fn needs_edge(config: &Config, what: &str) -> Outcome {
     if config.routing.mode == RoutingMode::Edge {
         return Ok(());
     }
-    let failure = usage(format!("{what} needs the platform's edge, which this installation does not use"));
-    Err(failure.hint("an administrator turns it on with `bko-install cluster init --set apps.routing.mode=edge`"))
+    let failure = usage(format!("{what} needs the platform's edge proxy, which this installation does not use"));
+    Err(failure.hint("ask an administrator to enable it with `bko-install cluster init --set apps.routing.mode=edge`"))
 }

@@ -26,11 +26,13 @@ pub(crate) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
         let ticked = in_backticks(&entry, &mut lines);
         let is_literal = ticked.is_some() || written(&entry).trim_start().starts_with('\'');
         if let Some(whole) = ticked {
-            warnings.push(fault("the value is in backticks; all between them is taken as it is, and nothing is run"));
+            warnings.push(fault(
+                "the value is in backticks; the text between them is used literally, and no command is run",
+            ));
             parsed = Ok(Some(whole));
         } else if matches!(&parsed, Ok(Some((_, value))) if value.contains("; export ")) && !entry.contains(['"', '\''])
         {
-            warnings.push(fault("the value has \"; export\" in it; a line holds only one assignment"));
+            warnings.push(fault("the value contains \"; export\"; a line can hold only one assignment"));
         }
         while let Err(Some(ParseErrorKind::UnterminatedQuote(quote))) = parsed {
             let (more, _) = lines.next().ok_or_else(|| fault(&format!("the quote {quote} is never closed")))?;
@@ -40,41 +42,45 @@ pub(crate) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
             }
         }
         if let (Err(Some(ParseErrorKind::TrailingCharacters)), Some(whole)) = (&parsed, between_quotes(&entry)) {
-            warnings.push(fault("the value has quotes inside of its quotes; all between the outer two is taken"));
+            warnings.push(fault("the value has quotes inside its quotes; everything between the outer two is used"));
             parsed = Ok(Some(whole));
         }
         let Some((name, mut value)) = parsed.map_err(|kind| fault(mend(kind.as_ref())))? else { continue };
         match validate::variable(&name) {
-            Ok(()) if name.contains('.') => {
-                warnings.push(fault(&format!("{name} has a dot; it is set, but a shell may not pass it on")))
-            }
+            Ok(()) if name.contains('.') => warnings
+                .push(fault(&format!("{name} contains a dot; the variable is set, but a shell may not pass it on"))),
             Ok(()) => {}
             Err(_) if validate::RESERVED.contains(&name.as_str()) => {
-                warnings.push(fault(&format!("{name} is left out; the platform sets it")))
+                warnings.push(fault(&format!("{name} is skipped, because the platform sets it")))
             }
             Err(_) => return Err(fault(NO_NAME)),
         }
-        warnings.extend(mangled(&entry).map(|what| fault(&format!("{name} has {what}; remove what is not meant"))));
+        warnings.extend(
+            mangled(&entry).map(|what| fault(&format!("{name} contains {what}; remove this if it is unintended"))),
+        );
         if has_escapes_of_heroku(&entry) {
-            let remedy = "if `heroku config --shell` wrote it, remove the added ones, or see docs/apps/heroku.md";
+            let remedy = "if `heroku config --shell` wrote the file, remove the backslashes that it added, or see \
+                 docs/apps/heroku.md";
             warnings.push(fault(&format!("{name} keeps its backslashes; {remedy}")));
         }
         if !is_literal && entry.contains("\\$") {
-            let both = format!("{name} has a \\$, so no ${{NAME}} in it is replaced; write the value out");
+            let both = format!("{name} contains \\$, so no ${{NAME}} in it is expanded; write out the full value");
             warnings.extend(entry.replace("\\\\", "").replace("\\$", "").contains("${").then(|| fault(&both)));
         } else if !is_literal {
             let is_whole;
             (value, is_whole) = substitute(&value, &variables);
-            let stays = format!("{name} has a $ that stays as it is; only ${{NAME}} of a line above is replaced");
+            let stays = format!(
+                "{name} contains a $ that is kept literally; only a ${{NAME}} defined on an earlier line is expanded"
+            );
             warnings.extend((!is_whole).then(|| fault(&stays)));
         }
         if name.len() + value.len() + 2 > LONGEST {
-            return Err(fault("the variable has more than 128 KiB, and no program would start with it"));
+            return Err(fault("the variable is larger than 128 KiB, so no program could start with it"));
         }
         total.add(&name, value.as_bytes());
         if let Some(earlier) = variables.insert(name.clone(), value) {
             total.remove(&name, earlier.as_bytes());
-            warnings.push(fault(&format!("{name} is there twice; this line counts")));
+            warnings.push(fault(&format!("{name} is set twice; the value on this line is used")));
         }
         // Line by line, since a short file may stand for gigabytes.
         total.check().map_err(|limit| fault(&format!("with this line, {limit}")))?;
@@ -83,15 +89,18 @@ pub(crate) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
     Ok((variables, warnings))
 }
 
-const NO_NAME: &str = "want a name of letters, digits and _, and no digit first";
+const NO_NAME: &str = "expected a name of letters, digits and _ that does not start with a digit";
 
 fn mend(kind: Option<&ParseErrorKind>) -> &'static str {
     match kind {
         Some(ParseErrorKind::TrailingCharacters) => {
-            "text follows the quote that ends this value; close the value, or write \\ before a quote inside of it"
+            "unexpected text after the closing quote of this value; close the value, or write \\ before a quote \
+                 inside it"
         }
-        Some(ParseErrorKind::InvalidValueCharacter(_)) => "the value has a null byte, which no variable can hold",
-        _ => "want NAME=VALUE; put a value of several lines in quotes",
+        Some(ParseErrorKind::InvalidValueCharacter(_)) => {
+            "the value contains a null byte, which is not allowed in a variable"
+        }
+        _ => "expected NAME=VALUE; put a multi-line value in quotes",
     }
 }
 
@@ -253,8 +262,13 @@ mod tests {
         let (variables, warnings) = parse("f", text).unwrap();
         let want = json!({"A": "shop", "B": "shop:3000/x", "C": "${PATH}", "D": "$A/x", "E": "{\"k\": 1}"});
         assert_eq!(json!(variables), want);
-        let want =
-            ["f:2: A is there twice", "f:3: PORT is left out", "f:5: C has a $", "f:6: D has a $", "f:7: the value"];
+        let want = [
+            "f:2: A is set twice",
+            "f:3: PORT is skipped",
+            "f:5: C contains a $",
+            "f:6: D contains a $",
+            "f:7: the value",
+        ];
         assert_eq!(warnings.len(), want.len(), "{warnings:?}");
         for (warning, want) in warnings.iter().zip(want) {
             assert!(warning.to_string().starts_with(want), "{warning}");
@@ -307,7 +321,10 @@ mod tests {
         for line in [r#"B="${A} costs \$5""#, r#"B="C:\\${A}""#] {
             let (variables, warnings) = parse("f", &format!("A=tea\n{line}")).unwrap();
             assert!(variables["B"].contains("${A}"), "{line}");
-            assert!(matches!(&warnings[..], [one] if one.to_string().starts_with(r"f:2: B has a \$")), "{warnings:?}");
+            assert!(
+                matches!(&warnings[..], [one] if one.to_string().starts_with(r"f:2: B contains \$")),
+                "{warnings:?}"
+            );
         }
     }
 
@@ -318,11 +335,11 @@ mod tests {
         let fan = format!("A={}\n{fan}", "canary".repeat(20_000));
         for (text, want) in [
             ("A=a\nB=\"canary\nC=c", "f:2: the quote \" is never closed"),
-            ("A=\"canary\nB=\"canary\"", "f:1: text follows the quote"),
-            ("A=-----BEGIN KEY-----\ncanary\n", "f:2: want NAME=VALUE"),
-            ("A=a\nse/canary==", "f:2: want a name"),
-            ("my-name=canary", "f:1: want a name"),
-            ("A=canary\0", "f:1: the value has a null byte"),
+            ("A=\"canary\nB=\"canary\"", "f:1: unexpected text after the closing quote"),
+            ("A=-----BEGIN KEY-----\ncanary\n", "f:2: expected NAME=VALUE"),
+            ("A=a\nse/canary==", "f:2: expected a name"),
+            ("my-name=canary", "f:1: expected a name"),
+            ("A=canary\0", "f:1: the value contains a null byte"),
             (&doubling, "f:16: the variable is larger than 128 KiB"),
             (&fan, "f:9: with this line, all variables together exceed 1 MiB"),
         ] {

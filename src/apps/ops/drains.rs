@@ -20,8 +20,8 @@ use super::context::{Context, Outcome, Reason, ask, because, ready, refused, unt
 use super::{lifecycle, version};
 
 /// What to say while no forwarder is installed.
-pub(crate) const SWITCH_ON: &str = "no forwarder is installed, so nothing is sent; \
-    an administrator switches it on with `bko-install cluster init --set apps.drains.enabled=true`";
+pub(crate) const SWITCH_ON: &str = "the log forwarder is not installed, so no logs are sent; ask an administrator to enable it with `bko-install \
+     cluster init --set apps.drains.enabled=true`";
 const LONGEST_NAME: usize = 40;
 const MOST_PROCESSES: usize = 32;
 
@@ -110,21 +110,24 @@ pub async fn add(ctx: &Context, new: NewDrain, wait: bool) -> Outcome<Drain> {
     }
     let others = ctx.list::<LogDrain>("").await?;
     if others.iter().any(|other| other.name_any() == name) {
-        return Err(refused(format!("there is a drain \"{name}\" already")).hint("remove it, or give another name"));
+        return Err(
+            refused(format!("drain \"{name}\" already exists")).hint("remove that drain, or choose another name")
+        );
     }
     if others.len() >= MOST_DRAINS {
-        return Err(refused(format!("a project has at most {MOST_DRAINS} drains")).hint("remove one"));
+        return Err(refused(format!("a project can have at most {MOST_DRAINS} drains")).hint("remove a drain first"));
     }
     drain.labels_mut().insert(label::APP.into(), ctx.name.clone());
     let mut drain = ask(format!("add drain {name}"), ctx.api().create(&PostParams::default(), &drain)).await?;
     if let Err(failure) = keep_headers(ctx, &drain, headers).await {
-        let _ = ask("take the drain back", ctx.api::<LogDrain>().delete(&name, &DeleteParams::default())).await;
+        let _ = ask("remove the incomplete drain", ctx.api::<LogDrain>().delete(&name, &DeleteParams::default())).await;
         return Err(failure);
     }
     let enabled = is_enabled(ctx).await;
     if wait && enabled == Some(true) {
         let seen = until(|| async { Ok(ctx.get(&name).await?.filter(is_seen)) }).await;
-        let silent = || because(Reason::Unavailable, format!("drain {name} is added, but the forwarder is silent"));
+        let silent =
+            || because(Reason::Unavailable, format!("drain {name} was added, but the log forwarder is not responding"));
         drain = seen.map_err(|_| silent().hint(format!("see `kubectl -n {NAMESPACE} logs deployment/{FORWARDER}`")))?;
     }
     Ok(describe(&drain, enabled))
@@ -143,7 +146,7 @@ async fn keep_headers(ctx: &Context, drain: &LogDrain, headers: BTreeMap<String,
 pub async fn remove(ctx: &Context, name: &str) -> Outcome<Drain> {
     check_name(name).map_err(usage)?;
     ctx.app().await?;
-    let none = || because(Reason::NotFound, format!("there is no drain \"{name}\""));
+    let none = || because(Reason::NotFound, format!("drain \"{name}\" does not exist"));
     let drain = ctx.get::<LogDrain>(name).await?.ok_or_else(|| none().hint("see `bko-install app drains list`"))?;
     version::delete::<LogDrain>(ctx, &format!("remove drain {name}"), name, DeleteParams::background()).await?;
     Ok(describe(&drain, None))
@@ -151,7 +154,7 @@ pub async fn remove(ctx: &Context, name: &str) -> Outcome<Drain> {
 
 /// What was typed for a name may be a URL with a token, so the error does not repeat it.
 pub(crate) fn check_name(name: &str) -> Result<(), &'static str> {
-    if dns::is_name(name) { Ok(()) } else { Err("want the name of a drain, as `app drains list` shows it") }
+    if dns::is_name(name) { Ok(()) } else { Err("expected the name of a drain, as `app drains list` shows it") }
 }
 
 async fn is_enabled(ctx: &Context) -> Option<bool> {
@@ -167,12 +170,12 @@ impl NewDrain {
     fn check(self, suffix: &str) -> Result<(LogDrain, BTreeMap<String, String>), String> {
         let Self { url, name, format, headers, processes } = self;
         if let Some(at) = headers.values().position(|value| value.trim().is_empty()) {
-            return Err(format!("header {}: want a value", at + 1));
+            return Err(format!("header {}: expected a value", at + 1));
         }
         let (url, basic) = target::without_user(&url)?;
         let headers = Vec::from_iter(headers.into_iter().chain(basic.map(|basic| ("Authorization".into(), basic))));
         if processes.len() > MOST_PROCESSES || !processes.iter().all(|process| dns::is_label(process)) {
-            return Err(format!("processes: want up to {MOST_PROCESSES} process types, such as web"));
+            return Err(format!("processes: expected up to {MOST_PROCESSES} process types, such as web"));
         }
         let mut spec = LogDrainSpec { url, format, headers_from: None, processes };
         let target = Target::of(&spec)?;
@@ -183,7 +186,7 @@ impl NewDrain {
             String::from_iter(plain.take(LONGEST_NAME)).trim_matches('-').into()
         });
         if name.len() > LONGEST_NAME || !dns::is_label(&name) {
-            return Err(format!("name: want up to {LONGEST_NAME} small letters, digits and inner hyphens"));
+            return Err(format!("name: expected up to {LONGEST_NAME} lowercase letters, digits and inner hyphens"));
         }
         spec.headers_from = (!headers.is_empty()).then(|| format!("drain-{name}-{suffix}"));
         Ok((LogDrain::new(&name, spec), headers.into_iter().collect()))
@@ -192,7 +195,8 @@ impl NewDrain {
 
 fn describe(drain: &LogDrain, enabled: Option<bool>) -> Drain {
     let (spec, status) = (&drain.spec, drain.status.clone().unwrap_or_default());
-    let unseen = "no forwarder has seen it yet; one runs only with the value apps.drains.enabled=true";
+    let unseen = "the log forwarder has not picked up this drain yet; the forwarder runs only with the value \
+         apps.drains.enabled=true";
     // A status outlives the forwarder that wrote it.
     let (phase, (reason, message)) = match (enabled, is_seen(drain)) {
         (Some(false), _) => (None, ("NoForwarder", SWITCH_ON)),
@@ -237,7 +241,7 @@ mod tests {
         assert!(!format!("{:?}", describe(&drain, None)).contains("canary"));
         let headers = [("X-Token".into(), " ".into())].into();
         let empty = NewDrain { url: "https://a.example".into(), name: None, format: None, headers, processes: vec![] };
-        assert_eq!(empty.check("s").unwrap_err(), "header 1: want a value");
+        assert_eq!(empty.check("s").unwrap_err(), "header 1: expected a value");
         assert!(checked("syslog://u:p@a.example").unwrap_err().contains("no headers"));
     }
 

@@ -63,7 +63,7 @@ impl End {
 
 /// Does the work, unless the client goes first.
 pub(crate) async fn while_open<T>(closed: CancellationToken, work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
-    closed.run_until_cancelled(work).await.unwrap_or_else(|| Err(failed("it was cancelled")))
+    closed.run_until_cancelled(work).await.unwrap_or_else(|| Err(failed("the command was cancelled")))
 }
 
 pub(crate) async fn exec(
@@ -84,14 +84,14 @@ pub(crate) async fn exec(
     // A slow client still gets all of the output.
     let output = async {
         tokio::try_join!(copy(stdout, client), copy_errors(stderr, client, is_watched.then_some(&ended)))?;
-        let lost = |_| failed(format!("the connection to pod {pod} broke off before the command ended"));
+        let lost = |_| failed(format!("the connection to pod {pod} was lost before the command finished"));
         status.await.map(End::of).map_err(lost)
     };
     tokio::select! {
         end = output => end,
         failure = feed_until(typed, to, &ended), if stdin => Err(failure),
         failure = resize(sizes, window), if tty => Err(failure),
-        () = closed.cancelled() => Err(failed("it was cancelled")),
+        () = closed.cancelled() => Err(failed("the command was cancelled")),
     }
 }
 

@@ -19,7 +19,7 @@ async fn capacity(ctx: &Context, replaced: &Replaced) -> Option<Capacity> {
 
 fn refusal(why: String) -> Failure {
     refused(format!("{why}; nothing was changed"))
-        .hint("choose a smaller or a shared size; `bko-install cluster usage` shows what reserves the memory")
+        .hint("choose a smaller or a shared size; `bko-install cluster usage` shows what is reserving the memory")
 }
 
 /// Checks new sizes by process type, and warns if later rollouts cannot fit.

@@ -132,9 +132,9 @@ impl Request {
             let latest = app.annotations().get(annotation::REQUEST);
             if latest != Some(&self.token) {
                 if self.goal.stamp.as_ref().is_some_and(|(key, value)| app.annotations().get(*key) != Some(value)) {
-                    return Ok(self.end(&status, Some(("Superseded", "a later request has taken over"))).await);
+                    return Ok(self.end(&status, Some(("Superseded", "a later request replaced this one"))).await);
                 }
-                let notice = "A later request has taken over. It includes this one; following it";
+                let notice = "A later request replaced this one and includes its changes. Following that request";
                 self.emit_once("later", Event::Notice(notice.into()));
             }
             if status.observed_request.as_ref() != latest || status.observed_generation < app.metadata.generation {
@@ -266,7 +266,10 @@ impl Request {
                     && status.image.as_ref().is_some_and(|new| new.image == *live.app_image())
             }
         };
-        let why = format!("a later request made v{}, without the image of this deploy; see `app builds`", live.number);
+        let why = format!(
+            "a later request created v{}, which does not use the image of this deploy; see `app builds`",
+            live.number
+        );
         Ok((!is_own).then(|| ("Superseded".into(), why)))
     }
 
@@ -346,7 +349,8 @@ async fn report(ctx: &Context, number: u32) -> Event {
     match ctx.get::<Rehearsal>(&project::rehearsal(&ctx.name, number)).await {
         Ok(Some(rehearsal)) => Event::Notice(rehearsal_report::text(&rehearsal)),
         Ok(None) | Err(_) => Event::Warning(format!(
-            "the report of r{number} cannot be read; a Role of an earlier version is renewed by `bko-install app create {}`",
+            "cannot read the report of r{number}; if the Role is from an earlier version, update it with \
+                 `bko-install app create {}`",
             ctx.name
         )),
     }
@@ -355,9 +359,11 @@ async fn report(ctx: &Context, number: u32) -> Event {
 /// Why a process has another number of instances than `scale` has asked for. `volume` is one that is not shared.
 fn unscaled(name: &str, has: i32, count: i32, settings: Option<&Process>, volume: Option<String>) -> String {
     let why = match (volume, settings) {
-        (_, Some(it)) if it.replicas.is_some_and(|now| now != count) => "a later request has set another number".into(),
+        (_, Some(it)) if it.replicas.is_some_and(|now| now != count) => "a later request set another number".into(),
         (_, Some(it)) if it.schedule.is_some() => "it runs on a schedule".into(),
-        (Some(volume), _) if count > 1 => format!("its volume {volume} is not shared, so only one can mount it"),
+        (Some(volume), _) if count > 1 => {
+            format!("its volume {volume} is not shared, so only one instance can mount it")
+        }
         (None, Some(it)) if it.autoscale.is_some() => "autoscaling sets the number".into(),
         _ => "the project's quota allows no more".to_owned(),
     };
@@ -374,9 +380,9 @@ mod tests {
             let settings = Process { replicas: Some(replicas), ..Process::default() };
             unscaled("web", has, 3, Some(&settings), volume.map(str::to_owned))
         };
-        let want = "web has 1 instance, not 3: its volume data is not shared, so only one can mount it";
+        let want = "web has 1 instance, not 3: its volume data is not shared, so only one instance can mount it";
         assert_eq!(told(1, 3, Some("data")), want);
         assert_eq!(told(2, 3, None), "web has 2 instances, not 3: the project's quota allows no more");
-        assert_eq!(told(4, 4, None), "web has 4 instances, not 3: a later request has set another number");
+        assert_eq!(told(4, 4, None), "web has 4 instances, not 3: a later request set another number");
     }
 }

@@ -49,7 +49,8 @@ impl Hidden {
     fn warning(&self, variable: &str) -> String {
         let Self { kind, addon, .. } = self;
         format!(
-            "{kind} {addon} hides {variable}: the app gets the add-on's value until `bko-install app detach {addon}`"
+            "{kind} {addon} overrides {variable}: the app gets the add-on's value until you run `bko-install \
+                 app detach {addon}`"
         )
     }
 }
@@ -59,7 +60,10 @@ pub(super) fn of_env(app: &App, bindings: &[Binding]) -> Vec<String> {
     let hidden = Hidden::among(app.spec.env.iter().map(|one| &one.name), bindings);
     let derived = app.spec.config.iter().filter(|(_, need)| need.from.is_some()).map(|(name, _)| name);
     let derived = Hidden::among(derived, bindings).into_iter().map(|Hidden { name, kind, addon }| {
-        format!("{kind} {addon} hides the `from` of {name}: give its binding another `prefix`, and use that in `from`")
+        format!(
+            "{kind} {addon} overrides the `from` of {name}: give its binding another `prefix`, and use that prefix \
+             in `from`"
+        )
     });
     hidden.iter().map(|one| one.warning(&format!("{} of `env`", one.name))).chain(derived).collect()
 }
@@ -103,7 +107,7 @@ mod tests {
         let app = App::new("shop", bko_base::json::from_value(&spec).unwrap());
         let found = of_env(&app, &app.spec.bindings);
         assert!(
-            matches!(&found[..], [one] if one.starts_with("Postgres db hides the `from` of DATABASE_URL")),
+            matches!(&found[..], [one] if one.starts_with("Postgres db overrides the `from` of DATABASE_URL")),
             "{found:?}"
         );
     }

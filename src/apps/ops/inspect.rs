@@ -93,11 +93,11 @@ pub async fn build(ctx: &Context, number: u32) -> Outcome<Build> {
 }
 
 pub(crate) fn no_build(number: u32) -> Failure {
-    because(Reason::NotFound, format!("there is no build {number}")).hint("see `bko-install app builds`")
+    because(Reason::NotFound, format!("build {number} does not exist")).hint("see `bko-install app builds`")
 }
 
 pub(crate) fn no_release(number: u32) -> Failure {
-    because(Reason::NotFound, format!("there is no release v{number}")).hint("see `bko-install app releases`")
+    because(Reason::NotFound, format!("release v{number} does not exist")).hint("see `bko-install app releases`")
 }
 
 /// The newest first.

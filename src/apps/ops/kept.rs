@@ -118,7 +118,7 @@ pub async fn find(ctx: &Context, caller: Option<&Caller>) -> Outcome<Option<Kept
 }
 
 pub(crate) fn not_kept(name: &str) -> Failure {
-    because(Reason::NotFound, format!("there is no kept project \"{name}\"")).hint("see `bko-install app list`")
+    because(Reason::NotFound, format!("kept project \"{name}\" does not exist")).hint("see `bko-install app list`")
 }
 
 /// What would outlive the app if it were destroyed, or what has outlived it. That is the same for every caller.
@@ -181,10 +181,12 @@ pub(crate) async fn require_own(ctx: &Context, caller: &Caller) -> Outcome {
     }
     let by = record.and_then(|record| record.actor).map(|actor| format!(", destroyed by {actor},")).unwrap_or_default();
     let (name, parts) = (&ctx.name, Vec::from_iter(found.remains().stays.iter().map(ToString::to_string)).join("; "));
-    Err(refused(format!("an earlier app \"{name}\"{by} has left what a new one would inherit: {parts}")).hint(format!(
-        "to take that over, pass --inherit, or `inherit` in the API; to begin empty, choose another name or run \
-         `bko-install app destroy -a {name} --delete-data` first"
-    )))
+    Err(refused(format!("an earlier app \"{name}\"{by} left data that a new app would inherit: {parts}")).hint(
+        format!(
+            "to inherit that data, pass --inherit, or `inherit` in the API; to start empty, choose another name or \
+             run `bko-install app destroy -a {name} --delete-data` first"
+        ),
+    ))
 }
 
 /// Notes that the namespace has an App. The record of the one before must not speak for this one.
@@ -210,12 +212,18 @@ pub(super) async fn note_destruction(ctx: &Context, app: &App, caller: Option<&C
         bindings: if app.spec.bindings.is_empty() { earlier_bindings(app) } else { app.spec.bindings.clone() },
     };
     let noted = patch_namespace(ctx, json!({"annotations": {DESTROYED: json!(record).to_string()}})).await;
-    ctx.warn_of_rest(noted, "its access is not recorded, so the next app of this name begins closed");
+    ctx.warn_of_rest(
+        noted,
+        "the app's access setting could not be saved, so the next app with this name starts with restricted access",
+    );
     let ended = match lifecycle::namespace(ctx).await {
         Ok(Some(namespace)) => contents::end(ctx, &namespace).await,
         other => other.map(drop),
     };
-    ctx.warn_of_rest(ended, "its log drains or its consent to root may be left until `app create` removes them");
+    ctx.warn_of_rest(
+        ended,
+        "the app's log drains or its permission to run as root may remain until `app create` removes them",
+    );
 }
 
 /// When the app of this name was made, if there is one.

@@ -83,8 +83,8 @@ pub(super) async fn existing_namespace(ctx: &Context) -> Outcome<Namespace> {
 
 pub(super) fn check_owner(ctx: &Context, namespace: &Namespace) -> Outcome {
     if namespace.labels().get(label::APP) != Some(&ctx.name) {
-        let lacks = format!("it lacks the label {}={}", label::APP, ctx.name);
-        return Err(refused(format!("namespace {} belongs to somebody else: {lacks}", ctx.namespace)));
+        let lacks = format!("it does not have the label {}={}", label::APP, ctx.name);
+        return Err(refused(format!("namespace {} is not managed by this platform: {lacks}", ctx.namespace)));
     }
     Ok(())
 }
@@ -94,7 +94,7 @@ pub(super) async fn outlast_deletion(ctx: &Context) -> Outcome {
     let (start, space, mut is_reported) = (instant(), &ctx.namespace, false);
     while namespace(ctx).await?.is_some_and(|found| found.metadata.deletion_timestamp.is_some()) {
         if start.elapsed() > 5 * SILENCE_TIMEOUT {
-            let hint = format!("see what holds it with `kubectl describe namespace {space}`");
+            let hint = format!("see what blocks the deletion with `kubectl describe namespace {space}`");
             return Err(because(Reason::Unavailable, format!("namespace {space} is still being deleted")).hint(hint));
         }
         if !std::mem::replace(&mut is_reported, true) {
@@ -151,7 +151,7 @@ pub async fn create(ctx: &Context, wait: bool) -> Outcome<Created> {
     let (name, config) = (&ctx.name, ctx.config().await?);
     if name == edge::CONSOLE_LABEL && config.routing.mode == RoutingMode::Edge {
         let host = project::host(name, &config);
-        let cure = "give it a domain of yours, or choose another name";
+        let cure = "add a custom domain, or choose another name";
         ctx.warn(format!("{host} is the console's host, so this app has no address: {cure}"));
     }
     furnish(ctx, &config).await?;
@@ -205,8 +205,11 @@ pub(crate) async fn destroy_as(
     if delete_data {
         let others = of_others(ctx).await?;
         if !others.is_empty() {
-            let failure = refused(format!("namespace {space} holds objects of others: {}", others.join(", ")));
-            return Err(failure.hint("nothing was deleted; move or delete them, or leave out --delete-data"));
+            let failure = refused(format!(
+                "namespace {space} contains objects that the platform does not manage: {}",
+                others.join(", ")
+            ));
+            return Err(failure.hint("nothing was deleted; move or delete those objects, or omit --delete-data"));
         }
     }
     if ctx.version.is_some() {
@@ -216,7 +219,7 @@ pub(crate) async fn destroy_as(
     let app = ctx.get::<App>(&ctx.name).await?;
     // Who may only delete a kept project has no right to an app that was made there meanwhile.
     if app.is_some() && caller.is_some_and(|caller| !caller.may(Right::Manage, Some(&ctx.name))) {
-        return Err(refused(format!("app {} has been made again, so nothing was deleted", ctx.name)));
+        return Err(refused(format!("app {} has been created again, so nothing was deleted", ctx.name)));
     }
     if let Some(app) = &app {
         webhook::remove(ctx, app, if caller.is_some() { Asker::Console } else { Asker::CommandLine }).await;

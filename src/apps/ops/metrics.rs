@@ -69,7 +69,7 @@ async fn of_claims(ctx: &Context) -> Outcome<BTreeMap<String, DiskUse>> {
     let failure = match tokio::time::timeout(DISKS_TIMEOUT, get(&ctx.client, &path, secret)).await {
         Ok(Ok(claims)) => return Ok(claims),
         Ok(Err(failure)) => failure,
-        Err(_) => because(Reason::Unavailable, "there are no metrics now: their server does not answer"),
+        Err(_) => because(Reason::Unavailable, "metrics are unavailable: the metrics server is not responding"),
     };
     let reported = reported_disks(&disk_report(&ctx.client).await.unwrap_or_default(), &ctx.namespace);
     if reported.is_empty() { Err(failure) } else { Ok(reported) }
@@ -112,7 +112,7 @@ async fn get<T: DeserializeOwned>(client: &Client, path: &str, secret: Option<Se
         let (head, body) = client.send(request).await?.into_parts();
         Ok((head.status, body.collect_bytes().await?))
     };
-    match ask("ask for metrics", answer).await? {
+    match ask("fetch metrics", answer).await? {
         (StatusCode::OK, body) => Ok(bko_base::json::from_slice(&body)?),
         (status, body) => Err(refusal(status, &String::from_utf8_lossy(&body))),
     }
@@ -122,18 +122,22 @@ async fn get<T: DeserializeOwned>(client: &Client, path: &str, secret: Option<Se
 fn refusal(status: StatusCode, text: &str) -> Failure {
     let of_api_server = serde_json::from_str::<Status>(text).unwrap_or_default();
     let said = printable::line(of_api_server.message.as_deref().unwrap_or(text), 500);
-    let failure = because(Reason::Unavailable, format!("there are no metrics now: {said}"));
+    let failure = because(Reason::Unavailable, format!("metrics are unavailable: {said}"));
     let missing_kind = of_api_server.details.and_then(|details| details.kind);
     match status.as_u16() {
-        404 if missing_kind.as_deref() == Some("services") => because(Reason::Refused, "metrics are switched off").hint(
-            "an administrator runs `bko-install cluster init --set prometheus.enabled=true`, or sets `prometheus.url` to a Prometheus of their own",
+        404 if missing_kind.as_deref() == Some("services") => because(Reason::Refused, "metrics are disabled").hint(
+            "ask an administrator to run `bko-install cluster init --set prometheus.enabled=true`, or to set \
+                 `prometheus.url` to an existing Prometheus",
         ),
         401 => failure.hint(format!(
-            "a project's token is in its Secret {PUSH_SECRET}, which the controller makes; the cluster's is in {NAMESPACE}/{TOKEN_SECRET}"
+            "a project's token is in its Secret {PUSH_SECRET}, which the controller creates; the cluster's \
+                 token is in {NAMESPACE}/{TOKEN_SECRET}"
         )),
-        403 => failure.hint(format!("this needs the Role bko-developer in {NAMESPACE}, as `bko-install cluster init` makes it")),
+        403 => failure
+            .hint(format!("you need the Role bko-developer in {NAMESPACE}, which `bko-install cluster init` creates")),
         _ => failure.hint(format!(
-            "see whether Prometheus runs: `bko-install cluster status` and `kubectl -n {NAMESPACE} logs prometheus-0 --all-containers`"
+            "check that Prometheus is running: `bko-install cluster status` and `kubectl -n {NAMESPACE} logs \
+                 prometheus-0 --all-containers`"
         )),
     }
 }
@@ -151,7 +155,7 @@ mod tests {
             let down = problem(status, text);
             assert_eq!(
                 (down.reason, down.error.as_str()),
-                (Reason::Unavailable, "there are no metrics now: no endpoints")
+                (Reason::Unavailable, "metrics are unavailable: no endpoints")
             );
         }
     }

@@ -116,7 +116,7 @@ pub async fn started(ctx: &Context, name: &str) -> Outcome {
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Err(failed(format!("pod {name} does not start: {why}")))
+    Err(failed(format!("pod {name} failed to start: {why}")))
 }
 
 #[cfg(test)]

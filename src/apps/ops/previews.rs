@@ -205,7 +205,8 @@ fn assign(app: &mut App, settings: &PreviewSettings, config: &Config) -> Outcome
         return Ok(());
     }
     if app.spec.connection.is_none() {
-        let failure = refused(format!("app {} is connected to no repository, so it has no previews", app.name_any()));
+        let failure =
+            refused(format!("app {} is not connected to a repository, so it has no previews", app.name_any()));
         return Err(failure.hint("run `bko-install app connect URL --previews`"));
     }
     preview::check(&app.spec, config).map_err(usage)
@@ -225,20 +226,21 @@ pub(crate) async fn approve(ctx: &Context, asked: &PreviewApproval) -> Outcome<A
 /// The commit, if it is the request's newest. The author can make another that begins alike, so no part of it will do.
 fn approvable(app: &App, PreviewApproval { number, commit }: &PreviewApproval) -> Outcome<String> {
     if ![40, 64].contains(&commit.len()) || !commit.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        return Err(usage("commit: want the whole hash of the commit that you have read")
-            .hint("`git rev-parse HEAD` prints it; the request's author could forge a short one"));
+        return Err(usage("commit: expected the full hash of the commit that you reviewed")
+            .hint("`git rev-parse HEAD` prints the full hash; the pull request's author could forge a short one"));
     }
     if !preview::is_enabled(app) {
         let failure = refused(format!("app {} has no previews", app.name_any()));
-        return Err(failure.hint("switch them on with `bko-install app previews on`"));
+        return Err(failure.hint("enable previews with `bko-install app previews on`"));
     }
     let Some(request) = requests(app).find(|request| request.number == *number) else {
-        return Err(because(Reason::NotFound, format!("no open pull request {number} is known"))
-            .hint("`bko-install app previews` lists them; a new one may take a moment to appear"));
+        return Err(because(Reason::NotFound, format!("open pull request {number} was not found"))
+            .hint("list the pull requests with `bko-install app previews`; a new one may take a moment to appear"));
     };
     if !request.head.eq_ignore_ascii_case(commit) {
         let why = format!("the newest known commit of pull request {number} is {}, not {commit}", request.head);
-        return Err(refused(why).hint("nothing was approved; read that commit first, or wait for yours to be listed"));
+        return Err(refused(why)
+            .hint("nothing was approved; review the newest commit first, or wait until your commit is listed"));
     }
     Ok(request.head.clone())
 }

@@ -106,7 +106,8 @@ async fn require(ctx: &Context, name: &str) -> Outcome {
     if process_types(ctx, &ctx.app().await?).await?.contains(name) {
         return Ok(());
     }
-    Err(because(Reason::NotFound, format!("there is no process type \"{name}\"")).hint("give it a command to add it"))
+    Err(because(Reason::NotFound, format!("process type \"{name}\" does not exist"))
+        .hint("to add the process type, specify its command"))
 }
 
 async fn submit(

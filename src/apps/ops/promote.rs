@@ -64,13 +64,13 @@ impl Origin {
     async fn read(to: &Context, from: &str) -> Outcome<Self> {
         if from == to.name {
             return Err(usage(format!("{from} cannot be promoted to itself"))
-                .hint("name the app that gets the image with --app, and the one that runs it with --from"));
+                .hint("specify the target app with --app, and the source app with --from"));
         }
         let ctx = Context::new(to.client.clone(), from, drop)?;
         let app = ctx.app().await?;
         // Its code may be a stranger's, approved for no more than a preview. And its roles are those of its parent.
         if let Some(parent) = preview::parent(&app.metadata) {
-            return Err(refused(format!("{from} is a preview, and none is promoted"))
+            return Err(refused(format!("{from} is a preview, and previews cannot be promoted"))
                 .hint(format!("merge its pull request, and promote from {parent}")));
         }
         let live: Option<Release> = ctx.release(app.status.as_ref().and_then(|status| status.live_release)).await?;
@@ -92,7 +92,8 @@ impl Origin {
         self.apply(&mut app, config)?;
         // A promotion releases the App's own bindings, which a rollback may have left behind.
         switches::require_consent(to, &Deploy::default()).await.map_err(|failure| match failure.code {
-            Code::Refused => failure.hint("choose its data with `bko-install app attach NAME --replace OTHER` first"),
+            Code::Refused => failure
+                .hint("first choose which add-on the app uses with `bko-install app attach NAME --replace OTHER`"),
             _ => failure,
         })?;
         Ok(app)
@@ -114,8 +115,8 @@ impl Change {
         let (origin, app, config) = (Origin::read(ctx, from).await?, ctx.app().await?, ctx.config().await.ok());
         version::check(ctx, &app)?;
         if let Some(shown) = release.filter(|shown| *shown != origin.live.number) {
-            return Err(refused(format!("{from} runs v{} now, and not v{shown}", origin.live.number))
-                .hint("nothing was written; look at what that brings, and promote again"));
+            return Err(refused(format!("{from} now runs v{}, not v{shown}", origin.live.number))
+                .hint("nothing was changed; review the changes in that release, and promote again"));
         }
         let app = origin.check(ctx, app, config.as_ref()).await?;
         if let Some(sha256) = private_digest(&origin.live.app_image().reference) {
@@ -139,7 +140,7 @@ pub(crate) async fn plan(ctx: &Context, from: &str, asker: Asker) -> Outcome<Pla
     let (theirs, own) = (variables(&origin.ctx, &origin.app).await?, variables(ctx, &after).await?);
     let missing = Vec::from_iter(theirs.difference(&own).map(String::as_str));
     if !missing.is_empty() {
-        warnings.push(format!("{from} has variables that {} lacks: {}", ctx.name, missing.join(", ")));
+        warnings.push(format!("{from} has variables that are missing in {}: {}", ctx.name, missing.join(", ")));
     }
     let is_current = old.is_some_and(|old| digest(old) == digest(new));
     let is_done = is_current && old.is_some_and(|old| changes_nothing(old, new, &before, &after));
@@ -189,13 +190,13 @@ fn lacks(new: &ReleaseSpec, after: &App) -> Vec<String> {
     for (name, process) in &new.processes {
         let own = after.spec.processes.get(name).map_or(&[][..], |own| &own.volumes);
         let unmounted = process.volumes.iter().filter(|mount| own.iter().all(|own| own.path != mount.path));
-        all.extend(unmounted.map(|mount| format!("{name} has a volume at {} in {from}, and none in {to}", mount.path)));
+        all.extend(unmounted.map(|mount| format!("{name} has a volume at {} in {from}, but not in {to}", mount.path)));
     }
     if new.default_env.compatibility.is_some() && after.spec.compatibility.is_none() {
-        all.push(format!("{from} has the setting `compatibility`, and {to} has not"));
+        all.push(format!("{from} has the setting `compatibility`, but {to} does not"));
     }
     if new.pull_secret.is_some() {
-        all.push(format!("{from} pulls the image with a login, so {to} needs one of its own"));
+        all.push(format!("{from} pulls the image with a registry login, so {to} needs its own login"));
     }
     all
 }
@@ -213,11 +214,11 @@ fn process_changes(old: Option<&ReleaseSpec>, new: &ReleaseSpec, after: &App) ->
                     ("schedule", (&was.schedule, &was.time_zone) != (&is.schedule, &is.time_zone)),
                 ];
                 let changed = parts.into_iter().filter(|(_, differs)| *differs);
-                all.extend(changed.map(|(part, _)| format!("{name} gets another {part}")));
+                all.extend(changed.map(|(part, _)| format!("{name} gets a different {part}")));
             }
             (None, _) => all.push(format!("{name} is added")),
             _ if after.spec.processes.contains_key(name) => {
-                all.push(format!("{name} stays with its own command, though {} does not run it", new.app));
+                all.push(format!("{name} is kept with its own command, although {} does not run it", new.app));
             }
             _ => all.push(format!("{name} is removed")),
         }
@@ -245,8 +246,8 @@ mod tests {
         let old = json!({"web": {"command": ["a", "b"], "port": 80, "size": "small"}, "old": {}, "own": {}});
         let new = json!({"web": {"command": ["a"], "args": ["b"], "port": 81}, "worker": {}});
         let said = process_changes(Some(&release(old)), &release(new), &app(json!({"own": {"command": ["x"]}})));
-        let own = "own stays with its own command, though staging does not run it";
-        assert_eq!(said, ["old is removed", own, "web gets another port", "worker is added"]);
+        let own = "own is kept with its own command, although staging does not run it";
+        assert_eq!(said, ["old is removed", own, "web gets a different port", "worker is added"]);
     }
 
     #[test]
@@ -254,6 +255,6 @@ mod tests {
         let mount = |name: &str, path: &str| json!({"name": name, "path": path});
         let new = release(json!({"web": {"volumes": [mount("a", "/data"), mount("b", "/uploads")]}}));
         let said = lacks(&new, &app(json!({"web": {"volumes": [mount("other", "/data")]}})));
-        assert_eq!(said, ["web has a volume at /uploads in staging, and none in shop"]);
+        assert_eq!(said, ["web has a volume at /uploads in staging, but not in shop"]);
     }
 }

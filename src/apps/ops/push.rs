@@ -84,7 +84,7 @@ impl Push {
         let sources = Sources::of(ctx, &ctx.app().await?).await?;
         let sha256 = sources.add(line.chain(before).chain(pack)).await.map_err(|failure| {
             let is_too_large = failure.cause().is_some_and(|problem| problem.reason == Reason::TooLarge);
-            let cure = "a push brings the history; push from a shallow clone, or run `bko-install app deploy`";
+            let cure = "a push includes the Git history; push from a shallow clone, or run `bko-install app deploy`";
             if is_too_large { failure.hint(cure) } else { failure }
         })?;
         let (deploy, folder) = self.deploy(&ctx.app().await?, sha256);

@@ -78,14 +78,14 @@ impl QuotaLimit {
 impl QuotaChange {
     fn applied_to(self, mut limits: Amounts) -> Outcome<Amounts> {
         if self.set.is_empty() && self.unset.is_empty() {
-            return Err(usage("no limit is named").hint("name one under `set` or `unset`"));
+            return Err(usage("no limit was specified").hint("specify a limit under `set` or `unset`"));
         }
         if self.set.keys().chain(self.set.values()).chain(&self.unset).any(|text| text.len() > LONGEST_TEXT) {
-            return Err(usage(format!("a resource and its amount have {LONGEST_TEXT} characters at most")));
+            return Err(usage(format!("a resource and its amount can have at most {LONGEST_TEXT} characters")));
         }
         for resource in &self.unset {
             if limits.remove(resource).is_none() {
-                let failure = usage(format!("the quota has no limit of {resource:?}"));
+                let failure = usage(format!("the quota has no limit for {resource:?}"));
                 return Err(failure.hint("see `bko-install app quota`"));
             }
         }
@@ -93,13 +93,13 @@ impl QuotaChange {
             check_resource(&resource)?;
             // Only a core has thousandths. Elsewhere `512m` is a mistaken `512Mi`.
             if !millis(&amount).is_some_and(|millis| resource.ends_with("cpu") || millis % 1000 == 0) {
-                let want = "want an amount, such as 500m of CPU, 8Gi of memory or 20 pods";
+                let want = "expected an amount, such as 500m of CPU, 8Gi of memory or 20 pods";
                 return Err(usage(format!("{resource:?}: {want}, found {amount:?}")));
             }
             limits.insert(resource, amount);
         }
         if limits.len() > MOST_LIMITS {
-            return Err(usage(format!("a quota has {MOST_LIMITS} limits at most")));
+            return Err(usage(format!("a quota can have at most {MOST_LIMITS} limits")));
         }
         Ok(limits)
     }
@@ -111,7 +111,8 @@ fn check_resource(resource: &str) -> Outcome {
         return Ok(());
     }
     let near = did_you_mean(resource, RESOURCES.into_iter());
-    Err(usage(format!("{resource:?} is no resource{near}")).hint(format!("there are {}", RESOURCES.join(", "))))
+    Err(usage(format!("{resource:?} is not a known resource{near}"))
+        .hint(format!("available: {}", RESOURCES.join(", "))))
 }
 
 /// The quota, and what is used of it.
@@ -188,11 +189,11 @@ mod tests {
     fn a_wrong_change_of_a_quota_says_what_is_wanted() {
         let many = Map::from_iter((0..MOST_LIMITS).map(|number| (format!("count/a{number}"), json!("1"))));
         for (change, want) in [
-            (json!({}), "no limit is named"),
-            (json!({"unset": ["pod"]}), "no limit of \"pod\""),
-            (json!({"set": {"limits.memory": "512m"}}), "want an amount"),
-            (json!({"set": {"memroy": "4Gi"}}), "is no resource; did you mean \"memory\"?"),
-            (json!({"set": {"pods": "many"}}), "want an amount"),
+            (json!({}), "no limit was specified"),
+            (json!({"unset": ["pod"]}), "no limit for \"pod\""),
+            (json!({"set": {"limits.memory": "512m"}}), "expected an amount"),
+            (json!({"set": {"memroy": "4Gi"}}), "is not a known resource; did you mean \"memory\"?"),
+            (json!({"set": {"pods": "many"}}), "expected an amount"),
             (json!({"set": {"pods": "1".repeat(254)}}), "253 characters"),
             (json!({"set": many}), "32 limits"),
         ] {

@@ -24,21 +24,21 @@ const NAMES: u32 = 20;
 /// Rolls back to the release that was live before this one, on copies of its databases from before its command.
 pub(crate) async fn roll_back(ctx: &Context, number: u32, note: Option<String>) -> Outcome<Submitted> {
     let ctx = &ctx.acting_as_caller().await;
-    super::rehearse::require(ctx, "return to a restore point").await?;
+    super::rehearse::require(ctx, "roll back to a restore point").await?;
     version::check(ctx, &ctx.app().await?)?;
     let releases = ctx.list::<Release>("").await?;
     let ((live, points), mut moves) = (way(&releases, number)?, Moves::default());
     for point in points {
         let old = &point.database;
         let Some(time) = &point.time else {
-            ctx.warn(format!("Postgres {point}, so it stays as it is"));
+            ctx.warn(format!("Postgres {point}, so it is left unchanged"));
             continue;
         };
         let new = copy(ctx, point, number, &releases).await?;
         ctx.emit(Event::Step(format!("Restoring Postgres {point}, as {new}")));
         let time = time.0;
-        ctx.warn(format!("what was written after {time:.0} is only in {old}, which stays as it is"));
-        ctx.warn(format!("if the app's shpyrd.yaml has {old} under `bindings`, write {new} there"));
+        ctx.warn(format!("data written after {time:.0} exists only in {old}, which is left unchanged"));
+        ctx.warn(format!("if the app's shpyrd.yaml lists {old} under `bindings`, replace it with {new}"));
         moves.0.insert(old.clone(), new);
     }
     let change = Change::new(Goal::stamped(annotation::ROLLBACK_TO, moves.request(live)), |_| Ok(()));
@@ -53,10 +53,10 @@ fn way(releases: &[Release], number: u32) -> Outcome<(u32, &[RestorePoint])> {
     let commands = Vec::from_iter(points.iter().filter_map(|point| point.restore_command(number)));
     if commands.is_empty() {
         let why = match points {
-            [] => "one is taken only when a release command starts with a database".into(),
+            [] => "a restore point is created only when a release command runs with a database attached".into(),
             _ => Vec::from_iter(points.iter().map(|point| format!("Postgres {point}"))).join("; "),
         };
-        let hint = "`bko-install app pg restore NAME --as NEW --switch` moves the app to an earlier backup";
+        let hint = "switch the app to an earlier backup with `bko-install app pg restore NAME --as NEW --switch`";
         return Err(refused(format!("v{number} has no restore point: {why}")).hint(hint));
     }
     let was_live = |release: &&Release| release.status.as_ref().is_some_and(|status| status.live_at.is_some());
@@ -65,10 +65,10 @@ fn way(releases: &[Release], number: u32) -> Outcome<(u32, &[RestorePoint])> {
         // The controller would refuse it too, but only after the copies have been started on a disk that is short.
         Some(live) if live.is_trimmed() => format!("the image of v{} was deleted to free disk space", live.spec.number),
         Some(live) => return Ok((live.spec.number, points)),
-        None => format!("no release that is kept was live before v{number}"),
+        None => format!("none of the retained releases was live before v{number}"),
     };
-    Err(refused(format!("{why}, so there is no code to return to"))
-        .hint(format!("for the data alone, run {}", commands.join(" and "))))
+    Err(refused(format!("{why}, so there is no code to roll back to"))
+        .hint(format!("to restore only the data, run {}", commands.join(" and "))))
 }
 
 /// Makes the copy, unless an earlier try has left one that no release has had. Returns its name.
@@ -90,7 +90,10 @@ async fn copy(ctx: &Context, point: &RestorePoint, number: u32, releases: &[Rele
             return Ok(backups::restore(ctx, from, restore).await?.name);
         }
     }
-    let failure = refused(format!("{NAMES} databases have names such as {}", point.copy_name(number, 1)));
+    let failure = refused(format!(
+        "{NAMES} databases with names such as {} already exist, which is the limit",
+        point.copy_name(number, 1)
+    ));
     Err(failure.hint("delete one with `bko-install app pg delete NAME --delete-data`"))
 }
 
@@ -138,10 +141,10 @@ mod tests {
         ];
         assert_eq!([4, 5].map(|number| way(&releases, number).unwrap().0), [2, 2]);
         let refusal = |number| way(&releases, number).unwrap_err();
-        let alone =
-            "for the data alone, run `bko-install app pg restore db --to 2026-03-01T14:30:00.25Z --as db-before-v1`";
+        let alone = "to restore only the data, run `bko-install app pg restore db --to 2026-03-01T14:30:00.25Z --as db-before-v1`";
         assert_eq!(refusal(1).hint.unwrap(), alone);
-        for (number, words) in [(2, "only when a release command"), (3, "no restore point (why)"), (6, "no release v6")]
+        for (number, words) in
+            [(2, "only when a release command"), (3, "no restore point (why)"), (6, "release v6 does not exist")]
         {
             let said = refusal(number).error.unwrap().to_string();
             assert!(said.contains(words), "{said}");

@@ -46,13 +46,14 @@ async fn bind(ctx: &Context) -> Outcome {
         }
         tokio::time::sleep(PAUSE).await;
     }
-    let failure = because(Reason::Unavailable, format!("the console is not admitted to namespace {}", ctx.namespace));
-    Err(failure.hint("`bko-install cluster init` restores its rights"))
+    let failure =
+        because(Reason::Unavailable, format!("the console does not have access to namespace {}", ctx.namespace));
+    Err(failure.hint("restore the console's permissions with `bko-install cluster init`"))
 }
 
 /// It asks about a quota, which the console may read neither in the whole cluster nor by an earlier version's Role.
 async fn is_admitted(ctx: &Context) -> Outcome<bool> {
     let quotas = ctx.api::<ResourceQuota>();
     let answer = unless(403, quotas.get_metadata_opt("any"));
-    Ok(ask(format!("look into namespace {}", ctx.namespace), answer).await?.is_some())
+    Ok(ask(format!("read the contents of namespace {}", ctx.namespace), answer).await?.is_some())
 }

@@ -36,7 +36,7 @@ pub async fn allow(ctx: &Context, allowed: bool) -> Outcome<Option<Effect>> {
     let (namespaces, params) = (Api::<Namespace>::all(ctx.client.clone()), PatchParams::default());
     let denied = || {
         let command = root::consent(name) + if allowed { "" } else { " --revoke" };
-        refused(format!("changing namespace {space} is forbidden to you"))
+        refused(format!("you do not have permission to change namespace {space}"))
             .hint(format!("ask an administrator to run `{command}`"))
     };
     let found = ask(format!("read namespace {space}"), unless(403, namespaces.get(space))).await?.ok_or_else(denied)?;

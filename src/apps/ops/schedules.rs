@@ -16,8 +16,8 @@ use super::context::{Context, Outcome, Reason, because, until, usage, uuid};
 pub(crate) async fn start(ctx: &Context, process: &str) -> Outcome<ScheduledRun> {
     let (key, request) = (format!("{START}{process}"), uuid()?);
     let busy = || {
-        because(Reason::Refused, format!("a run of {process} is under way, and two never run at once"))
-            .hint(format!("wait for it, or end it with `bko-install app schedules stop {process}`"))
+        because(Reason::Refused, format!("a run of {process} is already in progress, and runs cannot overlap"))
+            .hint(format!("wait for that run to finish, or stop it with `bko-install app schedules stop {process}`"))
     };
     let is_free = |app: &mut App| {
         if let Some(why) = super::instances::stopped(app) {
@@ -34,7 +34,7 @@ pub(crate) async fn start(ctx: &Context, process: &str) -> Outcome<ScheduledRun>
         // Nobody expects that run any more.
         write(ctx, &[(&key, None)], &|_| Ok(())).await?;
     }
-    let app = answered.map_err(|failure| failure.hint("the request is withdrawn; see `bko-install app info`"))?;
+    let app = answered.map_err(|failure| failure.hint("the request was withdrawn; see `bko-install app info`"))?;
     status(&app, process)?.run(&schedule::requested_run(&ctx.name, process, &request)).cloned().ok_or_else(busy)
 }
 
@@ -45,8 +45,8 @@ pub(crate) async fn stop(ctx: &Context, process: &str) -> Outcome<ScheduledRun> 
         if app.annotations().contains_key(&start) {
             write(ctx, &[(&start, None)], &|_| Ok(())).await?;
         }
-        return Err(because(Reason::Refused, format!("no run of {process} is under way"))
-            .hint("`bko-install app schedules` shows how the last one ended"));
+        return Err(because(Reason::Refused, format!("no run of {process} is in progress"))
+            .hint("`bko-install app schedules` shows the result of the last run"));
     };
     write(ctx, &[(&format!("{STOP}{process}"), Some(run.name.clone()))], &|_| Ok(())).await?;
     until(|| async {
@@ -76,11 +76,11 @@ fn status<'a>(app: &'a App, process: &str) -> Outcome<&'a ScheduleStatus> {
     all.iter().find(|(name, _)| *name == process).map(|(_, status)| *status).ok_or_else(|| {
         let names = Vec::from_iter(all.iter().map(|(name, _)| *name));
         let hint = if names.is_empty() {
-            "give a process type a `schedule`, and deploy; `bko-install app run` runs any command once".into()
+            "add a `schedule` to a process type, and deploy; to run a command once, use `bko-install app run`".into()
         } else {
-            format!("there are: {}", names.join(", "))
+            format!("available: {}", names.join(", "))
         };
         let near = did_you_mean(process, names.iter().copied());
-        because(Reason::NotFound, format!("there is no schedule \"{process}\"{near}")).hint(hint)
+        because(Reason::NotFound, format!("schedule \"{process}\" does not exist{near}")).hint(hint)
     })
 }

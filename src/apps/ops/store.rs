@@ -122,14 +122,14 @@ impl Sources {
 
     /// Enters an image of the other app into this one's repository. Returns whether the other has it.
     pub(super) async fn copy_image(&self, other: &Self, sha256: &str) -> Outcome<bool> {
-        hex::decode_to_slice(sha256, &mut [0; 32]).map_err(|_| usage("want a SHA-256 in hex"))?;
+        hex::decode_to_slice(sha256, &mut [0; 32]).map_err(|_| usage("expected a SHA-256 in hex"))?;
         let request = request(Method::PUT, &format!("/images/{}/{sha256}", self.id), &self.token)?;
         let request = request.header("X-Shpyrd-Source-Token", sensitive(&other.token)?).body(Body::empty())?;
         let answer = exchange(&self.client, request, SILENCE_TIMEOUT).await?;
         match answer.0 {
             StatusCode::GONE => Ok(false),
             StatusCode::NOT_FOUND if answer.1.is_empty() => {
-                Err(because(Reason::Unavailable, "the registry cannot give an image to another project")
+                Err(because(Reason::Unavailable, "the registry cannot copy an image to another project")
                     .hint("upgrade the installation with `bko-install cluster init`"))
             }
             _ => accepted("copy the image", answer).map(|_| true),
@@ -137,7 +137,7 @@ impl Sources {
     }
 
     fn path(&self, sha256: &str) -> Outcome<String> {
-        hex::decode_to_slice(sha256, &mut [0; 32]).map_err(|_| usage("want a SHA-256 in hex"))?;
+        hex::decode_to_slice(sha256, &mut [0; 32]).map_err(|_| usage("expected a SHA-256 in hex"))?;
         Ok(project::source_path(&self.id, sha256))
     }
 }
@@ -200,7 +200,7 @@ async fn exchange(client: &Client, request: http::Request<Body>, limit: Duration
         let (head, body) = client.send(request).await?.into_parts();
         Ok((head.status, String::from_utf8_lossy(&body.collect_bytes().await?).into_owned()))
     };
-    let late = |_| because(Reason::Unavailable, "the registry does not answer");
+    let late = |_| because(Reason::Unavailable, "the registry is not responding");
     let answer = tokio::time::timeout(limit, answer).await.map_err(late)?;
     answer.map_err(|error| because(Reason::Unavailable, format!("cannot reach the registry: {}", plain(&error))))
 }
@@ -218,10 +218,11 @@ fn accepted(what: &str, (status, text): (StatusCode, String)) -> Outcome<String>
     match status.as_u16() {
         200..300 => Ok(said),
         403 => {
-            Err(failure.hint(format!("this needs rights on services/proxy of \"https:registry:5001\" in {NAMESPACE}")))
+            Err(failure
+                .hint(format!("you need permissions on services/proxy of \"https:registry:5001\" in {NAMESPACE}")))
         }
-        507 => Err(failure.hint("make room with `bko-install app registry collect`")),
-        404 | 500.. => Err(failure.hint("see whether the registry runs: `bko-install cluster check`")),
+        507 => Err(failure.hint("free up disk space with `bko-install app registry collect`")),
+        404 | 500.. => Err(failure.hint("check that the registry is running: `bko-install cluster check`")),
         _ => Err(failure),
     }
 }

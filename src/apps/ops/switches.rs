@@ -38,8 +38,10 @@ pub(crate) fn refuse_failed_code(live: Option<&Release>, latest: Option<&Release
         return Ok(());
     }
     let (live, latest) = (live.spec.number, latest.spec.number);
-    Err(refused(format!("v{live} runs, but the move would try the image of v{latest} again, which did not go live"))
-        .hint(format!("run `bko-install app rollback {live}` first")))
+    Err(refused(format!(
+        "v{live} is live, but switching add-ons would retry the image of v{latest}, which did not go live"
+    ))
+    .hint(format!("run `bko-install app rollback {live}` first")))
 }
 
 #[cfg(test)]

@@ -20,7 +20,10 @@ pub(crate) fn warnings(release: &ReleaseSpec) -> Vec<String> {
         let lacking = lacking(release, |mount| {
             process.volumes.iter().all(|own| own.name != mount.name) && (name != RELEASE || may_migrate(release, mount))
         })?;
-        Some(format!("{who} runs without {lacking}, and what it writes is lost: {cure} in the process that mounts it"))
+        Some(format!(
+            "{who} runs without {lacking}, so files that it writes there are lost: {cure} in the process that \
+             mounts the volume"
+        ))
     });
     one_offs.chain(unmounted(release)).chain(mounts::warnings(release)).collect()
 }
@@ -62,8 +65,9 @@ fn unmounted(release: &ReleaseSpec) -> Option<String> {
     let bare = Vec::from_iter(declared.map(String::as_str).filter(|folder| !has_volume(Path::new(folder)))).join(", ");
     (!bare.is_empty()).then(|| {
         format!(
-            "the image declares VOLUME {bare}, and no volume is mounted there, so its files are lost at each release \
-             and restart: to keep them, make a volume, and name it in `processes.TYPE.volumes` of shpyrd.yaml"
+            "the image declares VOLUME {bare}, but no volume is mounted there, so its files are lost at each \
+                 release and restart: to keep them, create a volume, and add it to `processes.TYPE.volumes` in \
+                 shpyrd.yaml"
         )
     })
 }
@@ -119,6 +123,6 @@ mod tests {
         let declared = json!({"/data/": {}, "/data/db": {}, "/database": {}, "uploads": {}, "/tmp": {}, "/srv": {}});
         let mounts = json!([{"name": "data", "path": "/data"}, {"name": "site", "path": "/srv/site"}]);
         let found = said(&declared, json!({"web": {"volumes": mounts}}));
-        assert!(matches!(&found[..], [one] if one.contains("VOLUME /database, /uploads, and no")), "{found:?}");
+        assert!(matches!(&found[..], [one] if one.contains("VOLUME /database, /uploads, but no")), "{found:?}");
     }
 }

@@ -20,7 +20,8 @@ where
             return Ok(done);
         }
     }
-    Err(because(Reason::Refused, format!("cannot {what}: others keep changing it")).hint("try again"))
+    Err(because(Reason::Refused, format!("cannot {what}: other clients keep changing it at the same time"))
+        .hint("try again"))
 }
 
 /// Sets an annotation, or without a value removes it.
@@ -78,6 +79,9 @@ mod tests {
         };
         assert_eq!(wins_at(ATTEMPTS).await.unwrap(), ATTEMPTS);
         let problem = bko_api::problem(wins_at(ATTEMPTS + 1).await.unwrap_err());
-        assert_eq!((problem.reason, &*problem.error), (Reason::Refused, "cannot write: others keep changing it"));
+        assert_eq!(
+            (problem.reason, &*problem.error),
+            (Reason::Refused, "cannot write: other clients keep changing it at the same time")
+        );
     }
 }

@@ -45,7 +45,9 @@ pub(crate) async fn read(
     let mut notes = Vec::new();
     let report = or_note(disk_limit::disk_report(client).await, "Folders of nodes are not measured", &mut notes);
     let caches = match farm_namespaces.last() {
-        Some(namespace) => or_note(cache::owners(client, namespace).await, "Build caches have no project", &mut notes),
+        Some(namespace) => {
+            or_note(cache::owners(client, namespace).await, "Build caches cannot be assigned to projects", &mut notes)
+        }
         None => BTreeMap::new(),
     };
     let mut disks = report.disks;
@@ -109,6 +111,6 @@ fn root_disk(node: &str, summary: &Summary) -> Option<Disk> {
 
 async fn summary(client: &Client, node: &str) -> Outcome<Summary> {
     let request = http::Request::get(format!("/api/v1/nodes/{node}/proxy/stats/summary")).body(Vec::new())?;
-    let text = ask("ask its kubelet", client.request_text(request)).await?;
+    let text = ask("query its kubelet", client.request_text(request)).await?;
     Ok(json::from_slice(text.as_bytes())?)
 }

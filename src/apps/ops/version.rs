@@ -23,7 +23,7 @@ pub(super) fn check<K: Kind>(ctx: &Context, object: &K) -> Outcome {
     }
     let failure =
         outdated(format!("{} {} has changed, and now has version {version}", K::kind(&()), object.name_any()));
-    Err(failure.hint("nothing was written; read it again"))
+    Err(failure.hint("nothing was saved; read the current version, and try again"))
 }
 
 /// Deletes an object if it is there, unless it has another version.

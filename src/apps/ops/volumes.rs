@@ -51,7 +51,7 @@ pub(super) async fn warn_of_requests(ctx: &Context, spec: &AppSpec) {
 /// Refuses what is not the size of a disk.
 pub(crate) fn check_size(field: &str, text: &str) -> Outcome {
     let is_size = text.len() <= 32 && quantity::millis(text).is_some_and(|size| size > 0);
-    if is_size { Ok(()) } else { Err(usage(format!("{field}: want a size, such as 1Gi"))) }
+    if is_size { Ok(()) } else { Err(usage(format!("{field}: expected a size, such as 1Gi"))) }
 }
 
 fn check_growth(name: &str, old: &str, new: &str) -> Outcome {
@@ -61,7 +61,7 @@ fn check_growth(name: &str, old: &str, new: &str) -> Outcome {
         Err(usage(format!("size: {new} has no unit, so it means bytes"))
             .hint(format!("add one, as in {new}Mi or {new}Gi")))
     } else {
-        Err(usage(format!("volume {name} has {old}, and cannot shrink")))
+        Err(usage(format!("volume {name} has the size {old}, and cannot shrink")))
     }
 }
 
@@ -90,7 +90,7 @@ pub async fn delete(ctx: &Context, name: &str) -> Outcome<bool> {
     users.extend(mounting.map(|(process, _)| process));
     if !users.is_empty() {
         let failure = refused(format!("volume {name} is mounted by {}", Vec::from_iter(users).join(", ")));
-        return Err(failure.hint("unmount it in the dashboard, or take it out of shpyrd.yaml, and deploy"));
+        return Err(failure.hint("unmount it in the dashboard, or remove it from shpyrd.yaml and deploy"));
     }
     version::delete::<Volume>(ctx, &format!("delete volume {name}"), name, DeleteParams::default()).await?;
     Ok(volume.spec.deletion_policy == DeletionPolicy::Retain)
@@ -99,7 +99,7 @@ pub async fn delete(ctx: &Context, name: &str) -> Outcome<bool> {
 pub(super) async fn get(ctx: &Context, name: &str) -> Outcome<Volume> {
     // Other text could lead to another path of the API server.
     let volume = if dns::is_name(name) { ctx.get(name).await? } else { None };
-    let none = || because(Reason::NotFound, format!("there is no volume \"{name}\""));
+    let none = || because(Reason::NotFound, format!("volume \"{name}\" does not exist"));
     volume.ok_or_else(|| none().hint("see `bko-install app volumes list`"))
 }
 

@@ -84,7 +84,7 @@ pub(super) async fn register(ctx: &Context, app: &App, forge: &bko_forge::Reposi
             return Err(refused("this installation is a restore drill"));
         }
         let console = console_url(config).ok_or_else(|| {
-            refused("the console's address is not known").hint("an administrator sets the value console.url")
+            refused("the console's address is not known").hint("ask an administrator to set the value console.url")
         })?;
         let (old, url) = (stored(ctx).await?, format!("{console}{}", PATH.replace("{project}", &ctx.name)));
         if !old.url.is_empty() && old.url != url {
@@ -97,7 +97,8 @@ pub(super) async fn register(ctx: &Context, app: &App, forge: &bko_forge::Reposi
         hook.url = url;
         store(ctx, app, &hook).await
     };
-    let without = format!("no webhook is registered, so a push is found within {} s", config.git_poll_seconds);
+    let without =
+        format!("no webhook is registered, so it can take up to {} s to detect a push", config.git_poll_seconds);
     warn(ctx, Box::pin(registered).await, &without);
 }
 
@@ -111,7 +112,8 @@ pub(super) async fn remove(ctx: &Context, app: &App, asker: Asker) {
             return Ok(());
         }
         store(ctx, app, &Hook::default()).await?;
-        let forge = forge(ctx, app, asker).await?.ok_or_else(|| refused("the project has no token for it"))?;
+        let forge =
+            forge(ctx, app, asker).await?.ok_or_else(|| refused("the project has no token for the Git server"))?;
         forge.remove_hook(&url).await.map_err(Trouble::failure)
     };
     warn(ctx, Box::pin(removed).await, &format!("delete the webhook of {} yourself", connection.url));

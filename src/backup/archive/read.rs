@@ -32,7 +32,10 @@ const LONGEST_HEADERS: u64 = 64 << 10;
 const MOST_INDEX_VALUES: u64 = 15 * MOST_ENTRIES as u64;
 
 fn cannot_unpack() -> Problem {
-    hinted("cannot unpack into the temporary folder", "set TMPDIR to one with room for the whole archive")
+    hinted(
+        "cannot unpack into the temporary folder",
+        "set TMPDIR to a folder with enough free space for the whole archive",
+    )
 }
 
 /// An archive that was found whole. Its entries lie in an encrypted file without a name, which even a kill removes.
@@ -97,7 +100,7 @@ impl Archive {
     pub fn bytes(&self, path: &str) -> anyhow::Result<Vec<u8>> {
         let reader = self.reader(path)?;
         let size = reader.end - reader.at;
-        ensure!(size <= LONGEST_IN_MEMORY, "{path:?} of the archive is longer than the 512 MiB that it may have");
+        ensure!(size <= LONGEST_IN_MEMORY, "{path:?} in the archive is larger than the limit of 512 MiB");
         small(reader, size).with_context(|| format!("cannot read {path:?} of the archive"))
     }
 
@@ -105,7 +108,7 @@ impl Archive {
     pub fn json<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
         self.count_values(path)?;
         bko_base::json::from_slice(&self.bytes(path)?).or_else(|error| {
-            bail!("{path:?} of the archive has an unknown form at line {}, column {}", error.line(), error.column())
+            bail!("{path:?} in the archive has an unknown format at line {}, column {}", error.line(), error.column())
         })
     }
 
@@ -119,8 +122,8 @@ impl Archive {
         ensure!(
             counted.values().sum::<u64>() <= most,
             hinted(
-                format!("with {path:?} the archive has more than {most} values of JSON"),
-                "if you trust it and have the memory, allow more with --max-json-values"
+                format!("with {path:?} the archive has more than {most} JSON values"),
+                "if you trust the archive and have enough memory, raise the limit with --max-json-values"
             )
         );
         Ok(())
@@ -185,8 +188,8 @@ fn unpack(input: impl Read, output: &mut impl Write) -> anyhow::Result<Index> {
             check_format(&path, file)?;
             continue;
         }
-        ensure!(is_file, "it holds a link or something else that is no file");
-        ensure!(index.is_none(), "it goes on after its index");
+        ensure!(is_file, "the archive contains a link or another entry that is not a regular file");
+        ensure!(index.is_none(), "the archive has unexpected data after its index");
         if path == INDEX_FILE {
             index = Some(read_index(file)?);
             continue;
@@ -199,7 +202,7 @@ fn unpack(input: impl Read, output: &mut impl Write) -> anyhow::Result<Index> {
     }
     // Only the very end shows whether age's last chunk and the record's digest hold.
     io::copy(&mut tar.into_inner().into_inner(), &mut io::sink())?;
-    let index = index.context(hinted("it is truncated: it has no index", "take another backup"))?;
+    let index = index.context(hinted("the archive is truncated: it has no index", "use another backup"))?;
     compare(&index, &found)?;
     Ok(index)
 }
@@ -207,19 +210,19 @@ fn unpack(input: impl Read, output: &mut impl Write) -> anyhow::Result<Index> {
 fn read_index(file: impl Read) -> anyhow::Result<Index> {
     let text = small(file, LONGEST_INDEX)?;
     let values = values::count(text.as_slice(), MOST_INDEX_VALUES)?;
-    ensure!(values <= MOST_INDEX_VALUES, "its index has more than {MOST_INDEX_VALUES} values of JSON");
-    bko_base::json::from_slice(&text).context("its index is damaged")
+    ensure!(values <= MOST_INDEX_VALUES, "the archive's index has more than {MOST_INDEX_VALUES} JSON values");
+    bko_base::json::from_slice(&text).context("the archive's index is damaged")
 }
 
 fn check_format(path: &str, file: impl Read) -> anyhow::Result<()> {
-    const FOREIGN: &str = "it is no archive of bko-install";
+    const FOREIGN: &str = "the file is not a bko-install archive";
     ensure!(path == FORMAT_FILE, FOREIGN);
     let format: u32 = String::from_utf8_lossy(&small(file, 16)?).trim().parse().context(FOREIGN)?;
     ensure!(
         format <= FORMAT,
         hinted(
-            format!("it has the format {format}, and this release reads up to {FORMAT}"),
-            "use the release that made it, or a later one"
+            format!("the archive has the format {format}, but this release reads only up to {FORMAT}"),
+            "use the release that created it, or a later one"
         )
     );
     Ok(())
@@ -231,10 +234,10 @@ fn entry_of<'a>(found: &'a mut Vec<Found>, file: &str) -> anyhow::Result<&'a mut
         let stem = file.rsplit_once(PARTS).map(|(stem, _)| stem).filter(|stem| file == part_path(stem, 0));
         let path = stem.unwrap_or(file).to_owned();
         check_path(&path)?;
-        ensure!(found.len() < MOST_ENTRIES, "it has more than {MOST_ENTRIES} entries");
+        ensure!(found.len() < MOST_ENTRIES, "the archive has more than {MOST_ENTRIES} entries");
         found.push(Found { path, parts: 0, hasher: Hasher::default() });
     }
-    let last = found.last_mut().context("it has no entry")?;
+    let last = found.last_mut().context("the archive has no entries")?;
     last.parts += usize::from(last.path != file);
     Ok(last)
 }
@@ -243,14 +246,14 @@ fn compare(index: &Index, found: &[Found]) -> anyhow::Result<()> {
     let (listed, held) = (index.entries.len(), found.len());
     ensure!(
         listed == held,
-        hinted(format!("its index lists {listed} entries, and it holds {held}"), "take another backup")
+        hinted(format!("the index lists {listed} entries, but the archive contains {held}"), "use another backup")
     );
     let mut paths = std::collections::BTreeSet::new();
     for (entry, Found { path, hasher, .. }) in index.entries.iter().zip(found) {
-        ensure!(paths.insert(path), "it holds {path:?} twice");
+        ensure!(paths.insert(path), "the archive contains {path:?} twice");
         ensure!(
             entry.path == *path && entry.digest == hasher.digest(),
-            hinted(format!("{path:?} is not what the index says"), "take another backup")
+            hinted(format!("{path:?} does not match the index"), "use another backup")
         );
     }
     Ok(())
@@ -259,6 +262,6 @@ fn compare(index: &Index, found: &[Found]) -> anyhow::Result<()> {
 fn small(input: impl Read, most: u64) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     input.take(most + 1).read_to_end(&mut bytes)?;
-    ensure!(bytes.len() as u64 <= most, "an entry is longer than the {most} bytes that it may have");
+    ensure!(bytes.len() as u64 <= most, "an entry is larger than the limit of {most} bytes");
     Ok(bytes)
 }

@@ -137,8 +137,8 @@ impl ArchiveWriter {
 
     fn claim(&mut self, path: &str) -> anyhow::Result<()> {
         check_path(path)?;
-        ensure!(self.paths.len() < MOST_ENTRIES, "an archive holds at most {MOST_ENTRIES} entries");
-        ensure!(self.paths.insert(path.to_owned()), "the archive has {path:?} already");
+        ensure!(self.paths.len() < MOST_ENTRIES, "an archive can contain at most {MOST_ENTRIES} entries");
+        ensure!(self.paths.insert(path.to_owned()), "the archive already contains {path:?}");
         Ok(())
     }
 

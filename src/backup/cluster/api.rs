@@ -53,7 +53,7 @@ pub async fn list(client: &Client, path: &str) -> Result<Vec<Value>> {
         let asked = format!("{path}{mark}limit={PAGE}&continue={next}");
         let answer = send(client, Method::GET, &asked, None).await.with_context(|| format!("cannot list {path}"))?;
         let page: Page = answer.decode()?;
-        let kind = page.kind.strip_suffix("List").with_context(|| format!("{path} is no collection"))?;
+        let kind = page.kind.strip_suffix("List").with_context(|| format!("{path} is not a collection"))?;
         let item_type = json::to_value(&TypeMeta { api_version: page.api_version, kind: kind.into() });
         for mut item in page.items.unwrap_or_default() {
             json::merge(&mut item, item_type.clone());
@@ -114,7 +114,7 @@ pub(crate) fn explained(failure: Failure) -> Failure {
             Some(format!("the API server is too slow or too busy: {}", status.message))
         }
         kube::Error::HyperError(_) | kube::Error::Service(_) | kube::Error::ReadEvents(_) => {
-            Some(format!("the API server does not answer: {}", error.root_cause()))
+            Some(format!("the API server is not responding: {}", error.root_cause()))
         }
         _ => None,
     };
@@ -122,7 +122,7 @@ pub(crate) fn explained(failure: Failure) -> Failure {
     let Some((at, why)) = found else { return failure };
     let steps = error.chain().take(at).map(|step| step.to_string());
     let error = anyhow!(Vec::from_iter(steps.chain([why])).join(": "));
-    let again = "run the same command again once `bko-install cluster check` reaches the cluster";
+    let again = "run the same command again once `bko-install cluster check` can reach the cluster";
     Failure { code: failure.code, error: Some(error), hint: failure.hint.or_else(|| Some(again.into())) }
 }
 
@@ -146,12 +146,12 @@ mod tests {
         let plain = |why: &str| {
             format!(
                 "cannot save it: cannot list /api/v1/secrets: the API server {why}; \
-                 hint: run the same command again once `bko-install cluster check` reaches the cluster"
+                 hint: run the same command again once `bko-install cluster check` can reach the cluster"
             )
         };
         assert_eq!(told(answer(504)), plain("is too slow or too busy: Timeout: too long"));
         let silence = kube::Error::Service(io::Error::from(io::ErrorKind::TimedOut).into());
-        assert_eq!(told(silence), plain("does not answer: timed out"));
+        assert_eq!(told(silence), plain("is not responding: timed out"));
         assert!(!told(answer(403)).contains("run the same command again"));
     }
 }

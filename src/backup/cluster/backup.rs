@@ -39,14 +39,15 @@ pub struct BackupArgs {
     /// A file that ends with .age, or a location such as s3://BUCKET/PREFIX or FOLDER/ [default: the installation's backup location]
     #[arg(long, value_name = "FILE|LOCATION")]
     to: Option<String>,
-    /// Public key of age to encrypt to; may be repeated [default: those of backup.recipients]
+    /// The age public key to encrypt to; may be repeated [default: the keys in backup.recipients]
     // A parser of clap would quote a private key that was given by mistake.
     #[arg(long, value_name = "KEY")]
     recipient: Vec<String>,
-    /// Which of this installation's archives the location keeps, such as 14 or 7d,4w,6m [default: backup.keep in the installation's own, all elsewhere]
+    /// How many of this installation's archives to keep in the location, such as 14 or 7d,4w,6m [default: backup.keep
+    /// in the installation's own location, all elsewhere]
     #[arg(long, value_name = "RULE")]
     keep: Option<Keep>,
-    /// Save this state folder of `up`, and no cluster
+    /// Back up this state folder of `up`, instead of a cluster
     #[arg(long, value_name = "DIR", requires_all = ["to", "recipient"], conflicts_with_all = ["namespace", "profile"])]
     state_dir: Option<PathBuf>,
     #[command(flatten)]
@@ -55,16 +56,16 @@ pub struct BackupArgs {
     s3: S3Flags,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
-    /// Act with the rights of the nightly Job
+    /// Run with the permissions of the nightly Job
     #[arg(long, hide = true)]
     nightly: bool,
-    /// Keep running, and save each change of the installation
+    /// Keep running, and save each change to the installation
     #[arg(long, hide = true, requires = "namespace", conflicts_with_all = ["to", "keep", "recipient"])]
     watch: bool,
     /// Stop after the first check for changes
     #[arg(long, hide = true, requires = "watch")]
     once: bool,
-    /// Where the installed profile is, in case that is a file
+    /// The path of the installed profile, if that profile is a file
     #[arg(long, hide = true, value_name = "FILE", conflicts_with = "profile")]
     profile_copy: Option<String>,
     /// Kill the process at this point of its work
@@ -97,7 +98,9 @@ pub(crate) async fn run(args: &BackupArgs, contributors: &[Contributor], global:
     written.print(args.output.output, global)?;
     let Some(error) = written.error() else { return Ok(()) };
     // Only on standard error, so that the output of --json stays one document.
-    report::complain(&format!("error: {error}\n\nhint: it holds everything else; fix the cause and back up again"));
+    report::complain(&format!(
+        "error: {error}\n\nhint: the archive contains everything else; fix the cause and back up again"
+    ));
     // The nightly Job is not retried after this code, since each attempt would store another archive.
     Err(Failure::silent(if args.nightly { Code::NotReady } else { Code::Failed }))
 }
@@ -136,14 +139,18 @@ impl Backup<'_> {
         }
         let noted = OUTCOME.write(&client, namespace, &note, Some(&owner)).await;
         let written = result?;
-        noted.with_context(|| format!("{} is good, but that was not noted in the cluster", written.location))?;
+        noted.with_context(|| {
+            format!("{} is a valid backup, but the result could not be recorded in the cluster", written.location)
+        })?;
         Ok(written)
     }
 
     async fn of_cluster(&self, client: &Client, found: &Found) -> Result<Written, Failure> {
         if JOURNAL.read::<Value>(client, &found.namespace).await?.is_some() {
-            return Err(refused("a restore has not ended, so an archive would hold only a part of the installation")
-                .hint("run `bko-install cluster restore` again, or give it up with --abandon"));
+            return Err(refused(
+                "a restore has not finished, so an archive would contain only a part of the installation",
+            )
+            .hint("run `bko-install cluster restore` again, or abandon the restore with --abandon"));
         }
         let installation = self.render(client, found)?;
         let recipients = self.recipients_of(&installation)?;
@@ -271,8 +278,9 @@ impl Backup<'_> {
         let text = if given.is_empty() { configured.join("\n") } else { given.join("\n") };
         let recipients = Recipient::parse_list(&text).map_err(|error| Failure::new(Code::Usage, error))?;
         if recipients.is_empty() {
-            return Err(usage("there is no key to encrypt the archive to")
-                .hint("make one with `age-keygen -o key.txt`, and give the public key that it prints as --recipient"));
+            return Err(usage("there is no key to encrypt the archive to").hint(
+                "create a key with `age-keygen -o key.txt`, and pass the public key that it prints as --recipient",
+            ));
         }
         Ok(recipients)
     }
@@ -282,7 +290,7 @@ impl Backup<'_> {
         let BackupArgs { s3, keep, .. } = self.args;
         if to.ends_with(".age") {
             if keep.is_some() {
-                return Err(usage(format!("--keep needs a backup location, and {to:?} is one archive")));
+                return Err(usage(format!("--keep needs a backup location, but {to:?} is a single archive")));
             }
             let (place, name) = s3.object(to)?;
             return Ok(Target { place, name, created: self.started, recipients, kind: Kind::File });

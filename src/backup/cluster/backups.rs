@@ -19,7 +19,8 @@ use crate::shelf::{self, Shelved, Source, SourceArgs};
 pub struct BackupsArgs {
     #[command(flatten)]
     source: SourceArgs,
-    /// Decrypt one archive with the private key in this file, and hold every entry against its index; - is standard input
+    /// Decrypt one archive with the private key in this file, and verify every entry against its index; - is standard
+    /// input
     #[arg(long, short, value_name = "FILE")]
     identity: Option<PathBuf>,
     #[command(flatten)]
@@ -65,7 +66,7 @@ pub(crate) async fn run(args: &BackupsArgs, global: &Global) -> Result<(), Failu
     }
     let rows = index.entries.iter().map(|it| [it.path.clone(), it.count.to_string(), it.digest.size.to_string()]);
     let entries = table::plain(["ENTRY", "COUNT", "BYTES"], rows);
-    report::print(&format!("{entries}\n{} opens with this key, and is whole", printable(&location)))
+    report::print(&format!("{entries}\n{} can be decrypted with this key, and is intact", printable(&location)))
 }
 
 async fn list(source: &Source, wanted: Option<&str>, output: Output) -> Result<(), Failure> {
@@ -79,7 +80,7 @@ async fn list(source: &Source, wanted: Option<&str>, output: Output) -> Result<(
         return report::print_json(&Listing { place: source.place.to_string(), archives, saves });
     }
     if all.is_empty() {
-        return report::print(&printable(&format!("{} holds no archive", source.place)));
+        return report::print(&printable(&format!("{} contains no archives", source.place)));
     }
     let row = |shelved: &Shelved| {
         let it = shelved.listed();

@@ -160,7 +160,7 @@ async fn add(archive: &mut ArchiveWriter, blobs: &Blobs, blob: &Digest) -> Resul
     let checked = pour(blobs, blob, None).await?;
     if matches!(checked, Stored::Now) {
         let added = archive.add_sized(&entry(blob), 1, blob.size, (blobs.open)(blob).await?).await?;
-        ensure!(added == *blob, "want {blob}, found {added}");
+        ensure!(added == *blob, "expected {blob}, found {added}");
     }
     Ok(checked)
 }
@@ -243,7 +243,7 @@ pub(crate) async fn prune(shelf: &Place, now: Timestamp) -> Result<usize> {
             (false, State::Unfinished | State::Newer) => return Ok(0),
             (false, State::Good(record)) => ensure!(
                 record.about[IS_LISTED] != true,
-                "{} is gone, so it is not known which blobs its archive needs",
+                "{} no longer exists, so it is unknown which blobs its archive needs",
                 place.locate(&name)
             ),
             (false, _) => {}

@@ -12,17 +12,17 @@ use crate::{api, backup, backups, key, restore};
 #[expect(missing_docs, reason = "a comment here would become the help of `cluster`")]
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
-    /// Write an encrypted archive of the installation, and read it back
+    /// Write an encrypted archive of the installation, and verify it
     #[command(examples = [
-        "cluster backup  # To the installation's own backup location",
-        "cluster backup --to s3://backups/prod --keep 7d,4w,6m  # Elsewhere, and delete older archives",
+        "cluster backup  # Back up to the installation's own backup location",
+        "cluster backup --to s3://backups/prod --keep 7d,4w,6m  # Back up elsewhere, and delete older archives",
     ])]
     Backup(Box<backup::BackupArgs>),
-    /// List the archives; with --identity, open one and check all of it
+    /// List the archives; with --identity, decrypt one and verify all of it
     Backups(Box<backups::BackupsArgs>),
-    /// Store the key of the bucket for backups, from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN
+    /// Store the access key for the backup bucket, from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN
     BackupKey(Box<key::KeyArgs>),
-    /// Bring an installation or some projects back from an archive; safe to run again, after a crash too
+    /// Restore an installation or some projects from an archive; safe to run again, even after a crash
     Restore(Box<restore::RestoreArgs>),
 }
 

@@ -227,11 +227,11 @@ pub trait Contents {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Conflict {
-    /// Leave it as it is.
+    /// Keep what the cluster has.
     Skip,
-    /// Replace it by what the archive holds.
+    /// Replace it with the version in the archive.
     Replace,
-    /// Change nothing at all, and say what differs.
+    /// Change nothing, and report the differences.
     Fail,
 }
 

@@ -9,10 +9,10 @@ use bko_engine::cli::linux;
 /// Which installation.
 #[derive(Clone, Debug, clap::Args)]
 pub struct InstallationArgs {
-    /// Namespace of the installation's record [default: wherever it is found]
+    /// Namespace of the installation's record [default: detected automatically]
     #[arg(long, value_name = "NAME", value_parser = bko_base::names::dns_label)]
     pub(crate) namespace: Option<String>,
-    /// The installed profile, if that is or has a file
+    /// The installed profile, if that profile is a file or includes one
     #[arg(long, value_name = "FILE")]
     profile: Option<PathBuf>,
 }

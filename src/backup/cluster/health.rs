@@ -34,8 +34,8 @@ pub fn health<'a>(cluster: &'a Cluster, rendered: &'a Rendered) -> Health<'a> {
                 "delete the cluster when you have checked it",
             ),
             Ok((_, Some(_))) => BACKUP.fail(
-                "a restore has not ended, so controllers may be paused and no backup is made",
-                "run `bko-install cluster restore` again, or give it up with --abandon",
+                "a restore has not finished, so controllers may be paused and no backups are taken",
+                "run `bko-install cluster restore` again, or abandon the restore with --abandon",
             ),
             Ok((status, None)) => judge(&status, Timestamp::now()),
             Err(error) => BACKUP.warn(format!("backups were not checked: {error:#}"), "run the check again"),
@@ -46,31 +46,31 @@ pub fn health<'a>(cluster: &'a Cluster, rendered: &'a Rendered) -> Health<'a> {
 
 /// Warns of an installation without a place for backups. It is the check of a family whose data is nowhere else.
 pub fn absence<'a>(_: &'a Cluster, rendered: &'a Rendered) -> Health<'a> {
-    let warning = || BACKUP.warn("no backup is made", "set backup.url as in docs/operate/backup.md");
+    let warning = || BACKUP.warn("backups are not configured", "set backup.url as in docs/operate/backup.md");
     Box::pin(async move { Ok(Vec::from_iter((!rendered.families.contains("backup")).then(warning))) })
 }
 
 fn judge(status: &Status, now: Timestamp) -> Finding {
-    let again = "`bko-install cluster backup` makes one now, and says what is wrong";
+    let again = "`bko-install cluster backup` takes a backup now, and shows what is wrong";
     let hours = |since: Timestamp| now.duration_since(since).as_hours();
     match (&status.outcome.last, status.outcome.last_success) {
         (Some(Attempt { started, error: Some(error), .. }), _) => {
-            BACKUP.fail(format!("the backup of {started:.0} has failed: {error}"), again)
+            BACKUP.fail(format!("the backup of {started:.0} failed: {error}"), again)
         }
         _ if status.changes.error.is_some() => BACKUP.fail(
             status.changes.error.clone().unwrap_or_default(),
-            "the Deployment bko-backup-changes tries again every minute, and its log has each attempt",
+            "the Deployment bko-backup-changes retries every minute, and logs each attempt",
         ),
         (_, None) => BACKUP.warn(format!("there is no backup of this installation in {} yet", status.url), again),
         (_, Some(last)) if status.overdue(now).is_some() => {
-            BACKUP.fail(format!("a backup is overdue: the last good one is {} hours old", hours(last)), again)
+            BACKUP.fail(format!("a backup is overdue: the last successful one is {} hours old", hours(last)), again)
         }
         (_, Some(last)) if now.duration_since(last) > OLD => {
-            BACKUP.warn(format!("the last good backup is {} hours old", hours(last)), again)
+            BACKUP.warn(format!("the last successful backup is {} hours old", hours(last)), again)
         }
         (_, Some(last)) if !status.outcome.missed.is_empty() => BACKUP.warn(
-            format!("the backup of {last:.0} lacks {}", status.outcome.missed.join("; ")),
-            "mend that, and make another with `bko-install cluster backup`",
+            format!("the backup of {last:.0} is missing {}", status.outcome.missed.join("; ")),
+            "fix the cause, and take another backup with `bko-install cluster backup`",
         ),
         (_, Some(last)) => BACKUP.ok(format!("the backup of {last:.0} was read back from {}", status.url)),
     }
@@ -120,7 +120,7 @@ mod tests {
             judge(&Status { outcome, ..Status::default() }, now)
         };
         let finding = judged(&["the history", "a dump"]);
-        assert!(finding.verdict == Warn && finding.message.ends_with("lacks the history; a dump"), "{finding:?}");
+        assert!(finding.verdict == Warn && finding.message.ends_with("is missing the history; a dump"), "{finding:?}");
         assert_eq!(judged(&[]).verdict, Ok);
     }
 }

@@ -56,7 +56,8 @@ impl Installation {
         let recorded = Recorded { profile: Some(profile), overrides, defaults, release: None };
         let (profile, values) = flags.resolve_quietly(global, recorded, &image).map_err(|failure| {
             let is_file = bundle::bundle(global).is_ok_and(|bundle| !bundle.has_profiles(&settings.profile));
-            let hint = "the installation's profile is a file: name it with --profile; archives hold it as profile.yaml";
+            let hint =
+                "the installation's profile is a file: pass it with --profile; archives contain it as profile.yaml";
             if is_file { failure.hint(hint) } else { failure }
         })?;
         let rendered = flags.render(global, &profile, &values)?;
@@ -187,7 +188,7 @@ pub(crate) async fn find(client: &Client, global: &Global, namespace: Option<&st
         Some(recipe) => Some(recipe.into_record()),
         None => record::load(&cluster, &namespace).await?.or_else(|| Recipe::of(&map).map(Recipe::into_record)),
     };
-    let mut record = record.ok_or_else(|| anyhow!("ConfigMap {namespace}/{name} does not say what is installed"))?;
+    let mut record = record.ok_or_else(|| anyhow!("ConfigMap {namespace}/{name} does not record what is installed"))?;
     let has = |component: &str| record.inventory.iter().any(|entry| entry.component == component);
     record.run.settings.defaults = kept_defaults(bundle::bundle(global)?, &record.run.settings.defaults, has);
     let id = Live(&map).uid().unwrap_or_default().chars().filter(char::is_ascii_hexdigit).take(8).collect();

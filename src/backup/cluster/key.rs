@@ -54,7 +54,7 @@ pub(crate) fn secret(name: &str, key: &Credentials) -> Value {
 
 pub(crate) async fn run(args: &KeyArgs, global: &Global) -> Result<(), Failure> {
     let key = exported().ok_or_else(|| {
-        usage("there is no key for the bucket").hint("export AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+        usage("no access key is set for the bucket").hint("export AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
     })?;
     let client = connect::connect(global).await?;
     let installed = Installation::installed(&client, global, &args.installation).await?;
@@ -70,8 +70,8 @@ pub(crate) async fn run(args: &KeyArgs, global: &Global) -> Result<(), Failure> 
         return report::print_json(&Stored { namespace: "bko-backup", secret: name });
     }
     let next = match named {
-        Some(_) => "`bko-install cluster backup` shows whether it works".to_owned(),
-        None => format!("name it with `bko-install cluster init --set backup.secret={name}`"),
+        Some(_) => "test the key with `bko-install cluster backup`".to_owned(),
+        None => format!("use it with `bko-install cluster init --set backup.secret={name}`"),
     };
     report::print(&format!("stored the key in the Secret bko-backup/{name}; {next}"))
 }

@@ -17,8 +17,8 @@ use crate::contract::Saved;
 use crate::installation::Installation;
 
 /// How an exported installation goes on without a Secret that is lost.
-const EXPORT_REMEDY: &str = "delete the export's bootstrap Job and apply it again to make a new one; if the CA's key is \
-                             kept outside the cluster, export with certs.mode=provided";
+const EXPORT_REMEDY: &str = "delete the export's bootstrap Job and apply it again to create a new one; if the CA's key is kept outside the \
+     cluster, export with certs.mode=provided";
 
 /// The installation's own namespaces: those in which its programs have accounts or rights, or its keys lie. The
 /// namespaces of clients are not, since their certificates are issued anew.
@@ -45,14 +45,14 @@ pub(crate) async fn collect(installation: &Installation, record: &Record, saved:
         (made_by_export(installation).await?, EXPORT_REMEDY)
     } else {
         let inventory = record.inventory.iter().map(|entry| entry.id.clone());
-        (inventory.collect(), "let `bko-install cluster init` make a new one")
+        (inventory.collect(), "run `bko-install cluster init` to create a new one")
     };
     let mut keys = Vec::new();
     for home in homes(rendered, &installation.values) {
         let secrets = api::list(&installation.client, &format!("/api/v1/namespaces/{home}/secrets")).await?;
         let mut made = made.iter().filter(|id| id.kind == "Secret" && id.namespace.as_deref() == Some(home));
         if let Some(id) = made.find(|id| secrets.iter().all(|secret| Live(secret).name() != Some(&id.name))) {
-            bail!("{id} is missing: put it back, or {remedy}");
+            bail!("{id} is missing: restore it, or {remedy}");
         }
         let here = |object: &&Value| Live(object).namespace() == Some(home);
         let installed = rendered.objects.iter().map(|object| &*object.body);

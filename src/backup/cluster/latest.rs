@@ -92,7 +92,7 @@ impl Opener<'_> {
         let good = backups.iter().filter_map(Backup::record);
         let chosen = good.min_by_key(|record| (record.created > save.created(), Summary::of(record).incomplete));
         let archive = self.open_one(archives, &chosen.context("none has been written yet")?.name).await?;
-        anyhow::ensure!(archive.is_sibling_of(save), "the one in {archives} is of another installation");
+        anyhow::ensure!(archive.is_sibling_of(save), "the one in {archives} belongs to another installation");
         Ok(archive)
     }
 
@@ -132,9 +132,12 @@ pub(crate) fn left_out_projects<'a>(opened: &Opened, chosen: &[String]) -> Vec<C
         let lends = |lent: &Lent| matches!(lent, Lent::Projects(projects) if projects.contains(project));
         let lender = opened.earlier.iter().find(|(lent, _)| lends(lent));
         let message = match lender {
-            Some((_, lender)) => format!("it returns to its state of {}, since it could not be saved later", lender.id),
-            None => "it could not be saved, and no earlier archive beside this one has it; if another one does, \
-                     restore it with --project and --archive"
+            Some((_, lender)) => format!(
+                "the project is restored to its state of {}, because it could not be backed up after that",
+                lender.id
+            ),
+            None => "the project could not be backed up, and no earlier archive next to this one contains it; if \
+                 another archive does, restore it with --project and --archive"
                 .to_owned(),
         };
         let line = format!("report on the project {project}: {message}");

@@ -201,7 +201,7 @@ impl Opened {
         let held = self.manifest.families.get(family).into_iter().flatten();
         let data: Vec<Held> = held.filter(|held| is_chosen(&held.project)).cloned().collect();
         for path in data.iter().map(|held| data_path(family, &held.name)) {
-            ensure!(self.archive.has(&path), "the archive lacks {path:?}, which its manifest names");
+            ensure!(self.archive.has(&path), "the archive is missing {path:?}, which its manifest lists");
         }
         let mut part = Part {
             opened: self,

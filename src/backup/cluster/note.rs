@@ -60,13 +60,16 @@ impl Note {
         let text = text.unwrap_or_default();
         let document: Versioned = json::from_slice(text.as_bytes()).with_context(|| self.unreadable(namespace))?;
         if document.version > Some(VERSION) {
-            bail!("ConfigMap {namespace}/{} is of a later version of bko-install: use that version", self.name);
+            bail!(
+                "ConfigMap {namespace}/{} was written by a later version of bko-install: use that version",
+                self.name
+            );
         }
         Ok(Some(text))
     }
 
     fn unreadable(self, namespace: &str) -> String {
-        format!("cannot understand ConfigMap {namespace}/{}", self.name)
+        format!("cannot parse ConfigMap {namespace}/{}", self.name)
     }
 
     /// Writes the document. With an `owner`, the ConfigMap is deleted together with that object.

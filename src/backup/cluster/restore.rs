@@ -74,8 +74,8 @@ async fn open<'a>(
     let location = place.locate(&name);
     if opened.manifest.record.is_some() != (of == OF_CLUSTER) {
         let (what, hint) = match of {
-            OF_CLUSTER => ("a state folder", "name the folder to restore with --state-dir"),
-            _ => ("a cluster", "leave --state-dir out"),
+            OF_CLUSTER => ("a state folder", "specify the folder to restore with --state-dir"),
+            _ => ("a cluster", "omit --state-dir"),
         };
         return Err(usage(format!("{location} is an archive of {what}")).hint(hint));
     }
@@ -107,12 +107,12 @@ async fn into_folder(
 
 async fn abandon(client: &Client, namespace: &str, begun: Option<Journal>, global: &Global) -> Result<(), Failure> {
     let Some(begun) = begun else {
-        report::message(global, "no restore is under way");
+        report::message(global, "no restore is in progress");
         return Ok(());
     };
     leases::release(client, &begun.leases).await?;
     api::delete(client, &JOURNAL.path(namespace)).await?;
-    report::message(global, "gave the restore up; what it has written stays, and the controllers act on it");
+    report::message(global, "abandoned the restore; what it has already written is kept, and the controllers resume");
     if begun.is_fresh {
         report::message(global, "`bko-install cluster init` installs what is still missing");
     }

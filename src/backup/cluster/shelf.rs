@@ -82,7 +82,7 @@ pub(crate) struct SourceArgs {
     /// An archive on this machine
     #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "archive"])]
     file: Option<PathBuf>,
-    /// An archive of the location, as `cluster backups` names it [default: the newest that was read back]
+    /// An archive in the location, as listed by `cluster backups` [default: the newest that was read back]
     #[arg(long, value_name = "NAME")]
     pub(crate) archive: Option<String>,
     #[command(flatten)]
@@ -120,7 +120,7 @@ impl SourceArgs {
 
 pub(crate) fn no_place(flags: &str) -> Failure {
     usage("the installation has no backup location")
-        .hint(format!("name one with {flags}, or set backup.url as in docs/operate/backup.md"))
+        .hint(format!("specify one with {flags}, or set backup.url as in docs/operate/backup.md"))
 }
 
 impl Source {
@@ -143,7 +143,7 @@ impl Source {
         let Some(newest) = wanted.pick(&all) else {
             let which = name.map_or("that was read back".to_owned(), |name| format!("{name:?}"));
             let error = format!("{} has no archive {which}", self.place);
-            return Err(failed(error).hint("`bko-install cluster backups` lists what is there"));
+            return Err(failed(error).hint("list the archives with `bko-install cluster backups`"));
         };
         if let Some(other) = all.iter().find(|other| other.installation != newest.installation) {
             let other = other.listed().name;

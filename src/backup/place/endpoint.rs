@@ -28,12 +28,12 @@ pub struct S3Settings {
 /// Where a bucket's name stands in a URL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Addressing {
-    /// In the host's name at Amazon, and in the path elsewhere
+    /// In the host name for Amazon, and in the path for other servers
     #[default]
     Auto,
     /// In the path
     Path,
-    /// In the host's name
+    /// In the host name
     Virtual,
 }
 
@@ -55,7 +55,7 @@ pub(super) fn locate(name: &str, settings: &S3Settings) -> anyhow::Result<Bucket
     let region = given(&settings.region).unwrap_or_else(|| "us-east-1".to_owned());
     ensure!(
         is_word(&region),
-        hinted(format!("{:?} is no region", printable::line(&region, 80)), "write it like eu-central-1")
+        hinted(format!("{:?} is not a valid region", printable::line(&region, 80)), "write it like eu-central-1")
     );
     let endpoint = given(&settings.endpoint);
     let style = match settings.addressing {
@@ -67,7 +67,7 @@ pub(super) fn locate(name: &str, settings: &S3Settings) -> anyhow::Result<Bucket
     let china = if region.starts_with("cn-") { ".cn" } else { "" };
     let url = server(&endpoint.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com{china}")))?;
     Bucket::new(url, style, name.to_owned(), region).map_err(|error| {
-        let message = format!("the bucket's name cannot be part of the server's: {error}");
+        let message = format!("the bucket's name cannot be part of the server's host name: {error}");
         hinted(message, "use the addressing `path`").into()
     })
 }
@@ -76,7 +76,10 @@ fn server(text: &str) -> anyhow::Result<Url> {
     let is_plain = |url: &Url| url.username().is_empty() && url.password().is_none() && url.query().is_none();
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https") && is_plain(url));
     let url = url.ok_or_else(|| {
-        hinted("the S3 endpoint is no plain URL", "write https://HOST or https://HOST:PORT, with no user and no query")
+        hinted(
+            "the S3 endpoint is not a plain URL",
+            "write https://HOST or https://HOST:PORT, with no user and no query",
+        )
     })?;
     ensure!(!address(&url).is_some_and(is_metadata), metadata_refusal(&format!("the S3 endpoint \"{url}\" is")));
     Ok(url)
@@ -91,7 +94,7 @@ pub(super) fn address(url: &Url) -> Option<IpAddr> {
 }
 
 fn metadata_refusal(subject: &str) -> Problem {
-    hinted(format!("{subject} a link-local address or a cloud's metadata service"), "give the S3 server's own address")
+    hinted(format!("{subject} a link-local address or a cloud's metadata service"), "use the S3 server's own address")
 }
 
 fn is_metadata(address: IpAddr) -> bool {
@@ -107,7 +110,7 @@ impl Resolve for Guard {
             let found: Vec<_> = tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
             if found.iter().any(|found| is_metadata(found.ip())) {
                 // Only the text of a failed connection is passed on.
-                return Err(metadata_refusal(&format!("{:?} leads to", name.as_str())).line().into());
+                return Err(metadata_refusal(&format!("{:?} resolves to", name.as_str())).line().into());
             }
             Ok(Box::new(found.into_iter()) as Addrs)
         })
@@ -150,9 +153,9 @@ mod tests {
 
     #[test]
     fn bad_settings_are_refused_without_quoting_a_password() {
-        assert!(url("safe", "minio:9000", "").unwrap_err().contains("no plain URL"));
+        assert!(url("safe", "minio:9000", "").unwrap_err().contains("not a plain URL"));
         assert!(!url("safe", "https://me:hush@minio", "").unwrap_err().contains("hush"));
-        assert!(url("safe", "", "x.example/").unwrap_err().contains("is no region"));
+        assert!(url("safe", "", "x.example/").unwrap_err().contains("is not a valid region"));
         assert!(url("", "", "").unwrap_err().contains("s3://BUCKET/PREFIX"));
     }
 

@@ -10,7 +10,7 @@ use bko_base::error::hinted;
 /// The empty file by which an administrator says that a folder is the one for backups. It is gone with its disk.
 pub const MARKER: &str = "BKO-BACKUP";
 
-const RIGHTS: &str = "give it the group 65532 and the mode 2770, and use it as root";
+const RIGHTS: &str = "give the folder the group 65532 and the mode 2770, and use it as root";
 
 pub(super) struct Mount {
     root: PathBuf,
@@ -25,10 +25,10 @@ impl fmt::Display for Unmounted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the folder {} is not mounted on this machine: ", self.0.display())?;
         match self.1.kind() {
-            ErrorKind::NotFound => write!(f, "it lacks the file {MARKER}")?,
+            ErrorKind::NotFound => write!(f, "the file {MARKER} is missing")?,
             _ => write!(f, "{}", self.1)?,
         }
-        write!(f, "; hint: mount it on the server, and run commands there; a new one needs that empty file")
+        write!(f, "; hint: mount the folder on the server, and run commands there; a new folder needs that empty file")
     }
 }
 
@@ -56,7 +56,10 @@ impl Mount {
         match tokio::fs::metadata(self.root.join(MARKER)).await {
             Ok(_) => Ok(()),
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                bail!(hinted(format!("this user may not enter the folder {}", self.name.display()), RIGHTS))
+                bail!(hinted(
+                    format!("this user does not have permission to enter the folder {}", self.name.display()),
+                    RIGHTS
+                ))
             }
             Err(error) => Err(Unmounted(self.name.clone(), error).into()),
         }
@@ -70,9 +73,12 @@ impl Mount {
             match fs::create_dir(&path) {
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                    bail!(hinted(format!("this user may not write in the folder {}", self.name.display()), RIGHTS))
+                    bail!(hinted(
+                        format!("this user does not have permission to write in the folder {}", self.name.display()),
+                        RIGHTS
+                    ))
                 }
-                made => made.with_context(|| format!("cannot make {}", self.shown(&path).display()))?,
+                made => made.with_context(|| format!("cannot create {}", self.shown(&path).display()))?,
             }
             // Also one that is there, since its maker may have been killed at this point.
             self.share(&path);

@@ -40,8 +40,9 @@ impl Parts {
     }
 
     pub(super) fn reserve(&mut self, bytes: u64) -> anyhow::Result<()> {
-        ensure!(self.upload.is_none(), "its size was said after its first part");
-        let part = part_for(bytes).ok_or_else(|| hinted("it is larger than 4.7 TiB", "back it up to a folder"))?;
+        ensure!(self.upload.is_none(), "the size was announced after the first part was uploaded");
+        let part = part_for(bytes)
+            .ok_or_else(|| hinted("the backup is larger than 4.7 TiB", "back up to a folder instead"))?;
         self.part = self.part.max(part);
         Ok(())
     }
@@ -71,14 +72,14 @@ impl Parts {
         let most = (self.part as u64 * MOST_PARTS as u64) >> 30;
         ensure!(
             self.etags.len() < MOST_PARTS,
-            hinted(format!("it is larger than {most} GiB"), "back it up to a folder")
+            hinted(format!("the backup is larger than {most} GiB"), "back up to a folder instead")
         );
         let upload = match &self.upload {
             Some(upload) => upload.clone(),
             None => {
                 let (_, answer) = self.bucket.ask(&Request::new(Method::Post, &self.key, &[("uploads", "")])).await?;
                 let document = Document::parse(&answer)?;
-                let upload = text(document.root_element(), "UploadId").context("the server began no upload")?;
+                let upload = text(document.root_element(), "UploadId").context("the server did not start an upload")?;
                 self.upload.insert(upload.to_owned()).clone()
             }
         };
@@ -87,7 +88,7 @@ impl Parts {
         self.sending = Some(AbortOnDropHandle::new(tokio::spawn(async move {
             let request = Request::new(Method::Put, &key, &[("partNumber", &number), ("uploadId", &upload)]);
             let (headers, _) = bucket.ask(&Request { body, ..request }).await?;
-            Ok(headers.get(header::ETAG).context("the server gave a part no ETag")?.to_str()?.to_owned())
+            Ok(headers.get(header::ETAG).context("the server returned no ETag for a part")?.to_str()?.to_owned())
         })));
         Ok(())
     }

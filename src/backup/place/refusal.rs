@@ -58,25 +58,25 @@ impl Refusal {
         let hint = match (self.status.as_u16(), self.code.as_str()) {
             (400 | 403, _) if self.skew.abs() > SignedDuration::from_mins(10) => {
                 return format!(
-                    "this machine's clock is {} minutes off the server's; set it",
+                    "this machine's clock is {} minutes off the server's; correct the clock",
                     self.skew.as_mins().abs()
                 );
             }
-            (_, "RequestTimeTooSkewed") => "this machine's clock differs from the server's; set it",
-            (_, "NoSuchBucket") => "make the bucket, or correct its name",
+            (_, "RequestTimeTooSkewed") => "this machine's clock differs from the server's; correct the clock",
+            (_, "NoSuchBucket") => "create the bucket, or correct its name",
             (_, "NoSuchKey") => "list the backups to see their names",
             (_, "InvalidAccessKeyId") => "the server does not know AWS_ACCESS_KEY_ID; check it, and the endpoint",
             (_, "SignatureDoesNotMatch") => "check AWS_SECRET_ACCESS_KEY, and that no proxy changes the request",
             (_, "ExpiredToken" | "InvalidToken" | "InvalidTokenId") => "renew AWS_SESSION_TOKEN",
-            (_, "InvalidObjectState") => "bring the object back from its cold storage class first",
+            (_, "InvalidObjectState") => "restore the object from its cold storage class first",
             (_, "SecondLevelDomainForbidden" | "PathStyleDomainForbidden") => "use the addressing `virtual`",
             (301 | 307, _) | (_, "AuthorizationQueryParametersError" | "AuthorizationHeaderMalformed") => {
-                "give the region that the bucket is in"
+                "specify the region that the bucket is in"
             }
-            (401 | 403, _) => "let the key list the bucket, and put, get and delete objects below the prefix",
-            (412, _) => "another run has written this name meanwhile; run it again",
-            (507, _) => "make room on the server",
-            _ if self.is_temporary() => "try again when the server is well",
+            (401 | 403, _) => "allow the key to list the bucket, and to put, get and delete objects below the prefix",
+            (412, _) => "another run wrote this name in the meantime; run the command again",
+            (507, _) => "free up disk space on the server",
+            _ if self.is_temporary() => "try again when the server has recovered",
             _ => "check that the endpoint is the S3 API of the server, and not its console",
         };
         hint.to_owned()
@@ -85,7 +85,7 @@ impl Refusal {
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the S3 server answered {}", self.status.as_u16())?;
+        write!(f, "the S3 server responded with {}", self.status.as_u16())?;
         if !self.code.is_empty() {
             write!(f, " {}: {:?}", self.code, self.message)?;
         }
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn a_wrong_clock_is_told_from_a_missing_right() {
         assert!(refusal(403, "AccessDenied", -61).to_string().contains("clock is 61 minutes off"));
-        assert!(refusal(403, "AccessDenied", 1).to_string().contains("let the key list the bucket"));
+        assert!(refusal(403, "AccessDenied", 1).to_string().contains("allow the key to list the bucket"));
     }
 
     #[test]

@@ -36,7 +36,7 @@ const LONGEST: usize = 8 << 20;
 
 fn not_s3(cause: impl std::fmt::Display) -> Problem {
     hinted(
-        format!("the answer is not one of S3: {cause:#}"),
+        format!("the response is not a valid S3 response: {cause:#}"),
         "check that the endpoint is the server's API, not its console",
     )
 }
@@ -69,7 +69,10 @@ struct Lost {
 impl fmt::Display for Lost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hint = match self.is_tls {
-            true => "give the authority of its certificate as the CA bundle, or http:// if it has no TLS",
+            true => {
+                "pass the certificate authority of the server's certificate as the CA bundle, or use http:// if the \
+                 server has no TLS"
+            }
             false => "check the endpoint, and that the network lets this machine reach it",
         };
         write!(f, "the connection to {} failed: {}; hint: {hint}", self.origin, self.reason)
@@ -96,7 +99,8 @@ impl<'a> Request<'a> {
 impl Bucket {
     pub(super) fn new(name: &str, settings: S3Settings) -> anyhow::Result<Self> {
         let site = endpoint::locate(name, &settings)?;
-        let tls = http_client::tls::config(&settings.ca_bundle).context("cannot use the S3 server's authorities")?;
+        let tls = http_client::tls::config(&settings.ca_bundle)
+            .context("cannot use the S3 server's certificate authorities")?;
         let is_local = endpoint::address(site.base_url()).is_some_and(|address| address.is_loopback());
         let builder = http_client::builder(tls, if is_local { Proxy::Never } else { Proxy::FromEnvironment });
         let client = builder.dns_resolver(Arc::new(Guard)).connect_timeout(Duration::from_secs(10)).build()?;
@@ -139,7 +143,7 @@ impl Bucket {
                 let is_tls = http_client::of_tls(&error).is_some();
                 (s3::cause(error), is_tls)
             }
-            Err(_) => (format!("it was silent for {} s", patience.as_secs()), false),
+            Err(_) => (format!("no response for {} s", patience.as_secs()), false),
         };
         Err(Lost { origin: self.site.base_url().origin().ascii_serialization(), reason, is_tls }.into())
     }
@@ -194,7 +198,7 @@ impl Bucket {
             let (_, page) = self.ask(&Request::new(Method::Get, "", &query)).await?;
             match add_page(&mut listing, &page, prefix).map_err(not_s3)? {
                 None => return Ok(listing),
-                next if next == token => bail!("the server sends the same page of the list again and again"),
+                next if next == token => bail!("the server keeps sending the same page of the list"),
                 next => token = next,
             }
         }
@@ -264,7 +268,7 @@ fn skew(headers: &HeaderMap) -> SignedDuration {
 fn add_page(listing: &mut Listing, page: &str, prefix: &str) -> anyhow::Result<Option<String>> {
     let document = Document::parse(page)?;
     let root = document.root_element();
-    ensure!(root.has_tag_name("ListBucketResult"), "it is no list");
+    ensure!(root.has_tag_name("ListBucketResult"), "the response is not a list of objects");
     for object in elements(&document, "Contents") {
         let field = |name| text(object, name).ok_or_else(|| anyhow!("an object has no {name}"));
         let name = field("Key")?.strip_prefix(prefix).context("an object is outside the prefix")?.to_owned();
@@ -273,7 +277,9 @@ fn add_page(listing: &mut Listing, page: &str, prefix: &str) -> anyhow::Result<O
     let places = elements(&document, "CommonPrefixes").filter_map(|place| text(place, "Prefix")?.strip_prefix(prefix));
     listing.places.extend(places.map(|name| name.trim_end_matches('/').to_owned()));
     match text(root, "IsTruncated") {
-        Some("true") => Ok(Some(text(root, "NextContinuationToken").context("a list breaks off")?.to_owned())),
+        Some("true") => {
+            Ok(Some(text(root, "NextContinuationToken").context("the list of objects is incomplete")?.to_owned()))
+        }
         _ => Ok(None),
     }
 }

@@ -91,7 +91,7 @@ async fn a_bucket_that_keeps_versions_for_ever_is_named() {
     place.delete("a").await.unwrap();
     assert_eq!(place.hoards().await, None);
     place.below("archives").unwrap().delete("a").await.unwrap();
-    assert!(place.hoards().await.unwrap().contains("no lifecycle rule lets them expire"));
+    assert!(place.hoards().await.unwrap().contains("no lifecycle rule expires them"));
     assert!(place.hoards().await.unwrap().contains("rules cannot be read"));
     assert_eq!(place.hoards().await, None);
 }

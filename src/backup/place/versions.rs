@@ -16,8 +16,10 @@ pub(super) async fn warning(bucket: &Bucket, prefix: &str) -> Option<Warning> {
     };
     let (why, more) = match bucket.ask(&Request::new(Method::Get, "", &[("lifecycle", "")])).await {
         Ok((_, rules)) if expire(&rules, prefix) => return None,
-        Err(error) if !is_none(&error) => ("its lifecycle rules cannot be read", ", and let the key read the rules"),
-        _ => ("no lifecycle rule lets them expire", ""),
+        Err(error) if !is_none(&error) => {
+            ("its lifecycle rules cannot be read", ", and allow the key to read the rules")
+        }
+        _ => ("no lifecycle rule expires them", ""),
     };
     let message = format!(
         "the bucket {} keeps the versions of deleted backups, and {why}, so they may cost money and stay readable",

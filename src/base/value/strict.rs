@@ -139,7 +139,7 @@ mod tests {
             (json!({"claims": [{"name": "a", "nmae": "b"}]}), Err("claims[0].nmae: unknown field")),
             (json!({"requests": {"cpu": [2]}}), Err("requests.cpu: want a quantity such as 500m or 2Gi, found a list")),
             (json!({"requests": {"cpu": 2}}), Ok(())),
-            (json!({"requests": ["cpu"]}), Err("requests: want a mapping, found a list")),
+            (json!({"requests": ["cpu"]}), Err("requests: expected a mapping, found a list")),
             (json!("cpu"), Err("want a mapping, found \"cpu\"")),
         ] {
             assert_eq!(read::<ResourceRequirements>(&raw).map(drop), want.map_err(str::to_owned), "{raw}");

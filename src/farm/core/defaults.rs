@@ -392,7 +392,7 @@ rules:
                 "- resources: {requests: {cpu: [2]}}",
                 "rules[0].resources.requests.cpu: want a quantity such as 500m or 2Gi, found a list",
             ),
-            ("- resources: 5", "rules[0].resources: want a mapping, found 5"),
+            ("- resources: 5", "rules[0].resources: expected a mapping, found 5"),
             (
                 "- resources: {requests: {memory: 4Gi}, limits: {memory: 4G}}",
                 "rules[0].resources.limits.memory: want no less than the request, which is \"4Gi\", found \"4G\"",

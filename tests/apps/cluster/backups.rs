@@ -275,7 +275,7 @@ impl Story {
         ensure!(is_refused(take("--no-wait").await, "is being restored"));
         self.jobs.end(text(&first["metadata"]["name"]), 1, "it is damaged").await?;
         self.says("lost", "Ready", "RestoreFailed").await?;
-        ensure!(is_refused(take("--version 18").await, "only the backup that fills it"));
+        ensure!(is_refused(take("--version 18").await, "only choose which backup is restored"));
         take("--no-wait").await?;
         let (job, order) = self.job_after(&first).await?;
         ensure!(order.name.as_deref() == Some("20260301-020000") && order.keeps_data, "{order:?}");

@@ -85,7 +85,7 @@ async fn releases_follow_bindings_and_credentials(cluster: Arc<Cluster>) -> Resu
     developer.app("config set DATABASE_URL=by-hand").await?;
     developer.app(&format!("deploy --image {}", project.image("1").await?)).await?;
     let first = give_url(&developer, "pg create db", "canary-first").await?;
-    says(&developer, "attach db", &["hides the config var DATABASE_URL", "v2"]).await?;
+    says(&developer, "attach db", &["overrides the config var DATABASE_URL", "v2"]).await?;
     ensure!(project.live(2).await?["spec"]["reason"] == "bind" && url(2).await? == first);
     ensure!(variable(project, 2, "DATABASE_PASSWORD").await? == "canary-first");
     for words in ["config", "releases 2", "pg info db --json"] {

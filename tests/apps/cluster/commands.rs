@@ -51,10 +51,10 @@ async fn the_command_line_tells_what_changes_and_why_it_fails(cluster: Arc<Clust
     };
     let (printed, crashed) = tokio::join!(fails("restart"), crash);
     crashed?;
-    has_once(&printed, &["CrashLoop", "code 3", "Release v4 still runs"])?;
+    has_once(&printed, &["CrashLoop", "code 3", "Release v4 is still running"])?;
     has_once(&says("info").await?, &["CrashLoop", "code 3"])?;
     has_once(&says("releases 5").await?, &["CrashLoop", "code 3", "Subject    restart"])?;
-    has_once(&fails("restart").await, &["would try v5 again", "app rollback 4"])?;
+    has_once(&fails("restart").await, &["would retry v5", "app rollback 4"])?;
     has_once(&says("logs -p wroker").await?, &["No instance of \"wroker\" runs"])?;
 
     project.kubelet.switch_off();
@@ -66,7 +66,7 @@ async fn the_command_line_tells_what_changes_and_why_it_fails(cluster: Arc<Clust
     };
     let (printed, cancelled) = tokio::join!(fails("rollback 1"), cancel);
     cancelled?;
-    has_once(&printed, &["error: Cancelled", "Release v4 still runs"])?;
+    has_once(&printed, &["error: Cancelled", "Release v4 is still running"])?;
     let release = project.release_is(6, "Superseded").await?;
     ensure!(release["spec"]["subject"].is_null(), "it has the subject of the request before: {release}");
     Ok(())

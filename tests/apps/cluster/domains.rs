@@ -49,7 +49,7 @@ async fn what_needs_the_edge_is_refused_without_it(cluster: Arc<Cluster>) -> Res
         ("domains add a.example *.a.example", "is a wildcard"),
         ("domains add a.example", "apps.routing.mode"),
         ("domains add a.example --issuer acme", "needs the platform's edge"),
-        ("domains remove a.example", "is no further host"),
+        ("domains remove a.example", "is not a custom domain"),
         ("maintenance on", "needs the platform's edge"),
     ] {
         fails(&developer, words, 2, part).await?;

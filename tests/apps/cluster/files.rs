@@ -39,14 +39,14 @@ async fn settings_and_config_vars_come_from_files_as_people_write_them(cluster: 
     has(&printed, &["Using the settings of live.yaml", "warning: live.yaml:2: build.stack: has no effect"])?;
     let limits = project.live(1).await?["spec"]["processes"]["web"]["resources"]["limits"].take();
     ensure!(limits == json!({"cpu": "500m", "memory": "96Mi"}), "{limits}");
-    has(&says(&format!("{deploy} --no-wait")).await?, &["app.yaml is ignored", "settings stay as they are"])?;
+    has(&says(&format!("{deploy} --no-wait")).await?, &["app.yaml is ignored", "settings are unchanged"])?;
     let kept = project.live(2).await?["spec"]["processes"]["web"]["resources"]["limits"].take();
     ensure!(kept == limits, "{kept}");
 
     write(".env", "A=canary # the first\r\nPORT=3000\r\nexport B=\"${A}\r\ntwo\"\r\n")?;
     let printed = says("config set --from-file .env").await?;
-    has(&printed, &["warning: .env:2: PORT is left out", "Set A, B"])?;
-    ensure!(!printed.contains("canary") && !printed.contains("have version"), "{printed}");
+    has(&printed, &["warning: .env:2: PORT is skipped", "Set A, B"])?;
+    ensure!(!printed.contains("canary") && !printed.contains("are at version"), "{printed}");
     ensure!(project.live(3).await?["spec"]["subject"] == "Set A, B");
     let values = project.get("Secret", &bko_apps_core::project::config_secret("files")).await?["data"].take();
     ensure!(values == json!({"A": "Y2FuYXJ5", "B": "Y2FuYXJ5CnR3bw=="}), "{values}");

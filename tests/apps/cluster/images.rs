@@ -102,7 +102,7 @@ async fn root_waits_for_consent_and_ends_with_it(cluster: Arc<Cluster>) -> Resul
     ensure!(pod["securityContext"]["runAsUser"] == 0 && pod["hostUsers"].is_null(), "{pod}");
     ensure!(pod["containers"][0]["securityContext"]["capabilities"]["add"][0] == "CHOWN", "{pod}");
 
-    ensure!(allow(&["--revoke"]).await?.contains("no new one can start"));
+    ensure!(allow(&["--revoke"]).await?.contains("new ones cannot start"));
     project.configure("A", "2").await?;
     ensure!(project.reaches("RootImage").await?["latestRelease"] == 3);
     let copy = json!({"metadata": {"name": "copy"}, "spec": pod});

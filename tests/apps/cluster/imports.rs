@@ -172,14 +172,16 @@ async fn a_deploy_makes_an_app_only_if_an_imported_file_asks(cluster: Arc<Cluste
         (Checkout::of(&cluster, "app-json-django").await?, Project::named(&cluster, "made").await?);
     project.platform.publish_config().await?;
     let deploy = format!("deploy --no-wait --image {}", project.image("1").await?);
-    checkout.refuses(&format!("{deploy} -a made"), &["a deploy does not read app.json", "there is no app"]).await?;
+    checkout
+        .refuses(&format!("{deploy} -a made"), &["a deploy does not read app.json", "app \"made\" does not exist"])
+        .await?;
 
     checkout.app("init made --blank").await?;
     ensure!(checkout.text("shpyrd.yaml").starts_with("name: made\n\n# Process types come from the Procfile."));
-    checkout.refuses(&deploy, &["there is no app"]).await?;
+    checkout.refuses(&deploy, &["app \"", "\" does not exist"]).await?;
 
     std::fs::write(checkout.folder.join("shpyrd.yaml"), "name: made\ncreate: true\n")?;
-    checkout.refuses(&format!("{deploy} -a misspelt"), &["there is no app"]).await?;
+    checkout.refuses(&format!("{deploy} -a misspelt"), &["app \"misspelt\" does not exist"]).await?;
     let said = checkout.app(&deploy).await?;
     ensure!(said.contains("Created app made") && !said.contains("app.json"), "{said}");
     project.live(1).await?;

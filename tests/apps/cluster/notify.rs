@@ -124,18 +124,18 @@ async fn has(all: impl Fn() -> Result<Vec<Value>>, words: &str, count: usize) ->
 
 async fn add_receivers(hook: &Https, slack: &Https) -> Result<()> {
     let (ca, url) = (format!("--ca-file {ROOT}/pki/ca.crt"), format!("{}/canary", hook.url));
-    says(1, "test", "", "no receiver is set").await?;
+    says(1, "test", "", "no receiver is configured").await?;
     says(2, "add hook --webhook", "canary", "expected https://").await?;
     says(2, "add https://canary.example.org --webhook", "", "name is not valid").await?;
     says(1, "add hook --webhook", &url, "UnknownIssuer").await?;
-    says(0, &format!("add hook --webhook {ca}"), &url, "has reached hook").await?;
+    says(0, &format!("add hook --webhook {ca}"), &url, "was delivered to hook").await?;
     says(1, &format!("add mail {MAIL} smtp://127.0.0.1:2587"), "canary-password", "UnknownIssuer").await?;
     says(1, &format!("add mail {MAIL} smtp://127.0.0.1:2587 {ca}"), "canary-wrong", "535").await?;
     for server in ["smtps://127.0.0.1:2465", "smtp://127.0.0.1:2587"] {
-        says(0, &format!("add mail {MAIL} {server} {ca}"), "canary-password", "has reached mail").await?;
+        says(0, &format!("add mail {MAIL} {server} {ca}"), "canary-password", "was delivered to mail").await?;
     }
     notify(0, &format!("add slack --slack --no-test {ca}"), &format!("{}/canary", slack.url)).await?;
-    says(0, "test", "", "has reached hook, mail, slack").await?;
+    says(0, "test", "", "was delivered to hook, mail, slack").await?;
     let tests = has(mails, "This is a test message", 3).await?;
     ensure!(tests[0]["recipients"] == json!(["ops@example.org", "two@example.org"]), "{tests:?}");
     Ok(())
@@ -153,7 +153,7 @@ async fn note_backup(platform: &Platform, error: Option<&str>) -> Result<()> {
 async fn a_refused_message_and_a_ledger_that_cannot_be_stored(platform: &Platform, hook: &Https) -> Result<()> {
     let monitor = Https::start(Mode::Take).await?;
     let add = format!("add uptime --heartbeat --ca-file {ROOT}/pki/ca.crt");
-    says(0, &add, &format!("{}/canary", monitor.url), "has reached uptime").await?;
+    says(0, &add, &format!("{}/canary", monitor.url), "was delivered to uptime").await?;
     monitor.is_asked(0).await?;
 
     // Its watches stay open.
@@ -247,5 +247,5 @@ async fn story(project: &Project) -> Result<()> {
     for name in all {
         notify(0, &format!("remove {name}"), "").await?;
     }
-    says(0, "list", "", "no receiver is set").await
+    says(0, "list", "", "no receiver is configured").await
 }

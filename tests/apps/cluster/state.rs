@@ -20,8 +20,8 @@ async fn says(developer: &Developer, words: &str, parts: &[&str]) -> Result<Stri
 }
 
 async fn calm_verbs_name_a_hidden_variable(cluster: Arc<Cluster>) -> Result<()> {
-    const HIDES: &str = "warning: Redis cache hides the config var REDIS_URL";
-    const ENV: &str = "warning: Redis cache hides REDIS_HOST of `env`";
+    const HIDES: &str = "warning: Redis cache overrides the config var REDIS_URL";
+    const ENV: &str = "warning: Redis cache overrides REDIS_HOST of `env`";
     let developer = Developer::of(&cluster, "hidden").await?;
     let (project, file) = (&developer.project, format!("{ROOT}/hidden.yaml"));
     ensure!(developer.app("config").await?.trim() == "version 0");
@@ -52,7 +52,7 @@ async fn calm_verbs_name_a_hidden_variable(cluster: Arc<Cluster>) -> Result<()> 
 }
 
 async fn calm_verbs_name_files_that_nobody_keeps(cluster: Arc<Cluster>) -> Result<()> {
-    const VOLUME: &str = "warning: the image declares VOLUME /data, and no volume";
+    const VOLUME: &str = "warning: the image declares VOLUME /data, but no volume";
     const SCHEDULE: &str = "warning: the schedule copy runs without the volume \"data\" (/data)";
     let developer = Developer::of(&cluster, "unsaved").await?;
     let (public, file) = (&developer.project.platform.public, format!("{ROOT}/unsaved.yaml"));

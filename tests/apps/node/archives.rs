@@ -113,7 +113,7 @@ async fn nothing_conflicts(world: &World) -> Result<()> {
     let restore = format!("bko-install cluster restore --identity key.txt --project {APP} --dry-run");
     mentions(&sh(world, &format!("bko-install cluster backup; {restore}")).await?, &["make 0 objects"])?;
     pg(world, "update db --retention 30d").await?;
-    mentions(&world.exits(5, "", &restore).await?, &["than the archive: Postgres app-shop/db\n"])
+    mentions(&world.exits(5, "", &restore).await?, &["differ from the archive: Postgres app-shop/db\n"])
 }
 
 async fn a_preview_is_left_out(world: &World) -> Result<()> {
@@ -142,7 +142,7 @@ async fn a_file_is_written(world: &World, s3: &S3) -> Result<()> {
         let printed = printed?;
         mentions(
             &printed,
-            &["exit code 1", "does not hold the data of the database db", "console/data/database.dump"],
+            &["exit code 1", "does not contain the data of the database db", "console/data/database.dump"],
         )?;
         ensure!(!printed.contains("apps/data/databases/"), "{printed}");
     }
@@ -203,6 +203,9 @@ async fn a_locked_dump_does_not_count(world: &World, s3: &S3) -> Result<()> {
     upload.write(b"rows").await?;
     upload.finish(json!(Proof { format: 1, ..Proof::default() })).await?;
     let written = sh(world, "bko-install cluster backup").await?;
-    mentions(&written, &["does not hold the data of the database db2", "key cannot decrypt its dump 20260301-020000"])?;
+    mentions(
+        &written,
+        &["does not contain the data of the database db2", "key cannot decrypt its dump 20260301-020000"],
+    )?;
     mentions(&pg(world, "backups db2").await?, &["20260301-020000", "Locked"])
 }

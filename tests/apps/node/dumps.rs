@@ -129,7 +129,7 @@ async fn the_deletion_waits(world: &World, s3: &S3) -> Result<()> {
     let gone = world.shell("", &format!("{kubectl} wait --for=delete postgres/db --timeout=15m"))?.status().await?;
     ensure!(gone.success(), "the database is still there");
     let said = pg(world, "restore copy --as db").await.err().context("it has restored onto a kept disk")?;
-    mentions(&said.to_string(), &["the disk of db was kept"])?;
+    mentions(&said.to_string(), &["the disk of the deleted database db still exists"])?;
     mentions(&restored(world, "again").await?, &["rows: first second last\n"])
 }
 
@@ -137,7 +137,7 @@ async fn a_later_project_finds_nothing(world: &World) -> Result<()> {
     world.sh("", &format!("bko-install app --app {APP} destroy --delete-data --confirm {APP}")).await?;
     world.sh("", &format!("bko-install app create {APP}")).await?;
     let restore = async || pg(world, "restore db --as theirs").await.err().context("it has succeeded");
-    mentions(&restore().await?.to_string(), &["no verified backup, so no database was made"])?;
+    mentions(&restore().await?.to_string(), &["no verified backup, so no database was created"])?;
     // With a seed of its own, its Job looks into the place for backups.
     pg(world, "create own").await?;
     pg(world, "backup own").await?;

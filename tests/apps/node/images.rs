@@ -104,8 +104,8 @@ async fn back_up(world: &World) -> Result<()> {
     mentions(
         &world.sh("", script).await?,
         &[
-            "it holds the image of v1 of the project guestbook",
-            "not hold the contents of the bucket files of the project guestbook, since backup.volumes is off",
+            "the archive contains the image of v1 of the project guestbook",
+            "not contain the contents of the bucket files of the project guestbook, since backup.volumes is off",
         ],
     )?;
     let written: Value = serde_json::from_str(&world.sh("", "bko-install cluster backup --json 2>/dev/null").await?)?;
@@ -135,11 +135,11 @@ async fn waits_for_a_person(world: &World, s3: &S3, image: &str) -> Result<()> {
         &printed,
         &[
             "put the image of v1 of the project guestbook into the registry",
-            "\nbucket files of the project guestbook is not back: ",
-            "\nRedis cache of the project guestbook is not back: ",
-            "\napp guestbook is not back: the restored app is waiting for",
+            "\nbucket files of the project guestbook is not restored: ",
+            "\nRedis cache of the project guestbook is not restored: ",
+            "\napp guestbook is not restored: the restored app is waiting for",
             "accept-empty",
-            "the restore has ended",
+            "the restore has finished",
         ],
     );
     ensure!(world.pods(APP, "web").await?.is_empty(), "it runs on empty storage:\n{printed}");

@@ -92,7 +92,7 @@ async fn another_team_gets_the_name(app: Project<'_>) -> Result<()> {
     let refusal = as_admin(world, "bko-install app create shop || echo code $?").await?;
     mentions(&refusal, &["code 5", "first@example.org", "config vars: KEY", "--inherit"])?;
     let created = as_admin(world, "bko-install app create shop --inherit").await?;
-    mentions(&created, &["It inherits", "config vars: KEY", "access: authenticated"])?;
+    mentions(&created, &["Inherited from", "config vars: KEY", "access: authenticated"])?;
     appoint(app, SECOND).await?;
     run(app, SECOND, &format!("app drains add {}/in --name new", new.url)).await?;
     deploy(app, SECOND).await?;
@@ -108,13 +108,13 @@ async fn another_team_gets_the_name(app: Project<'_>) -> Result<()> {
 async fn its_admin_deletes_what_is_kept(app: Project<'_>) -> Result<()> {
     furnish(app, &Https::start(Mode::Take).await?).await?;
     let printed = run(app, FIRST, "app destroy --confirm blog").await?;
-    mentions(&printed, &["You can delete what is kept: `bko-install app destroy -a blog --delete-data`"])?;
+    mentions(&printed, &["You can delete the kept data: `bko-install app destroy -a blog --delete-data`"])?;
     eventually("it is listed", async || mentions(&run(app, FIRST, "app list").await?, &["KEPT", "app-blog"])).await?;
     mentions(&app.world.sh("", "bko-install app list --kept --json").await?, &["app-blog", "first@example.org"])?;
     run(app, FIRST, "app destroy --confirm blog --delete-data").await?;
 
     let created = app.world.sh("", "bko-install app create blog").await?;
-    ensure!(!created.contains("inherits"), "{created}");
+    ensure!(!created.contains("Inherited"), "{created}");
     appoint(app, SECOND).await?;
     let own = trail(app).await?;
     ensure!(own == ["addMember"], "{own:?}");
@@ -129,7 +129,10 @@ async fn kubectl_deletes_the_app(app: Project<'_>) -> Result<()> {
         async || items(&world.object("wiki", "logdrains").await?["items"]).is_empty().then_some(()).context("no");
     eventually("the drain goes with its App", is_gone).await?;
     let created = world.sh("", "bko-install app create wiki").await?;
-    mentions(&created, &["access: authenticated, since the earlier one is unknown", "the consent to root"])?;
+    mentions(
+        &created,
+        &["access: authenticated, because the earlier setting is unknown", "the permission to run as root"],
+    )?;
     has_no_drain_and_no_root(app).await?;
     // The earlier role has ended with its project.
     appoint(app, FIRST).await?;

@@ -152,9 +152,15 @@ async fn is_back(world: &World, before: &Value) -> Result<()> {
 async fn the_others_are_saved(world: &World) -> Result<()> {
     world.ends(0, "", "bko-install cluster backup; kubectl -n app-late delete rolebindings --all").await?;
     let printed = world.ends(4, "", "bko-install cluster backup --nightly --keep 1").await?;
-    mentions(&printed, &["is incomplete: it lacks the current state of the project late", "it holds the image of"])?;
+    mentions(
+        &printed,
+        &["is incomplete: it is missing the current state of the project late", "the archive contains the image of"],
+    )?;
     ensure!(!printed.contains("deleted"), "{printed}");
     mentions(&world.ends(1, "", "bko-install cluster check").await?, &["is incomplete"])?;
     let plan = world.ends(0, "", "bko-install cluster restore --identity key.txt --conflict skip --dry-run").await?;
-    mentions(&plan, &["give the project late its rights", "the project late: it returns to its state of"])
+    mentions(
+        &plan,
+        &["give the project late its permissions", "the project late: the project is restored to its state of"],
+    )
 }

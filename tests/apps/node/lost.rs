@@ -59,7 +59,7 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
 
 async fn back_up(world: &World) -> Result<()> {
     filled::back_up(world, 0).await?;
-    mentions(&world.ends(0, "", "bko-install cluster backup").await?, &["it holds the image of v1"])
+    mentions(&world.ends(0, "", "bko-install cluster backup").await?, &["the archive contains the image of v1"])
 }
 
 /// The numbers of its releases, and what the node says that `web` runs.

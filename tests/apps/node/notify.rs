@@ -26,16 +26,16 @@ pub(crate) async fn a_filling_disk_is_told_once_and_so_is_its_end(node: Arc<Node
 
 async fn story(world: &World) -> Result<()> {
     world.install_small("--set notify.diskPercent=1 --set notify.diskSeconds=5 --set notify.delaySeconds=1").await?;
-    mentions(&world.sh("", CHECK).await?, &["no receiver is set", "cluster notify add"])?;
+    mentions(&world.sh("", CHECK).await?, &["no receiver is configured", "cluster notify add"])?;
     let hook = Https::start(Mode::Take).await?;
     let add =
         format!("echo {}/canary | bko-install cluster notify add ops --webhook --ca-file {ROOT}/pki/ca.crt", hook.url);
-    mentions(&world.stage("a test message", world.sh("", &add)).await?, &["has reached ops"])?;
+    mentions(&world.stage("a test message", world.sh("", &add)).await?, &["was delivered to ops"])?;
 
     let first = world.stage("the disk is told", disks(&hook, &["failing"])).await?.remove(0);
     mentions(text(&first["text"]), &["The disk of the node", "is nearly full", "% is used", "Run: "])?;
     let checked = world.sh("", CHECK).await?;
-    ensure!(checked.contains("faults are told to ops") && !checked.contains("are not measured"), "{checked}");
+    ensure!(checked.contains("notifications go to ops") && !checked.contains("are not measured"), "{checked}");
     // Neither the receivers nor the ledger are drift.
     world.sh("", "bko-install cluster status").await?;
 

@@ -95,10 +95,10 @@ async fn connect(world: &World, forge: &Forge<'_>) -> Result<()> {
 
 async fn consent(world: &World) -> Result<()> {
     let on = format!("bko-install app previews on --data-from staging -a {APP}");
-    mentions(&world.ends(5, "", &on).await?, &["may have no data of staging"])?;
+    mentions(&world.ends(5, "", &on).await?, &["are not allowed to use the data of staging"])?;
     write("scrub.sql", "UPDATE users SET mail = 'user' || id;")?;
     let allow = format!("bko-install app previews data allow {APP} --scrub scrub.sql -a staging; {on}");
-    mentions(&world.ends(0, "", &allow).await?, &["begin with the scrubbed data of staging"])
+    mentions(&world.ends(0, "", &allow).await?, &["start with the scrubbed data of staging"])
 }
 
 /// A build, a copy, a rehearsal and a rollout take longer than one wait may.

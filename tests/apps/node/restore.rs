@@ -152,11 +152,16 @@ async fn back_up(world: &World) -> Result<()> {
     };
     let status = eventually("the Job has ended", has_ended).await?;
     let log = world.sh("", &format!("kubectl -n {OPERATOR} logs job/nightly")).await?;
-    let lacks = ["not hold the data of the database", "the history of builds", "is missing from the source store"];
+    let lacks = ["not contain the data of the database", "the history of builds", "is missing from the source store"];
     ensure!(status["failed"].is_null() && !lacks.iter().any(|what| log.contains(what)), "{log}");
     mentions(
         &log,
-        &["it holds the data of the database db", "the images of apps", "the Redis cache", "the bucket files"],
+        &[
+            "the archive contains the data of the database db",
+            "the images of apps",
+            "the Redis cache",
+            "the bucket files",
+        ],
     )
 }
 
@@ -172,7 +177,7 @@ async fn lose(world: &World, s3: &S3) -> Result<()> {
 
 async fn restore(world: &World, s3: &S3) -> Result<()> {
     let printed = location::restore_ends(4, world, s3, "--map-storage-class local=local-2").await?;
-    mentions(&printed, &[&format!("app {APP} is not back"), "accept-empty"])?;
+    mentions(&printed, &[&format!("app {APP} is not restored"), "accept-empty"])?;
     mentions(&printed, &["every revocation since then is undone", EMAIL, "`bko-install token rotate`"])?;
     mentions(&world.sh(APP, "bko-install app pg backups db").await?, &["Proved"])?;
     let claim = world.get("/api/v1/namespaces/app-guestbook/persistentvolumeclaims/postgres-db").await?;

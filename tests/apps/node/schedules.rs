@@ -120,12 +120,12 @@ async fn by_name(world: &World) -> Result<()> {
     exits(world, 0, "bko-install app schedules run report").await?;
     shows(world, "report", &["0 9 * * 7, Europe/Paris", "running for"]).await?;
     let verb = |words: &str| format!("! bko-install app schedules {words}");
-    mentions(&exits(world, 0, &verb("run report")).await?, &["a run of report is under way"])?;
-    mentions(&exits(world, 0, &verb("run reprot")).await?, &["there is no schedule \"reprot\"", "report"])?;
+    mentions(&exits(world, 0, &verb("run report")).await?, &["a run of report is already in progress"])?;
+    mentions(&exits(world, 0, &verb("run reprot")).await?, &["schedule \"reprot\" does not exist", "report"])?;
     // A kubeconfig needs no more than the App either.
     mentions(&world.sh(APP, "bko-install app schedules stop report --wait").await?, &["was stopped"])?;
     ensure!(world.pods(APP, "report").await?.is_empty(), "its pod is left");
-    mentions(&exits(world, 0, &verb("stop report")).await?, &["no run of report is under way"])
+    mentions(&exits(world, 0, &verb("stop report")).await?, &["no run of report is in progress"])
 }
 
 async fn a_run_times_out(world: &World) -> Result<()> {

@@ -112,7 +112,7 @@ async fn back_up(world: &World) -> Result<()> {
         "kubectl -n app-{APP} wait postgres/db --for=condition=Log --timeout=3m
         bko-install cluster backup"
     );
-    mentions(&world.ends(0, "", &script).await?, &["it holds the image of v"])
+    mentions(&world.ends(0, "", &script).await?, &["the archive contains the image of v"])
 }
 
 async fn lose(world: &World) -> Result<()> {

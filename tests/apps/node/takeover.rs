@@ -116,7 +116,7 @@ async fn is_refused(world: &World, s3: &S3, root: &Place, old: &Writer) -> Resul
         }
     };
     tokio::select! {
-        printed = location::restore_ends(5, world, s3, "") => mentions(&printed?, &["still writes", "--drill"]),
+        printed = location::restore_ends(5, world, s3, "") => mentions(&printed?, &["is still writing", "--drill"]),
         () = running => bail!("the old installation can no longer write"),
     }
 }
@@ -143,10 +143,10 @@ async fn holds(world: &World, s3: &S3) -> Result<()> {
     eprintln!("{printed}");
     let unknown =
         ["database db2 of the project shop", "database db of the project late", "Redis kv of the project late"];
-    all(unknown.map(|what| mentions(&printed, &[&format!("unknown {what} is not back")])))?;
+    all(unknown.map(|what| mentions(&printed, &[&format!("unknown {what} is not restored")])))?;
     ensure!(world.pods("shop", "web").await?.is_empty(), "the app runs on the database that it had left");
-    mentions(&printed, &["stored the key in AWS_ACCESS_KEY_ID", "app shop is not back: the app is on hold"])?;
-    mentions(&run(world, "bko-install cluster backup").await?, &["location holds the contents of the volume files"])
+    mentions(&printed, &["stored the key in AWS_ACCESS_KEY_ID", "app shop is not restored: the app is on hold"])?;
+    mentions(&run(world, "bko-install cluster backup").await?, &["location contains the contents of the volume files"])
 }
 
 async fn moves(world: &World) -> Result<()> {

@@ -110,7 +110,7 @@ fn names(report: &Value, faults: &[(&str, &[&str])]) -> Result<()> {
     let failed = items(&report["steps"]).iter().filter(|step| step["verdict"] == "fail");
     all(failed.zip(faults).map(|(step, (_, words))| {
         let said = format!("{}\n{}", text(&step["message"]), text(&step["hint"]));
-        ensure!(!said.contains("has not ended") && !said.contains("still waits"), "{said}");
+        ensure!(!said.contains("did not finish within") && !said.contains("still waiting for"), "{said}");
         mentions(&said, words)
     }))
 }

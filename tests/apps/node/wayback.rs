@@ -113,7 +113,7 @@ async fn one_command_brings_the_rows_back(world: &World) -> Result<()> {
     let said = exits(world, 0, APP, &through_the_console("bko-install app pg restore db --as db2 --switch")).await?;
     mentions(
         &said,
-        &["v2 moves DATABASE_URL from Postgres db to Postgres db2", "shpyrd.yaml still names Postgres db"],
+        &["v2 moves DATABASE_URL from Postgres db to Postgres db2", "shpyrd.yaml still lists Postgres db"],
     )?;
     ensure!(state(world).await? == (2, "db2".into()), "want one release, with db2:\n{said}");
     let seen = exits(

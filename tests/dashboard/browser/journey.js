@@ -98,7 +98,7 @@ await tell({
     await nina.follow("A Git revision");
     await nina.follow("Add a token");
     await nina.submit("Test and save", { address: given.repository, token: "canary-wrong" });
-    mentions(await nina.text("[role=alert]"), "refuses this token");
+    mentions(await nina.text("[role=alert]"), "rejected this token");
     await nina.submit("Test and save", { token: given.token });
     mentions(await nina.text(), `There is a token for ${new URL(given.repository).host}`);
     lacks("the page Deploy", await page.content(), given.token);

@@ -85,7 +85,7 @@ pub(crate) async fn a_bucket_keeps_what_was_read_back_and_refusals_name_their_cu
     ensure!(place.backups().await?.iter().filter_map(|backup| backup.record()).count() == 1);
     for (place, cure) in [
         (place, "never overwritten"),
-        (at("nowhere", id, secret)?, "make the bucket"),
+        (at("nowhere", id, secret)?, "create the bucket"),
         (at(BUCKET, "nobody", secret)?, "AWS_ACCESS_KEY_ID"),
         (at(BUCKET, id, "wrong")?, "AWS_SECRET_ACCESS_KEY"),
     ] {
@@ -123,7 +123,7 @@ pub(crate) async fn a_bucket_with_versions_is_named_until_they_expire(machine: A
     ensure!(back_up("a.age").await?.is_none());
     configure("versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>").await?;
     let warning = back_up("b.age").await?.context("nothing is said of the versions")?;
-    ensure!(warning.contains("no lifecycle rule lets them expire"), "{warning}");
+    ensure!(warning.contains("no lifecycle rule expires them"), "{warning}");
     let rule = "<Rule><ID>old</ID><Status>Enabled</Status><Filter><Prefix></Prefix></Filter>\
                 <NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays></NoncurrentVersionExpiration></Rule>";
     configure("lifecycle", &format!("<LifecycleConfiguration>{rule}</LifecycleConfiguration>")).await?;

@@ -61,7 +61,7 @@ impl<'a> Follower<'a> {
                     }
                     if self.lost.is_none() {
                         self.lost = Some(instant());
-                        let warning = failure.error.map(|why| Event::Warning(format!("{why}; following on")));
+                        let warning = failure.error.map(|why| Event::Warning(format!("{why}; reconnecting")));
                         warning.into_iter().for_each(|warning| self.api.emit(warning));
                     }
                     tokio::time::sleep(2 * POLL_INTERVAL).await;
@@ -76,10 +76,13 @@ impl<'a> Follower<'a> {
             None => request()?.lines().await?,
         };
         let line = match self.api {
-            Backend::Cluster(_) => lines.next().await.ok_or_else(|| failed("the stream has no end"))?,
+            Backend::Cluster(_) => {
+                lines.next().await.ok_or_else(|| failed("the stream closed before it was complete"))?
+            }
             Backend::Api(api) => {
-                let cut =
-                    || because(Reason::Unavailable, format!("the answer of {} was cut off", api.client.address()));
+                let cut = || {
+                    because(Reason::Unavailable, format!("the response from {} was interrupted", api.client.address()))
+                };
                 // A console whose node has died closes nothing.
                 tokio::time::timeout(3 * KEEP_ALIVE, lines.next()).await.ok().flatten().ok_or_else(cut)?
             }

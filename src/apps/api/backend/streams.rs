@@ -16,7 +16,7 @@ const ALL: u32 = 1_000_000;
 impl Backend {
     /// Reports the progress of a request until it has ended. `advice` is kept at what somebody who stops following can do next.
     pub async fn follow(&self, submitted: &Submitted, advice: &mut String) -> Outcome<Report> {
-        *advice = format!("see how far it is with `bko-install app info -a {}`", self.name());
+        *advice = format!("check the progress with `bko-install app info -a {}`", self.name());
         let mut follower = Follower::new(self, true);
         while let Some(item) = follower.next(|| self.call("followRequest", &[&submitted.handle])).await? {
             match item {
@@ -25,7 +25,7 @@ impl Backend {
                 _ => {}
             }
         }
-        Err(failed("cannot read how the request has ended").hint(advice.clone()))
+        Err(failed("cannot read the result of the request").hint(advice.clone()))
     }
 
     /// The logs of its instances.
@@ -74,7 +74,9 @@ impl Backend {
             match item {
                 // Lines have no time here, so only a log from its start can be counted.
                 Item::Began(_) if tail.is_some() && shown > 0 => {
-                    self.emit(Event::Warning("lines may be missing here; without --tail there are all".into()));
+                    self.emit(Event::Warning(
+                        "some lines may be missing here; run the command without --tail to see all of them".into(),
+                    ));
                 }
                 Item::Began(_) => come = 0,
                 Item::Output { m } => {

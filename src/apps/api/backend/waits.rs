@@ -35,7 +35,7 @@ impl Backend {
                 Ok(mut all) => {
                     all.retain(|one| hosts.contains(&one.host));
                     if let Some(gone) = hosts.iter().find(|host| all.iter().all(|one| one.host != **host)) {
-                        return Err(failed(format!("{gone} was removed meanwhile")));
+                        return Err(failed(format!("{gone} was removed in the meantime")));
                     }
                     if let Some(first) = all.iter().find(|one| is_refused(one)) {
                         let going =
@@ -56,7 +56,7 @@ impl Backend {
                 Err(failure) => failure.error.map(|error| error.to_string()).unwrap_or_default(),
             };
             if start.elapsed() > limit {
-                let why = format!("not served with a certificate after {} s: {awaited}", limit.as_secs());
+                let why = format!("still not served with a certificate after {} s: {awaited}", limit.as_secs());
                 return Err(not_ready(why).hint("the controller keeps trying; see `bko-install app domains list`"));
             }
             if awaited != told {
@@ -78,8 +78,10 @@ impl Backend {
                 "Failed" if addon.reason == "DiskFull" => Ok(Look::Waiting(addon.message)),
                 "Failed" | "Deleting" => {
                     let verb = kind.verb();
-                    let hint =
-                        format!("it goes on once that is mended; `bko-install app {verb} delete {name}` ends it");
+                    let hint = format!(
+                        "the controller continues once that problem is fixed; to give up, run `bko-install app \
+                             {verb} delete {name}`"
+                    );
                     Err(failed(format!("{kind} {name}: {}: {}", addon.reason, addon.message)).hint(hint))
                 }
                 _ => Ok(Look::Waiting(addon.message)),
@@ -118,11 +120,12 @@ impl Backend {
         let look = |addon: Option<Resource>| {
             let addon = addon.ok_or_else(|| addons::absent(Postgres, name))?;
             let (all, Resource { phase, message, .. }) = (addon.backups(), &addon);
-            let running = all.iter().find(|one| one.phase == "Running").map(|one| format!("backup {} runs", one.name));
+            let running =
+                all.iter().find(|one| one.phase == "Running").map(|one| format!("backup {} is running", one.name));
             match all.into_iter().find(|one| one.request.as_deref() == Some(request) && one.phase != "Running") {
                 Some(backup) => Ok(Look::Done(backup)),
-                None if phase == "Failed" => Err(failed(format!("Postgres {name} has failed: {message}"))),
-                None => Ok(running.map_or(Look::Waiting("the backup has yet to begin".into()), Look::Working)),
+                None if phase == "Failed" => Err(failed(format!("Postgres {name} failed: {message}"))),
+                None => Ok(running.map_or(Look::Waiting("the backup has not started yet".into()), Look::Working)),
             }
         };
         self.watch(Postgres, name, limit, look).await
@@ -138,12 +141,13 @@ impl Backend {
         let look = |data: Option<Data>| {
             let Data { backups, phase, message, .. } = data.ok_or_else(|| data::absent(kind, name))?;
             let running = backups.iter().find(|one| one.phase == "Running");
-            let running =
-                running.map(|one| format!("backup {}: {}", one.name, one.message.as_deref().unwrap_or("it runs")));
+            let running = running.map(|one| {
+                format!("backup {}: {}", one.name, one.message.as_deref().unwrap_or("the backup is running"))
+            });
             match backups.into_iter().find(|one| one.request.as_deref() == Some(request) && one.phase != "Running") {
                 Some(backup) => Ok(Look::Done(backup)),
-                None if phase == "Failed" => Err(failed(format!("{kind} {name} has failed: {message}"))),
-                None => Ok(running.map_or(Look::Waiting("the backup has yet to begin".into()), Look::Working)),
+                None if phase == "Failed" => Err(failed(format!("{kind} {name} failed: {message}"))),
+                None => Ok(running.map_or(Look::Waiting("the backup has not started yet".into()), Look::Working)),
             }
         };
         self.watch_by((kind, name, "backups"), limit, || self.data(kind, name), look).await
@@ -163,10 +167,13 @@ impl Backend {
                 "Ready" | "Bound" if data.restored.is_some() => Ok(Look::Done(data)),
                 "Restoring" => Ok(Look::Working(data.message)),
                 "Failed" | "Deleting" => {
-                    let hint = format!("it is tried again; `bko-install app {} delete {name}` ends that", kind.verb());
+                    let hint = format!(
+                        "the restore is retried automatically; to give up, run `bko-install app {} delete {name}`",
+                        kind.verb()
+                    );
                     Err(failed(format!("{kind} {name}: {}", data.message)).hint(hint))
                 }
-                _ => Ok(Look::Waiting("the restore has yet to begin".into())),
+                _ => Ok(Look::Waiting("the restore has not started yet".into())),
             }
         };
         self.watch_by((kind, name, "backups"), limit, || self.data(kind, name), look).await
@@ -210,8 +217,9 @@ impl Backend {
                 }
             };
             if since.elapsed() > limit {
-                let failure = not_ready(format!("{kind} {name} still waits after {} s: {now}", limit.as_secs()));
-                let hint = format!("the controller goes on; see `bko-install app {} {more} {name}`", kind.verb());
+                let failure = not_ready(format!("still waiting for {kind} {name} after {} s: {now}", limit.as_secs()));
+                let hint =
+                    format!("the controller keeps working on it; see `bko-install app {} {more} {name}`", kind.verb());
                 return Err(failure.hint(hint));
             }
             if now != told {

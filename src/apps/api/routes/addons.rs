@@ -24,26 +24,26 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const BINDINGS: &str = "/api/projects/{project}/bindings";
     const BINDING: &str = "/api/projects/{project}/bindings/{kind}/{name}";
     vec![
-        read(ALL, "listResources", "Lists databases, key-value stores and buckets.").gives(answers!(list)),
-        change(Method::POST, ALL, "createResource", "Create an add-on", "Makes an add-on.")
+        read(ALL, "listResources", "Lists databases, Redis add-ons and buckets.").gives(answers!(list)),
+        change(Method::POST, ALL, "createResource", "Create an add-on", "Creates an add-on.")
             .takes(answers!(create, body)),
-        read(ONE, "getResource", "Says how an add-on is.").gives(answers!(get)),
+        read(ONE, "getResource", "Returns an add-on's status and settings.").gives(answers!(get)),
         change(Method::PATCH, ONE, "updateResource", "Change an add-on", "Changes an add-on's settings.")
             .takes(answers!(update, body)),
         change(Method::DELETE, ONE, "deleteResource", "Delete an add-on", "Deletes an add-on that is not attached.")
             .with_query::<ResourceDeletion>()
             .gives(answers!(delete)),
         read(BACKUPS, "listDatabaseBackups", "Lists the newest backups of a database.").gives(answers!(backups)),
-        change(Method::POST, BACKUPS, "backUpDatabase", "Back up a database", "Asks for a backup now.")
+        change(Method::POST, BACKUPS, "backUpDatabase", "Back up a database", "Starts a backup now.")
             .gives(answers!(back_up)),
-        change(Method::POST, RESTORE, "restoreDatabase", "Restore a database", "Makes a new database of a backup.")
+        change(Method::POST, RESTORE, "restoreDatabase", "Restore a database", "Creates a new database from a backup.")
             .takes(answers!(restore, body)),
         change(Method::POST, UPGRADE, "upgradeDatabase", "Upgrade a database", "Changes a database's major version.")
             .takes(answers!(upgrade, body)),
-        change(Method::POST, BINDINGS, "attach", "Attach an add-on", "Gives the app an add-on's variables.")
+        change(Method::POST, BINDINGS, "attach", "Attach an add-on", "Adds an add-on's variables to the app.")
             .versioned()
             .takes(answers!(attach, body)),
-        change(Method::DELETE, BINDING, "detach", "Detach an add-on", "Takes an add-on's variables away.")
+        change(Method::DELETE, BINDING, "detach", "Detach an add-on", "Removes an add-on's variables from the app.")
             .versioned()
             .with_query::<Detachment>()
             .gives(answers!(detach)),
@@ -59,7 +59,7 @@ pub(super) fn named(call: &Call) -> Outcome<(AddonKind, &str)> {
 fn database(call: &Call) -> Outcome<&str> {
     match named(call)? {
         (AddonKind::Postgres, name) => Ok(name),
-        _ => Err(because(Reason::NotFound, "the backups of other kinds than Postgres are below `data`")),
+        _ => Err(because(Reason::NotFound, "backups of kinds other than Postgres are under the path `data`")),
     }
 }
 
@@ -87,7 +87,7 @@ async fn delete(call: Call) -> Outcome<ResourceDeletion> {
     let ((kind, name), asked) = (named(&call)?, call.query::<ResourceDeletion>()?);
     if asked.delete_data && !call.caller.may(Right::Manage, Some(call.parameter("project"))) {
         let failure = because(Reason::Forbidden, "only an admin of the project may delete data");
-        return Err(failure.hint("ask one, or delete the add-on and keep its data"));
+        return Err(failure.hint("ask an admin of the project, or delete the add-on and keep its data"));
     }
     deletion::delete(&open(&call, drop).await?, kind, name, asked.delete_data).await.map(|()| asked)
 }
@@ -109,10 +109,11 @@ async fn restore(call: Call, body: Restore) -> Outcome<Resource> {
 
 async fn upgrade(call: Call, body: DatabaseUpgrade) -> Outcome<UpgradeRequest> {
     let (AddonKind::Postgres, name) = named(&call)? else {
-        return Err(because(Reason::NotFound, "only the kind Postgres has upgrades"));
+        return Err(because(Reason::NotFound, "only Postgres add-ons can be upgraded"));
     };
     if body.delete_kept && !call.caller.may(Right::Manage, Some(call.parameter("project"))) {
-        return Err(because(Reason::Forbidden, "only an admin of the project may delete data").hint("ask one"));
+        return Err(because(Reason::Forbidden, "only an admin of the project may delete data")
+            .hint("ask an admin of the project"));
     }
     upgrade::request(&open(&call, drop).await?, name, &body).await
 }
@@ -122,7 +123,9 @@ async fn attach(call: Call, body: NewBinding) -> Outcome<Reported<Submitted>> {
     let order = match (replace, prefix) {
         (None, prefix) => Order::Attach(kind, name, prefix),
         (Some(old), None) => Order::Replace { kind, name, old },
-        (Some(_), Some(_)) => return Err(usage("want prefix or replace, not both: a replacement keeps the prefixes")),
+        (Some(_), Some(_)) => {
+            return Err(usage("specify either prefix or replace, not both: a replacement keeps the prefixes"));
+        }
     };
     submit(&call, order, note).await
 }

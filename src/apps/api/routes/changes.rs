@@ -26,15 +26,15 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const SECRETS: &str = "/api/projects/{project}/secrets";
     let developer = Need::Project(Right::Change);
     let post = |path, id, label, summary| change(Method::POST, path, id, label, summary).versioned();
-    let checks = "Checks a deploy before its source is packed, and changes nothing.";
-    let deploys = "Builds a source or takes an image, and releases it.";
-    let rehearses = "Builds and rehearses what a deploy would release, and releases nothing.";
+    let checks = "Validates a deploy before its source is packed, without changing anything.";
+    let deploys = "Deploys a source archive, a Git repository or a prebuilt image.";
+    let rehearses = "Builds and rehearses a deploy, without releasing it.";
     let sets = "Sets and unsets config vars, in one release.";
-    let uploads = "Uploads a tar archive with gzip, of up to 512 MiB.";
-    let redeploys = "Makes a new release of the same content.";
-    let rolls_back = "Releases again what an earlier release ran.";
+    let uploads = "Uploads a gzipped tar archive of up to 512 MiB.";
+    let redeploys = "Creates a new release with the same content.";
+    let rolls_back = "Rolls back to an earlier release.";
     vec![
-        Route::new(Method::GET, SOURCE, "getSource", developer, "Says whether a project has uploaded an archive.")
+        Route::new(Method::GET, SOURCE, "getSource", developer, "Checks whether a project has uploaded an archive.")
             .gives(answers!(has_source)),
         change(Method::PUT, SOURCE, "putSource", "Upload a source", uploads).uploads(answers!(upload, body)),
         Route::new(Method::POST, "/api/projects/{project}/deploy/check", "checkDeploy", developer, checks)
@@ -50,13 +50,23 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         post("/api/projects/{project}/restart", "restart", "Restart", "Restarts all instances of the live release.")
             .takes(answers!(restart, body)),
         post("/api/projects/{project}/rollback", "rollback", "Roll back", rolls_back).takes(answers!(rollback, body)),
-        post("/api/projects/{project}/scale", "scale", "Scale", "Sets numbers of instances.")
+        post("/api/projects/{project}/scale", "scale", "Scale", "Sets the number of instances of process types.")
             .takes(answers!(scale, body)),
-        post("/api/projects/{project}/resize", "resize", "Resize instances", "Sets sizes of instances.")
-            .takes(answers!(resize, body)),
-        post("/api/projects/{project}/cancel", "cancel", "Cancel a deploy", "Ends the build or the release under way.")
-            .with_query::<Wait>()
-            .gives(answers!(cancel)),
+        post(
+            "/api/projects/{project}/resize",
+            "resize",
+            "Resize instances",
+            "Sets the instance size of process types.",
+        )
+        .takes(answers!(resize, body)),
+        post(
+            "/api/projects/{project}/cancel",
+            "cancel",
+            "Cancel a deploy",
+            "Cancels the build or release that is in progress.",
+        )
+        .with_query::<Wait>()
+        .gives(answers!(cancel)),
         read(SECRETS, "listConfigVars", "Lists the names of config vars.").gives(answers!(config_vars)),
         change(Method::PUT, SECRETS, "changeConfigVars", "Change config vars", sets)
             .versioned()
@@ -109,7 +119,7 @@ async fn rehearse(call: Call, body: Deployment) -> Outcome<RehearsalRequest> {
 /// A deploy that names what it is of, and its note.
 async fn whole(call: &Call, query: DeployQuery, mut body: Deployment) -> Outcome<(Deploy, Option<String>)> {
     if body.image.as_ref().is_none_or(String::is_empty) && body.git.is_none() && body.blob.is_none() {
-        return Err(usage("want one of image, git and blob"));
+        return Err(usage("expected one of image, git and blob"));
     }
     let note = body.note.take();
     Ok((permitted(call, query, body).await?, note))
@@ -184,7 +194,7 @@ async fn upload(call: Call, body: Body) -> Outcome<StoredSource> {
     let bytes = call.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
     if bytes.is_some_and(|bytes| bytes > LARGEST_SOURCE) {
         let failure = because(Reason::TooLarge, format!("the archive is larger than {} MiB", LARGEST_SOURCE >> 20));
-        return Err(failure.hint("leave out what the build does not need"));
+        return Err(failure.hint("exclude files that the build does not need"));
     }
     let sources = sources(&open(&call, drop).await?).await?;
     sources.put(sha256, bytes, relayed(body).await?).await?;

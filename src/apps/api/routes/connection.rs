@@ -13,9 +13,9 @@ use crate::ops::{Outcome, Submitted};
 pub(super) fn endpoints() -> Vec<Endpoint> {
     const PATH: &str = "/api/projects/{project}/connection";
     let connects = "Connects a repository of GitHub, GitLab, Gitea or Forgejo, registers a webhook, and deploys.";
-    let disconnects = "Removes the webhook and the previews. The app runs on, and pushes deploy it no more.";
+    let disconnects = "Removes the webhook and the previews. The app keeps running, and pushes no longer deploy it.";
     vec![
-        read(PATH, "getConnection", "Says which repository is connected, and what became of its newest commit.")
+        read(PATH, "getConnection", "Returns the connected repository and the status of its newest commit.")
             .gives(answers!(view)),
         change(Method::PUT, PATH, "connect", "Connect a repository", connects)
             .versioned()

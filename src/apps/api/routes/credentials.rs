@@ -15,7 +15,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const ALL: &str = "/api/projects/{project}/credentials";
     const ONE: &str = "/api/projects/{project}/credentials/{kind}/{host}";
     let lists = "Lists the Git servers and registries for which the project has a credential.";
-    let sets = "Tries the token of a Git server or the login of a registry, and stores it for that host.";
+    let sets = "Verifies a Git server's token or a registry's login, and stores it for that host.";
     let removes = "Removes the credential of the kind `git` or `registry` for a host.";
     vec![
         read(ALL, "listCredentials", lists).gives(answers!(list)),
@@ -38,6 +38,6 @@ async fn set(call: Call, body: NewCredential) -> Outcome<StoredCredential> {
 async fn remove(call: Call) -> Outcome<StoredCredential> {
     let mut kinds = [CredentialKind::Git, CredentialKind::Registry].into_iter();
     let kind = kinds.find(|kind| kind.name() == call.parameter("kind"));
-    let kind = kind.ok_or_else(|| usage("kind: want git or registry"))?;
+    let kind = kind.ok_or_else(|| usage("kind: expected git or registry"))?;
     Ok(credentials::remove(&open(&call, drop).await?, kind, call.parameter("host")).await?.into())
 }

@@ -23,35 +23,48 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const RESTORE: &str = "/api/projects/{project}/data/{kind}/{name}/restore";
     const RECOVERY: &str = "/api/projects/{project}/data/{kind}/{name}/recovery";
     const FILE: &str = "/api/projects/{project}/data/{kind}/{name}/file";
-    let everything = "Lists the data of the projects that the caller may view, with how it is backed up.";
-    let accepts = "Lets a volume or an add-on whose restore has failed begin without its data.";
+    let everything = "Lists the data of the projects that the caller can view, with its backup status.";
+    let accepts = "Starts a volume or an add-on empty after its restore failed.";
     vec![
         Route::new(Method::GET, "/api/data", "listData", Need::SignIn, everything).gives(answers!(of_all)),
-        read(ALL, "listProjectData", "Lists a project's data, with how it is backed up.").gives(answers!(of_project)),
-        read(ONE, "getData", "Says how a Volume, a Redis or an ObjectBucket is backed up.").gives(answers!(get)),
-        change(Method::PATCH, ONE, "changeDataBackups", "Change backups of data", "Sets whether and when it is.")
-            .takes(answers!(configure, body)),
-        read(BACKUPS, "listDataBackups", "Lists its backups, also after it was deleted.").gives(answers!(backups)),
-        change(Method::POST, BACKUPS, "backUpData", "Back up data", "Asks for a backup of it now.")
+        read(ALL, "listProjectData", "Lists a project's data, with its backup status.").gives(answers!(of_project)),
+        read(ONE, "getData", "Returns the backup status of a Volume, a Redis or an ObjectBucket.").gives(answers!(get)),
+        change(
+            Method::PATCH,
+            ONE,
+            "changeDataBackups",
+            "Change backups of data",
+            "Sets whether and when data is backed up.",
+        )
+        .takes(answers!(configure, body)),
+        read(BACKUPS, "listDataBackups", "Lists the backups of a volume or add-on, even a deleted one.")
+            .gives(answers!(backups)),
+        change(Method::POST, BACKUPS, "backUpData", "Back up data", "Starts a backup of a volume or add-on now.")
             .gives(answers!(back_up)),
-        change(Method::POST, RESTORE, "restoreData", "Restore data", "Makes a new one of a backup.")
+        change(Method::POST, RESTORE, "restoreData", "Restore data", "Creates a new volume or add-on from a backup.")
             .takes(answers!(restore, body)),
-        change(Method::GET, FILE, "fetchFile", "Fetch a file of a backup", "Sends one file or object of a backup.")
-            .connects(answers!(file, socket)),
+        change(
+            Method::GET,
+            FILE,
+            "fetchFile",
+            "Fetch a file of a backup",
+            "Downloads one file or object from a backup.",
+        )
+        .connects(answers!(file, socket)),
         change(Method::DELETE, RECOVERY, "acceptEmpty", "Accept empty storage", accepts).gives(answers!(accept_empty)),
     ]
 }
 
 /// The volume or the add-on of the path.
 fn any(call: &Call) -> Outcome<(DataKind, &str)> {
-    let unknown = || because(Reason::NotFound, "kind: want Volume, Postgres, Redis or ObjectBucket");
+    let unknown = || because(Reason::NotFound, "kind: expected Volume, Postgres, Redis or ObjectBucket");
     Ok((DataKind::named(call.parameter("kind")).ok_or_else(unknown)?, call.parameter("name")))
 }
 
 /// The same, unless it is a database.
 fn named(call: &Call) -> Outcome<(DataKind, &str)> {
     match any(call)? {
-        (DataKind::Postgres, _) => Err(because(Reason::NotFound, "the backups of a Postgres are below `resources`")),
+        (DataKind::Postgres, _) => Err(because(Reason::NotFound, "Postgres backups are under the path `resources`")),
         other => Ok(other),
     }
 }

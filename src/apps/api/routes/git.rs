@@ -32,7 +32,7 @@ const RESULT: &str = "application/x-git-receive-pack-result";
 const LONGEST_REST: u64 = 4 * LARGEST_SOURCE;
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let (developer, tells) = (Need::Project(Right::Change), "Tells Git which commit is live, before a push.");
+    let (developer, tells) = (Need::Project(Right::Change), "Reports the live commit to Git before a push.");
     let shows = Route::new(Method::GET, "/git/{project}/info/refs", "showBranch", developer, tells);
     let deploys = "Deploys the commit that Git pushes, and shows the progress.";
     let takes = change(Method::POST, "/git/{project}/git-receive-pack", "gitPush", "Push with Git", deploys);
@@ -44,7 +44,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 
 async fn show(call: Call) -> Outcome<Response> {
     if call.uri.query() != Some("service=git-receive-pack") {
-        return Err(usage("this address only takes pushes").hint("clone and fetch from the repository's own server"));
+        return Err(usage("this address only accepts pushes").hint("clone and fetch from the repository's own server"));
     }
     let live = push::base(&open(&call, drop).await?).await?.map(|base| base.commit);
     Ok(([(CONTENT_TYPE, ADVERTISEMENT)], protocol::advertisement(live.as_deref())).into_response())
@@ -54,7 +54,7 @@ async fn receive(call: Call, body: Body) -> Outcome<Response> {
     // No page of another origin can make a browser send this type.
     let is_of_git = call.headers.get(CONTENT_TYPE).is_some_and(|kind| kind == REQUEST);
     if !is_of_git || call.headers.contains_key(CONTENT_ENCODING) {
-        return Err(usage(format!("want a body of the type {REQUEST}, without a Content-Encoding")));
+        return Err(usage(format!("expected a body of the type {REQUEST}, without a Content-Encoding")));
     }
     let mut sent = StreamReader::new(futures::TryStreamExt::map_err(body.into_data_stream(), io::Error::other));
     let (commands, feed) = (Commands::read(&mut sent).await?, Feed::of(&call, true));
@@ -77,9 +77,10 @@ async fn submit(
     let may_not_set_access = !call.caller.may(Right::Manage, Some(call.parameter("project")));
     let (push, ctx) = (Push { may_not_set_access, ..commands.push()? }, feeding(call, feed).await?);
     if commands.has_tags() {
-        ctx.emit(Event::Warning("tags are not kept here, although Git will list them as new".into()));
+        ctx.emit(Event::Warning("tags are not stored here, although Git will list them as new".into()));
     }
-    let begun = format!("Deploying {:.12} to {}. That goes on if this connection ends.", push.commit, ctx.name);
+    let begun =
+        format!("Deploying {:.12} to {}. The deploy continues even if this connection closes.", push.commit, ctx.name);
     let request = push.submit(&ctx, pack).await?;
     ctx.emit(Event::Notice(begun));
     Ok(request)
@@ -119,7 +120,7 @@ fn ending(commands: &Commands, Report { info, .. }: &Report) -> Vec<u8> {
         (None, _) => "No release is live.".into(),
     });
     let Some(cause) = &info.cause else { return [live, commands.end(None)].concat() };
-    let how = if cause.reason == WAITING_FOR_ACCEPTANCE { "is held" } else { "has failed" };
+    let how = if cause.reason == WAITING_FOR_ACCEPTANCE { "is on hold" } else { "failed" };
     let why = format!("the deploy {how}: {}", cause.reason);
     [error(commands, &cause.to_string(), cause.hint.as_deref()), live, commands.end(Some(&why))].concat()
 }

@@ -8,7 +8,7 @@ use crate::ops::Outcome;
 use crate::ops::health::{self, ControllerState, FailedAddon};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let controller = "Says whether the statuses of apps and add-ons are stale, because no controller is running.";
+    let controller = "Reports whether the statuses of apps and add-ons are stale, because no controller is running.";
     let addons = "Lists the attached add-ons that have failed, in the projects that the caller may view.";
     vec![
         Route::new(Method::GET, "/api/apps-controller", "getControllerState", Need::SignIn, controller)

@@ -12,11 +12,11 @@ use crate::ops::{Outcome, lifecycle};
 pub(super) fn endpoints() -> Vec<Endpoint> {
     const ONE: &str = "/api/kept-projects/{project}";
     let known = |method, path, id, summary| Route::new(method, path, id, Need::SignIn, summary);
-    let all = "Lists the projects whose app is destroyed and whose data is kept, as far as the caller may see them.";
-    let one = "Says what a kept project holds, to its viewers and to the admin who destroyed its app.";
+    let all = "Lists the projects visible to the caller whose app is destroyed and whose data is kept.";
+    let one = "Returns what a kept project contains, to its viewers and to the admin who destroyed its app.";
     let deletes = "Deletes a kept project's data, for its admins and for the admin who destroyed its app.";
     let (admin, outlives) =
-        (Need::Project(Right::Manage), "Says what would outlive the app, and what would end with it.");
+        (Need::Project(Right::Manage), "Lists what destroying the app would keep and what it would remove.");
     vec![
         Route::new(Method::GET, "/api/projects/{project}/remains", "getRemains", admin, outlives)
             .gives(answers!(remains)),

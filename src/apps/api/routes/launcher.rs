@@ -12,7 +12,7 @@ use crate::api::console::Console;
 use crate::ops::Outcome;
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let summary = "Lists the apps that the caller's roles let it open, with their addresses.";
+    let summary = "Lists the apps that the caller can open, with their addresses.";
     vec![Route::new(Method::GET, "/api/me/apps", "listOpenableApps", Need::SignIn, summary).gives(answers!(list))]
 }
 

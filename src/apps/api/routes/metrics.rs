@@ -13,19 +13,25 @@ use crate::ops::{Outcome, metrics};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     const DISK: &str = "/api/projects/{project}/resources/{kind}/{name}/disk";
-    let (admin, nodes) =
-        (Need::Platform(Right::ManagePlatform), "Says what the nodes have, and what is requested and used of it.");
-    let usage = "Says what uses the disks and the memory, by project and by kind.";
+    let (admin, nodes) = (
+        Need::Platform(Right::ManagePlatform),
+        "Returns the nodes' capacity, and how much of it is requested and used.",
+    );
+    let usage = "Returns disk and memory usage, by project and by kind.";
     vec![
-        read("/api/projects/{project}/metrics", "getAppMetrics", "Gives requests, errors, latency, CPU and memory.")
+        read("/api/projects/{project}/metrics", "getAppMetrics", "Returns requests, errors, latency, CPU and memory.")
             .with_query::<MetricsQuery>()
             .gives(answers!(of_app)),
-        read(DISK, "getDiskUse", "Says how full an add-on's disk is.").gives(answers!(of_disk)),
+        read(DISK, "getDiskUse", "Returns the disk usage of an add-on.").gives(answers!(of_disk)),
         Route::new(Method::GET, "/api/cluster/metrics", "getCapacity", admin, nodes).gives(answers!(capacity)),
         Route::new(Method::GET, "/api/cluster/usage", "getClusterUsage", Need::Platform(Right::ManagePlatform), usage)
             .gives(answers!(cluster_usage)),
-        read("/api/projects/{project}/volume-use", "listVolumeUse", "Lists the space that measured volumes take.")
-            .gives(answers!(of_volumes)),
+        read(
+            "/api/projects/{project}/volume-use",
+            "listVolumeUse",
+            "Lists the disk usage of the volumes that are measured.",
+        )
+        .gives(answers!(of_volumes)),
     ]
 }
 

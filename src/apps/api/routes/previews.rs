@@ -18,10 +18,10 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const SECRETS: &str = "/api/projects/{project}/previews/secrets";
     const DATA: &str = "/api/projects/{project}/previews/data";
     const CONSENT: &str = "/api/projects/{project}/previews/data/{parent}";
-    let allows = "Lets the previews of an app begin with a scrubbed copy of a database. It needs a role in that app.";
-    let revokes = "Gives the previews of an app no further copy.";
-    let sets = "Switches previews on or off, and sets their limits and their access.";
-    let approves = "Lets one commit of a pull request be built and run.";
+    let allows = "Lets an app's previews start with a scrubbed copy of a database. Requires a role in that app.";
+    let revokes = "Stops copying data to an app's new previews.";
+    let sets = "Turns previews on or off, and sets their limits and their access.";
+    let approves = "Allows one commit of a pull request to be built and run.";
     let changes = "Sets and unsets the config vars that previews get.";
     vec![
         read(ALL, "listPreviews", "Lists the open pull requests with their previews.").gives(answers!(list)),
@@ -36,7 +36,8 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         change(Method::PUT, SECRETS, "changePreviewVars", "Change the config vars of previews", changes)
             .versioned()
             .takes(answers!(change_vars, body)),
-        read(DATA, "listPreviewData", "Lists whose previews may begin with the app's data.").gives(answers!(consents)),
+        read(DATA, "listPreviewData", "Lists the apps whose previews can use this app's data.")
+            .gives(answers!(consents)),
         Route::new(Method::PUT, CONSENT, "allowPreviewData", Need::Project(Right::Manage), allows)
             .audited_as("Let previews begin with the app's data")
             .takes(answers!(allow, body)),
@@ -83,7 +84,7 @@ async fn vars(call: Call) -> Outcome<PreviewVars> {
 
 async fn change_vars(call: Call, body: ConfigChange) -> Outcome<Reported<PreviewVars>> {
     if body.note.is_some() {
-        return Err(usage("note: this change makes no release of the project, so it takes none"));
+        return Err(usage("note: this change does not create a release of the project, so it does not accept a note"));
     }
     let (events, changes, version) = (Events::default(), body.changes()?, call.version());
     let ctx = open(&call, events.sink()).await?;
@@ -100,8 +101,10 @@ async fn allow(call: Call, body: NewDataConsent) -> Outcome<PreviewData> {
     validate::name(&parent).map_err(usage)?;
     // The answers tell of that app's databases. This one does not tell whether it exists.
     if signed_in(&call).is_some_and(|caller| !caller.may(Right::View, Some(&parent))) {
-        let failure = because(Reason::Forbidden, format!("you are no viewer in {parent}, or there is no such app"));
-        let hint = "data goes only to an app that you can see; a token that is limited to one will not do";
+        let failure =
+            because(Reason::Forbidden, format!("you need the role viewer in {parent}, or that app does not exist"));
+        let hint = "you can share data only with an app that you can view; a token that is limited to one project cannot \
+             do this";
         return Err(failure.hint(hint));
     }
     data::allow(&open(&call, drop).await?, &parent, body).await

@@ -23,8 +23,9 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const ONE: &str = "/api/projects/{project}";
     let (platform, admin) = (Need::Platform(Right::ManagePlatform), Need::Project(Right::Manage));
     let destroys = Route::new(Method::DELETE, ONE, "destroyProject", admin, "Deletes a project's app, and its grants.");
-    let makes = "Makes a project, or mends it. The installation's creators may make a new one, and become its admin.";
-    let root = "Lets a project's images run as root, or not.";
+    let makes = "Creates a project, or repairs an existing one. The installation's creators can create a new project, and \
+         become its admin.";
+    let root = "Allows or forbids a project's images to run as root.";
     vec![
         Route::new(Method::GET, ALL, "listProjects", Need::SignIn, "Lists the projects that the caller may view.")
             .gives(answers!(list)),
@@ -32,7 +33,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
             .audited_as("Create an app")
             .with_query::<Wait>()
             .takes(answers!(create, body)),
-        read(ONE, "getProject", "Says what a project runs.").gives(answers!(info)),
+        read(ONE, "getProject", "Returns a project's status.").gives(answers!(info)),
         Route { ends_project: true, ..destroys }
             .audited_as("Destroy an app")
             .versioned()
@@ -44,13 +45,13 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         read("/api/projects/{project}/processes", "listProcesses", "Counts the instances of each process type.")
             .gives(answers!(processes)),
         read("/api/projects/{project}/instances", "listInstances", "Lists instances.").gives(answers!(instances)),
-        read("/api/projects/{project}/builds", "listBuilds", "Lists the builds that are kept, the newest first.")
+        read("/api/projects/{project}/builds", "listBuilds", "Lists the retained builds, newest first.")
             .gives(answers!(builds)),
-        read("/api/projects/{project}/builds/{build}", "getBuild", "Gives a build with its steps.")
+        read("/api/projects/{project}/builds/{build}", "getBuild", "Returns a build with its steps.")
             .gives(answers!(build)),
-        read("/api/projects/{project}/releases", "listReleases", "Lists the releases that are kept, the newest first.")
+        read("/api/projects/{project}/releases", "listReleases", "Lists the retained releases, newest first.")
             .gives(answers!(releases)),
-        read("/api/projects/{project}/releases/{release}", "getRelease", "Gives a release, and what it changed.")
+        read("/api/projects/{project}/releases/{release}", "getRelease", "Returns a release, and what it changed.")
             .gives(answers!(release)),
         Route::new(Method::GET, "/api/sizes", "listSizes", Need::SignIn, "Lists the sizes of instances.")
             .gives(answers!(sizes)),
@@ -89,8 +90,8 @@ async fn create(call: Call, body: NewProject) -> Outcome<Reported<CreatedProject
 /// For a creator, whom a success makes the project's admin. So it succeeds for a new project, and for no other.
 async fn create_own(call: &Call, ctx: &Context, inherit: bool, wait: bool) -> Outcome<Created> {
     let Some(person) = call.caller.id.as_deref().filter(|_| !inherit) else {
-        let failure = because(Reason::Forbidden, "only a platform-admin may let an app inherit another's data");
-        return Err(failure.hint("choose a name that is free, and leave out --inherit"));
+        let failure = because(Reason::Forbidden, "only a platform-admin may let an app inherit another app's data");
+        return Err(failure.hint("choose an unused name, and omit --inherit"));
     };
     let console = call.state::<Console>()?;
     if previews::is_reserved(&ctx.name, &console.apps().await?) {

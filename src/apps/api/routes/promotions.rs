@@ -40,13 +40,17 @@ struct Stage {
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     const PATH: &str = "/api/projects/{project}/promotion";
-    let releases = "Releases the image that another app runs. It needs the same right in that app.";
+    let releases = "Releases the image that another app runs. Requires the same permission in that app.";
     vec![
-        read("/api/projects/{project}/pipeline", "getPipeline", "Names the apps that an app is promoted from and to.")
+        read("/api/projects/{project}/pipeline", "getPipeline", "Lists the apps that an app is promoted from and to.")
             .gives(answers!(pipeline)),
-        read(PATH, "getPromotion", "Shows what a promotion would bring. It needs the same right in the other app.")
-            .with_query::<PromotionQuery>()
-            .gives(answers!(plan)),
+        read(
+            PATH,
+            "getPromotion",
+            "Shows what a promotion would change. Requires the same permission in the other app.",
+        )
+        .with_query::<PromotionQuery>()
+        .gives(answers!(plan)),
         change(Method::POST, PATH, "promote", "Promote", releases).versioned().takes(answers!(release, body)),
     ]
 }
@@ -67,12 +71,12 @@ async fn enter(call: &Call, from: &str, right: Right) -> Outcome {
     let Some(caller) = signed_in(call) else { return Ok(()) };
     if !caller.may(right, Some(from)) && !is_pipeline_token(call, caller, from, right).await? {
         let role = if right == Right::View { "viewer" } else { "developer" };
-        let what = format!("you are no {role} in {from}, or there is no such app, or it is a preview");
+        let what = format!("you need the role {role} in {from}, or that app does not exist, or it is a preview");
         let hint = if caller.ceiling.as_ref().is_some_and(|limit| limit.project.is_some()) {
-            "a token that is limited to one project promotes only from the app of the last promotion, and its owner \
-             needs the role there: sign in, and run `bko-install app promote --from APP` once"
+            "a token that is limited to one project can promote only from the app of the last promotion, and \
+                 its owner needs the role there: sign in, and run `bko-install app promote --from APP` once"
         } else {
-            "check its name with `bko-install app list`; no preview is promoted"
+            "check the app's name with `bko-install app list`; previews cannot be promoted"
         };
         return Err(because(Reason::Forbidden, what).hint(hint));
     }
@@ -85,8 +89,8 @@ async fn plan(call: Call) -> Outcome<Plan> {
         Some(from) => Some(from),
         None => Promotion::last(&ctx.app().await?).map(|last| last.from),
     };
-    let hint = "name the app that runs the image with --from (in the API, `from`)";
-    let from = from.ok_or_else(|| usage(format!("nothing was promoted to {} yet", ctx.name)).hint(hint))?;
+    let hint = "specify the source app with --from (in the API, `from`)";
+    let from = from.ok_or_else(|| usage(format!("nothing has been promoted to {} yet", ctx.name)).hint(hint))?;
     enter(&call, &from, Right::View).await?;
     promote::plan(&ctx, &from, asker(&call)).await
 }

@@ -12,11 +12,11 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const PATH: &str = "/api/projects/{project}/quota";
     let platform = Need::Platform(Right::ManagePlatform);
     vec![
-        read(PATH, "getQuota", "Gives a project's quota, and what is used of it.").gives(answers!(get)),
+        read(PATH, "getQuota", "Returns a project's quota and its usage.").gives(answers!(get)),
         Route::new(Method::PATCH, PATH, "changeQuota", platform, "Sets and removes limits of a project's own quota.")
             .audited_as("Change a project's quota")
             .takes(answers!(change, body)),
-        Route::new(Method::DELETE, PATH, "resetQuota", platform, "Gives a project the installation's quota.")
+        Route::new(Method::DELETE, PATH, "resetQuota", platform, "Resets a project to the installation's quota.")
             .audited_as("Reset a project's quota")
             .gives(answers!(reset)),
     ]

@@ -30,20 +30,26 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         read(DOMAINS, "listDomains", "Lists hosts, with their DNS and certificates.").gives(answers!(domains)),
         write(Method::POST, DOMAINS, "addDomains", "Add domains", "Adds hosts, or changes their certificate.")
             .takes(answers!(add_domains, body)),
-        write(Method::DELETE, DOMAIN, "removeDomains", "Remove domains", "Removes a host, or several with commas.")
-            .gives(answers!(remove_domains)),
+        write(
+            Method::DELETE,
+            DOMAIN,
+            "removeDomains",
+            "Remove domains",
+            "Removes one host, or several separated by commas.",
+        )
+        .gives(answers!(remove_domains)),
         write(Method::PUT, MAINTENANCE, "setMaintenance", "Set maintenance", "Turns the maintenance page on or off.")
             .takes(answers!(maintenance, body)),
-        read(ACCESS, "getAccess", "Says who may open the app.").gives(answers!(access)),
+        read(ACCESS, "getAccess", "Returns who may open the app.").gives(answers!(access)),
         Route { need: Need::Project(Right::Manage), ..opens }.takes(answers!(set_access, body)),
-        read(EXPOSURE, "getExposure", "Says whether the app is internal or external.").gives(answers!(exposure)),
+        read(EXPOSURE, "getExposure", "Returns whether the app is internal or external.").gives(answers!(exposure)),
         Route { need: Need::Project(Right::Manage), ..exposes }.takes(answers!(set_exposure, body)),
         read(VOLUMES, "listVolumes", "Lists volumes.").gives(answers!(volumes)),
-        waiting(Method::POST, VOLUMES, "createVolume", "Create a volume", "Makes a volume.")
+        waiting(Method::POST, VOLUMES, "createVolume", "Create a volume", "Creates a volume.")
             .takes(answers!(create_volume, body)),
-        write(Method::PUT, VOLUME, "resizeVolume", "Resize a volume", "Lets a volume grow.")
+        write(Method::PUT, VOLUME, "resizeVolume", "Resize a volume", "Enlarges a volume.")
             .takes(answers!(resize_volume, body)),
-        change(Method::DELETE, VOLUME, "deleteVolume", "Delete a volume", "Deletes a volume that nothing mounts.")
+        change(Method::DELETE, VOLUME, "deleteVolume", "Delete a volume", "Deletes a volume that is not mounted.")
             .versioned()
             .gives(answers!(delete_volume)),
     ]
@@ -61,7 +67,7 @@ async fn add_domains(call: Call, body: NewDomains) -> Outcome<Reported<AddedDoma
         (Some(issuer), None, None, None) => Some(Certificate::Issuer(issuer)),
         (None, Some(name), None, None) => Some(Certificate::Secret(name)),
         (None, None, Some(chain), Some(key)) => Some(Certificate::Uploaded { chain: chain.into(), key: key.into() }),
-        _ => return Err(usage("want at most one of issuer, secret, and certificate with key")),
+        _ => return Err(usage("expected at most one of issuer, secret, and certificate with key")),
     };
     let ctx = open(&call, events.sink()).await?;
     if body.needs_edge {
@@ -79,7 +85,11 @@ async fn remove_domains(call: Call) -> Outcome<Reported<RemovedDomains>> {
 }
 
 fn check_count(hosts: &[String]) -> Outcome {
-    if (1..=MOST_NAMED).contains(&hosts.len()) { Ok(()) } else { Err(usage(format!("want 1 to {MOST_NAMED} hosts"))) }
+    if (1..=MOST_NAMED).contains(&hosts.len()) {
+        Ok(())
+    } else {
+        Err(usage(format!("expected 1 to {MOST_NAMED} hosts")))
+    }
 }
 
 async fn maintenance(call: Call, body: Maintenance) -> Outcome<Maintenance> {
@@ -115,7 +125,7 @@ async fn create_volume(call: Call, body: NewVolume) -> Outcome<Reported<Versione
     volumes::check_size("size", &size)?;
     let backups = backups.as_ref().map(BackupSettings::checked).transpose()?;
     if storage_class.as_ref().is_some_and(|class| !class.is_empty() && !dns::is_name(class)) {
-        return Err(usage("storageClass: want the name of a storage class"));
+        return Err(usage("storageClass: expected the name of a storage class"));
     }
     let access_mode = if shared { api::AccessMode::ReadWriteMany } else { api::AccessMode::ReadWriteOnce };
     let spec = VolumeSpec { size, storage_class, access_mode, backups, ..VolumeSpec::default() };

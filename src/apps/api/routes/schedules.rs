@@ -14,9 +14,9 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     const PAUSE: &str = "/api/projects/{project}/schedules/{process}/pause";
     const RESUME: &str = "/api/projects/{project}/schedules/{process}/resume";
     vec![
-        change(Method::POST, RUN, "startRun", "Start a scheduled run", "Starts a run of a schedule at once.")
+        change(Method::POST, RUN, "startRun", "Start a scheduled run", "Starts a run of a schedule now.")
             .gives(answers!(start)),
-        change(Method::POST, STOP, "stopRun", "Stop a scheduled run", "Ends the run of a schedule that is under way.")
+        change(Method::POST, STOP, "stopRun", "Stop a scheduled run", "Stops the current run of a schedule.")
             .gives(answers!(stop)),
         change(Method::POST, PAUSE, "pauseSchedule", "Pause a schedule", "Pauses a schedule until it is resumed.")
             .gives(answers!(pause)),

@@ -45,15 +45,21 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     let changes = "Changes `build`, `rollout`, `allow` or `edge`.";
     let sets = "Sets and unsets variables of `env` or of `build.env`.";
     vec![
-        read(SETTINGS, "getAppSettings", "Gives the settings of an app and of each process type.")
+        read(SETTINGS, "getAppSettings", "Returns the settings of an app and of each process type.")
             .gives(answers!(settings)),
         write(Method::PATCH, SETTINGS, "changeAppSettings", "Change an app's settings", changes)
             .takes(answers!(change_settings, body)),
         write(Method::PATCH, ENV, "changeEnv", "Change plain variables", sets).takes(answers!(change_env, body)),
         write(Method::PATCH, PROCESS, "changeProcess", "Change a process type", "Changes a process type, or adds it.")
             .takes(answers!(change_process, body)),
-        write(Method::DELETE, PROCESS, "resetProcess", "Reset a process type", "Drops the settings of a process type.")
-            .gives(answers!(reset_process)),
+        write(
+            Method::DELETE,
+            PROCESS,
+            "resetProcess",
+            "Reset a process type",
+            "Resets the settings of a process type.",
+        )
+        .gives(answers!(reset_process)),
         write(Method::POST, IMPORT, "importConfigVars", "Import config vars", imports).takes(answers!(import, body)),
     ]
 }
@@ -86,8 +92,8 @@ async fn reset_process(call: Call) -> Outcome<Submitted> {
 async fn import(call: Call, body: ConfigImport) -> Outcome<ImportedConfig> {
     let (variables, warnings) = dotenv::parse(".env", &body.dotenv).map_err(usage)?;
     if variables.is_empty() {
-        let hint = "write NAME=VALUE on each line; PORT and the platform's other variables are left out";
-        return Err(usage("the text sets no variable").hint(hint));
+        let hint = "write NAME=VALUE on each line; PORT and the platform's other variables are skipped";
+        return Err(usage("the text does not set any variables").hint(hint));
     }
     let names = variables.keys().cloned().collect();
     let changes = variables.into_iter().map(|(name, value)| (name, Some(value))).collect();

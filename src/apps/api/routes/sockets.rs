@@ -36,7 +36,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     vec![
         socket("/api/projects/{project}/run", "runCommand", "Run a command", "Runs a command in a new instance.")
             .connects(answers!(run, socket)),
-        socket("/api/projects/{project}/shell", "openShell", "Open a shell", "Enters an instance that runs.")
+        socket("/api/projects/{project}/shell", "openShell", "Open a shell", "Opens a shell in a running instance.")
             .connects(answers!(shell, socket)),
         socket(VOLUME_SHELL, "openVolumeShell", "Open a volume", "Runs a shell in a new pod that mounts the volume.")
             .connects(answers!(volume_shell, socket)),
@@ -46,11 +46,17 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
             .connects(answers!(client, socket)),
         socket(IMPORT, "importDatabase", "Import a dump", "Loads a dump, in one transaction.")
             .connects(answers!(load, socket)),
-        socket(EXPORT, "exportDatabase", "Export a database", "Sends a dump.").connects(answers!(export, socket)),
+        socket(EXPORT, "exportDatabase", "Export a database", "Downloads a dump.").connects(answers!(export, socket)),
         socket(TUNNEL, "connectToResource", "Connect to an add-on", "Relays one connection to its server.")
             .connects(answers!(to_addon, socket)),
-        change(Method::POST, LOGIN, "revealLogin", "Reveal an add-on's password", "Gives its URL, with its password.")
-            .gives(answers!(login)),
+        change(
+            Method::POST,
+            LOGIN,
+            "revealLogin",
+            "Reveal an add-on's password",
+            "Returns an add-on's URL, with its password.",
+        )
+        .gives(answers!(login)),
     ]
 }
 
@@ -69,13 +75,13 @@ fn ended(end: End, pod: String) -> CommandEnd {
 }
 
 fn refuse_instance(start: &CommandStart) -> Outcome {
-    if start.instance.is_some() { Err(usage("instance: only a shell enters an instance")) } else { Ok(()) }
+    if start.instance.is_some() { Err(usage("instance: this parameter applies only to a shell")) } else { Ok(()) }
 }
 
 async fn run(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<CommandEnd> {
     refuse_instance(&start)?;
     if start.command.is_empty() {
-        return Err(usage("command: want a program and its arguments"));
+        return Err(usage("command: expected a program and its arguments"));
     }
     let ctx = &project(&call, &socket).await?;
     let release = one_off::live_release(ctx).await?;
@@ -96,7 +102,7 @@ async fn shell(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<C
         _ => instances::launched(ctx, &pod, start.command).await?,
     };
     let (container, pod) = (instances::container(&pod), pod.name_any());
-    ctx.emit(Event::Notice(format!("Entering {instance}, pod {pod}")));
+    ctx.emit(Event::Notice(format!("Connecting to {instance}, pod {pod}")));
     let end = exec::exec(ctx, (&pod, container), command, start.input, &mut socket).await?;
     Ok(CommandEnd { instance: Some(instance), ..ended(end, pod) })
 }
@@ -122,7 +128,7 @@ async fn server(call: &Call, socket: &Socket) -> Outcome<(Context, Server)> {
 
 async fn database(call: &Call, socket: &Socket) -> Outcome<(Context, Server)> {
     if named(call)?.0 != AddonKind::Postgres {
-        return Err(because(Reason::NotFound, "only a Postgres has dumps"));
+        return Err(because(Reason::NotFound, "only Postgres add-ons have dumps"));
     }
     server(call, socket).await
 }
@@ -153,7 +159,9 @@ async fn export(call: Call, start: ExportStart, mut socket: Socket) -> Outcome<N
     let command = server.dump(if start.format == DumpFormat::Custom { "custom" } else { "plain" });
     match exec::exec(&ctx, (&server.pod, Some(server.container)), command, Input::None, &mut socket).await? {
         End::Code(0) => Ok(NoDetails {}),
-        End::Code(code) => Err(failed(format!("pg_dump has ended with {code}")).hint("the lines above say why")),
+        End::Code(code) => {
+            Err(failed(format!("pg_dump exited with code {code}")).hint("see the lines above for the cause"))
+        }
         End::NotStarted(_, why) => Err(failed(why)),
     }
 }

@@ -81,10 +81,10 @@ async fn logs(call: Call) -> Outcome<Response> {
     let LogsQuery { process, follow, tail, total, since, events, format: _ } = call.query()?;
     let process = process.filter(|name| !name.is_empty());
     if process.as_ref().is_some_and(|name| !dns::is_label(name)) {
-        return Err(usage("process: want the name of a process type, such as web"));
+        return Err(usage("process: expected the name of a process type, such as web"));
     }
     if since.is_some_and(|time| time.as_second() < 0) {
-        return Err(usage("since: want a time after 1970"));
+        return Err(usage("since: expected a time after 1970"));
     }
     let feed = Feed::of(&call, events);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());

@@ -10,15 +10,27 @@ use crate::ops::{Context, Outcome, Request, because, variables};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     vec![
-        read("/api/projects/{project}/overview", "getAppOverview", "Says how an app is, with its releases and builds.")
-            .gives(answers!(overview)),
-        read("/api/projects/{project}/requests/{handle}/state", "getRequestState", "Says how far a change is.")
+        read(
+            "/api/projects/{project}/overview",
+            "getAppOverview",
+            "Returns an app's status, with its releases and builds.",
+        )
+        .gives(answers!(overview)),
+        read("/api/projects/{project}/requests/{handle}/state", "getRequestState", "Returns the progress of a change.")
             .gives(answers!(request)),
-        read("/api/projects/{project}/builds/{build}/timeline", "getBuildTimeline", "Gives a build's steps in time.")
-            .gives(answers!(timeline)),
-        read("/api/projects/{project}/releases/{release}/changes", "getReleaseChanges", "Says what a release changed.")
-            .gives(answers!(release)),
-        read("/api/projects/{project}/rollback", "checkRollback", "Says what a rollback would change.")
+        read(
+            "/api/projects/{project}/builds/{build}/timeline",
+            "getBuildTimeline",
+            "Returns the timeline of a build's steps.",
+        )
+        .gives(answers!(timeline)),
+        read(
+            "/api/projects/{project}/releases/{release}/changes",
+            "getReleaseChanges",
+            "Returns what a release changed.",
+        )
+        .gives(answers!(release)),
+        read("/api/projects/{project}/rollback", "checkRollback", "Returns what a rollback would change.")
             .with_query::<RollbackQuery>()
             .gives(answers!(rollback)),
     ]
@@ -54,7 +66,7 @@ async fn release(call: Call) -> Outcome<ReleaseChanges> {
 
 async fn rollback(call: Call) -> Outcome<ReleaseChanges> {
     let (RollbackQuery { release }, now) = (call.query()?, snapshot(&call).await?);
-    let none = || because(Reason::NotFound, "no earlier release was live").hint("name one of those that are kept");
+    let none = || because(Reason::NotFound, "no earlier release was live").hint("specify one of the retained releases");
     let number = release.or_else(|| rollback_target(&now)).ok_or_else(none)?;
     let (live, to) =
         (now.release(now.status.live_release), now.release(Some(number)).ok_or_else(|| no_release(number))?);

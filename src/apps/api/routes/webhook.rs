@@ -48,7 +48,7 @@ struct Heard {
 }
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let summary = "Takes a forge's signed webhook of up to 2 MiB, and has the forge read again.";
+    let summary = "Receives a Git server's signed webhook of up to 2 MiB, and checks the repository for changes.";
     let route = Route::new(Method::POST, webhook::PATH, "receiveWebhook", Need::Nothing, summary);
     vec![route.uploads(answers!(receive, body))]
 }
@@ -59,8 +59,8 @@ async fn receive(call: Call, body: Body) -> Outcome<Heard> {
     let verdict = tokio::time::timeout(TIMEOUT, judge(&call, &project, body)).await.map_err(late)??;
     if verdict == Verdict::Unsigned {
         // One answer for both, so that it tells nobody which projects there are.
-        let failure = because(Reason::NotFound, "there is no such webhook, or its signature is wrong");
-        return Err(failure.hint("`bko-install app connect URL` registers it anew"));
+        let failure = because(Reason::NotFound, "the webhook does not exist, or its signature is wrong");
+        return Err(failure.hint("register the webhook again with `bko-install app connect URL`"));
     }
     if verdict == Verdict::Irrelevant {
         return Ok(Heard { project });
@@ -96,7 +96,7 @@ fn share(source: &str) -> Arc<Semaphore> {
 async fn judge(call: &Call, name: &str, body: Body) -> Outcome<Verdict> {
     let _own = share(&call.source).acquire_owned().await;
     let _place = PLACES.acquire().await;
-    let long = |_| because(Reason::TooLarge, format!("the body is cut off, or has more than {LARGEST} bytes"));
+    let long = |_| because(Reason::TooLarge, format!("the body is truncated, or is larger than {LARGEST} bytes"));
     let body = to_bytes(body, LARGEST).await.map_err(long)?;
     let (apps, namespace) = (call.state::<Console>()?.apps().await?, Some(project::namespace(name)));
     let own = apps.iter().find(|app| app.metadata.namespace == namespace && app.name_any() == name);

@@ -30,8 +30,8 @@ impl Situation {
             && status.observed_generation >= app.metadata.generation;
         if reason.is_empty() || (!is_seen && reason != "NoAccess") {
             let advice =
-                Some("if this lasts for more than a minute, an administrator runs `bko-install cluster check`");
-            return Self { why: "the last change is about to begin".into(), advice, needs_person: false };
+                Some("if this takes more than a minute, ask an administrator to run `bko-install cluster check`");
+            return Self { why: "waiting for the last change to start".into(), advice, needs_person: false };
         }
         let phase = status.phase.unwrap_or_default();
         let is_stuck = phase == AppPhase::Failed
@@ -40,13 +40,14 @@ impl Situation {
             status.domains.iter().filter(|host| host.reason.is_some()).find_map(|host| Some((host, trouble(host)?)));
         let runs = matches!(phase, AppPhase::Running | AppPhase::Sleeping);
         if let Some(why) = trouble_of_schedules(status).filter(|_| runs && host.is_none()) {
-            let advice = Some("its logs say why; start a run to try again, or stop one that hangs");
+            let advice =
+                Some("see the job's logs for the cause; start a new run to try again, or stop a run that hangs");
             return Self { why, advice, needs_person: true };
         }
         match host.filter(|_| runs) {
             Some((host, why)) => {
                 let why = if why.contains(&host.host) { why } else { format!("{}: {why}", host.host) };
-                Self { why, advice: Some("the app runs; its domains say what to mend"), needs_person: true }
+                Self { why, advice: Some("the app is running; see its domains for what to fix"), needs_person: true }
             }
             None => Self { why: message.into(), advice: advice(reason), needs_person: is_stuck },
         }
@@ -62,23 +63,28 @@ fn trouble_of_schedules(status: &AppStatus) -> Option<String> {
 
 fn advice(reason: &str) -> Option<&'static str> {
     Some(match reason {
-        "Queued" => "it starts by itself when it has its turn",
-        "WaitingForAddon" => "it goes on by itself when the add-on is ready",
+        "Queued" => "the build is queued, and starts automatically",
+        "WaitingForAddon" => "the deploy continues automatically when the add-on is ready",
         "RegistryUnavailable" => {
-            "it is tried again by itself; check the image's name, since the registry in it is asked and no mirror, \
-             or have an administrator run `bko-install cluster check`"
+            "this is retried automatically; check the image's name, because the registry in that name is \
+                 contacted directly and not through a mirror, or ask an administrator to run `bko-install cluster \
+                 check`"
         }
-        "SourceUnavailable" => "check the repository's address, the revision, and the Secret that opens it",
+        "SourceUnavailable" => {
+            "check the repository's address, the revision, and the Secret that gives access to the repository"
+        }
         "QuotaExceeded" => "run fewer or smaller instances, or ask an administrator for a larger quota",
-        "NoAccess" => "an administrator mends the app by running `bko-install app create` for it again",
-        "AccessTooOpen" | "AccessNotChosen" => "an admin of the project chooses who may open the app, under Access",
+        "NoAccess" => "ask an administrator to repair the app by running `bko-install app create` for it again",
+        "AccessTooOpen" | "AccessNotChosen" => {
+            "ask an admin of the project to choose who can open the app, under Access"
+        }
         "AccessForbidden" => {
             "remove that key from shpyrd.yaml, or ask an admin of the project to set it: `access` under Access, and \
              `exposure` with `bko-install app exposure`"
         }
-        "SwitchRefused" => "change `bindings` in shpyrd.yaml, or attach the other add-on in place of the present one",
-        WAITING_FOR_ACCEPTANCE => "read the report of its rehearsal, and accept it or discard the change",
-        "Cancelled" => "its change is still asked for; try again, or discard it",
+        "SwitchRefused" => "change `bindings` in shpyrd.yaml, or attach the other add-on in place of the current one",
+        WAITING_FOR_ACCEPTANCE => "read the rehearsal's report, and then accept it or discard the change",
+        "Cancelled" => "the cancelled change is still in the app's settings; try again, or discard it",
         _ => return None,
     })
 }
@@ -139,6 +145,6 @@ mod tests {
         let mut app = app("Failed", "CrashLoop", json!([]));
         app.annotations_mut().insert(annotation::REQUEST.into(), "new".into());
         let found = Situation::of(&app);
-        assert!(!found.needs_person && found.why.contains("about to begin"), "{found:?}");
+        assert!(!found.needs_person && found.why.contains("waiting for the last change"), "{found:?}");
     }
 }

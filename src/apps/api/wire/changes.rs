@@ -201,7 +201,7 @@ impl Deployment {
         let Self { image, git, blob, sub_path, app_path, settings, switch_to, subject, author, rehearse, .. } = self;
         let is_source = git.is_some() || blob.is_some() || sub_path.is_some() || app_path.is_some();
         if (image.is_some() && is_source) || (git.is_some() && blob.is_some()) {
-            return Err(usage("want only one of image, git and blob, and no paths for an image"));
+            return Err(usage("expected only one of image, git and blob, and no paths for an image"));
         }
         let git = git.map(|Repository { url, revision, credentials_secret }| Git { url, revision, credentials_secret });
         let blob = blob.map(|Archive { sha256, r#ref }| Blob { sha256, url: None, r#ref });
@@ -219,7 +219,7 @@ impl Deployment {
         ];
         texts.into_iter().try_for_each(|(field, text)| check_text(field, text))?;
         if switch_to.len() > MOST_NAMED {
-            return Err(usage(format!("switchTo: want at most {MOST_NAMED} add-ons")));
+            return Err(usage(format!("switchTo: expected at most {MOST_NAMED} add-ons")));
         }
         let place = printable::line(self.settings_file.as_deref().unwrap_or(Settings::NO_FILE), LONGEST_TEXT);
         let settings = settings.map(read_settings).transpose()?.map(|spec| Settings { place, spec });
@@ -237,10 +237,10 @@ fn covered(settings: &Settings) -> Value {
 
 /// The kinds pass over unknown fields, which here would be a silent misread.
 fn read_settings(raw: Value) -> Outcome<AppSpec> {
-    let fields = raw.as_object().ok_or_else(|| usage("settings: want an object"))?;
+    let fields = raw.as_object().ok_or_else(|| usage("settings: expected an object"))?;
     if let Some(other) = fields.keys().find(|key| !Settings::COVERED.contains(&key.as_str())) {
         let failure = usage(format!("settings: a deploy does not set \"{}\"", printable::line(other, 64)));
-        return Err(failure.hint(format!("it sets: {}", Settings::COVERED.join(", "))));
+        return Err(failure.hint(format!("a deploy can set: {}", Settings::COVERED.join(", "))));
     }
     let mut said = raw.clone();
     drop_empty(&mut said);
@@ -266,7 +266,7 @@ impl Scale {
     pub(in crate::api) fn order(&self) -> Outcome<Order> {
         if let Some((name, _)) = self.processes.iter().find(|(_, count)| !(0..=MOST_INSTANCES).contains(*count)) {
             let name = printable::line(name, 64);
-            return Err(usage(format!("processes.{name}: want 0 to {MOST_INSTANCES} instances")));
+            return Err(usage(format!("processes.{name}: expected 0 to {MOST_INSTANCES} instances")));
         }
         by_type(&self.processes).map(Order::Scale)
     }
@@ -281,7 +281,7 @@ impl Resize {
 
 fn by_type<T: Clone>(processes: &BTreeMap<String, T>) -> Outcome<Vec<(String, T)>> {
     if !(1..=MOST_NAMED).contains(&processes.len()) {
-        return Err(usage(format!("processes: want 1 to {MOST_NAMED} process types")));
+        return Err(usage(format!("processes: expected 1 to {MOST_NAMED} process types")));
     }
     processes.keys().try_for_each(|name| validate::process_type(name)).map_err(usage)?;
     Ok(processes.clone().into_iter().collect())
@@ -305,8 +305,9 @@ impl ConfigChange {
             (1..=253).contains(&name.len()) && name.bytes().all(|is| is.is_ascii_alphanumeric() || b"_.-".contains(&is))
         };
         if !self.set.keys().chain(&self.unset).all(is_key) {
-            return Err(usage("that is not a name for a config var")
-                .hint("use up to 253 letters, digits, underscores and dots, and give the value apart from the name"));
+            return Err(usage("that is not a valid name for a config var").hint(
+                "use up to 253 letters, digits, underscores and dots, and pass the value separately from the name",
+            ));
         }
         if let Some(name) = self.unset.iter().find(|name| self.set.contains_key(*name)) {
             return Err(usage(format!("{name} is both set and unset")));
@@ -319,12 +320,12 @@ impl ConfigChange {
 
 pub(in crate::api) fn check_text(field: &str, text: Option<&String>) -> Outcome {
     let fits = text.is_none_or(|text| text.chars().count() <= LONGEST_TEXT);
-    if fits { Ok(()) } else { Err(usage(format!("{field}: want at most {LONGEST_TEXT} characters"))) }
+    if fits { Ok(()) } else { Err(usage(format!("{field}: expected at most {LONGEST_TEXT} characters"))) }
 }
 
 pub(in crate::api) fn check_sha256(text: &str) -> Outcome {
     let is_hash = text.len() == 64 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
-    if is_hash { Ok(()) } else { Err(usage("sha256: want 64 digits of lower-case hex")) }
+    if is_hash { Ok(()) } else { Err(usage("sha256: expected 64 lowercase hexadecimal digits")) }
 }
 
 #[cfg(test)]

@@ -14,15 +14,15 @@ use crate::ops::addons::spec::Wanted;
 
 #[derive(Subcommand)]
 pub(in crate::cli) enum BucketVerb {
-    /// Make a bucket, and wait until it is ready
+    /// Create a bucket, and wait until it is ready
     Create(Settings),
-    /// Change its quota, how long it keeps objects, whether browsers use it, or its backups
+    /// Change a bucket's quota, object expiry, browser access or backups
     Update(Settings),
     #[command(flatten)]
     Data(DataVerb),
-    /// Make a new one of a backup
+    /// Create a new bucket from a backup
     Restore(RestoreArgs),
-    /// Write one object of a backup to a file
+    /// Download one object from a backup to a file
     Fetch(FetchArgs),
     #[command(flatten)]
     Shared(SharedVerb),
@@ -30,21 +30,21 @@ pub(in crate::cli) enum BucketVerb {
 
 #[derive(Args)]
 pub(in crate::cli) struct Settings {
-    /// Its name
+    /// The bucket's name
     name: String,
-    /// The most that it may hold, such as 10Gi
+    /// The bucket's maximum size, such as 10Gi
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     quota: Option<i64>,
-    /// Delete each object when it is so many days old
+    /// Delete each object after this many days
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     retention_days: Option<i32>,
-    /// Let the app's own pages use it, by presigned URLs; the app gets the public endpoint as a variable
+    /// Let the app's own pages access the bucket through presigned URLs; the app gets the public endpoint as a variable
     #[arg(long)]
     browsers: bool,
-    /// The same for the pages of these origins: self, *, or a scheme with a host; repeatable
+    /// Allow browser access from this origin: self, *, or a scheme with a host; repeatable
     #[arg(long, value_name = "ORIGIN")]
     origin: Vec<String>,
-    /// Take both back
+    /// Turn off browser access for all origins
     #[arg(long, conflicts_with_all = ["browsers", "origin"])]
     no_browsers: bool,
     #[command(flatten)]
@@ -56,7 +56,7 @@ pub(in crate::cli) struct Settings {
 /// A bare number is taken for a missing unit.
 fn bytes(text: &str) -> Result<i64, &'static str> {
     let bytes = quantity::millis(text).and_then(|millis| i64::try_from(millis / 1000).ok());
-    bytes.filter(|bytes| *bytes >= 1 << 10).ok_or("want a size of at least 1Ki, such as 10Gi")
+    bytes.filter(|bytes| *bytes >= 1 << 10).ok_or("expected a size of at least 1Ki, such as 10Gi")
 }
 
 impl Settings {
@@ -92,8 +92,8 @@ pub(super) fn news(old: &Map<String, Value>, new: &Map<String, Value>, app: &str
     let verb = if is { "gets" } else { "loses" };
     (was != is).then(|| {
         format!(
-            "The app {verb} the public endpoint with a new release, which follows by itself if the app is deployed. \
-             `bko-install app releases -a {app}` shows when it is live."
+            "The app {verb} the public endpoint with a new release, which starts automatically if the app is \
+                 deployed. `bko-install app releases -a {app}` shows when it is live."
         )
     })
 }

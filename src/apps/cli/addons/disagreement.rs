@@ -22,17 +22,18 @@ pub(super) fn after(app: &Backend, order: &Order, said: String) -> String {
 fn warning(file: Option<&Settings>, order: &Order) -> Option<String> {
     let Some(Settings { place, spec }) = file else {
         let Order::Replace { name, old, .. } = order else { return None };
-        return Some(format!("if the app's shpyrd.yaml has {old} under `bindings`, write {name} there"));
+        return Some(format!("if the app's shpyrd.yaml lists {old} under `bindings`, replace it with {name}"));
     };
     // A file without bindings changes none.
     let listed = Some(&spec.bindings).filter(|listed| !listed.is_empty())?;
     let names = |kind, name: &str| listed.iter().any(|binding| binding.is_to(kind, name));
     match order {
         Order::Detach(kind, name) if names(*kind, name) => Some(format!(
-            "{place} still names {kind} {name}, so the next deploy attaches it again; remove it from `bindings`"
+            "{place} still lists {kind} {name}, so the next deploy attaches it again; remove it from `bindings`"
         )),
         Order::Replace { kind, name, old } if names(*kind, old) => Some(format!(
-            "{place} still names {kind} {old}, so the next deploy stops and asks; write {name} under `bindings`"
+            "{place} still lists {kind} {old}, so the next deploy will ask for confirmation; write {name} under \
+                 `bindings`"
         )),
         Order::Replace { kind, name, .. } if !names(*kind, name) => Some(lacks(place, &format!("{kind} {name}"))),
         Order::Attach(kind, name, prefix) => {
@@ -40,8 +41,8 @@ fn warning(file: Option<&Settings>, order: &Order) -> Option<String> {
             match listed.iter().find(|binding| binding.variables() == new.variables()) {
                 Some(same) if same.is_to(*kind, name) => None,
                 Some(other) => Some(format!(
-                    "{place} names {other} for the same variables, so the next deploy stops and asks; \
-                     write {name} under `bindings`"
+                    "{place} lists {other} for the same variables, so the next deploy will ask for \
+                         confirmation; write {name} under `bindings`"
                 )),
                 None if names(*kind, name) => Some(lacks(place, &format!("{new} with this prefix"))),
                 None => Some(lacks(place, &new.to_string())),
@@ -52,7 +53,7 @@ fn warning(file: Option<&Settings>, order: &Order) -> Option<String> {
 }
 
 fn lacks(place: &str, what: &str) -> String {
-    format!("{place} does not name {what}, so the next deploy detaches it; add it to `bindings`")
+    format!("{place} does not list {what}, so the next deploy detaches it; add it to `bindings`")
 }
 
 #[cfg(test)]
@@ -70,12 +71,12 @@ mod tests {
         let replace = |name: &str, old: &str| Order::Replace { kind: Postgres, name: name.into(), old: old.into() };
         for (order, want) in [
             (Order::Attach(Postgres, "db".into(), Some("database".into())), ""),
-            (Order::Attach(Postgres, "db".into(), Some("OLD".into())), "does not name Postgres db with this prefix"),
+            (Order::Attach(Postgres, "db".into(), Some("OLD".into())), "does not list Postgres db with this prefix"),
             (Order::Attach(Postgres, "db2".into(), None), "names Postgres db for the same variables"),
-            (Order::Attach(Redis, "db".into(), None), "does not name Redis db, so the next deploy detaches it"),
+            (Order::Attach(Redis, "db".into(), None), "does not list Redis db, so the next deploy detaches it"),
             (Order::Detach(Postgres, "db".into()), "attaches it again"),
             (Order::Detach(Postgres, "db2".into()), ""),
-            (replace("db2", "db"), "still names Postgres db, so the next deploy stops"),
+            (replace("db2", "db"), "still lists Postgres db, so the next deploy will ask"),
             (replace("db", "db2"), ""),
         ] {
             let said = warning(Some(&file), &order).unwrap_or_default();

@@ -13,11 +13,11 @@ use crate::ops::{Outcome, usage};
 
 #[derive(Args)]
 pub(in crate::cli) struct ExportArgs {
-    /// Its name
+    /// The database's name
     name: String,
-    /// Where the dump goes; - for standard output. A file is replaced only by a whole dump
+    /// The file to write, or - for standard output. An existing file is replaced only when the dump is complete
     file: PathBuf,
-    /// What the dump is. Default: plain for a file that ends in .sql, else custom
+    /// The format of the dump. Default: plain for a file that ends in .sql, else custom
     #[arg(long, value_enum)]
     format: Option<DumpFormat>,
 }
@@ -26,7 +26,10 @@ pub(in crate::cli) struct ExportArgs {
 fn format_of(file: &Path, given: Option<DumpFormat>) -> Outcome<DumpFormat> {
     match file.extension().and_then(|extension| extension.to_str()) {
         Some("gz" | "bz2" | "xz" | "zst" | "zip") => Err(usage(format!("{} would not be compressed", file.display()))
-            .hint("name a file such as db.dump, which is compact, or write to - and pipe that to a compressor")),
+            .hint(
+                "use a file name such as db.dump, which gives a compact format, or write to - and pipe the output \
+                 to a compressor",
+            )),
         Some("sql") => Ok(given.unwrap_or(DumpFormat::Plain)),
         _ => Ok(given.unwrap_or_default()),
     }

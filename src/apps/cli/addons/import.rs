@@ -21,14 +21,14 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Args)]
 pub(in crate::cli) struct ImportArgs {
-    /// Its name
+    /// The database's name
     name: String,
     /// An archive of `pg_dump -Fc` or SQL, with or without gzip; - for standard input
     file: PathBuf,
-    /// Back the database up, and drop all that it holds. Without this it must have no table
+    /// Back up the database, and drop all of its contents first. Without this flag, the database must have no tables
     #[arg(long)]
     replace: bool,
-    /// Take no backup, neither before nor after the import
+    /// Skip the backups before and after the import
     #[arg(long)]
     no_backup: bool,
 }
@@ -53,7 +53,7 @@ pub(super) async fn run(cli: &Cli, args: ImportArgs) -> Outcome {
         "name": name, "bytes": imported.bytes, "warnings": imported.warnings,
         "backupBefore": before, "backupRequest": after,
     });
-    cli.show(&json, &format!("Imported {size} into {name}. All of it belongs to the app's user."))
+    cli.show(&json, &format!("Imported {size} into {name}. All imported objects belong to the app's database user."))
 }
 
 /// The dump is read, unpacked and checked on this machine, so the console holds no more of it than it passes on.
@@ -96,10 +96,13 @@ async fn back_up(cli: &Cli, app: &Backend, name: &str) -> Outcome<String> {
     let backup = ended.await.map_err(|failure| failure.hint(hint))?;
     if backup.phase != "Proved" {
         let why = backup.message.unwrap_or_default();
-        return Err(refused(format!("the backup of {name} is not proved, so it is not replaced: {why}")).hint(hint));
+        return Err(refused(format!(
+            "the backup of {name} could not be verified, so the database was not replaced: {why}"
+        ))
+        .hint(hint));
     }
     let way_back = format!("bko-install app pg restore {name} --backup {} --as NEW", backup.name);
-    cli.say(&format!("The backup {} has what {name} holds now. `{way_back}` brings it back", backup.name));
+    cli.say(&format!("Backup {} contains the current data of {name}. To restore it, run `{way_back}`", backup.name));
     Ok(backup.name)
 }
 

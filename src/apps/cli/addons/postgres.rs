@@ -21,56 +21,57 @@ use crate::ops::{Outcome, usage};
 
 #[derive(Subcommand)]
 pub(in crate::cli) enum PostgresVerb {
-    /// Make a database, and wait until it is ready
+    /// Create a database, and wait until it is ready
     #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Create {
         #[command(flatten)]
         settings: Settings,
-        /// Its major version [default: 17]
+        /// The major version of PostgreSQL [default: 17]
         #[arg(long, value_name = "N")]
         version: Option<String>,
-        /// Who runs it [default: auto, which is cnpg where CloudNativePG is installed]
+        /// What runs the database [default: auto, which is cnpg where CloudNativePG is installed]
         #[arg(long, value_parser = ["auto", "builtin", "cnpg"], conflicts_with = "url_stdin")]
         provider: Option<String>,
     },
-    /// Change its size, its extensions or its backups, or let its disk grow
+    /// Change a database's size, extensions or backups, or enlarge its disk
     Update {
         #[command(flatten)]
         settings: Settings,
-        /// No longer ask for this extension. It is not dropped
+        /// Remove this extension from the settings, without dropping it from the database
         #[arg(long, value_name = "NAME")]
         remove_extension: Vec<String>,
-        /// Of a database that runs elsewhere: a URL that only backups use, such as one without its
-        /// pooler. An empty file removes it
+        /// For an external database: a file with a URL that only backups use, such as one that bypasses the pooler. An
+        /// empty file removes the URL
         #[arg(long, value_name = "FILE")]
         backup_url_file: Option<PathBuf>,
-        /// Of such a database: the authority of its certificate in PEM, for backups. An empty file removes it
+        /// For an external database: a PEM file with its certificate authority, used for backups. An empty file removes
+        /// the authority
         #[arg(long, value_name = "FILE")]
         backup_ca_file: Option<PathBuf>,
     },
-    /// Move it to a new major version, and keep the old data. It is closed while it is copied
+    /// Upgrade a database to a new major version, and keep the old data. The database is unavailable during the copy
     #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Upgrade(UpgradeArgs),
-    /// Run psql in its pod, and exit with that code
+    /// Run psql in the database's pod, and exit with psql's exit code
     Psql(ClientArgs),
-    /// List its newest backups
+    /// List a database's newest backups
     Backups {
-        /// Its name
+        /// The database's name
         name: String,
     },
-    /// Back it up now, and wait until the backup is proved
+    /// Back up a database now, and wait until the backup is verified
     Backup {
-        /// Its name
+        /// The database's name
         name: String,
         #[command(flatten)]
         wait: WaitArgs,
     },
-    /// Make a new database of a backup
+    /// Create a new database from a backup
     #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Restore(RestoreArgs),
     /// Load a dump, in one transaction
     Import(ImportArgs),
-    /// Write a dump of it to a file
+    /// Write a dump of a database to a file
     Export(ExportArgs),
     #[command(flatten)]
     Shared(SharedVerb),
@@ -80,28 +81,29 @@ pub(in crate::cli) enum PostgresVerb {
 pub(in crate::cli) struct Settings {
     #[command(flatten)]
     server: ServerArgs,
-    /// Its disk [default: 5Gi]
+    /// The size of the disk [default: 5Gi]
     #[arg(long, value_name = "SIZE")]
     storage: Option<String>,
-    /// Its servers. More than one needs CloudNativePG
+    /// The number of servers. More than one requires CloudNativePG
     #[arg(long, value_name = "N")]
     instances: Option<i32>,
-    /// An extension that needs a superuser, such as vector; may be repeated. A new one restarts the server
+    /// An extension that needs a superuser, such as vector; may be repeated. Adding one restarts the server
     #[arg(long, value_name = "NAME")]
     extension: Vec<String>,
-    /// When it is backed up, in UTC [default: "0 2 * * *"]
+    /// The backup schedule, as a cron expression in UTC [default: "0 2 * * *"]
     #[arg(long, value_name = "CRON")]
     schedule: Option<String>,
     /// How long backups are kept, in h, d or w [default: 14d]
     #[arg(long, value_name = "AGE")]
     retention: Option<String>,
-    /// What a dump may take of a node's disk, and its proof again [default: twice its disk, and at least 20Gi]
+    /// How much of a node's disk a dump can use, and its verification as well [default: twice the database's disk, and
+    /// at least 20Gi]
     #[arg(long, value_name = "SIZE")]
     backup_disk_space: Option<String>,
-    /// What its deletion does [default: FinalBackup if one can be taken, else Retain]
+    /// What happens to the data when the database is deleted [default: FinalBackup if one can be taken, else Retain]
     #[arg(long, value_name = "POLICY", value_parser = ["FinalBackup", "Retain", "Delete"])]
     deletion_policy: Option<String>,
-    /// Use a database that runs elsewhere, and read its URL from standard input
+    /// Use an externally hosted database, and read its URL from standard input
     #[arg(long, conflicts_with_all = ["size", "storage", "instances"])]
     url_stdin: bool,
     #[command(flatten)]
@@ -112,29 +114,29 @@ pub(in crate::cli) struct Settings {
 pub(in crate::cli) struct RestoreArgs {
     /// The database that was backed up. It may have been deleted since
     name: String,
-    /// The name of the new one
+    /// The name of the new database
     #[arg(long = "as", value_name = "NEW")]
     new: String,
-    /// Return to this time, such as 2026-03-01T14:30:00Z or "10 minutes ago". Without a backup of the log, take the
-    /// newest proved dump that is not later
+    /// Restore to this time, such as 2026-03-01T14:30:00Z or "10 minutes ago". Without point-in-time recovery, use the
+    /// newest verified dump up to that time
     #[arg(long, value_name = "TIME", conflicts_with = "backup")]
     to: Option<String>,
-    /// Take this one [default: the newest proved one]
+    /// The backup to restore [default: the newest verified backup]
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
-    /// Leave out what cannot be restored, and name it. The default is then the newest backup, proved or not
+    /// Skip and list whatever cannot be restored. The default is then the newest backup, verified or not
     #[arg(long)]
     skip_errors: bool,
-    /// The new one's major version [default: the old one's]
+    /// The new database's major version [default: same as the original]
     #[arg(long, value_name = "N")]
     version: Option<String>,
-    /// Its disk [default: as the old one's]
+    /// The size of the new database's disk [default: same as the original]
     #[arg(long, value_name = "SIZE")]
     storage: Option<String>,
-    /// An extension that it gets beside those of the old one; may be repeated
+    /// An extension to add to those of the original database; may be repeated
     #[arg(long, value_name = "NAME")]
     extension: Vec<String>,
-    /// Then move the app to it, in one release. The old database stays
+    /// Then switch the app to the new database, in one release. The original database is kept
     #[arg(long, conflicts_with = "no_wait")]
     switch: bool,
     #[command(flatten)]
@@ -209,7 +211,7 @@ async fn extensions(cli: &Cli, settings: &Settings, removed: &[String]) -> Outco
     let mut all = cli.open().await?.addon(Postgres, name).await?.spec_as::<PostgresSpec>().extensions;
     if let Some(unknown) = removed.iter().find(|one| !all.contains(one)) {
         let hint = format!("see `bko-install app pg info {name}`");
-        return Err(usage(format!("Postgres {name} does not ask for the extension {unknown:?}")).hint(hint));
+        return Err(usage(format!("the extension {unknown:?} is not in the settings of Postgres {name}")).hint(hint));
     }
     all.retain(|one| !removed.contains(one));
     Ok(Some(with_extensions(all, &settings.extension)).filter(|all| !all.is_empty()).into())
@@ -229,8 +231,9 @@ async fn info(cli: &Cli, name: &str) -> Outcome {
 fn text_of(path: Option<PathBuf>) -> Outcome<Option<String>> {
     let Some(path) = path else { return Ok(None) };
     // The argument is not repeated, since it may be the URL itself.
-    let text = file::text_at(&path)
-        .map_err(|error| usage(format!("cannot read the file with the URL or the authority for backups: {error}")))?;
+    let text = file::text_at(&path).map_err(|error| {
+        usage(format!("cannot read the file with the URL or the certificate authority for backups: {error}"))
+    })?;
     Ok(Some(text.trim().into()))
 }
 

@@ -11,43 +11,43 @@ use crate::ops::Outcome;
 
 #[derive(Subcommand)]
 pub(in crate::cli) enum RedisVerb {
-    /// Make a key-value store, and wait until it is ready
+    /// Create a Redis add-on, and wait until it is ready
     #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Create {
         #[command(flatten)]
         settings: Settings,
-        /// Its server [default: valkey]
+        /// The server to run [default: valkey]
         #[arg(long, value_parser = ["valkey", "redis"])]
         engine: Option<String>,
-        /// Its major version [default: the installation's]
+        /// The server's major version [default: the installation's]
         #[arg(long, value_name = "N")]
         version: Option<String>,
-        /// Keep its keys on a disk, and evict none. Without this it is a cache
+        /// Store keys on a disk, and never evict them. Without this flag, the add-on is a cache
         #[arg(long)]
         persistent: bool,
     },
-    /// Change its size, its version or its backups, or let its disk grow
+    /// Change a Redis add-on's size, version or backups, or enlarge its disk
     #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Update {
         #[command(flatten)]
         settings: Settings,
-        /// Its major version. An older one may not read what a newer one has stored
+        /// The server's major version. An older version may be unable to read data stored by a newer one
         #[arg(long, value_name = "N")]
         version: Option<String>,
     },
-    /// Run valkey-cli or redis-cli in its pod, and exit with that code
+    /// Run valkey-cli or redis-cli in the add-on's pod, and exit with the client's exit code
     Cli(ClientArgs),
     #[command(flatten)]
     Data(DataVerb),
-    /// Make a new one of a backup
+    /// Create a new Redis add-on from a backup
     #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Restore {
         #[command(flatten)]
         args: RestoreArgs,
-        /// The new one's server [default: as the old one's, or valkey if that was deleted]
+        /// The server to run [default: same as the original, or valkey if that was deleted]
         #[arg(long, value_parser = ["valkey", "redis"])]
         engine: Option<String>,
-        /// Its major version [default: as the old one's, or the installation's]
+        /// The server's major version [default: same as the original, or the installation's]
         #[arg(long, value_name = "N")]
         version: Option<String>,
     },
@@ -59,7 +59,7 @@ pub(in crate::cli) enum RedisVerb {
 pub(in crate::cli) struct Settings {
     #[command(flatten)]
     server: ServerArgs,
-    /// The disk of a persistent one [default: 1Gi]
+    /// The size of the disk of a persistent Redis [default: 1Gi]
     #[arg(long, value_name = "SIZE")]
     storage: Option<String>,
     #[command(flatten)]

@@ -43,7 +43,7 @@ pub(in crate::cli) fn origin(addon: &Resource) -> Option<String> {
 fn restorable(addon: &Resource) -> Option<String> {
     let spans: Vec<Restorable> = json::from_value(addon.status.get(listing::RESTORABLE)?).ok()?;
     let said = |Restorable { span, ongoing }: &Restorable| {
-        format!("from {} to {}{}", span.from, span.to, if *ongoing { " and on" } else { "" })
+        format!("from {} to {}{}", span.from, span.to, if *ongoing { " and continuing" } else { "" })
     };
     (!spans.is_empty()).then(|| Vec::from_iter(spans.iter().map(said)).join(", and after a gap "))
 }
@@ -66,7 +66,7 @@ pub(super) fn one(addon: &Resource) -> String {
     let settings = Vec::from_iter(addon.spec.iter().map(|(key, value)| format!("{key}: {}", text(value))));
     let variables = match addon.attached {
         true => addon.variables.join(", "),
-        false => format!("none, until `bko-install app attach {}`", addon.name),
+        false => format!("none; run `bko-install app attach {}`", addon.name),
     };
     let proved = last_good_backup.map_or("none".into(), |time| format!("{:.0}", time.0));
     fields([
@@ -108,8 +108,8 @@ pub(super) fn deleted(addon: &Resource, with_data: bool, is_gone: bool) -> Strin
         Some(Provider::External) => format!("{done} {kind} {name}. The database itself is untouched."),
         _ if with_data || is_cache => format!("{done} {kind} {name}, with its data."),
         _ => format!(
-            "{done} {kind} {name}. Its data is kept, and `bko-install app {verb} create {name}` with the same settings \
-             finds it again."
+            "{done} {kind} {name}. Its data is kept; to get it back, run `bko-install app {verb} create {name}` \
+                 with the same settings."
         ),
     }
 }

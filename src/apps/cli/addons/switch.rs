@@ -18,7 +18,7 @@ pub(super) async fn restore(cli: &Cli, app: &Backend, old: &str, restore: Restor
     let (start, name) = (instant(), restore.name.clone());
     refuse_what_cannot_move(app, old, &name).await?;
     app.restore(old, restore).await?;
-    let rest = format!("once {name} is ready, `bko-install app attach {name} --replace {old}` moves it");
+    let rest = format!("once {name} is ready, `bko-install app attach {name} --replace {old}` switches the app to it");
     cli.say(&format!("The app stays on {old} while {name} is restored. If this command is stopped: {rest}"));
     let stays = |failure: Failure| {
         let hint = failure.hint.as_ref().map(|hint| format!("{hint}; ")).unwrap_or_default();
@@ -32,7 +32,7 @@ pub(super) async fn restore(cli: &Cli, app: &Backend, old: &str, restore: Restor
 }
 
 /// What becomes of the add-on that the app leaves.
-pub(super) const KEPT: &str = "which runs on and keeps its data";
+pub(super) const KEPT: &str = "which keeps running and keeps its data";
 
 /// A restore may take hours, so what would stop the move is found out before it.
 async fn refuse_what_cannot_move(app: &Backend, old: &str, new: &str) -> Outcome {

@@ -12,21 +12,21 @@ use crate::ops::{Outcome, refused, usage};
 
 #[derive(Args)]
 pub(in crate::cli) struct UpgradeArgs {
-    /// Its name [default: the project's only database]
+    /// The database's name [default: the project's only database]
     name: Option<String>,
     /// The major version to run
     #[arg(long, value_name = "N", required_unless_present_any = ["delete_kept", "cancel"])]
     version: Option<u32>,
-    /// Return to the kept data of that version, which lacks all later writes
+    /// Revert to the data that was kept from that version. It does not contain any later writes
     #[arg(long)]
     revert: bool,
-    /// Delete the data that the last upgrade or revert has kept
+    /// Delete the data that the last upgrade or revert kept
     #[arg(long, conflicts_with_all = ["version", "revert", "cancel"])]
     delete_kept: bool,
-    /// End an upgrade that is under way, and reopen the database
+    /// Cancel an upgrade that is in progress, and reopen the database
     #[arg(long, conflicts_with_all = ["version", "revert"])]
     cancel: bool,
-    /// Its name again, to confirm --revert or --delete-kept
+    /// Repeat the database's name to confirm --revert or --delete-kept
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
     #[command(flatten)]
@@ -43,8 +43,9 @@ pub(super) async fn run(cli: &Cli, args: UpgradeArgs) -> Outcome {
     if delete_kept {
         terminal::confirm("deleting data", &format!("the kept data of Postgres {name}"), &name, confirm.as_deref())?;
     } else if revert && confirm.as_ref() != Some(&name) {
-        let why = format!("the kept data of Postgres {name} lacks all writes since the version last changed");
-        return Err(refused(why).hint(format!("to return to it, pass --confirm {name}")));
+        let why =
+            format!("the kept data of Postgres {name} does not contain any writes made since the last version change");
+        return Err(refused(why).hint(format!("to revert to that data anyway, pass --confirm {name}")));
     }
     let wanted = DatabaseUpgrade { version: version.map(|major| major.to_string()), revert, delete_kept, cancel };
     let asked: UpgradeRequest = app.call("upgradeDatabase", &[Postgres.name(), &name])?.json(&wanted).send().await?;
@@ -68,6 +69,6 @@ async fn only_database(app: &Backend) -> Outcome<String> {
     match &all[..] {
         [only] => Ok(only.name.clone()),
         _ => Err(usage(format!("{} has {} databases", app.name(), all.len()))
-            .hint("name one that `bko-install app pg list` shows")),
+            .hint("specify one of the databases that `bko-install app pg list` shows")),
     }
 }

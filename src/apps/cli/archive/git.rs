@@ -87,12 +87,12 @@ pub(in crate::cli) struct Commit {
 impl Commit {
     pub(in crate::cli) fn of(folder: &Path) -> Outcome<Self> {
         let none = |why: io::Error| {
-            usage(format!("nothing of {} is committed: {why}", folder.display()))
-                .hint("commit it, or deploy the files as they are with --working-tree")
+            usage(format!("nothing in {} is committed: {why}", folder.display()))
+                .hint("commit your files, or deploy them uncommitted with --working-tree")
         };
         let hash = answer(folder, &["rev-parse", "--verify", "HEAD"]).map_err(none)?;
         if answer(folder, &["ls-tree", &hash]).map_err(none)?.is_empty() {
-            return Err(none(io::Error::other("the last commit has no file in it")));
+            return Err(none(io::Error::other("the last commit has no files in this folder")));
         }
         let args = ["log", "-1", "--no-show-signature", "--encoding=UTF-8", "--format=%an%x00%s", &hash, "--"];
         let printed = answer(folder, &args).unwrap_or_default();

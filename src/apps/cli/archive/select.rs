@@ -64,7 +64,8 @@ pub(in crate::cli) fn select(tree: &mut Tree, spec: &AppSpec, builder: Option<&s
 }
 
 fn not_checked_out(submodules: &[PathBuf]) -> String {
-    let mend = "run `git submodule update --init --recursive`, or name in .dockerignore what no build needs";
+    let mend =
+        "run `git submodule update --init --recursive`, or list them in .dockerignore if the build does not need them";
     format!("submodules are not checked out: {}; {mend}", super::some(submodules))
 }
 
@@ -105,7 +106,10 @@ fn can_be_built(
     if let Some((folder, _)) = tree.resolve(app).filter(|(folder, _)| !folder.as_os_str().is_empty())
         && !matches!(tree.entries.get(&folder), Some(Entry::Folder))
     {
-        return refuse("InvalidSource", format!("\"{}\" is no folder of the source; is it committed?", app.display()));
+        return refuse(
+            "InvalidSource",
+            format!("\"{}\" is not a folder in the source; is it committed?", app.display()),
+        );
     }
     let (strategy, named) = (settings.strategy.unwrap_or_default(), settings.dockerfile.as_deref());
     let name = file.display();
@@ -114,13 +118,13 @@ fn can_be_built(
         Strategy::Frontend => Ok(()),
         Strategy::Auto | Strategy::Dockerfile if tree.is_file(file) => Ok(()),
         Strategy::Auto | Strategy::Dockerfile if named.is_some() || strategy == Strategy::Dockerfile => {
-            nothing(format!("the source has no file \"{name}\"; commit it, or name another in build.dockerfile"))
+            nothing(format!("the source has no file \"{name}\"; commit it, or set build.dockerfile to another file"))
         }
         _ if tree.files() == 0 => nothing("the source has no files".into()),
         _ if has_builder => Ok(()),
         _ => nothing(format!(
-            "{}the installation has no builder of buildpacks. Commit a Dockerfile, or add \
-             `build: {{builder: heroku/builder:24}}` to shpyrd.yaml; build.builder also takes a frontend by its digest",
+            "{}the installation has no buildpacks builder. Commit a Dockerfile, or add `build: {{builder: \
+                 heroku/builder:24}}` to shpyrd.yaml; build.builder also accepts a frontend pinned by digest",
             if strategy == Strategy::Auto { "the source has no Dockerfile, and " } else { "" }
         )),
     }

@@ -173,7 +173,11 @@ fn dockerignore_leaves_out_all_but_what_the_build_itself_reads() {
 fn what_cannot_be_built_is_told_before_the_upload() {
     let root = folder(&[("main.py", "")]);
     for (spec, builder, want) in [
-        (json!({}), Some(""), "NothingToBuild: the source has no Dockerfile, and the installation has no builder"),
+        (
+            json!({}),
+            Some(""),
+            "NothingToBuild: the source has no Dockerfile, and the installation has no buildpacks builder",
+        ),
         (json!({"build": {"dockerfile": "Typo"}}), Some("b"), "NothingToBuild: the source has no file \"Typo\""),
         (json!({"build": {"strategy": "dockerfile"}}), None, "NothingToBuild: the source has no file \"Dockerfile\""),
         (json!({"source": {"subPath": "web"}}), Some("b"), "InvalidSource: \"web\" is not a folder"),

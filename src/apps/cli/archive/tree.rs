@@ -44,7 +44,7 @@ impl Tree {
     /// The content of the small file that a path leads to, if there is one.
     pub(super) fn bytes(&self, path: &Path) -> Option<io::Result<Vec<u8>>> {
         let Some((path, _)) = self.resolve(path) else {
-            return Some(Err(io::Error::other("it leads out of the source, or in a circle")));
+            return Some(Err(io::Error::other("the link points outside the source, or forms a loop")));
         };
         self.is_file(&path).then(|| self.read(&path, &mut |_, content| file::bytes(content)))
     }

@@ -93,13 +93,13 @@ async fn read(global: &Global) -> Outcome<(LiveCertificate, Option<Issuer>)> {
     if text.is_none() {
         // The empty Secret is installed in every routing mode.
         let maps = Api::<ConfigMap>::namespaced(client, edge::NAMESPACE);
-        if ask("look for the edge", maps.get_opt(edge::NAME)).await?.is_none() {
-            return Err(failed("this cluster has no edge, and so no authority").hint(
-                "choose another cluster with --context, or give an installation of apps the edge: \
-                 `bko-install cluster init --set apps.routing.mode=edge`",
+        if ask("look for the edge proxy", maps.get_opt(edge::NAME)).await?.is_none() {
+            return Err(failed("this cluster has no edge proxy, so it has no certificate authority").hint(
+                "choose another cluster with --context, or enable the app platform's edge proxy: `bko-install \
+                     cluster init --set apps.routing.mode=edge`",
             ));
         }
-        report::message(global, "waiting for the controller to make the authority");
+        report::message(global, "waiting for the controller to create the certificate authority");
     }
     let start = instant();
     while text.is_none() && start.elapsed() < TIMEOUT {
@@ -107,11 +107,14 @@ async fn read(global: &Global) -> Outcome<(LiveCertificate, Option<Issuer>)> {
         text = look().await?;
     }
     let Some(text) = text else {
-        let error = not_ready(format!("the authority is not made yet: {place} has no \"{CERTIFICATE}\""));
-        let hint = "the controller makes it when it starts; `bko-install cluster status` shows whether it runs";
+        let error =
+            not_ready(format!("the certificate authority has not been created yet: {place} has no \"{CERTIFICATE}\""));
+        let hint = "the controller creates it at startup; `bko-install cluster status` shows whether the controller is \
+             running";
         return Err(error.hint(hint));
     };
-    let hint = "put your authority's certificate there in PEM, or remove both keys to have a new authority made";
+    let hint =
+        "put your authority's certificate there in PEM format, or remove both keys to have a new authority created";
     let authority = LiveCertificate::read_authority(&SecretData::from_iter([(CERTIFICATE, text)]));
     Ok((authority.map_err(|why| failed(format!("{place}: {why}")).hint(hint))?, issuer))
 }

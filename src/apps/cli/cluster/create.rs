@@ -24,7 +24,7 @@ const TRAFFIC_POLICY: &str = "edge.service.externalTrafficPolicy";
 pub(crate) struct CreateArgs {
     #[command(flatten)]
     cluster: NameArgs,
-    /// Nodes beside the control plane, at most 16 [default: 0]
+    /// The number of worker nodes, at most 16 [default: 0]
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(..=16))]
     workers: Option<u8>,
     /// Port of 127.0.0.1 for HTTP [default: 80]
@@ -33,13 +33,13 @@ pub(crate) struct CreateArgs {
     /// Port of 127.0.0.1 for HTTPS [default: 443]
     #[arg(long, value_name = "PORT", value_parser = value_parser!(u16).range(1..))]
     https_port: Option<u16>,
-    /// Apps are NAME.DOMAIN, which must resolve to 127.0.0.1 [default: apps.localhost]
+    /// Apps are served at NAME.DOMAIN, which must resolve to 127.0.0.1 [default: apps.localhost]
     #[arg(long, value_name = "DOMAIN", value_parser = domain)]
     domain: Option<String>,
-    /// Image of the nodes, which decides the version of Kubernetes [default: kind's]
+    /// The node image, which determines the Kubernetes version [default: kind's]
     #[arg(long, value_name = "REF")]
     node_image: Option<String>,
-    /// Make the cluster, and install nothing
+    /// Create the cluster without installing anything
     #[arg(long)]
     no_init: bool,
     #[command(flatten, next_help_heading = "Options of init")]
@@ -52,7 +52,7 @@ fn local(profile: Arg) -> Arg {
 
 fn domain(text: &str) -> Result<String, &'static str> {
     let is_domain = dns::is_name(text) && !dns::is_address(text);
-    is_domain.then(|| text.to_owned()).ok_or("want a domain in lower case, such as apps.localhost")
+    is_domain.then(|| text.to_owned()).ok_or("expected a domain in lower case, such as apps.localhost")
 }
 
 pub(super) fn run(mut args: CreateArgs, global: &Global) -> Outcome {
@@ -61,7 +61,7 @@ pub(super) fn run(mut args: CreateArgs, global: &Global) -> Outcome {
     report::failed(args.init.run.output.output, &provided);
     let (kind, layout) = provided?;
     if args.no_init {
-        report::message(global, "Nothing is installed by this run. Run the same command without --no-init to install.");
+        report::message(global, "Nothing was installed. To install, run the same command without --no-init.");
         return Ok(());
     }
     args.init.bundle.set.push(format!("{HTTPS_PORT}={}", layout.https_port));
@@ -107,13 +107,14 @@ impl CreateArgs {
 
 fn check(layout: Layout, values: &Values) -> Outcome {
     if [layout.http_port, DEFAULT.http_port].contains(&layout.https_port) {
-        let error = usage(format!("port {} is that of HTTP, so HTTPS cannot have it", layout.https_port));
+        let error =
+            usage(format!("port {} is already used for HTTP, so it cannot be used for HTTPS", layout.https_port));
         return Err(error.hint("pass two ports, such as `--http-port 8080 --https-port 8443`"));
     }
     if layout.workers > 0 && values.get(TRAFFIC_POLICY).is_some_and(|policy| policy == "Local") {
         let error =
             usage(format!("value \"{TRAFFIC_POLICY}\" is Local, so no request would reach the edge on a worker"));
-        return Err(error.hint("set it to Cluster, or leave --workers out"));
+        return Err(error.hint("set it to Cluster, or omit --workers"));
     }
     Ok(())
 }
@@ -127,17 +128,21 @@ fn existing(args: &CreateArgs, kind: &Kind) -> Outcome<Layout> {
     })?;
     let (name, found) = (&kind.name, Layout::of(&nodes.items));
     let why = match found {
-        None => "was not made by this command, so the ports may not lead to the edge, nor its nodes trust the registry"
+        None => "was not created by this command, so the ports may not reach the edge proxy, and its nodes may not \
+             trust the registry"
             .into(),
         Some(found) if found != args.over(found) => {
             let Layout { workers, http_port, https_port } = found;
-            format!("stays as it was made, with --workers {workers} --http-port {http_port} --https-port {https_port}")
+            format!(
+                "keeps the settings that it was created with: --workers {workers} --http-port {http_port} \
+                 --https-port {https_port}"
+            )
         }
-        Some(_) if args.node_image.is_some() => "keeps its nodes, whatever --node-image names".into(),
+        Some(_) if args.node_image.is_some() => "keeps its existing nodes, so --node-image is ignored".into(),
         Some(found) => return Ok(found),
     };
     let message =
-        format!("cluster \"{name}\" {why}; to make it anew, run `bko-install cluster delete --name {name}` first");
+        format!("cluster \"{name}\" {why}; to recreate it, run `bko-install cluster delete --name {name}` first");
     report::reporter(&kind.global, args.init.run.output.output)(Event::Warning { message });
     Ok(found.unwrap_or(args.over(DEFAULT)))
 }

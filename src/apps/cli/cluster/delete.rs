@@ -14,7 +14,7 @@ const CONTENT: &str = "with its apps, config vars, volumes, images and caches";
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
     cluster: NameArgs,
-    /// The cluster's name again, instead of being asked for it
+    /// Confirm by repeating the cluster's name, instead of at a prompt
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
     #[command(flatten)]
@@ -37,13 +37,14 @@ fn delete(args: &DeleteArgs, global: &Global) -> Outcome {
         kind.delete()?;
     } else {
         let others = if all.is_empty() { String::new() } else { format!("; kind has {}", all.join(", ")) };
-        report::message(global, &format!("there is no cluster \"{name}\"{others}"));
+        report::message(global, &format!("cluster \"{name}\" does not exist{others}"));
     }
     match args.output.output {
         Output::Json => report::print_json(&json!({"name": name, "deleted": exists})),
         Output::Text if global.quiet || !exists => Ok(()),
         Output::Text => report::print(&format!(
-            "deleted cluster {name}, {CONTENT}\nIf you have trusted its authority, remove that: a new cluster has another."
+            "deleted cluster {name}, {CONTENT}\nIf you trusted its certificate authority, remove that from your \
+                 trust store: a new cluster gets a new one."
         )),
     }
 }

@@ -26,7 +26,7 @@ fn name(text: &str) -> Result<String, String> {
     if dns::is_name(text) && text.len() <= LONGEST_NAME {
         return Ok(text.to_owned());
     }
-    Err(format!("want at most {LONGEST_NAME} of a-z and 0-9, with - or . between them"))
+    Err(format!("expected at most {LONGEST_NAME} characters from a-z and 0-9, with - or . between them"))
 }
 
 /// One cluster of kind, which may not exist.
@@ -40,8 +40,8 @@ impl Kind {
     pub(super) fn new(NameArgs { name }: &NameArgs, global: &Global) -> Outcome<Self> {
         let context = format!("kind-{name}");
         if let Some(other) = global.context.as_ref().filter(|given| **given != context) {
-            let error = usage(format!("context \"{other}\" is not that of cluster \"{name}\""));
-            return Err(error.hint("leave --context out, and choose the cluster with --name"));
+            let error = usage(format!("context \"{other}\" does not belong to cluster \"{name}\""));
+            return Err(error.hint("omit --context, and choose the cluster with --name"));
         }
         Ok(Self { name: name.clone(), global: Global { context: Some(context), ..global.clone() } })
     }
@@ -65,8 +65,8 @@ impl Kind {
         let (name, mut command) = (&self.name, self.command(["export", "kubeconfig"]));
         run(&format!("reach cluster \"{name}\""), &mut command, "", |_| {}).map(drop).map_err(|failure| {
             failure.hint(format!(
-                "if it is stopped, start the containers that `kind get nodes --name {name}` lists; if it was never \
-                 finished, remove it with `bko-install cluster delete --name {name}`"
+                "if the cluster is stopped, start the containers that `kind get nodes --name {name}` lists; if \
+                     its creation never finished, remove it with `bko-install cluster delete --name {name}`"
             ))
         })
     }
@@ -121,26 +121,27 @@ const FAULTS: [(&[&str], &str, &str); 5] = [
     (
         &["\"docker\": executable file not found", "\"podman\": executable file not found"],
         "no container engine is installed",
-        "install Docker or Podman, in whose containers kind runs its nodes",
+        "install Docker or Podman, which kind needs to run its nodes",
     ),
     (
         &["permission denied while trying to connect"],
-        "this user may not use Docker",
+        "this user does not have permission to use Docker",
         "join the group `docker` and log in again, or use rootless Docker or Podman",
     ),
     (
         &["cannot connect to the docker", "failed to connect to the docker", "cannot connect to podman"],
-        "the container engine does not run",
+        "the container engine is not running",
         "start Docker or Podman's machine, and run the same command again",
     ),
     (
         &["port is already allocated", "address already in use"],
         "a port of this machine is in use",
-        "end what listens there, or choose others, such as `--http-port 8080 --https-port 8443`",
+        "stop the program that listens on that port, or choose other ports, such as `--http-port 8080 \
+             --https-port 8443`",
     ),
     (
         &["cannot expose privileged port", "bind: permission denied", "failed to bind port"],
-        "a rootless container engine may not listen on a port below 1024",
+        "a rootless container engine cannot listen on a port below 1024",
         "pass `--http-port 8080 --https-port 8443`, or allow it with \
          `sudo sysctl net.ipv4.ip_unprivileged_port_start=80`",
     ),

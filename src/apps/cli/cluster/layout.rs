@@ -55,7 +55,9 @@ impl Layout {
 fn node_port(values: &Values, scheme: &str) -> Outcome<u64> {
     let name = format!("edge.service.nodePorts.{scheme}");
     values.get(&name).and_then(Value::as_u64).filter(|port| *port > 0).ok_or_else(|| {
-        usage(format!("value \"{name}\" names no port, so none of this machine can lead to the edge"))
-            .hint("use the profile `local`, or a file that extends it")
+        usage(format!(
+            "value \"{name}\" does not set a port, so no port of this machine can be mapped to the edge proxy"
+        ))
+        .hint("use the profile `local`, or a file that extends it")
     })
 }

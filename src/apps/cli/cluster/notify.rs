@@ -35,11 +35,11 @@ pub(crate) enum Verb {
         "cluster notify add uptime --heartbeat  # Asks for the URL of an outside monitor",
     ])]
     Add(Box<AddArgs>),
-    /// List the receivers, the heartbeats, and the faults that have not ended
+    /// List the receivers, the heartbeats, and the unresolved problems
     List(ListArgs),
-    /// Have the cluster send a test message
+    /// Send a test message from the cluster
     Test(TestArgs),
-    /// Remove a receiver, with the messages that wait for it
+    /// Remove a receiver and its queued messages
     Remove(RemoveArgs),
 }
 
@@ -48,35 +48,35 @@ pub(crate) enum Verb {
 pub(crate) struct AddArgs {
     /// A name for the receiver
     name: String,
-    /// Refused, since a URL is read from standard input
+    /// Not accepted, because the URL is read from standard input
     // The parser's own refusal would quote it.
     #[arg(hide = true)]
     url: Option<String>,
     /// Post each message as JSON to a URL
     #[arg(long, group = "form")]
     webhook: bool,
-    /// Post each message as an incoming webhook of Slack takes it
+    /// Post each message to a Slack incoming webhook
     #[arg(long, group = "form")]
     slack: bool,
-    /// Send no messages, but call a URL every minute while the platform and its backups work
+    /// Instead of sending messages, call a URL every minute while the platform and its backups are healthy
     #[arg(long, group = "form", conflicts_with_all = ["from", "smtp", "user"])]
     heartbeat: bool,
-    /// Mail each message to these addresses
+    /// Email each message to these addresses
     #[arg(long, group = "form", value_name = "ADDRESS", value_delimiter = ',', requires_all = ["from", "smtp"])]
     mail: Vec<String>,
-    /// The sender of the mails
+    /// The sender address of the emails
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["webhook", "slack"])]
     from: Option<String>,
     /// The mail server: smtp://HOST[:587] with STARTTLS, smtps://HOST[:465] with TLS, or smtp+plain://HOST[:25]
     #[arg(long, value_name = "URL", conflicts_with_all = ["webhook", "slack"])]
     smtp: Option<String>,
-    /// The account at the mail server
+    /// The username for the mail server
     #[arg(long, value_name = "NAME", conflicts_with_all = ["webhook", "slack"])]
     user: Option<String>,
-    /// Authorities in PEM that are believed of the receiver beside the public ones
+    /// A PEM file with certificate authorities to trust for the receiver, in addition to the public ones
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
-    /// Send no test message
+    /// Do not send a test message
     #[arg(long)]
     no_test: bool,
     #[command(flatten)]
@@ -145,8 +145,9 @@ impl Cluster {
         let client = connect::connect(global).await?;
         let secrets = Api::<Secret>::namespaced(client.clone(), NAMESPACE);
         let secret = ask("read the receivers", secrets.get_opt(NAME)).await?;
-        let hint = "they come with apps: run `bko-install cluster init`, or choose another cluster with --context";
-        let secret = secret.ok_or_else(|| failed("this cluster has no notifications").hint(hint))?;
+        let hint = "notifications are part of the app platform: run `bko-install cluster init`, or choose another cluster \
+             with --context";
+        let secret = secret.ok_or_else(|| failed("notifications are not installed in this cluster").hint(hint))?;
         Ok(Self { client, receivers: secret.into() })
     }
 
@@ -154,11 +155,11 @@ impl Cluster {
     fn named(&self, name: Option<&str>) -> Outcome<Vec<String>> {
         let all = self.receivers.names();
         match name {
-            _ if all.is_empty() => Err(failed("no receiver is set").hint(health::ADD)),
+            _ if all.is_empty() => Err(failed("no receiver is configured").hint(health::ADD)),
             None => Ok(all),
             Some(name) if all.iter().any(|known| known == name) => Ok(vec![name.to_owned()]),
             Some(name) => {
-                Err(failed(format!("there is no receiver {name:?}")).hint(format!("name {}", all.join(" or "))))
+                Err(failed(format!("receiver {name:?} does not exist")).hint(format!("name {}", all.join(" or "))))
             }
         }
     }
@@ -171,19 +172,19 @@ impl Cluster {
 
     async fn ledger(&self) -> Outcome<Ledger> {
         let maps = Api::<ConfigMap>::namespaced(self.client.clone(), NAMESPACE);
-        Ok(Stored::from(ask("read what was told", maps.get(NAME)).await?).ledger)
+        Ok(Stored::from(ask("read the notification history", maps.get(NAME)).await?).ledger)
     }
 }
 
 #[expect(clippy::disallowed_methods, reason = "shell: reads the file that the user names")]
 async fn add(args: &AddArgs, global: &Global) -> Done {
     if args.url.is_some() {
-        return Err(usage("only the receiver's name is an argument: a URL or a password goes on standard input")
-            .hint("leave it out to be asked for it, or pipe it in"));
+        return Err(usage("the only argument is the receiver's name: pass a URL or a password on standard input")
+            .hint("omit it to get a prompt, or pipe it in"));
     }
     let name = &args.name;
     // A URL that was typed in its place must not be quoted.
-    let rule = "want at most 40 small letters, digits and inner hyphens, a letter first";
+    let rule = "expected at most 40 lowercase letters, digits and inner hyphens, starting with a letter";
     names::check(name).map_err(|_| usage(format!("the receiver's name is not valid: {rule}")))?;
     let read = |file: &PathBuf| {
         let text = bko_runtime::file::read(file).and_then(bko_base::text::of_file);
@@ -249,16 +250,16 @@ async fn test(cluster: &Cluster, names: &[String]) -> Done {
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     cluster.patch(annotated(Value::Null)).await?;
-    let hint = "`bko-install cluster status` shows whether it runs";
+    let hint = "`bko-install cluster status` shows whether the controller is running";
     let answers = answers.ok_or_else(|| not_ready("the controller has not sent the test message").hint(hint))?;
     let failure = |(name, answer): (&String, bko_apps_notify::Tested)| Some(format!("{name}: {}", answer.error?));
     let failures = Vec::from_iter(names.iter().zip(answers).filter_map(failure));
     if !failures.is_empty() {
-        let hint =
-            "the same name with `bko-install cluster notify add` replaces a receiver; its messages wait meanwhile";
-        return Err(failed(format!("the test message has not reached {}", failures.join("; "))).hint(hint));
+        let hint = "to replace a receiver, run `bko-install cluster notify add` with the same name; its messages are \
+                 queued until then";
+        return Err(failed(format!("the test message was not delivered to {}", failures.join("; "))).hint(hint));
     }
-    Ok((format!("the test message has reached {}", names.join(", ")), json!({"tested": names})))
+    Ok((format!("the test message was delivered to {}", names.join(", ")), json!({"tested": names})))
 }
 
 async fn list(cluster: &Cluster) -> Done {
@@ -284,7 +285,7 @@ async fn list(cluster: &Cluster) -> Done {
         })
     };
     let mut text = if receivers.is_empty() {
-        format!("no receiver is set: {}", health::ADD)
+        format!("no receiver is configured: {}", health::ADD)
     } else {
         table::plain(["NAME", "FORM", "TO", "WAITING", "DELIVERED", "ERROR"], receivers.iter().map(row))
     };

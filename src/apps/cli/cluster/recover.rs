@@ -21,9 +21,9 @@ use crate::ops::{Outcome, ask};
 
 #[derive(Subcommand)]
 pub(crate) enum Verb {
-    /// Start an app that a restore has held, with the data that is attached to it now
+    /// Start an app that is on hold after a restore, with the data that is attached to it now
     Start(StartArgs),
-    /// Copy a project's backups whose key no archive has, so that the project can restore them
+    /// Import a project's backups whose key is not in any cluster backup, so that the project can restore them
     Import(ImportArgs),
 }
 
@@ -41,10 +41,10 @@ pub(crate) struct ImportArgs {
     /// The app, which must exist
     #[arg(value_parser = dns_label)]
     app: String,
-    /// File with the private key of age; - is standard input
+    /// The file with the age private key, or - for standard input
     #[arg(long, short, value_name = "FILE")]
     identity: PathBuf,
-    /// Which earlier project of this name, if the backup location has several
+    /// Which earlier project with this name to use, if the backup location has several
     #[arg(long, value_name = "TAG")]
     tag: Option<String>,
     #[command(flatten)]
@@ -66,8 +66,8 @@ async fn start(args: &StartArgs, global: &Global) -> Outcome {
     let name = &args.app;
     let apps = Api::<App>::namespaced(connect::connect(global).await?, &project::namespace(name));
     let app = ask("read the App", apps.get_opt(name)).await?;
-    let app =
-        app.ok_or_else(|| failed(format!("there is no app {name:?}")).hint("`bko-install app list` names them"))?;
+    let app = app
+        .ok_or_else(|| failed(format!("there is no app {name:?}")).hint("list the apps with `bko-install app list`"))?;
     let was_held = app.annotations().contains_key(annotation::UNKNOWN_DATA);
     if was_held {
         let release = app.status.and_then(|status| status.latest_release).map(|number| number.to_string());
@@ -78,7 +78,7 @@ async fn start(args: &StartArgs, global: &Global) -> Outcome {
         Output::Text if was_held => {
             report::print(&format!("{name} starts once its data is ready; see `bko-install app info --app {name}`"))
         }
-        Output::Text => report::print(&format!("{name} is not held")),
+        Output::Text => report::print(&format!("{name} is not on hold")),
     }
 }
 
@@ -106,7 +106,7 @@ async fn import(args: &ImportArgs, global: &Global) -> Outcome {
             (_, Output::Text) => report::print(&format!("imported the {from}; restore it with `{command}`"))?,
         }
     }
-    let hint = "the same command goes on from here";
+    let hint = "run the same command again to continue";
     if failures.is_empty() { Ok(()) } else { Err(failed(failures.join("\n")).hint(hint)) }
 }
 
@@ -124,12 +124,13 @@ async fn choose(importer: &Importer, ImportArgs { app, tag, .. }: &ImportArgs) -
     }
     if all.is_empty() {
         return Err(failed(format!("{} has no backups of {app:?} under another key", importer.root)).hint(
-            "the project restores its own with `bko-install app pg restore`, or that of volumes, bucket or redis",
+            "restore the project's own backups with `bko-install app pg restore`, or with `restore` of volumes, \
+                 bucket or redis",
         ));
     }
     if tag.as_ref().map_or(tags.len() > 1, |tag| !tags.contains_key(tag)) {
         let known = Vec::from_iter(tags.iter().map(|(tag, until)| format!("{tag} (last backup {until:.0})")));
-        return Err(usage(format!("--tag must name an earlier project {app:?}"))
+        return Err(usage(format!("--tag must identify an earlier project named {app:?}"))
             .hint(format!("choose from {}", known.join(", "))));
     }
     all.retain(|data| tag.as_ref().is_none_or(|tag| *tag == data.tag));

@@ -21,13 +21,13 @@ impl Context {
         let Some(named) = &file.context else { return Ok(None) };
         let wrong = |why: &str| usage(format!("{}: build.context: \"{named}\" {why}", file.place));
         let (app, folder) = (app.canonicalize()?, app.join(named).canonicalize());
-        let folder = folder.map_err(|_| wrong("is no folder"))?;
+        let folder = folder.map_err(|_| wrong("is not a folder"))?;
         let way = app.strip_prefix(&folder).ok().filter(|_| Path::new(named).is_relative()).ok_or_else(|| {
-            wrong("is not above the app's folder").hint("write a path such as ../..; for a folder inside, use subPath")
+            wrong("is not a parent of the app's folder").hint("use a path such as ../..; for a subfolder, use subPath")
         })?;
         // A file that came with a clone must not upload what lies around the clone.
         if let Some(why) = too_wide(&app, &folder, std::env::home_dir().as_deref()).filter(|_| folder != app) {
-            return Err(wrong(why).hint("it is seen from the folder that is deployed"));
+            return Err(wrong(why).hint("the path is relative to the folder that is deployed"));
         }
         let (prefix, app_path) = (archive::prefix(&folder).filter(|way| !way.is_empty()), way.to_string_lossy());
         Ok((!app_path.is_empty()).then(|| Self { app_path: app_path.into_owned(), prefix, folder: folder.clone() }))
@@ -64,7 +64,9 @@ mod tests {
         assert_eq!(of("../../"), Ok(Some(Context { folder: top.clone(), app_path: "apps/web".into(), prefix: None })));
         let apps = Context { folder: top.join("apps"), app_path: "web".into(), prefix: Some("apps".into()) };
         assert_eq!((of(".."), of(".")), (Ok(Some(apps)), Ok(None)));
-        for (context, want) in [("../../..", "outside"), ("src", "not above"), ("/", "not above"), ("x", "no folder")] {
+        for (context, want) in
+            [("../../..", "outside"), ("src", "not a parent"), ("/", "not a parent"), ("x", "not a folder")]
+        {
             assert!(of(context).unwrap_err().contains(want), "{context}");
         }
     }

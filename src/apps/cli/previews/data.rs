@@ -13,26 +13,26 @@ use crate::ops::{Outcome, usage};
 
 #[derive(Subcommand)]
 pub(super) enum DataVerb {
-    /// List whose previews may
+    /// List the apps whose previews can use this app's data
     List,
-    /// Let the previews of an app begin with a scrubbed copy of a database, or replace the SQL that scrubs it
+    /// Let an app's previews start with a scrubbed copy of a database, or replace the SQL that scrubs it
     Allow {
         /// The app whose pull requests get the previews
         #[arg(value_name = "PARENT")]
         parent: String,
-        /// The SQL that removes what no preview may see
+        /// The SQL that removes the data that previews must not see
         #[arg(long, value_name = "FILE")]
         scrub: PathBuf,
         /// The database to copy [default: the only one]
         #[arg(long, value_name = "NAME")]
         database: Option<String>,
-        /// The database of the previews that gets the copy [default: the one of the same name, or the only one]
+        /// The previews' database that gets the copy [default: the one with the same name, or the only one]
         #[arg(long, value_name = "NAME")]
         into: Option<String>,
     },
-    /// Give the previews of an app no further copy. Those that they have stay
+    /// Stop copying data to an app's new previews. Existing previews keep their copies
     Revoke {
-        /// That app
+        /// The app whose previews lose access
         #[arg(value_name = "PARENT")]
         parent: String,
     },
@@ -45,12 +45,16 @@ pub(super) async fn run(cli: &Cli, app: &Backend, verb: DataVerb) -> Outcome {
         DataVerb::Allow { parent, scrub, database, into } => {
             let text = file::text_at(&scrub);
             let scrub = text.map_err(|error| usage(format!("cannot read {}: {error}", scrub.display())))?;
-            let next =
-                format!("New previews get it after `bko-install app previews on --data-from {name} -a {parent}`.");
+            let next = format!(
+                "New previews get the data after you run `bko-install app previews on --data-from {name} -a \
+                     {parent}`."
+            );
             (app.call("allowPreviewData", &[&parent])?.json(&NewDataConsent { database, into, scrub }), Some(next))
         }
         DataVerb::Revoke { parent } => {
-            let next = format!("Previews keep their copies. `bko-install app previews off -a {parent}` removes them.");
+            let next = format!(
+                "Existing previews keep their copies. Remove them with `bko-install app previews off -a {parent}`."
+            );
             (app.call("revokePreviewData", &[&parent])?, Some(next))
         }
     };
@@ -60,7 +64,7 @@ pub(super) async fn run(cli: &Cli, app: &Backend, verb: DataVerb) -> Outcome {
         [one.app.clone(), one.database.clone(), one.into.clone(), hash, cell(one.by.as_ref()), age(one.at.as_ref())]
     };
     let mut lines = vec![if all.consents.is_empty() {
-        format!("No preview may begin with the data of {name}.")
+        format!("No previews are allowed to use the data of {name}.")
     } else {
         table::plain(["PREVIEWS OF", "DATABASE", "INTO", "SCRUB", "BY", "AGE"], all.consents.iter().map(row))
     }];

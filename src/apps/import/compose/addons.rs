@@ -17,8 +17,8 @@ const SERVERS: [(AddonKind, &str, &str); 3] = [
 ];
 /// A server's image also runs these.
 const CLIENTS: [&str; 6] = ["psql", "pg_dump", "redis-cli", "valkey-cli", "sentinel", "mc "];
-const SETTINGS: &str = "an add-on takes no settings of the server; see whether the app depends on these";
-const OWN: &str = "an add-on has its own address, login, disk and check";
+const SETTINGS: &str = "an add-on does not accept server settings; check whether the app depends on these";
+const OWN: &str = "an add-on has its own address, login, disk and health check";
 const DEFAULT_POSTGRES: u8 = 17;
 
 /// Its kind, and whether the image has more than the add-on.
@@ -74,13 +74,13 @@ pub(super) fn settings(server: &Service<'_>, name: &str) {
     let image = if server.is_built() { keys.get("build") } else { keys.get("image") };
     let Some((kind, has_more)) = of_program(program) else { return };
     if has_more || ["vector", "gis"].iter().any(|extension| tag.contains(extension)) {
-        image.leave("an add-on lacks the extensions of this image; if the app needs them, use a hosted server");
+        image.leave("an add-on does not have the extensions of this image; if the app needs them, use a hosted server");
     }
     if kind == AddonKind::ObjectBucket {
         keys.get("command").needless(OWN);
         keys.get("entrypoint").needless(OWN);
         return server.node.remark(
-            "it is one bucket, whose name a client puts into the path; the installation needs apps.buckets.enabled",
+            "this becomes one bucket, which clients address by path; the installation needs apps.buckets.enabled",
         );
     }
     keys.get("command").leave(SETTINGS);
@@ -88,7 +88,9 @@ pub(super) fn settings(server: &Service<'_>, name: &str) {
     for mount in keys.get("volumes").items() {
         let written = mount.peek().to_string();
         if written.contains("initdb") {
-            mount.leave(&format!("no script runs in a new database; give its SQL to `bko-install app pg psql {name}`"));
+            mount.leave(&format!(
+                "init scripts do not run in a new database; run the SQL with `bko-install app pg psql {name}`"
+            ));
         } else if written.contains(".conf") {
             mount.leave(SETTINGS);
         }

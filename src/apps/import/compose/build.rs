@@ -27,9 +27,9 @@ pub(super) fn read(services: &[&Service<'_>], folder: &Folder<'_>, dotenv: &Dote
             build.get(key).needless("the platform keeps the cache, and names the image");
         }
         build.get("dockerfile_inline").leave("write it into a Dockerfile");
-        build.get("secrets").leave("set each as a config var, and name it in `build.secrets`");
+        build.get("secrets").leave("set each secret as a config var, and list it in `build.secrets`");
         build.get("ssh").leave("a build has no SSH agent; use a token in `build.secrets`");
-        build.get("platforms").leave("name them in `build.arch`, if they are not those of the nodes");
+        build.get("platforms").leave("list them in `build.arch`, if they differ from the nodes' architecture");
     }
 }
 
@@ -42,9 +42,9 @@ fn paths(build: &Merged<'_>, folder: &Folder<'_>, dotenv: &Dotenv, plan: &mut Pl
         let advice = if is_remote {
             "`bko-install app deploy --git URL` builds a repository"
         } else {
-            "it lies outside of this folder; run `app init --from` in it, or name it in `build.context`"
+            "this is outside the current folder; run `app init --from` there, or set it as `build.context`"
         };
-        dockerfile.leave("name it in `build.dockerfile`, as a path in the context");
+        dockerfile.leave("set it as `build.dockerfile`, as a path in the context");
         return if context.exists() { context.leave(advice) } else { build.leave(advice) };
     };
     if let Some(from) = build.nodes().last().filter(|_| built != ".") {
@@ -55,7 +55,7 @@ fn paths(build: &Merged<'_>, folder: &Folder<'_>, dotenv: &Dotenv, plan: &mut Pl
     let path = folder.path(&format!("{written}/{file}")).filter(|_| !file.starts_with('/'));
     match path.as_deref().and_then(|path| folder::relative(&built, path)) {
         Some(inside) => plan.set(&from, &["build", "dockerfile"], inside),
-        None => from.leave("the Dockerfile lies outside of the folder that is built; move it there"),
+        None => from.leave("the Dockerfile is outside the folder that is built; move it into that folder"),
     }
 }
 
@@ -63,7 +63,7 @@ fn arguments(build: &Merged<'_>, dotenv: &Dotenv, plan: &mut Plan) {
     for (name, from, written) in build.get("args").pairs() {
         let value = written.map(|written| dotenv.expand(&written)).or_else(|| dotenv.get(&name).map(Text::literal));
         if value.as_ref().is_some_and(|value| value.is_from_file && !value.has_secret) {
-            from.remark("its value comes from .env, so look at `build.env` before you commit");
+            from.remark("the value comes from .env, so review `build.env` before you commit");
         }
         match value.filter(|value| !value.has_secret).and_then(|value| value.plain()) {
             Some(value) => plan.build_variable(&from, &name, &value),

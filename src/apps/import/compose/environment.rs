@@ -54,7 +54,7 @@ impl<'a> Environment<'a> {
                     // What is no name may be a value.
                     let shown = if validate::variable(&name).is_ok() { name.as_str() } else { "it" };
                     let advice =
-                        format!("{shown} has the value of your shell; set it with `bko-install app config set`");
+                        format!("{shown} takes its value from your shell; set it with `bko-install app config set`");
                     all.left.push((from, advice));
                 }
             }
@@ -70,12 +70,12 @@ impl<'a> Environment<'a> {
             return self.left.push((from, format!("the file is not in this folder; {by_hand}")));
         };
         if from.get("format").exists() {
-            return self.left.push((from, format!("only the usual format is read; {by_hand}")));
+            return self.left.push((from, format!("only the default format is supported; {by_hand}")));
         }
         match dotenv.file(&path, &text) {
             Ok((variables, warnings)) => {
                 self.remarks.extend(warnings.into_iter().map(|text| (from.clone(), text)));
-                from.get("required").needless("the file is there");
+                from.get("required").needless("the file exists");
                 for (name, value) in variables {
                     self.entries.insert(name, Entry { from: from.clone(), value });
                 }

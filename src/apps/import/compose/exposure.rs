@@ -84,7 +84,9 @@ pub(super) fn write(web: &Service<'_>, port: Option<u16>, all: &[Service<'_>], d
         _ if own == Reach::Published => return,
         (None, None) if web.is_isolated => "all its networks are internal".into(),
         _ if own == Reach::Local => "its port is published only on a loopback or private address".into(),
-        (None, Some(proxy)) => format!("it publishes no HTTP port, and it is not known whom {} admits", proxy.name),
+        (None, Some(proxy)) => {
+            format!("it publishes no HTTP port, and it is unknown which visitors {} admits", proxy.name)
+        }
         (None, None) => "it publishes no HTTP port".to_owned(),
     };
     plan.keep_private(&web.node, &why);

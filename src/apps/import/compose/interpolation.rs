@@ -57,7 +57,7 @@ fn parse(place: &str, text: &str) -> Result<(BTreeMap<String, String>, Vec<Strin
     }
     let warnings = warnings.iter().map(ToString::to_string);
     let is_moot =
-        |one: &str| [PORT_COPY, " PORT is left out", " has a $ that stays"].iter().any(|part| one.contains(part));
+        |one: &str| [PORT_COPY, " PORT is skipped", " contains a $ that is kept"].iter().any(|part| one.contains(part));
     Ok((variables, warnings.filter(|one| !is_moot(one)).collect()))
 }
 
@@ -84,7 +84,7 @@ impl Dotenv {
                 let known = variables.into_iter().filter_map(|(name, value)| {
                     if value.has_gap {
                         about.remark(&format!(
-                            "{name} of .env needs a variable that is not set there, and counts as unset"
+                            "{name} in .env needs a variable that is not set there, and is treated as unset"
                         ));
                     }
                     Some((name, value.plain()?))
@@ -92,7 +92,7 @@ impl Dotenv {
                 Self(known.collect())
             }
             Err(fault) => {
-                about.remark(&format!("no variable of .env is put in: {fault}"));
+                about.remark(&format!("no variables from .env are substituted: {fault}"));
                 Self::default()
             }
         }
@@ -137,9 +137,11 @@ impl Dotenv {
     pub(super) fn plain(&self, from: &Node<'_>, written: &str) -> Option<String> {
         let text = self.expand(written);
         if text.has_secret {
-            from.leave("a secret goes into it; put that into a config var, and write this with its name");
+            from.leave("this value contains a secret; store the secret in a config var, and refer to it by name");
         } else if text.has_gap {
-            from.leave("it has a variable without a default that .env does not set; set it there, or write it out");
+            from.leave(
+                "this uses a variable that has no default and is not set in .env; set it there, or write out the value",
+            );
         }
         text.plain().filter(|_| !text.has_secret)
     }

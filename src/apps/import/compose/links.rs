@@ -209,15 +209,16 @@ impl Links<'_, '_> {
         let (from, server) = (&entry.from, self.servers[at].1);
         if database != self.databases[at] {
             from.leave(&format!(
-                "{name} names a second database of {}, and an add-on has one; set it to that of another add-on, or \
-                 take it out of `config`",
+                "{name} refers to a second database in {}, but an add-on has only one; set it to another \
+                     add-on's database, or remove it from `config`",
                 server.name
             ));
             return Some(Source::Required(Some("A database other than the app's own.".into())));
         }
         if !database.contains("${") && own_value(server, "NAME") != Some(database.as_str()) {
             from.remark(&format!(
-                "{name} names another database than the service makes, and gets the add-on's only one"
+                "{name} refers to a database that the service does not create, and is set to the add-on's only \
+                     database"
             ));
         }
         None
@@ -247,7 +248,8 @@ impl Links<'_, '_> {
         if let Some((at, field)) = self.companion(name, value) {
             if field == "BUCKET" && self.buckets.iter().any(|(other, bucket)| *other == at && bucket != value) {
                 from.remark(
-                    "these name different buckets, and get the add-on's only one; to keep their files apart, bind more",
+                    "these refer to different buckets, but all get the add-on's only bucket; to keep their \
+                         files apart, attach more buckets",
                 );
             }
             return Some(Source::field(at, field));
@@ -259,11 +261,11 @@ impl Links<'_, '_> {
             return Some(Source::Required(Some(format!("The address of what replaces the service {other}."))));
         }
         if value.starts_with("/run/secrets/") {
-            from.leave(&format!("{name} names the file of a secret; let the app read a config var instead"));
+            from.leave(&format!("{name} refers to a secret file; change the app to read a config var instead"));
             return None;
         }
         if hosts.iter().any(|host| LOCAL.contains(host)) {
-            from.remark(&format!("{name} names your own machine; change it"));
+            from.remark(&format!("{name} points at your own machine; change it"));
         } else if let Some(other) = self.all.iter().find(|other| other.is_tool() && other.answers_to(&[value]))
             && !is_choice(name)
         {
@@ -271,7 +273,8 @@ impl Links<'_, '_> {
         }
         let plain = entry.value.plain().filter(|_| !entry.value.has_secret);
         if plain.is_none() {
-            let why = if entry.value.has_secret { "holds a secret" } else { "needs a variable that .env does not set" };
+            let why =
+                if entry.value.has_secret { "contains a secret" } else { "needs a variable that .env does not set" };
             from.leave(&format!("{name} {why}; set it with `bko-install app config set`"));
         }
         Some(plain.map_or(Source::Required(None), Source::Text))

@@ -17,7 +17,7 @@ const USUAL: [u16; 6] = [80, 8080, 3000, 8000, 5000, 4000];
 const DOUBTFUL: [u16; 6] = [1234, 2345, 5005, 5678, 8443, 9443];
 /// Words in the names of variables, such as `SSH_LISTEN_PORT`, that give a port to another protocol.
 const OTHER_PROTOCOLS: [&str; 9] = ["SSH", "SFTP", "FTP", "SMTP", "IMAP", "POP3", "DNS", "LDAP", "MQTT"];
-const ONE_PORT: &str = "a process has one port, and the edge serves only HTTP";
+const ONE_PORT: &str = "a process has one port, and the edge proxy serves only HTTP";
 
 /// An item of `ports` or `expose`.
 struct Listed<'a> {
@@ -154,7 +154,7 @@ pub(super) fn of_web(service: &Service<'_>, command: &[String], dotenv: &Dotenv)
     let routed = service.route.and_then(|route| route.port);
     let port = routed.or_else(|| best.filter(|one| !is_outranked(one))?.port).or(hint);
     if let (None, Some(port)) = (routed, port) {
-        let fix = "if it serves no plain HTTP there, change the `port` of web";
+        let fix = "if it does not serve plain HTTP there, change the `port` of web";
         match hint {
             Some(other) if other != port => {
                 service.node.remark(&format!("requests go to port {port}, although it also uses {other}; {fix}"));
@@ -182,13 +182,13 @@ fn name_others(all: &[Listed<'_>], chosen: Option<u16>) {
         match port {
             Some(_) if *port == chosen => {
                 for key in ["published", "mode", "name", "app_protocol"] {
-                    from.get(key).needless("the edge serves the ports 80 and 443");
+                    from.get(key).needless("the edge proxy serves ports 80 and 443");
                 }
                 from.take();
             }
             Some(port) => from.leave(&format!("port {port} is not served; {ONE_PORT}")),
             None if *may_be_http => {
-                from.leave("it has a variable that .env does not set; write the process's `port` yourself");
+                from.leave("this uses a variable that .env does not set; set the process's `port` yourself");
             }
             None => from.leave(ONE_PORT),
         }

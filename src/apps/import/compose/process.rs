@@ -13,31 +13,31 @@ use super::service::Service;
 use super::user::{self, Carried};
 use super::{build, exposure, hosts, ports, probe, volumes};
 
-pub(super) const SECRETS: &str = "no secret is mounted as a file; let the app read a config var";
+pub(super) const SECRETS: &str = "secrets are not mounted as files; change the app to read a config var";
 pub(super) const CONFIGS: &str = "copy the file into the image";
 const SECOND: Duration = Duration::from_secs(1);
 
 const NEEDLESS: [(&str, &str); 7] = [
-    ("restart", "a process that ends is started again"),
+    ("restart", "a process that exits is always restarted"),
     ("container_name hostname", "the platform names its instances"),
-    ("depends_on links", "add-ons are ready, and the release command has ended, before a process starts"),
+    ("depends_on links", "add-ons are ready, and the release command has finished, before a process starts"),
     ("networks", "each app has a network of its own"),
-    ("logging", "`bko-install app logs` shows its output, and a drain keeps it"),
-    ("stdin_open tty develop pull_policy", "it is for Docker on your machine"),
-    ("profiles", "the service is chosen"),
+    ("logging", "`bko-install app logs` shows the output, and a drain can send it elsewhere"),
+    ("stdin_open tty develop pull_policy", "this applies only to Docker on your machine"),
+    ("profiles", "the service is already selected"),
 ];
 const LEFT: [(&str, &str); 12] = [
     ("group_add", "add the user to the group in the Dockerfile"),
-    ("working_dir", "name the folder in the Dockerfile, as WORKDIR"),
-    ("stop_signal", "name the signal in the Dockerfile, as STOPSIGNAL"),
-    ("init", "let the image's ENTRYPOINT be an init, such as tini"),
-    ("platform", "name it in `build.arch`, if it is not that of the nodes"),
-    ("labels", "no label has an effect; write hosts under `domains`, and jobs as processes with a `schedule`"),
+    ("working_dir", "set the folder in the Dockerfile, with WORKDIR"),
+    ("stop_signal", "set the signal in the Dockerfile, with STOPSIGNAL"),
+    ("init", "use an init such as tini as the image's ENTRYPOINT"),
+    ("platform", "set it in `build.arch`, if it differs from the nodes' architecture"),
+    ("labels", "labels have no effect; list hosts under `domains`, and jobs as processes with a `schedule`"),
     ("secrets", SECRETS),
     ("configs", CONFIGS),
-    ("tmpfs shm_size read_only", "a process has a writable file system, which goes with its instance"),
+    ("tmpfs shm_size read_only", "a process has a writable file system, which is deleted with its instance"),
     ("extra_hosts dns dns_search network_mode", "a process has the cluster's network and DNS"),
-    ("volumes_from", "processes share files through a bucket, or a volume that is made with --shared"),
+    ("volumes_from", "processes share files through a bucket, or a volume created with --shared"),
     (
         "privileged cap_add cap_drop devices gpus ipc pid runtime security_opt sysctls ulimits",
         "the platform decides what a process may do on its node",
@@ -76,7 +76,9 @@ pub(super) fn read<'s, 'a>(
         has_release |= process == RELEASE;
         let command = command(service, &process, all, dotenv, plan);
         if command.is_none() && process != WEB {
-            service.keys.leave("it has no command that is carried over, and only web runs the image's own");
+            service.keys.leave(
+                "this service has no command that can be imported, and only web runs the image's default command",
+            );
             continue;
         }
         if [WEB, RELEASE].contains(&process.as_str()) && process != service.name {
@@ -121,14 +123,15 @@ fn process_type(
     let advice = match jobs::role(service, all, dotenv) {
         Role::Lasting => {
             if jobs::is_named_migration(service) {
-                let remark = "it seems to keep running; if it is a migration that ends, call its process `release`";
+                let remark =
+                    "this service seems to keep running; if it is a migration that exits, name its process `release`";
                 service.node.remark(remark);
             }
             return Some(words::other_type(plan, &service.node, &service.name));
         }
         Role::Release if !has_release => return Some(RELEASE.to_owned()),
-        _ if jobs::is_off(service, dotenv) => "it is switched off; to run it once, give it to `bko-install app run`",
-        _ => "it runs once; add it to the release command, or give it to `bko-install app run`",
+        _ if jobs::is_off(service, dotenv) => "this service is disabled; to run it once, use `bko-install app run`",
+        _ => "this service runs once; add it to the release command, or run it with `bko-install app run`",
     };
     service.keys.leave(advice);
     None
@@ -165,7 +168,9 @@ fn command(
     let carry_over = if entrypoint.is_some() { words::entrypoint } else { words::command };
     let is_set = carry_over(plan, from, process, &words);
     for other in reached(&words, all) {
-        from.remark(&format!("it names the host {other}, which is not there; use a variable, or drop the wait"));
+        from.remark(&format!(
+            "this refers to the host {other}, which does not exist here; use a variable, or remove the wait"
+        ));
     }
     is_set.then_some(words)
 }
@@ -185,7 +190,10 @@ fn listen(service: &Service<'_>, command: &[String], dotenv: &Dotenv, plan: &mut
     let web_port = ports::of_web(service, command, dotenv);
     plan.assume(&["processes", WEB], web_port.map_or_else(|| json!({}), |port| json!({"port": port})));
     if web_port.is_none() {
-        service.node.remark("it names no port for HTTP, so it must listen on the image's or on PORT; if it does not listen, set `healthCheck.disabled`");
+        service.node.remark(
+            "this service declares no HTTP port, so it must listen on the image's port or on PORT; if it does not \
+             listen, set `healthCheck.disabled`",
+        );
     }
     web_port
 }
@@ -211,12 +219,13 @@ fn health(check: &Merged<'_>, process: &str, port: Option<u16>, all: &[Service<'
         let path = words.as_deref().zip(port).and_then(|(words, port)| probe::path(words, port));
         match words.as_deref().filter(|words| words::is_public(test, words)) {
             Some(_) if !hosts.is_empty() => test.leave(&format!(
-                "it names the host {hosts}, which is not there, and would always fail; write `healthCheck` with localhost"
+                "this check refers to the host {hosts}, which does not exist here, and would always fail; write \
+                     `healthCheck` with localhost"
             )),
             Some(_) if path.is_some() => plan.set(test, &at("path"), path),
             Some([form, line @ ..]) if form == "CMD-SHELL" => plan.set(test, &at("command"), line.join(" ")),
             Some([form, words @ ..]) if form == "CMD" => plan.set(test, &at("command"), words::literal(words)),
-            Some(_) => test.leave("want a list that begins with CMD, CMD-SHELL or NONE"),
+            Some(_) => test.leave("expected a list that begins with CMD, CMD-SHELL or NONE"),
             None => {}
         }
     }
@@ -227,7 +236,7 @@ fn health(check: &Merged<'_>, process: &str, port: Option<u16>, all: &[Service<'
     }
     // `gracePeriod` would end a process that starts more slowly, which Docker does not.
     for key in ["start_period", "start_interval"] {
-        check.get(key).needless("a process may take all of `rollout.deadline` to start");
+        check.get(key).needless("a process can take up to `rollout.deadline` to start");
     }
     check.get("retries").needless("an instance that keeps failing its check is restarted");
 }
@@ -239,18 +248,18 @@ fn resources(keys: &Merged<'_>, process: &str, dotenv: &Dotenv, plan: &mut Plan)
     for (from, count) in [deploy.get("replicas"), keys.get("scale")].iter().filter_map(|key| dotenv.read(key)) {
         match count.parse::<u32>() {
             Ok(count) => plan.set(&from, &at("replicas"), count),
-            Err(_) => from.leave("want a number"),
+            Err(_) => from.leave("expected a number"),
         }
     }
     for (from, size) in [limits.get("memory"), keys.get("mem_limit")].iter().filter_map(|key| dotenv.read(key)) {
         match amounts::size(&size, 1) {
             Some(size) => plan.set(&from, &at("memory"), size),
-            None => from.leave("want a size, such as 512m"),
+            None => from.leave("expected a size, such as 512m"),
         }
     }
     for (from, cpus) in [limits.get("cpus"), keys.get("cpus")].iter().filter_map(|key| dotenv.read(key)) {
         plan.set(&from, &at("cpu"), cpus);
-        from.remark("that much is also reserved");
+        from.remark("the same amount is also reserved");
     }
     if let Some((from, time)) = dotenv.read(&keys.get("stop_grace_period")) {
         amounts::set_time(plan, &from, &at("stopTimeout"), Some(time), SECOND);
@@ -259,7 +268,7 @@ fn resources(keys: &Merged<'_>, process: &str, dotenv: &Dotenv, plan: &mut Plan)
         key.leave("a process reserves its limits, unless it has `resources.requests`");
     }
     for key in ["restart_policy", "update_config", "rollback_config", "placement", "labels"] {
-        deploy.get(key).needless("the platform places, restarts and replaces instances");
+        deploy.get(key).needless("the platform schedules, restarts and replaces instances");
     }
     deploy.get("mode").leave("a process has a number of instances; set its `replicas`");
 }

@@ -9,11 +9,13 @@ use super::merged::Merged;
 use super::routes::{self, Route};
 use super::{addons, exposure, hosts};
 
-pub(super) const FLATTEN: &str = "`docker compose config --no-interpolate` prints one whole file, which --from reads";
+pub(super) const FLATTEN: &str =
+    "`docker compose config --no-interpolate` prints one merged file, which --from can read";
 /// Services that extend each other.
 const LONGEST_CHAIN: usize = 16;
 
-const PROXY: &str = "the edge does routing and TLS; if this also serves files, let the app serve them";
+const PROXY: &str =
+    "the platform's edge proxy handles routing and TLS; if this service also serves files, serve them from the app";
 /// The last parts of the names of images that are not the app, and what replaces them.
 const TOOLS: [(&str, &str); 9] = [
     (
@@ -23,20 +25,24 @@ const TOOLS: [(&str, &str); 9] = [
     ),
     (
         "mysql mysql-server mariadb mongo mongodb clickhouse clickhouse-server cassandra couchdb neo4j influxdb cockroach",
-        "there is no add-on of this database; use a hosted one, or move to PostgreSQL",
+        "there is no add-on for this database; use a hosted one, or move to PostgreSQL",
     ),
     (
         "rabbitmq kafka cp-kafka zookeeper cp-zookeeper nats memcached elasticsearch opensearch meilisearch typesense solr \
          redpanda",
-        "there is no add-on of this server; use a hosted one, or run its image as another app that allows this one",
+        "there is no add-on for this server; use a hosted one, or run its image as another app that allows \
+             connections from this one",
     ),
-    ("mailhog mailpit maildev mailcatcher smtp4dev", "it catches mail in development; set up a mail provider"),
+    (
+        "mailhog mailpit maildev mailcatcher smtp4dev",
+        "this service catches email in development; set up an email provider",
+    ),
     (
         "adminer pgadmin4 pgweb phpmyadmin mongo-express redis-commander redisinsight kibana",
-        "`bko-install app tunnel` serves an add-on to a client on your machine",
+        "`bko-install app tunnel` connects a client on your machine to an add-on",
     ),
-    ("mc", "a deploy makes the bucket"),
-    ("pgbouncer", "there is no pooler; let the app use the add-on's address"),
+    ("mc", "a deploy creates the bucket"),
+    ("pgbouncer", "there is no pooler; connect the app directly to the add-on's address"),
     ("postgres-backup-local watchtower autoheal", "the platform dumps databases, and deploys and restarts apps"),
     ("ofelia", "write each job as a process with a `schedule`"),
 ];
@@ -114,12 +120,12 @@ fn extended<'a>(keys: &Merged<'a>, defined: &[(String, Merged<'a>)]) -> Merged<'
         let Some(name) = extends.get_or_short("service").last().and_then(|name| name.text()) else { return whole };
         let base = defined.iter().find(|(other, _)| *other == name && !extends.get("file").exists());
         let Some((_, base)) = base else {
-            extends.leave(&format!("only services of this file are extended; {FLATTEN}"));
+            extends.leave(&format!("only services in this file can be extended; {FLATTEN}"));
             return whole;
         };
         (whole, current) = (whole.extending(base), base);
     }
-    keys.get("extends").leave("the services extend each other in a circle");
+    keys.get("extends").leave("the services extend each other in a loop");
     keys.clone()
 }
 
@@ -230,8 +236,10 @@ impl<'a> Service<'a> {
             _ if self.origin.is_none() => "it has neither `build` nor `image`".into(),
             Some(advice) if self.is_built() => format!("{advice}; if it is an app of its own, {app}"),
             Some(advice) => advice.into(),
-            None if self.is_tool() => "it is a client of a server; give its work to `bko-install app run`".into(),
-            None => format!("it has another image, so it is another app; {app}"),
+            None if self.is_tool() => {
+                "this service is a client tool; run its command with `bko-install app run`".into()
+            }
+            None => format!("this service has a different image, so it is a separate app; {app}"),
         }
     }
 }

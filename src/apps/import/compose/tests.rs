@@ -62,7 +62,7 @@ fn a_login_follows_its_host_and_a_driver_stays() {
     assert_eq!(file["config"], want);
     has(
         &notes,
-        &["DB_DATABASE names another database", "change the app to read REDIS_PASSWORD", "COPY: it seems to hold"],
+        &["DB_DATABASE refers to a database", "change the app to read REDIS_PASSWORD", "COPY: this seems to contain"],
     );
 }
 
@@ -137,7 +137,7 @@ services:
         (&file["config"]["LOST"]["required"], &file["config"]["OPEN"]["required"]),
         (&json!(true), &json!(true))
     );
-    has(&format!("{notes}{file}"), &["LOST of .env needs a variable", "environment.FEED: "]);
+    has(&format!("{notes}{file}"), &["LOST in .env needs a variable", "environment.FEED: "]);
 }
 
 #[test]
@@ -169,12 +169,12 @@ services:
     has(
         &notes,
         &[
-            "proxy: the edge does routing",
+            "proxy: the platform's edge proxy handles routing",
             "rename the first shpyrd.yaml, and run `bko-install app init --service front`",
-            "jobs.command: it seems to hold a secret",
-            "mail.environment.ROLE: another process has another ROLE",
-            "prepare.command: it names the host db",
-            "db.build: an add-on lacks the extensions",
+            "jobs.command: this seems to contain a secret",
+            "mail.environment.ROLE: another process has a different ROLE",
+            "prepare.command: this refers to the host db",
+            "db.build: an add-on does not have the extensions",
             "change the app to read DATABASE_URL",
         ],
     );
@@ -186,7 +186,7 @@ services:
 fn a_file_of_servers_alone_gives_add_ons() {
     let (file, _) = import(&[("compose.yml", "services: {db: {image: postgres}, ui: {image: adminer}}")]);
     assert_eq!((&file["bindings"], &file["processes"]), (&json!([{"kind": "Postgres", "name": "db"}]), &Value::Null));
-    has(&with(&request(), &[("compose.yml", "web: {image: x}")]).err().unwrap(), &["it has no `services`"]);
+    has(&with(&request(), &[("compose.yml", "web: {image: x}")]).err().unwrap(), &["the file has no `services`"]);
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn a_second_database_of_a_server_is_not_the_apps() {
     ] {
         let (file, notes) = beside_servers(&variables);
         assert_eq!(file["config"][second]["required"], true, "{variables}");
-        has(&notes, &[&format!("{second} names a second database of postgres")]);
+        has(&notes, &[&format!("{second} refers to a second database in postgres")]);
         assert_eq!(notes.matches("a second database").count(), 1, "{notes}");
     }
     let (file, _) = beside_servers(&json!({"DATABASE_URL": url("main"), "DIRECT_URL": url("main")}));
@@ -243,7 +243,7 @@ fn a_ports_protocol_may_be_in_capitals() {
 #[test]
 fn a_no_break_space_in_a_command_is_pointed_out() {
     let (_, notes) = import(&[("compose.yaml", "services: {web: {build: ., command: serve\u{a0}now}}")]);
-    has(&notes, &["web.command: it has a no-break space, which separates no words"]);
+    has(&notes, &["web.command: this contains a no-break space, which does not separate words"]);
 }
 
 #[test]
@@ -257,5 +257,5 @@ services:
 ";
     let (file, notes) = import(&[("compose.yaml", text)]);
     assert_eq!(file["processes"]["web"]["healthCheck"], Value::Null);
-    has(&notes, &["healthcheck.test: it names the host site", "ALLOWED_HOSTS names your own machine"]);
+    has(&notes, &["healthcheck.test: this check refers to the host site", "ALLOWED_HOSTS points at your own machine"]);
 }

@@ -29,10 +29,12 @@ pub(super) fn read(processes: &[Carried<'_, '_>], dotenv: &Dotenv, plan: &mut Pl
     for process in processes {
         match user(process.service, dotenv) {
             Some((from, true)) if refuses_root => {
-                from.leave("all processes have one user, and that of web is not root")
+                from.leave("all processes run as the same user, and web does not run as root")
             }
             Some((from, true)) => plan.root(&from, "it runs as root"),
-            Some((from, false)) if process.service.is_built() => from.leave("name the user in the Dockerfile, as USER"),
+            Some((from, false)) if process.service.is_built() => {
+                from.leave("set the user in the Dockerfile, with USER")
+            }
             Some((from, false)) => from.leave("it runs as the image's USER, or as user 1000 if the image has none"),
             None if refuses_root => {}
             None => implied_root(process, plan),
@@ -46,7 +48,9 @@ pub(super) fn read(processes: &[Carried<'_, '_>], dotenv: &Dotenv, plan: &mut Pl
         let home = mounts.iter().find_map(|(from, path)| Some((from, mounts::user_home(path)?)));
         if let Some((from, home)) = home.filter(|_| may_change_user) {
             plan.set(from, &["env", "HOME"], home);
-            from.remark(&format!("it may run as another user here, so HOME is set to {home}, where this volume lies"));
+            from.remark(&format!(
+                "the process may run as another user here, so HOME is set to {home}, where this volume is mounted"
+            ));
         }
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn read<'a>(
         if let Some((target, mount)) = parse(from, dotenv)
             && let Some(earlier) = by_target.insert(target, mount)
         {
-            earlier.from.needless("a later mount has its path");
+            earlier.from.needless("a later mount uses the same path");
         }
     }
     for (target, Mount { from, source, is_read_only }) in by_target {
@@ -53,7 +53,7 @@ pub(super) fn read<'a>(
         if DEPENDENCIES.contains(&last(&target).as_str()) {
             from.needless("the image has these files");
         } else if source.is_empty() {
-            from.leave("what a process writes there goes with its instance; to keep it, mount a volume");
+            from.leave("what a process writes there is deleted with its instance; to keep it, mount a volume");
         } else if is_read_only || (is_bind && !is_data) {
             from.leave(&unmounted(is_read_only, service.is_built()));
         } else {
@@ -73,8 +73,8 @@ fn unmounted(is_read_only: bool, is_built: bool) -> String {
     let lost = "it is not mounted, so what a process writes there is lost on a restart; to keep it, mount a volume";
     match (is_read_only, is_built) {
         (true, true) => "it is not mounted; copy its files into the image".into(),
-        (true, false) => "it is not mounted; see whether the app runs with only the files of its image".into(),
-        (false, true) => format!("{lost}; copy what it only reads into the image"),
+        (true, false) => "it is not mounted; check whether the app runs with only the files in its image".into(),
+        (false, true) => format!("{lost}; copy read-only files into the image"),
         (false, false) => lost.into(),
     }
 }
@@ -84,7 +84,7 @@ fn parse<'a>(from: Node<'a>, dotenv: &Dotenv) -> Option<(String, Mount<'a>)> {
     if from.peek().is_object() {
         let is_plain = matches!(from.get("type").text().as_deref(), None | Some("volume" | "bind"));
         if !is_plain || from.get("volume").get("subpath").exists() {
-            from.leave("only a whole volume is mounted");
+            from.leave("only a whole volume can be mounted");
             return None;
         }
         let source = if from.get("source").exists() { dotenv.text(&from.get("source"))? } else { String::new() };

@@ -19,7 +19,7 @@ fn sign_of_flycast(top: &Node<'_>, service: &Node<'_>) -> Option<&'static str> {
     if ports.iter().chain([service]).any(|section| section.peek()["force_https"] == true) {
         None
     } else if own_host.is_some_and(|host| file["env"].to_string().contains(&host)) {
-        Some("a variable names its private Flycast address")
+        Some("a variable refers to its private Flycast address")
     } else if service.key() == "http_service" {
         (service.peek()["force_https"] == false).then_some("`force_https` is off, as for a private Flycast address")
     } else {

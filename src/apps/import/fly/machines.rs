@@ -15,13 +15,14 @@ pub(super) fn read(top: &Node<'_>, groups: &[Group], plan: &mut Plan) {
     if signal.peek() == "SIGTERM" {
         signal.needless("a process gets SIGTERM");
     } else {
-        signal.leave("a process gets SIGTERM; if it needs this signal, name it as STOPSIGNAL in the Dockerfile");
+        signal.leave("a process gets SIGTERM; if it needs this signal, set it as STOPSIGNAL in the Dockerfile");
     }
     for restart in top.get("restart").items() {
         if restart.get("policy").peek() == "never" {
-            restart.leave("a process that ends is started again; give it a `schedule`, or use `bko-install app run`");
+            restart
+                .leave("a process that exits is always restarted; give it a `schedule`, or use `bko-install app run`");
         } else {
-            restart.needless("a process that ends is started again");
+            restart.needless("a process that exits is always restarted");
         }
     }
     for mount in [top.get("mounts").items(), top.get("mount").items()].concat() {
@@ -33,11 +34,11 @@ pub(super) fn read(top: &Node<'_>, groups: &[Group], plan: &mut Plan) {
 fn volume(mount: &Node<'_>, groups: &[Group], plan: &mut Plan) {
     let (source, initial) = (mount.get("source"), mount.get("initial_size"));
     let (Some(name), Some(path)) = (source.text(), mount.get("destination").text()) else {
-        return mount.leave("want a source and a destination");
+        return mount.leave("expected a source and a destination");
     };
     let size = initial.text().and_then(|text| amounts::size(&text, GIB));
     if size.is_none() {
-        initial.leave("want a size, such as 10gb");
+        initial.leave("expected a size, such as 10gb");
     }
     let users = chosen(mount, groups);
     if users.is_empty() {
@@ -52,7 +53,8 @@ fn volume(mount: &Node<'_>, groups: &[Group], plan: &mut Plan) {
         plan.root_for_volume(&mount.get("destination"), &path);
     }
     source.remark("the volume starts empty; copy its files over");
-    let (grow, copy) = ("let it grow with `bko-install app volumes resize`", "no snapshots of a volume are taken");
+    let (grow, copy) =
+        ("enlarge the volume with `bko-install app volumes resize`", "no snapshots of a volume are taken");
     mount.leave_all(&[
         ("auto_extend_size_threshold", grow),
         ("auto_extend_size_increment", grow),
@@ -71,7 +73,7 @@ fn sizes(sections: &[Node<'_>], groups: &[Group], plan: &mut Plan) {
         let users = chosen(&vm, groups).into_iter().map(|group| group.process.as_str());
         let users = Vec::from_iter(users.filter(|process| !sized.contains(process)));
         if users.is_empty() {
-            vm.needless("it is for no process that lacks a size");
+            vm.needless("every process that this applies to already has a size");
             continue;
         }
         if let Some((from, memory)) = memory(&vm) {
@@ -82,7 +84,11 @@ fn sizes(sections: &[Node<'_>], groups: &[Group], plan: &mut Plan) {
         sized.extend(users);
         processors(&vm);
         let none = "a process has no GPU";
-        vm.leave_all(&[("gpus", none), ("gpu_kind", none), ("persist_rootfs", "only a volume outlasts a restart")]);
+        vm.leave_all(&[
+            ("gpus", none),
+            ("gpu_kind", none),
+            ("persist_rootfs", "only files in a volume survive a restart"),
+        ]);
     }
 }
 
@@ -106,14 +112,14 @@ fn memory<'a>(vm: &Node<'a>) -> Option<(Node<'a>, String)> {
     let (own, old, preset) = (vm.get("memory"), vm.get("memory_mb"), vm.get("size"));
     let amount = |from: &Node<'_>| amounts::size(&from.text()?, MIB);
     if own.exists() && amount(&own) == amount(&old) {
-        old.needless("memory says it too");
+        old.needless("`memory` has the same value");
     } else if own.exists() {
-        old.leave("memory says otherwise, and that is carried over");
+        old.leave("`memory` has a different value, which is used instead");
     }
     if let Some(from) = [own, old].into_iter().find(Node::exists) {
         let size = amount(&from);
         if size.is_none() {
-            from.leave("want a size, such as 512mb");
+            from.leave("expected a size, such as 512mb");
         }
         return Some((from, size?));
     }

@@ -8,7 +8,7 @@ use super::super::{Node, Plan, amounts};
 use super::{Group, chosen, exposure};
 
 const DEFAULT_PORT: u16 = 8080;
-const ONLY_HTTP: &str = "the edge serves HTTP on the ports 80 and 443, and only to one port of web";
+const ONLY_HTTP: &str = "the edge proxy serves HTTP on ports 80 and 443, and only to one port of web";
 
 fn all<'a>(top: &Node<'a>) -> Vec<Node<'a>> {
     [top.get("http_service").items(), top.get("services").items()].concat()
@@ -38,7 +38,7 @@ fn port_of(service: &Node<'_>) -> Option<u16> {
     let port = service.get("internal_port");
     let found = port.text().and_then(|text| amounts::port(&text));
     if found.is_none() {
-        port.leave("want a port from 1 to 65535");
+        port.leave("expected a port from 1 to 65535");
     }
     found
 }
@@ -57,7 +57,7 @@ pub(super) fn read(top: &Node<'_>, main: Option<&Node<'_>>, groups: &[Group], pl
         port
     });
     if !main.is_some_and(is_http) {
-        top.get("http_service").remark("nothing is served over HTTP on the port 80 or 443, so the app gets no route");
+        top.get("http_service").remark("nothing is served over HTTP on port 80 or 443, so the app gets no route");
         plan.assume(&["exposure"], "internal");
         if port.is_none() {
             plan.assume(&["processes", WEB, "healthCheck", "disabled"], true);
@@ -105,32 +105,35 @@ fn options(service: &Node<'_>, plan: &mut Plan) {
             plan.set(&h2, &["processes", WEB, "protocol"], "h2c");
         }
         options.leave_all(&[
-            ("response", "let the app set its headers"),
-            ("idle_timeout", "the edge's time-outs are those of the installation"),
+            ("response", "set the headers in the app"),
+            ("idle_timeout", "the edge proxy's timeouts are set for the whole installation"),
             ("compress", "set `edge.compress`"),
-            ("replay_cache", "the edge replays no request; `edge.affinity` keeps a visitor on one instance"),
+            ("replay_cache", "the edge proxy does not replay requests; `edge.affinity` enables sticky sessions"),
         ]);
-        https.needless("the edge always redirects to HTTPS");
+        https.needless("the edge proxy always redirects to HTTPS");
         section.leave_all(&[("tls_options", "TLS is set up for the whole installation")]);
     }
     for port in ports {
-        port.needless_all(&[("port", "the edge serves it"), ("handlers", "the edge serves HTTP and HTTPS")]);
+        port.needless_all(&[
+            ("port", "the edge proxy serves this port"),
+            ("handlers", "the edge proxy serves HTTP and HTTPS"),
+        ]);
     }
     let stop = service.get("auto_stop_machines");
     if matches!(stop.text().as_deref(), Some("false" | "off")) {
         stop.needless("web always runs");
     } else {
-        stop.leave("web always runs; `sleep: {after: 5m}` lets it stop without requests");
+        stop.leave("web always runs; `sleep: {after: 5m}` stops it when there are no requests");
     }
     let least = service.get("min_machines_running");
     match least.number() {
         Some(count) if count > 1 => plan.set(&least, &["processes", WEB, "replicas"], count),
-        _ => least.needless("web has one instance, until `bko-install app scale`"),
+        _ => least.needless("web has one instance, until you run `bko-install app scale`"),
     }
     service.needless_all(&[
         ("protocol", "web speaks TCP"),
-        ("auto_start_machines", "a request wakes an app that sleeps"),
-        ("concurrency", "the edge does not limit the requests of an instance"),
+        ("auto_start_machines", "a request wakes a sleeping app"),
+        ("concurrency", "the edge proxy does not limit the requests per instance"),
     ]);
     service.leave_all(&[
         ("script_checks", "write it as `healthCheck.command`"),
@@ -147,7 +150,7 @@ fn health(mut checks: Vec<(Node<'_>, bool)>, plan: &mut Plan) {
         let is_other =
             differs(check, "protocol", "http") || (differs(check, "method", "get") && differs(check, "method", "head"));
         if is_other {
-            check.leave("a check here is a GET without TLS; name a path for that in `healthCheck.path`");
+            check.leave("a health check here is a GET without TLS; set a path for it in `healthCheck.path`");
         }
         !is_other
     });
@@ -155,9 +158,9 @@ fn health(mut checks: Vec<(Node<'_>, bool)>, plan: &mut Plan) {
     let Some(((check, is_http), others)) = checks.split_first() else { return };
     for (other, is_http) in others {
         if *is_http {
-            other.leave("a process has one check, and web has the first");
+            other.leave("a process has one health check, and web uses the first");
         } else {
-            other.needless("web has a check that also dials its port");
+            other.needless("web has a health check that also connects to its port");
         }
     }
     let at = |key| ["processes", WEB, "healthCheck", key];
@@ -173,7 +176,7 @@ fn health(mut checks: Vec<(Node<'_>, bool)>, plan: &mut Plan) {
     }
     check.needless_all(&[
         // Fly only waits that long before it asks. `gracePeriod` would end a process that starts more slowly.
-        ("grace_period", "a process may take all of `rollout.deadline` to start"),
+        ("grace_period", "a process can take up to `rollout.deadline` to start"),
         ("restart_limit", "an instance that keeps failing its check is restarted"),
         ("method", "a check is a GET"),
         ("protocol", "a check uses no TLS"),
@@ -181,5 +184,5 @@ fn health(mut checks: Vec<(Node<'_>, bool)>, plan: &mut Plan) {
         ("tls_server_name", "a check uses no TLS"),
         ("name", "a check has no name"),
     ]);
-    check.leave_all(&[("headers", "a check has the headers of a request from the edge, and no others")]);
+    check.leave_all(&[("headers", "a health check sends only the headers of a request from the edge proxy")]);
 }

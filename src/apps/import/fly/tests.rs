@@ -42,7 +42,11 @@ fn an_old_file_has_milliseconds_and_several_services() {
     assert_eq!(file["processes"], json!({"web": {"command": ["sh", "start.sh"], "port": 8081, "healthCheck": check}}));
     has(
         &notes,
-        &["services[0]: the edge serves HTTP", "ports[1]: the edge serves HTTP", "http_checks[1]: a process has"],
+        &[
+            "services[0]: the edge proxy serves HTTP",
+            "ports[1]: the edge proxy serves HTTP",
+            "http_checks[1]: a process has",
+        ],
     );
 }
 
@@ -65,7 +69,7 @@ fn a_leading_slash_is_the_folder_of_the_file() {
     let text = "[build]\ndockerfile = '/other/Dockerfile'\nignorefile = '/other/Dockerfile.dockerignore'";
     let (file, notes) = import(&[("fly.toml", text)]);
     assert_eq!(file["build"], json!({"dockerfile": "other/Dockerfile"}));
-    has(&notes, &["ignorefile: a file of this name counts"]);
+    has(&notes, &["ignorefile: a file with this name is used"]);
 }
 
 #[test]
@@ -80,8 +84,8 @@ fn the_release_command_follows_the_entrypoint_of_the_file() {
 #[test]
 fn two_amounts_of_memory_that_differ_are_named() {
     let notes = |old: u32| import(&[("fly.toml", &format!("[[vm]]\nmemory = '1gb'\nmemory_mb = {old}"))]).1;
-    has(&notes(1024), &["memory_mb: memory says it too"]);
-    has(&notes(256), &["memory_mb: memory says otherwise"]);
+    has(&notes(1024), &["memory_mb: `memory` has the same value"]);
+    has(&notes(256), &["memory_mb: `memory` has a different value"]);
 }
 
 #[test]

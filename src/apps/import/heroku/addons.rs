@@ -47,12 +47,12 @@ pub(super) fn read(list: &Node<'_>, plan: &mut Plan) {
         addon.get("options").leave(&format!("to choose its options, run `bko-install app {verb} create {name}` first"));
         match kind {
             Postgres => {
-                from.remark(&format!("the database {name} begins empty; `bko-install app pg import` loads a dump"))
+                from.remark(&format!("the database {name} starts empty; `bko-install app pg import` loads a dump"))
             }
             Redis => {}
             ObjectBucket => from.remark(&format!(
-                "the bucket begins empty; let the app read its name from {prefix}_BUCKET, and its server from \
-                 {prefix}_ENDPOINT_URL"
+                "the bucket starts empty; change the app to read its name from {prefix}_BUCKET, and its server \
+                     from {prefix}_ENDPOINT_URL"
             )),
         }
     }
@@ -60,7 +60,9 @@ pub(super) fn read(list: &Node<'_>, plan: &mut Plan) {
 
 fn advice(service: &str) -> String {
     if SCHEDULERS.contains(&service) {
-        format!("the jobs of {service} are in no file; add each to processes, with its command and a schedule")
+        format!(
+            "the jobs of {service} are not defined in any file; add each to processes, with its command and a schedule"
+        )
     } else if LOG_SERVICES.contains(&service) {
         format!("send the logs to {service} with `bko-install app drains add`")
     } else {

@@ -39,7 +39,7 @@ pub(super) fn read(top: &Node<'_>, has_manifest: bool, types: &mut Types, folder
     environments.get("review").leave(crate::import::render::PREVIEWS);
     environments.get("test").needless("tests run in your own CI");
     if has_manifest {
-        top.needless_all(&["stack", "buildpacks"].map(|key| (key, "heroku.yml says how the app is built")));
+        top.needless_all(&["stack", "buildpacks"].map(|key| (key, "heroku.yml defines how the app is built")));
     } else {
         build(top, folder, plan);
     }
@@ -68,7 +68,7 @@ fn variable(entry: &Node<'_>, plan: &mut Plan) {
         return set_variable(entry, &value, plan);
     }
     if entry.exists() && !entry.peek().is_object() {
-        return entry.leave("want a string, or a mapping with a value; set the variable in shpyrd.yaml");
+        return entry.leave("expected a string, or a mapping with a value; set the variable in shpyrd.yaml");
     }
     let (required, value) = (entry.get("required"), entry.get("value"));
     let (is_optional, text) = (required.flag() == Some(false), value.text().filter(|text| !text.is_empty()));
@@ -100,7 +100,7 @@ fn variable(entry: &Node<'_>, plan: &mut Plan) {
 }
 
 fn scripts(scripts: &Node<'_>, types: &mut Types, plan: &mut Plan) {
-    scripts.get("pr-predestroy").needless("a preview goes with all its data, and runs nothing before that");
+    scripts.get("pr-predestroy").needless("a preview is removed with all its data, and runs no script before that");
     let script = scripts.get("postdeploy");
     let from = if script.peek().is_object() { script.get("command") } else { script.clone() };
     match from.text().filter(|line| is_migration(line)) {
@@ -133,14 +133,14 @@ fn formation(formation: &Node<'_>, types: &Types, plan: &mut Plan) {
         let (quantity, size) = (entry.get("quantity"), entry.get("size"));
         match quantity.number() {
             // In the file, it would undo each `app scale`.
-            Some(1) => quantity.needless("a process type begins with one instance"),
+            Some(1) => quantity.needless("a process type starts with one instance"),
             Some(count) => plan.set(&quantity, &["processes", &name, "replicas"], json!(count)),
             None => {}
         }
         let Some(dyno) = size.text().map(|text| text.to_ascii_lowercase()) else { continue };
         match LARGE.into_iter().find(|(known, _)| *known == dyno) {
             Some((_, memory)) => plan.set(&size, &["processes", &name, "memory"], memory),
-            None if SMALL.contains(&dyno.as_str()) => size.needless("the size standard has as much memory"),
+            None if SMALL.contains(&dyno.as_str()) => size.needless("the size standard has at least as much memory"),
             None => size.leave("choose a size with `bko-install app resize`"),
         }
     }

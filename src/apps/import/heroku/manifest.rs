@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Types, addons, buildpacks, has_service, set_variable};
 use crate::import::{Folder, Node, Plan};
 
-const OTHER_IMAGE: &str = "it has another image, and an app has one; deploy it as an app of its own";
+const OTHER_IMAGE: &str = "this has a different image, and an app has only one; deploy it as a separate app";
 
 /// Tells whether it builds an image for workers only.
 pub(super) fn read(top: &Node<'_>, types: &mut Types, folder: &Folder<'_>, plan: &mut Plan) -> bool {
@@ -31,7 +31,7 @@ pub(super) fn read(top: &Node<'_>, types: &mut Types, folder: &Folder<'_>, plan:
     let worker = docker.entries().into_iter().next().filter(|_| !has_web && !has_service(types));
     let others = images(&docker, &run, worker.is_some() && run.entries().is_empty(), folder, plan);
     if !types.is_empty() {
-        top.remark("the Procfile counts too, although Heroku passes it over beside this file");
+        top.remark("the Procfile is used too, although Heroku ignores it when this file exists");
     }
     for entry in run.entries().into_iter().chain(Some(top.get(RELEASE)).filter(Node::exists)) {
         process(&entry, &others, types, plan);
@@ -71,7 +71,7 @@ fn images(docker: &Node<'_>, run: &Node<'_>, first_is_web: bool, folder: &Folder
         } else if name == WEB || (first_is_web && name == main.key()) {
             plan.assume(&["processes", WEB], json!({}));
         } else if name != RELEASE && !run.get(name).exists() {
-            image.leave("only web runs the image's own command; write that of this type into processes");
+            image.leave("only web runs the image's default command; write this type's command into processes");
         } else if name != main.key() {
             image.needless("all process types run one image");
         }
@@ -83,7 +83,7 @@ fn dockerfile(image: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) {
     let from = if image.peek().is_object() { image.get("dockerfile") } else { image.clone() };
     let Some(written) = from.text() else { return };
     let Some(path) = folder.path(&written) else {
-        return from.leave("it is outside of this folder; run `app init` above it");
+        return from.leave("this is outside the current folder; run `app init` in a parent folder");
     };
     // Heroku builds the folder that the Dockerfile lies in.
     let (context, file) = path.rsplit_once('/').unwrap_or(("", &path));

@@ -51,7 +51,7 @@ impl Plan {
         let required = config.filter(|(_, var)| var["required"] == true && var["generate"] != true);
         let required = required.map(|(name, _)| name.clone()).collect();
         let unsaved = self.release_without_volume(&settings);
-        let mut text = format!("# Made of {}.\n", printable::line(&self.files.join(" and "), 200));
+        let mut text = format!("# Generated from {}.\n", printable::line(&self.files.join(" and "), 200));
         text.extend(
             self.image.iter().map(|image| format!("# Deploy it with `bko-install app deploy --image {image}`.\n")),
         );
@@ -104,7 +104,9 @@ impl Plan {
             }
             for edit in edits.extract_if(.., |edit| is_of_broken(edit)) {
                 if !draft.refused.iter().any(|(refused, _)| refused.origin == edit.origin) {
-                    notes.push(edit.origin.note(Kind::Left, "its process type is left out; add that to shpyrd.yaml"));
+                    notes.push(
+                        edit.origin.note(Kind::Left, "its process type was skipped; add that type to shpyrd.yaml"),
+                    );
                 }
             }
         }
@@ -137,11 +139,12 @@ impl Plan {
         let mut all = Value::Object(settings);
         for change in edits.iter().flat_map(|edit| &edit.changes) {
             if self.has_secret(&change.value) {
-                let advice = "it seems to hold a secret; put that into a config var, and add the rest to shpyrd.yaml";
+                let advice =
+                    "this seems to contain a secret; store the secret in a config var, and add the rest to shpyrd.yaml";
                 return Err(advice.into());
             }
             change.apply(&mut all).ok_or_else(|| {
-                format!("{} has another value already; choose one in shpyrd.yaml", change.path.join("."))
+                format!("{} already has another value; choose one in shpyrd.yaml", change.path.join("."))
             })?;
         }
         let settings = all.as_object_mut().map(std::mem::take).unwrap_or_default();
@@ -216,21 +219,23 @@ fn check(spec: &AppSpec) -> Result<(), String> {
     validate::spec(spec, &config).map_err(|problem| problem.message)?;
     let is_derived = |name: &String| spec.config.get(name).is_some_and(|var| var.generate || var.from.is_some());
     if let Some(twice) = spec.env.iter().find(|one| is_derived(&one.name)) {
-        return Err(format!("{} has another value already; choose one in shpyrd.yaml", twice.name));
+        return Err(format!("{} already has another value; choose one in shpyrd.yaml", twice.name));
     }
     let mut mounted = BTreeMap::new();
     for (name, process) in &spec.processes {
         let most = process.autoscale.as_ref().map(|scale| scale.max).or(process.replicas).unwrap_or(1);
         if !(0..=1000).contains(&most) || process.autoscale.as_ref().is_some_and(|scale| scale.min < 1) {
-            return Err(format!("processes.{name}: want 0 to 1000 instances, and at least 1 for autoscale"));
+            return Err(format!("processes.{name}: expected 0 to 1000 instances, and at least 1 for autoscale"));
         }
         if process.port.is_some_and(|port| !(1..=65535).contains(&port)) {
-            return Err(format!("processes.{name}.port: want 1 to 65535"));
+            return Err(format!("processes.{name}.port: expected 1 to 65535"));
         }
         for volume in process.volumes.iter().map(|mount| &mount.name) {
             if most > 1 || mounted.insert(volume, name).is_some_and(|other| other != name) {
                 let cure = format!("set volumes.{volume}.shared if the cluster has such storage");
-                return Err(format!("the volume {volume} takes one instance of one process type; {cure}"));
+                return Err(format!(
+                    "the volume {volume} can be mounted by only one instance of one process type; {cure}"
+                ));
             }
         }
     }

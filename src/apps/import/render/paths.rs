@@ -51,8 +51,8 @@ impl Paths {
         let moved = self.moved(text);
         if let Some(folder) = self.folder.as_ref().filter(|_| moved != text) {
             from.remark(&format!(
-                "the app lies in {folder} here, so its path at Render is rewritten; change that path in the app's \
-                 own files too"
+                "the app is in {folder} here, so its path at Render is rewritten; change that path in the app's \
+                     own files too"
             ));
         }
         moved
@@ -68,8 +68,8 @@ impl Paths {
         let settings = ["envVars", "startCommand"].map(|key| self.moved(&service.peek()[key].to_string()));
         if Path::new(path).starts_with("/opt/render") && !settings.iter().any(|text| mounts::names_path(text, path)) {
             from.leave(&format!(
-                "the app lies in {folder} here and has another home, so it may not write to this path; mount the \
-                 volume on a folder below {folder}, or give the app the path in a variable"
+                "the app is in {folder} here and has another home folder, so it may be unable to write to this \
+                     path; mount the volume on a folder below {folder}, or give the app the path in a variable"
             ));
         }
         path.to_owned()

@@ -37,7 +37,7 @@ pub(super) fn read<'s, 'a>(services: &[&'s Node<'a>], paths: &Paths, plan: &mut 
         let command = keys.iter().find_map(|from| Some((from, words::in_shell(&paths.rewrite(from, &from.text()?)))));
         let has_command = command.as_ref().is_some_and(|(from, line)| words::command(plan, from, &process, line));
         if !has_command && process != WEB && (web.is_some() || at > 0 || text(service, "type") == "cron") {
-            service.leave("only web runs the image's own command; write that out under `processes`");
+            service.leave("only web runs the image's default command; write out the command under `processes`");
             continue;
         }
         // A worker that runs the image's own command can only do that as web.
@@ -111,10 +111,10 @@ fn instances(service: &Node<'_>, process: &str, plan: &mut Plan) {
             autoscale["cpuPercent"] = percent.into();
         }
         plan.set(&most, &["processes", process, "autoscale"], autoscale);
-        scaling.leave_all(&[("targetMemoryPercent", "instances follow only the load of the CPU")]);
+        scaling.leave_all(&[("targetMemoryPercent", "autoscaling uses only the CPU load")]);
         count.needless("scaling replaces it");
     } else {
-        scaling.leave("want minInstances and maxInstances");
+        scaling.leave("expected minInstances and maxInstances");
         if let Some(replicas) = count.number() {
             plan.set(&count, &["processes", process, "replicas"], replicas);
         }
@@ -145,11 +145,14 @@ fn settings(service: &Node<'_>, process: &str, paths: &Paths, plan: &mut Plan) {
     if INSTALLS.contains(&text(service, "buildCommand").trim()) {
         build.needless("the build installs the dependencies");
     } else {
-        build.leave("no build runs it; put its steps into a Dockerfile or the package's script `build`, and a migration into the process `release`");
+        build.leave(
+            "the build does not run this command; put its steps into a Dockerfile or the package's script `build`, \
+             and a migration into the process `release`",
+        );
     }
     let size = service.get("plan");
     if matches!(text(service, "plan"), "free" | "starter") {
-        size.needless("the default size has as much memory");
+        size.needless("the default size has at least as much memory");
     } else {
         size.leave("a process has 512Mi and one shared CPU; set its `size` or `memory` for more");
     }
@@ -168,12 +171,12 @@ fn settings(service: &Node<'_>, process: &str, paths: &Paths, plan: &mut Plan) {
         ("branch", git),
         ("autoDeploy", git),
         ("autoDeployTrigger", git),
-        ("buildFilter", "no filter of paths decides which commits are built"),
-        ("domains", "add each with `bko-install app domains add`, which says what to change in DNS"),
-        ("initialDeployHook", "give it to `bko-install app run` after the first deploy"),
-        ("afterFirstDeployCommand", "give it to `bko-install app run` after the first deploy"),
+        ("buildFilter", "path filters are not imported, so every commit is built"),
+        ("domains", "add each with `bko-install app domains add`, which shows what to change in DNS"),
+        ("initialDeployHook", "run it with `bko-install app run` after the first deploy"),
+        ("afterFirstDeployCommand", "run it with `bko-install app run` after the first deploy"),
         ("registryCredential", login),
-        ("ipAllowList", "the edge does not filter by address; `access` lets in only those who sign in"),
+        ("ipAllowList", "the edge proxy does not filter by IP address; `access` can require visitors to sign in"),
         ("maintenanceMode", "use `bko-install app maintenance on`"),
         ("previews", PREVIEWS),
         ("previewPlan", PREVIEWS),

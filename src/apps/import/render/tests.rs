@@ -58,12 +58,12 @@ projects:
     assert_eq!(file["build"], json!({"dockerfile": "Dockerfile.live"}));
     has(
         &notes,
-        &["environments[0]: another environment", "first shpyrd.yaml, and run `bko-install app init --service search`"],
+        &["environments[0]: each environment", "first shpyrd.yaml, and run `bko-install app init --service search`"],
     );
     let other = with(&Request { service: Some("search"), ..request() }, &files).unwrap();
     assert_eq!(other.image.as_deref(), Some("example.com/search:1"));
     has(&(lines(&other) + &other.text), &["app init --service api", "exposure: internal"]);
-    has(&with(&Request { service: Some("x"), ..request() }, &files).err().unwrap(), &["want one of api, search"]);
+    has(&with(&Request { service: Some("x"), ..request() }, &files).err().unwrap(), &["expected one of api, search"]);
 }
 
 #[test]

@@ -47,10 +47,10 @@ fn entries<'a>(service: &Node<'a>, blueprint: &Blueprint<'a>) -> BTreeMap<&'a st
     for entry in all.into_iter().chain(own) {
         let key = text(&entry, "key");
         if key.is_empty() {
-            entry.leave("want a key");
+            entry.leave("expected a key");
         } else if let Some(earlier) = by_key.insert(key, entry) {
             earlier.take();
-            earlier.remark(&format!("where a service has another {key}, that one counts"));
+            earlier.remark(&format!("where a service sets another {key}, that value is used"));
         }
     }
     by_key
@@ -69,7 +69,7 @@ pub(super) fn of<'a>(
             continue;
         }
         if VERSIONS.contains(&name) && !matches!(super::runtime(service).peek().as_str(), Some("docker" | "image")) {
-            entry.leave(&format!("buildpacks do not read {name}; name the version in the app's own files"));
+            entry.leave(&format!("buildpacks do not read {name}; set the version in the app's own files"));
             continue;
         }
         // A variable that copies one of this app has the same source.
@@ -85,7 +85,7 @@ pub(super) fn of<'a>(
             }
             Some(source) => {
                 other.take();
-                other.get("type").needless("the name says which service it is");
+                other.get("type").needless("the name already identifies the service");
                 source
             }
             None => source(&entry, name, addons),
@@ -99,7 +99,7 @@ pub(super) fn of<'a>(
 fn source(entry: &Node<'_>, name: &str, addons: &[Addon<'_>]) -> Source {
     if let Some(value) = entry.get("value").text() {
         if value.contains(".onrender.com") {
-            entry.get("value").remark(&format!("{name} names a host at Render; change it to the new one"));
+            entry.get("value").remark(&format!("{name} refers to a host at Render; change it to the new one"));
         }
         entry.get("sync").needless("the variable has a value");
         return Source::Text(value);
@@ -117,14 +117,14 @@ fn source(entry: &Node<'_>, name: &str, addons: &[Addon<'_>]) -> Source {
         let addon = addons.iter().position(|one| one.kind == kind && one.name == other);
         if let Some(source) = addon.and_then(|at| property(at, kind, text(&from, "property"))) {
             from.take();
-            from.get("type").needless("the name says which service it is");
+            from.get("type").needless("the name already identifies the service");
             return source;
         }
-        from.leave(&format!("no add-on gives it, so set {name} with `bko-install app config set`"));
+        from.leave(&format!("no add-on provides this, so set {name} with `bko-install app config set`"));
         return Source::Required(Some(format!("At Render, this came from {other}.")));
     }
     if entry.get("sync").flag() != Some(false) {
-        entry.remark(&format!("{name} has no value that is understood, so a deploy asks for one"));
+        entry.remark(&format!("{name} has no supported value, so a deploy asks for one"));
     }
     Source::Required(None)
 }
@@ -155,7 +155,7 @@ pub(super) fn of_build(variables: &[Variable<'_>], dockerfile: Option<&str>, pla
         match source {
             _ if !is_bundled && !declared.contains(&name.as_str()) => {}
             Source::Text(value) => plan.build_variable(from, name, value),
-            _ => from.remark(&format!("the build does not get {name}; name it in `build.env` or `build.secrets`")),
+            _ => from.remark(&format!("the build does not get {name}; add it to `build.env` or `build.secrets`")),
         }
     }
 }

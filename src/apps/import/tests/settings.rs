@@ -69,7 +69,7 @@ fn a_switch_gets_no_value_of_an_add_on() {
     );
     assert_eq!(file["env"], json!({"S3_CREATE_BUCKET": "true", "S3_PUBLIC_BUCKET": "0", "REDIS_AUTH": "yes"}));
     assert_eq!(file["config"]["S3_FILES_BUCKET"]["from"], "${BUCKET_BUCKET}");
-    has(&notes, &["these name different buckets"]);
+    has(&notes, &["these refer to different buckets"]);
 }
 
 #[test]

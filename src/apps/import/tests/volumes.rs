@@ -27,7 +27,7 @@ fn a_disk_in_renders_checkout_moves_with_the_app() {
     }
     for path in ["/opt/render/project/src", "/opt/render/.cache"] {
         let text = format!("services: [{{type: web, name: shop, runtime: node, disk: {{mountPath: {path}}}}}]");
-        has(&import(&[("render.yaml", &text)]).1, &["it may not write to this path"]);
+        has(&import(&[("render.yaml", &text)]).1, &["it may be unable to write to this path"]);
     }
 }
 

@@ -66,11 +66,11 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
     let Restore { name, to, backup, version, storage, skip_errors, extensions } = restore;
     names::check(from).map_err(|why| usage(format!("the database to restore: {why}")))?;
     if to.is_some() && backup.is_some() {
-        return Err(usage("want a time or a backup, not both"));
+        return Err(usage("specify either a time or a backup, not both"));
     }
     if backup.as_ref().is_some_and(|name| dump::begun(name).is_none()) {
-        let failure = usage("backup: want a name such as 20260301-020000");
-        return Err(failure.hint(format!("`bko-install app pg backups {from}` lists them")));
+        let failure = usage("backup: expected a name such as 20260301-020000");
+        return Err(failure.hint(format!("list the backups with `bko-install app pg backups {from}`")));
     }
     let time = to.map(|text| point_in_time::parse(&text, Clock::default().now())).transpose();
     let time = time.map_err(|why| usage(format!("to: {why}")))?;
@@ -79,25 +79,29 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
     let (old, status): (PostgresSpec, PostgresStatus) =
         old.map(|old| (old.spec_as(), old.status_as())).unwrap_or_default();
     if is_in_place && !awaits_itself(from, &old, &status) {
-        let failure = because(Reason::Refused, format!("a restore makes a new database, and {name} exists"));
-        return Err(failure.hint(format!("give it another name, such as {name}-restored")));
+        let failure = because(Reason::Refused, format!("a restore creates a new database, but {name} already exists"));
+        return Err(failure.hint(format!("choose another name, such as {name}-restored")));
     }
     if is_in_place && (version.is_some() || storage.is_some() || !extensions.is_empty()) {
-        let failure = usage(format!("{name} exists, so only the backup that fills it can be chosen"));
-        return Err(failure.hint(format!("`bko-install app pg update {name}` changes its disk and its extensions")));
+        let failure = usage(format!("{name} already exists, so you can only choose which backup is restored into it"));
+        return Err(failure.hint(format!("change its disk and its extensions with `bko-install app pg update {name}`")));
     }
     // That try might succeed, and pass for the one that was asked for.
     if is_in_place && status.addon.phase.as_deref() == Some("Restoring") {
         let failure = because(Reason::Refused, format!("{name} is being restored"));
-        return Err(failure.hint(format!("wait until that has ended; `bko-install app pg info {name}` shows it")));
+        return Err(failure
+            .hint(format!("wait for the restore to finish; `bko-install app pg info {name}` shows its progress")));
     }
     // A restore onto kept data fails, and under its own name that would pass for the backup. The Secret stays with it.
     names::check(&name).map_err(|why| usage(format!("name: {why}")))?;
     let has_secret = ctx.get::<Secret>(&names::postgres_secret(&name)).await?.is_some();
     if has_secret && find(ctx, Postgres, &name).await?.is_none() {
-        let failure =
-            because(Reason::Refused, format!("the disk of {name} was kept, and a restore overwrites nothing"));
-        let cure = format!("give it another name, or get that data back with `bko-install app pg create {name}`");
+        let failure = because(
+            Reason::Refused,
+            format!("the disk of the deleted database {name} still exists, and a restore never overwrites data"),
+        );
+        let cure =
+            format!("choose another name, or get the data on that disk back with `bko-install app pg create {name}`");
         return Err(failure.hint(cure));
     }
     refuse_what_cannot_be_found(ctx, from, backup.as_deref(), &status.backups).await?;
@@ -150,19 +154,20 @@ async fn refuse_what_cannot_be_found(
     listed: &[DatabaseBackup],
 ) -> Outcome {
     ctx.app().await?;
-    let refusal = |why: &str| because(Reason::Refused, format!("{why}, so no database was made"));
+    let refusal = |why: &str| because(Reason::Refused, format!("{why}, so no database was created"));
     if ctx.config().await.is_ok_and(|config| config.backup.url.is_empty()) {
-        let hint = "an administrator sets the value backup.url";
+        let hint = "ask an administrator to set the value backup.url";
         return Err(refusal("the installation has no backup location").hint(hint));
     }
     // No dump is written, found or opened without it.
     if ctx.get::<Secret>(dump::SEED_SECRET).await?.is_none() {
-        let hint = "those of a destroyed project come back with it, by `bko-install cluster restore --project`";
-        return Err(refusal("this project has no proved backup").hint(hint));
+        let hint = "to get the backups of a destroyed project, restore the project with `bko-install cluster restore \
+             --project`";
+        return Err(refusal("this project has no verified backup").hint(hint));
     }
     let Some(name) = backup.filter(|name| is_ruled_out(name, listed)) else { return Ok(()) };
-    let hint = format!("`bko-install app pg backups {from}` lists them");
-    Err(refusal(&format!("{from} has no proved backup {name}")).hint(hint))
+    let hint = format!("list the backups with `bko-install app pg backups {from}`");
+    Err(refusal(&format!("{from} has no verified backup {name}")).hint(hint))
 }
 
 /// Without a listing of this moment, the Job finds out.
@@ -171,7 +176,7 @@ async fn refuse_what_the_location_lacks(ctx: &Context, from: &str, time: Option<
     let (listed, warning) = listing::current(ctx).await;
     let lacking = lack(&listed, from, time, timestamp()).filter(|_| is_answered && warning.is_none());
     let Some((why, hint)) = lacking else { return Ok(()) };
-    Err(because(Reason::Refused, format!("{why}, so no database was made")).hint(hint))
+    Err(because(Reason::Refused, format!("{why}, so no database was created")).hint(hint))
 }
 
 /// Why nothing that is listed can be the state of a database at a time, and a hint.
@@ -181,7 +186,7 @@ fn lack(listed: &Listing, from: &str, time: Option<Timestamp>, now: Timestamp) -
     let is_full = dumps.len() >= MOST / listed.databases.len().max(1) || listed.logs.len() >= MOST_OF_LOGS.0;
     if dumps.is_empty() && log.is_none() && !is_full {
         let hint = match Vec::from_iter(listed.databases.keys().take(20).map(String::as_str)).join(", ") {
-            names if names.is_empty() => "`bko-install app pg backup NAME` takes one".into(),
+            names if names.is_empty() => "take a backup with `bko-install app pg backup NAME`".into(),
             names => format!("the backup location has backups of {names}"),
         };
         return Some((NO_BACKUP.into(), hint));
@@ -189,14 +194,14 @@ fn lack(listed: &Listing, from: &str, time: Option<Timestamp>, now: Timestamp) -
     let time = time?;
     // The log would be replayed to its end, and so past the mistake that is to be undone.
     if log.is_some() && time.duration_since(now) > SKEW {
-        return Some((format!("{time} lies in the future"), format!("it is now {now:.0}")));
+        return Some((format!("{time} is in the future"), format!("it is now {now:.0}")));
     }
     // A base that is not proved has no span, and can be restored all the same.
     let spans = log.map_or(Some(&[][..]), |log| Some(&log.spans[..]).filter(|all| !all.is_empty()))?;
     let begun = dumps.iter().filter_map(|dump| dump.started_at.as_ref()).map(|time| time.0);
     let first = begun.chain(spans.iter().map(|span| span.from)).min()?;
     (time < first && !is_full && spans.len() < MOST_OF_LOGS.1)
-        .then(|| (format!("{from} has no backup of {time} or earlier"), format!("its oldest is of {first}")))
+        .then(|| (format!("{from} has no backup from {time} or earlier"), format!("the oldest backup is from {first}")))
 }
 
 /// A status lists every proved backup from its oldest entry on. An earlier database of the name may have older ones.
@@ -222,8 +227,8 @@ mod tests {
         };
         assert_eq!(hint("bd", None).unwrap(), "the backup location has backups of db, dumped");
         assert_eq!(hint("db", Some(11)).unwrap(), "it is now 2026-03-01T10:00:00Z");
-        assert_eq!(hint("db", Some(1)).unwrap(), "its oldest is of 2026-03-01T02:00:00Z");
-        assert_eq!(hint("dumped", Some(3)).unwrap(), "its oldest is of 2026-03-01T04:00:00Z");
+        assert_eq!(hint("db", Some(1)).unwrap(), "the oldest backup is from 2026-03-01T02:00:00Z");
+        assert_eq!(hint("dumped", Some(3)).unwrap(), "the oldest backup is from 2026-03-01T04:00:00Z");
         for (from, hour) in
             [("db", None), ("db", Some(2)), ("db", Some(10)), ("dumped", Some(11)), ("unproved", Some(1))]
         {

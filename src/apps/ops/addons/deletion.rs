@@ -20,7 +20,7 @@ pub async fn delete(ctx: &Context, kind: AddonKind, name: &str, delete_data: boo
         return Err(failure.hint(format!("run `bko-install app detach {name} -a {}` first", ctx.name)));
     }
     if !delete_data && addon.spec.get("deletionPolicy").is_some_and(|policy| policy == "Delete") {
-        let failure = refused(format!("{kind} {name} has the deletionPolicy Delete, so its data would go with it"));
+        let failure = refused(format!("{kind} {name} has the deletionPolicy Delete, so its data would be deleted too"));
         return Err(failure.hint("pass --delete-data, or change the policy"));
     }
     remove(ctx, kind, name, delete_data).await
@@ -43,7 +43,7 @@ pub(crate) async fn purge_buckets(ctx: &Context) -> Outcome {
             let mut kept = DynamicObject::new(name, &ObjectBucket.resource()).data(spec);
             kept.finalizers_mut().push(FINALIZER.into());
             let (api, params) = (api(ctx, ObjectBucket), PostParams::default());
-            request(ctx, format!("take up the kept bucket {name}"), api.create(&params, &kept)).await?;
+            request(ctx, format!("adopt the kept bucket {name}"), api.create(&params, &kept)).await?;
         }
     }
     let buckets = objects(ctx, ObjectBucket).await?;

@@ -23,8 +23,8 @@ use crate::ops::event::Event;
 use crate::ops::exec::Channels;
 
 /// The hint for an import whose end is not known.
-pub(crate) const ALL_OR_NOTHING: &str =
-    "the import is one transaction, so the database has all of it or nothing; look, and try again";
+pub(crate) const ALL_OR_NOTHING: &str = "the import is one transaction, so the database has either all of the dump or none of it; check which, and \
+         try again if needed";
 const LOAD: &str = include_str!("import/import.sh");
 const CHUNK: usize = 64 << 10;
 /// Bytes between two reports of progress.
@@ -70,7 +70,9 @@ impl Dump {
         let is_archive = start.starts_with(b"PGDMP");
         if !is_archive && (start.is_empty() || start.contains(&0)) {
             let failure = usage("the dump is empty, or is neither SQL nor an archive in the custom format");
-            return Err(failure.hint("make one with `pg_dump --format=custom`; only gzip is unpacked"));
+            return Err(
+                failure.hint("create a dump with `pg_dump --format=custom`; gzip is the only supported compression")
+            );
         }
         Ok(Self { input, is_archive })
     }
@@ -95,7 +97,7 @@ impl Dump {
         });
         let chunks = stream::try_unfold(Some(chunks), |chunks| async {
             let Some(mut chunks) = chunks else { return Ok(None) };
-            let (chunk, is_last) = chunks.recv().await.ok_or_else(|| failed("the dump was not read to its end"))??;
+            let (chunk, is_last) = chunks.recv().await.ok_or_else(|| failed("the dump was not read completely"))??;
             Outcome::Ok(Some((chunk.into(), (!is_last).then_some(chunks))))
         });
         chunks.boxed()
@@ -153,8 +155,8 @@ pub(crate) async fn load_chunks(
     if !is_committed {
         return Err(match fault {
             Some(fault) => fault.hint("nothing was changed"),
-            None if has_ended => failed("the import has failed, and nothing was changed").hint(protocol::hint(&errors)),
-            None => failed(format!("the connection to pod {} broke off", server.pod)).hint(ALL_OR_NOTHING),
+            None if has_ended => failed("the import failed, and nothing was changed").hint(protocol::hint(&errors)),
+            None => failed(format!("the connection to pod {} was lost", server.pod)).hint(ALL_OR_NOTHING),
         });
     }
     if !is_analyzed {
@@ -231,7 +233,7 @@ async fn feed(
         }
         let before = std::mem::replace(sent, *sent + chunk.len() as u64);
         if before / STRIDE != *sent / STRIDE {
-            ctx.emit(Event::Detail(format!("{} MiB are sent", *sent >> 20)));
+            ctx.emit(Event::Detail(format!("{} MiB sent", *sent >> 20)));
         }
     }
     Ok(())

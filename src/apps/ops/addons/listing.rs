@@ -48,7 +48,7 @@ pub async fn backups(ctx: &Context, name: &str) -> Outcome<Vec<DatabaseBackup>> 
         // No status could carry the warning.
         (_, Some(why)) => {
             let name = bko_base::printable::line(name, 64);
-            Err(failed(format!("there is no Postgres \"{name}\", and its backups cannot be listed: {why}")))
+            Err(failed(format!("Postgres \"{name}\" does not exist, and its backups cannot be listed: {why}")))
         }
         (Some(dumps), None) => Ok(dumps.clone()),
         (None, None) if listing.databases.is_empty() => Err(absent(Postgres, name)),

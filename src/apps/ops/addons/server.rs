@@ -34,8 +34,9 @@ async fn ready(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<(Resource,
     let asked = addon.spec_as::<PostgresSpec>().provider;
     let provider = Provider::named(addon.status_as::<PostgresStatus>().provider.or(asked).as_deref());
     if provider == Some(Provider::External) {
-        let hint = "use a client of your own with its URL, or `bko-install app run` if the app's image has one";
-        return Err(refused(format!("{kind} {name} runs elsewhere, so it has no pod to enter")).hint(hint));
+        let hint =
+            "use your own client with the add-on's URL, or `bko-install app run` if the app's image contains a client";
+        return Err(refused(format!("{kind} {name} is hosted externally, so it has no pod to connect to")).hint(hint));
     }
     if addon.phase != "Ready" {
         return Err(because(Reason::Refused, format!("{kind} {name} is {}: {}", addon.phase, addon.message)));
@@ -79,7 +80,8 @@ impl Server {
             return Ok(server);
         }
         let primary = ctx.list::<Pod>(&format!("cnpg.io/cluster={name},cnpg.io/instanceRole=primary")).await?.pop();
-        let none = || because(Reason::Unavailable, format!("{kind} {name} has no primary just now")).hint("try again");
+        let none =
+            || because(Reason::Unavailable, format!("{kind} {name} has no primary at the moment")).hint("try again");
         Ok(Self { pod: primary.ok_or_else(none)?.name_any(), prelude: AS_OWNER, ..server })
     }
 

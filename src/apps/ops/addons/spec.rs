@@ -68,7 +68,7 @@ pub async fn create(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) 
     let app = ctx.app().await?;
     lifecycle::renew_roles(ctx).await;
     if find(ctx, kind, name).await?.is_some() {
-        let failure = because(Reason::Refused, format!("{kind} {name} exists already"));
+        let failure = because(Reason::Refused, format!("{kind} {name} already exists"));
         return Err(failure.hint(format!("see `bko-install app {} info {name}`", kind.verb())));
     }
     if kind.has_server() && spec.get("urlFrom").is_none() {
@@ -108,7 +108,7 @@ pub(crate) async fn provide(ctx: &Context, bindings: &[Binding]) -> Outcome {
             let is_store = kind == AddonKind::Redis;
             let spec = kind.default_spec();
             create(ctx, kind, name, Wanted { spec, ..Wanted::default() }).await?;
-            let more = if is_store { ", and with a disk" } else { "" };
+            let more = if is_store { ", and with a persistent disk" } else { "" };
             ctx.emit(Event::Step(format!("Created {kind} {name} with the defaults{more}")));
         }
     }
@@ -120,7 +120,7 @@ pub async fn update(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) 
     let old = existing(ctx, kind, name).await?;
     let PostgresSpec { provider, url_from, .. } = Resource::new(kind, &old, &[]).spec_as();
     if !wanted.secrets().is_empty() && Provider::named(provider.as_deref()) != Some(Provider::External) {
-        return Err(usage(format!("{kind} {name} does not run elsewhere, so it takes no URL")));
+        return Err(usage(format!("{kind} {name} is not hosted externally, so it does not accept a URL")));
     }
     let secret = url_from.unwrap_or_default().name;
     if wanted.url.is_none() && !wanted.secrets().is_empty() && secret != names::url_secret(name) {
@@ -194,7 +194,7 @@ fn check(kind: AddonKind, spec: &Value, config: Option<&Config>) -> Result<(), S
         }),
         AddonKind::ObjectBucket => strict::read(&said).and_then(|spec: ObjectBucketSpec| match spec.max_bytes {
             // So small a number is one that lacks its unit.
-            Some(..1024) => Err("maxBytes: want at least 1024; 10 GiB are 10737418240".into()),
+            Some(..1024) => Err("maxBytes: expected at least 1024; for example, 10 GiB is 10737418240".into()),
             _ => {
                 spec.backups.iter().try_for_each(volume_backups::check)?;
                 browsers::check(&spec).map(|()| config.and_then(|it| browsers::unserved(&spec, it)))
@@ -211,7 +211,9 @@ async fn store_url(ctx: &Context, database: &str, wanted: &Wanted) -> Outcome {
     let (name, secrets, params) = (names::url_secret(database), ctx.api::<Secret>(), PostParams::default());
     let old = ctx.get::<Secret>(&name).await?;
     if old.as_ref().is_some_and(|old| old.labels().get(label::POSTGRES).is_none_or(|of| of != database)) {
-        return Err(because(Reason::Refused, format!("Secret {name} is in the way")).hint("choose another name"));
+        return Err(
+            because(Reason::Refused, format!("a Secret named {name} already exists")).hint("choose another name")
+        );
     }
     let (exists, mut secret) = (old.is_some(), old.unwrap_or_default());
     secret.metadata.name = Some(name.clone());
@@ -253,7 +255,7 @@ mod tests {
     #[test]
     fn a_quota_without_its_unit_is_refused() {
         let checked = |bytes: i64| check(AddonKind::ObjectBucket, &json!({"maxBytes": bytes}), None);
-        assert!(checked(10).unwrap_err().starts_with("maxBytes: want at least") && checked(1024).is_ok());
+        assert!(checked(10).unwrap_err().starts_with("maxBytes: expected at least") && checked(1024).is_ok());
     }
 
     #[test]

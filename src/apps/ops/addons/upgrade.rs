@@ -36,13 +36,14 @@ pub(crate) struct UpgradeRequest {
 
 impl DatabaseUpgrade {
     fn action(&self) -> Outcome<Action> {
-        let major = |text: &str| text.parse::<u32>().map_err(|_| usage("version: want a major version, such as 18"));
+        let major =
+            |text: &str| text.parse::<u32>().map_err(|_| usage("version: expected a major version, such as 18"));
         match (self.version.as_deref(), self.revert, self.delete_kept, self.cancel) {
             (Some(version), false, false, false) => major(version).map(Action::Upgrade),
             (Some(version), true, false, false) => major(version).map(Action::Revert),
             (None, false, true, false) => Ok(Action::DeleteKept),
             (None, false, false, true) => Ok(Action::Cancel),
-            _ => Err(usage("want exactly one of version, deleteKept and cancel, and revert only with version")),
+            _ => Err(usage("expected exactly one of version, deleteKept and cancel; revert also requires version")),
         }
     }
 }
@@ -58,8 +59,8 @@ pub(crate) async fn request(ctx: &Context, name: &str, wanted: &DatabaseUpgrade)
     match Request::of(&object.metadata).filter(is_open) {
         Some(open) if open.action == action => return Ok(UpgradeRequest { request: Some(open.id) }),
         Some(_) if action != Action::Cancel => {
-            let hint = format!("wait for it, or run `bko-install app pg upgrade {name} --cancel`");
-            return Err(refused(format!("another upgrade of Postgres {name} is under way")).hint(hint));
+            let hint = format!("wait for the upgrade to finish, or run `bko-install app pg upgrade {name} --cancel`");
+            return Err(refused(format!("another upgrade of Postgres {name} is in progress")).hint(hint));
         }
         None if database.phase == "Ready" && already_runs(action, &status) => {
             return Ok(UpgradeRequest { request: None });
@@ -92,8 +93,8 @@ fn check_image(version: &str, config: &Config) -> Outcome {
     }
     let image = Config::default().addons.postgres.get(version).cloned().unwrap_or_else(|| "IMAGE".into());
     let command = format!("bko-install cluster init --set apps.addons.images.postgres.{version}={image}");
-    let why = format!("this installation has no image of PostgreSQL {version}, only of {}", offered.join(", "));
-    Err(usage(why).hint(format!("an administrator adds one with `{command}`")))
+    let why = format!("this installation has no image for PostgreSQL {version}, only for {}", offered.join(", "));
+    Err(usage(why).hint(format!("ask an administrator to add one with `{command}`")))
 }
 
 fn check_provider(name: &str, status: &PostgresStatus) -> Outcome {
@@ -101,12 +102,12 @@ fn check_provider(name: &str, status: &PostgresStatus) -> Outcome {
     let (why, hint) = match Provider::named(status.provider.as_deref()) {
         Some(Provider::Builtin) => return Ok(()),
         Some(Provider::Cnpg) => (
-            "is run by CloudNativePG",
+            "is managed by CloudNativePG",
             format!(
                 "stop the app, and run `{pg} backup {name}` and `{pg} restore {name} --as NEW --version N --switch`"
             ),
         ),
-        Some(Provider::External) => ("runs elsewhere", "upgrade it at its provider".to_owned()),
+        Some(Provider::External) => ("is hosted externally", "upgrade it at its provider".to_owned()),
         None => ("has not started yet", format!("see `{pg} info {name}`")),
     };
     Err(refused(format!("Postgres {name} {why}, so this command cannot upgrade it")).hint(hint))
@@ -139,7 +140,7 @@ mod tests {
         config.addons.postgres = [("15".into(), "postgres:15".into()), ("18".into(), String::new())].into();
         assert!(check_image("15", &config).is_ok());
         let problem = check_image("18", &config).unwrap_err().into_problem();
-        assert_eq!(problem.error, "this installation has no image of PostgreSQL 18, only of 15");
+        assert_eq!(problem.error, "this installation has no image for PostgreSQL 18, only for 15");
         assert!(problem.hint.unwrap().contains("--set apps.addons.images.postgres.18=docker.io/library/postgres:18"));
     }
 }

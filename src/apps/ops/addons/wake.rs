@@ -23,7 +23,7 @@ pub(crate) async fn wake(ctx: &Context) -> Outcome {
     while let Some(Resource { kind, name, message, .. }) = awaited(ctx).await? {
         if start.elapsed() > TIMEOUT {
             let hint = format!("see `bko-install app {} info {name} -a {}`, and try again", kind.verb(), ctx.name);
-            return Err(because(Reason::Unavailable, format!("{kind} {name} has not woken: {message}")).hint(hint));
+            return Err(because(Reason::Unavailable, format!("{kind} {name} did not wake up: {message}")).hint(hint));
         }
         if !std::mem::replace(&mut is_announced, true) {
             ctx.emit(Event::Notice(format!("Waking {kind} {name}")));

@@ -105,7 +105,7 @@ pub(crate) struct EnvChange {
 impl SettingsChange {
     pub(super) fn apply(&self, spec: &mut AppSpec) -> Result<(), String> {
         if self.build.is_none() && self.rollout.is_none() && self.allow.is_none() && self.edge.is_none() {
-            return Err("want one of build, rollout, allow and edge".into());
+            return Err("expected one of build, rollout, allow and edge".into());
         }
         if let Some(build) = &self.build {
             spec.build = build.replacing(&spec.build)?;
@@ -157,7 +157,7 @@ impl BuildChange {
 impl EnvChange {
     pub(super) fn apply(&self, spec: &mut AppSpec) -> Result<(), String> {
         if self.set.is_empty() && self.unset.is_empty() {
-            return Err("want a variable under set or unset".into());
+            return Err("expected a variable under set or unset".into());
         }
         let variables = if self.for_build { &mut spec.build.env } else { &mut spec.env };
         for name in &self.unset {
@@ -191,14 +191,16 @@ fn duration(field: &str, given: &str) -> Result<Option<String>, String> {
         has_known_units && time.ends_with(char::is_alphabetic) && quantity::seconds(Some(time), -1) >= 0
     };
     match text(field, given)? {
-        Some(time) if !is_time(&time) => Err(format!("{field}: want a time with its unit, such as 30s, 10m or 1h")),
+        Some(time) if !is_time(&time) => {
+            Err(format!("{field}: expected a duration with its unit, such as 30s, 10m or 1h"))
+        }
         time => Ok(time),
     }
 }
 
 fn names(field: &str, given: &[String]) -> Result<Vec<String>, String> {
     if given.len() > MOST_NAMES {
-        return Err(format!("{field}: want at most {MOST_NAMES} names"));
+        return Err(format!("{field}: expected at most {MOST_NAMES} names"));
     }
     let firsts = given.iter().enumerate().filter(|(at, name)| !given[..*at].contains(name));
     Ok(firsts.map(|(_, name)| name.clone()).collect())
@@ -276,11 +278,11 @@ mod tests {
     fn a_wrong_setting_names_its_field_and_no_value() {
         let none = json!({});
         for (fault, want) in [
-            (after(&none, json!({})), "want one of"),
+            (after(&none, json!({})), "expected one of"),
             (after(&none, json!({"rollout": {"deadline": "1d"}})), "rollout.deadline: expected a duration"),
             (after(&none, json!({"build": {"timeout": "0"}})), "build.timeout: expected a duration"),
-            (after(&none, json!({"allow": vec!["a"; MOST_NAMES + 1]})), "allow: want at most 100"),
-            (after_env(&none, json!({})), "want a variable"),
+            (after(&none, json!({"allow": vec!["a"; MOST_NAMES + 1]})), "allow: expected at most 100"),
+            (after_env(&none, json!({})), "expected a variable"),
             (after_env(&none, json!({"unset": ["A"]})), "unset: A is not set"),
             (after_env(&none, json!({"unset": ["A=canary"]})), "\"A=\" is not a valid variable name"),
         ] {

@@ -29,7 +29,10 @@ pub(super) async fn hints(ctx: &Context, failed: u32, live: Option<u32>) -> Vec<
         all.push(match point {
             Some(_) => format!("as for {name}, {way_back}"),
             None => {
-                format!("Postgres {name} may be half changed, since nothing takes the command back, and {way_back}")
+                format!(
+                    "Postgres {name} may be partly migrated, because the release command is not rolled back; \
+                     {way_back}"
+                )
             }
         });
     }
@@ -41,13 +44,13 @@ fn way_back(name: &str, backups: &[DatabaseBackup], (began, now): (Timestamp, Ti
     let proved = backups.iter().filter(|backup| backup.phase == "Proved");
     let mut dated = proved.filter_map(|backup| Some((&backup.name, backup.started_at.as_ref()?.0)));
     let Some((backup, time)) = dated.find(|(_, time)| *time < began) else {
-        return "it has no proved backup from before that".into();
+        return "it has no verified backup from before the release".into();
     };
     let age = elapsed::one_unit(elapsed::between(time, now));
     let rollback = live.map(|live| format!("`bko-install app rollback {live}` and then ")).unwrap_or_default();
     format!(
-        "its last backup from before that is {age} old: to go back to it, run {rollback}\
-         `bko-install app pg restore {name} --backup {backup} --as NEW --switch`"
+        "its last backup from before the release is {age} old: to restore it, run {rollback}`bko-install app pg \
+             restore {name} --backup {backup} --as NEW --switch`"
     )
 }
 
@@ -69,6 +72,9 @@ mod tests {
             });
         let said = way_back("db", &backups, (at(8), at(10)), Some(4));
         assert!(["is 5h old", "rollback 4`", "db --backup b5 "].iter().all(|part| said.contains(part)), "{said}");
-        assert_eq!(way_back("db", &backups, (at(1), at(10)), None), "it has no proved backup from before that");
+        assert_eq!(
+            way_back("db", &backups, (at(1), at(10)), None),
+            "it has no verified backup from before the release"
+        );
     }
 }

@@ -26,8 +26,9 @@ impl Target {
                 "a registry such as ghcr.io or docker.io, or an image with its registry",
             ),
         };
-        target
-            .ok_or_else(|| format!("address: want {want}, without a user or a token, in up to {LONGEST_ADDRESS} bytes"))
+        target.ok_or_else(|| {
+            format!("address: expected {want}, without a user or a token, in up to {LONGEST_ADDRESS} bytes")
+        })
     }
 
     fn git(address: &str) -> Option<Self> {

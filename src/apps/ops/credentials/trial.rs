@@ -48,14 +48,14 @@ impl Trial<'_> {
                 CredentialKind::Registry => self.registry(&anonymous).await,
             }
         };
-        let late = |_| refused(format!("{} gave no answer in {} s", self.login.host(), TIMEOUT.as_secs()));
+        let late = |_| refused(format!("{} did not respond within {} s", self.login.host(), TIMEOUT.as_secs()));
         tokio::time::timeout(TIMEOUT, Box::pin(asked)).await.map_err(late)?
     }
 
     async fn git(&self, anonymous: &Response) -> Outcome {
         if lists_references(anonymous) {
-            let failure = usage("this repository is public, so it needs no token and cannot show that one is right");
-            return Err(failure.hint("name a private repository of that server"));
+            let failure = usage("this repository is public, so it needs no token and cannot be used to verify one");
+            return Err(failure.hint("specify a private repository on that server"));
         }
         let answer = self.get(&self.target.probe, Authorization::Login).await?;
         match answer.status() {
@@ -70,8 +70,10 @@ impl Trial<'_> {
         match anonymous.status() {
             StatusCode::UNAUTHORIZED => {}
             StatusCode::OK => {
-                let why = "asks for no login at that address, so it cannot show that one is right";
-                return Err(usage(format!("{} {why}", self.login.host())).hint("name a private image of that registry"));
+                let why = "requires no login at that address, so the login cannot be verified";
+                return Err(
+                    usage(format!("{} {why}", self.login.host())).hint("specify a private image in that registry")
+                );
             }
             status => return Err(self.refusal(status)),
         }
@@ -92,7 +94,8 @@ impl Trial<'_> {
         let broken = |what: &str| refused(format!("the registry {} {what}", self.login.host()));
         let keeps_tls = |realm: &Url| realm.scheme() == "https" || self.target.probe.scheme() == "http";
         let realm = parameter("realm").and_then(web_address).filter(keeps_tls);
-        let mut realm = realm.ok_or_else(|| broken("names no token service that may get a password"))?;
+        let mut realm =
+            realm.ok_or_else(|| broken("does not name a token service that can safely be sent a password"))?;
         let scope = self.target.repository.as_ref().map(|name| format!("repository:{name}:pull"));
         let query = [("service", parameter("service")), ("scope", scope.as_deref())];
         realm.query_pairs_mut().extend_pairs(query.iter().filter_map(|(name, value)| Some((*name, (*value)?))));
@@ -103,7 +106,7 @@ impl Trial<'_> {
         let body = read_bounded(&mut answer, LONGEST_GRANT).await.map_err(|error| unreached(&realm, error))?;
         let body: Value = bko_base::json::from_slice(&body).unwrap_or_default();
         let token = ["token", "access_token"].iter().find_map(|name| body[name].as_str().filter(|it| !it.is_empty()));
-        token.map(str::to_owned).ok_or_else(|| broken("has a token service that gives no token"))
+        token.map(str::to_owned).ok_or_else(|| broken("has a token service that returned no token"))
     }
 
     async fn get(&self, url: &Url, authorization: Authorization<'_>) -> Outcome<Response> {
@@ -136,20 +139,22 @@ impl Trial<'_> {
     fn refusal(&self, status: StatusCode) -> Failure {
         let (what, hint) = match (status.as_u16(), self.login.kind) {
             (401 | 403, CredentialKind::Git) => (
-                "refuses this token",
-                "check that it is whole, has not expired and may read the repository; some servers also want its username",
+                "rejected this token",
+                "check that the token is complete, has not expired and can read the repository; some servers \
+                     also require its username",
             ),
             (401 | 403, CredentialKind::Registry) => {
-                ("refuses this login", "check the username and the token, and that they may pull")
+                ("rejected this login", "check the username and the token, and that they have permission to pull")
             }
             (404, CredentialKind::Git) => {
-                ("has no such repository, or hides it from this token", "check the address and the token's rights")
+                ("has no such repository, or hides it from this token", "check the address and the token's permissions")
             }
-            (404, CredentialKind::Registry) => {
-                ("has no such registry or image, or hides it from this login", "check the address, with an image's tag")
-            }
-            (300..=399, _) => ("redirects to another server", "name the address that it redirects to"),
-            _ => ("cannot say whether this is right", "check the address, or try again later"),
+            (404, CredentialKind::Registry) => (
+                "has no such registry or image, or hides it from this login",
+                "check the address, including the image's tag",
+            ),
+            (300..=399, _) => ("redirects to another server", "use the address that it redirects to"),
+            _ => ("could not verify this credential", "check the address, or try again later"),
         };
         refused(format!("{} {what} ({status}), so nothing was stored", self.login.host())).hint(hint)
     }
@@ -170,7 +175,8 @@ fn unreached(url: &Url, error: reqwest::Error) -> Failure {
     let cause = printable::line(&causes(&error).last().unwrap_or(&error).to_string(), 200);
     let hint = match of_tls(&error) {
         Some(_) if cause.contains("certificate") => {
-            "if it has a private authority, an administrator adds that to the value registries.caBundle"
+            "if the server uses a private certificate authority, ask an administrator to add it to the value \
+                 registries.caBundle"
         }
         _ => "check the address, or try again later",
     };

@@ -39,7 +39,7 @@ pub(crate) struct Fetch {
 
 pub(crate) async fn send(ctx: &Context, (kind, name): (DataKind, &str), fetch: Fetch, socket: &mut Socket) -> Outcome {
     if !(1..=LONGEST_PATH).contains(&fetch.path.len()) || fetch.path.contains('\0') {
-        return Err(usage(format!("path: want 1 to {LONGEST_PATH} bytes, without a zero byte")));
+        return Err(usage(format!("path: expected 1 to {LONGEST_PATH} bytes, without a zero byte")));
     }
     check_backup(kind, fetch.backup.as_deref())?;
     let object = existing(ctx, kind, name).await?;
@@ -64,23 +64,27 @@ pub(crate) async fn send(ctx: &Context, (kind, name): (DataKind, &str), fetch: F
     ctx.warn_of_rest(close(ctx, (kind, name), &request).await, "the backup stays open for up to an hour");
     match end? {
         End::Code(0) => Ok(()),
-        End::Code(_) if kind == DataKind::Volume => Err(failed("the file was not fetched").hint(
-            "a path begins at the top of the volume, and a link is not followed: fetch its target or its folder",
+        End::Code(_) if kind == DataKind::Volume => Err(failed("the file could not be fetched").hint(
+            "a path is relative to the root of the volume, and links are not followed: fetch the link's target \
+                 or its folder",
         )),
-        End::Code(_) => Err(failed("the object was not fetched").hint("name the whole key of one object")),
+        End::Code(_) => Err(failed("the object could not be fetched").hint("specify the full key of one object")),
         End::NotStarted(_, why) => Err(failed(why)),
     }
 }
 
 /// Refuses a path that leaves the volume, or that is the one which the app sees at one of these mounts.
 fn check_path<'a>(path: &str, mut mounts: impl Iterator<Item = &'a str>) -> Outcome {
-    let wrong = || usage("path: want one from the top of the volume");
+    let wrong = || usage("path: expected a path relative to the root of the volume");
     if path.split('/').any(|part| part == "..") {
-        return Err(wrong().hint("leave out `..`"));
+        return Err(wrong().hint("remove `..` from the path"));
     }
     let mounted = mounts.find_map(|mount| Some((mount, Path::new(path).strip_prefix(mount).ok()?)));
     let Some((mount, rest)) = mounted else { return Ok(()) };
-    Err(wrong().hint(format!("the app mounts it at {mount}, so this is \"{}\"", Path::new(".").join(rest).display())))
+    Err(wrong().hint(format!(
+        "the app mounts the volume at {mount}, so use the path \"{}\"",
+        Path::new(".").join(rest).display()
+    )))
 }
 
 /// Waits for the pod, and returns its name.
@@ -91,11 +95,11 @@ async fn opened(ctx: &Context, (kind, name): (DataKind, &str), token: &str) -> O
             Some(why) => why,
             None => match ctx.list::<Pod>(&format!("{}={token}", label::FETCH)).await?.pop() {
                 Some(pod) => return Ok(pod.name_any()),
-                None => "its pod is gone".into(),
+                None => "its pod no longer exists".into(),
             },
         };
         if start.elapsed() > OPEN_TIMEOUT {
-            let why = format!("the backup is not open after {} s: {why}", OPEN_TIMEOUT.as_secs());
+            let why = format!("the backup could not be opened within {} s: {why}", OPEN_TIMEOUT.as_secs());
             return Err(because(Reason::Unavailable, why));
         }
         tokio::time::sleep(2 * POLL_INTERVAL).await;
@@ -106,15 +110,15 @@ async fn opened(ctx: &Context, (kind, name): (DataKind, &str), token: &str) -> O
 fn progress(backup_source: &BackupSource, token: &str) -> Outcome<Option<String>> {
     let request = backup_source.metadata.annotations.as_ref().and_then(|all| all.get(annotation::FETCH));
     if !request.is_some_and(|request| request.starts_with(token)) {
-        let failure = because(Reason::Refused, "another fetch has taken the place of this one");
-        return Err(failure.hint("try again once that has ended"));
+        let failure = because(Reason::Refused, "another fetch has replaced this one");
+        return Err(failure.hint("try again when the other fetch has finished"));
     }
     let answer = condition::find(&backup_source.conditions, FETCH);
     match answer.and_then(|it| Some((it.reason.as_str(), it.message.strip_prefix(token)?.strip_prefix(": ")?))) {
         Some(("Open", _)) => Ok(None),
         Some(("Failed", why)) => Err(failed(format!("the backup cannot be opened: {why}"))),
         Some((_, why)) => Ok(Some(why.into())),
-        None => Ok(Some("the controller has not answered".into())),
+        None => Ok(Some("the controller has not responded".into())),
     }
 }
 
@@ -141,8 +145,8 @@ mod tests {
     #[test]
     fn the_path_that_the_app_sees_is_refused_with_the_right_one() {
         let hint = |path: &str| check_path(path, ["/data"].into_iter()).err().and_then(|failure| failure.hint);
-        assert_eq!(hint("/data/a/b").unwrap(), "the app mounts it at /data, so this is \"./a/b\"");
-        assert_eq!(hint("a/../../etc").unwrap(), "leave out `..`");
+        assert_eq!(hint("/data/a/b").unwrap(), "the app mounts the volume at /data, so use the path \"./a/b\"");
+        assert_eq!(hint("a/../../etc").unwrap(), "remove `..` from the path");
         assert_eq!(["data/a", "/database", "a..b"].map(hint), [None, None, None]);
     }
 
@@ -156,7 +160,7 @@ mod tests {
             progress(&backup_source, "own").map_err(|failure| failure.error.unwrap().to_string())
         };
         assert_eq!(seen("own@20260301-020000", "Open", "own: it is open"), Ok(None));
-        assert_eq!(seen("own", "Open", "earlier: it is open"), Ok(Some("the controller has not answered".into())));
+        assert_eq!(seen("own", "Open", "earlier: it is open"), Ok(Some("the controller has not responded".into())));
         assert_eq!(seen("own", "Starting", "own: it waits"), Ok(Some("it waits".into())));
         assert!(seen("own", "Failed", "own: no backup").unwrap_err().ends_with("opened: no backup"));
         assert!(seen("later", "Open", "own: it is open").unwrap_err().starts_with("another fetch"));

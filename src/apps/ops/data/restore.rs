@@ -48,8 +48,8 @@ pub(super) fn check_backup(kind: DataKind, backup: Option<&str>) -> Outcome {
     if backup.is_none_or(|name| dump::begun(name).is_some()) {
         return Ok(());
     }
-    let hint = format!("`bko-install app {} backups NAME` lists them", kind.verb());
-    Err(usage("backup: want a name such as 20260301-020000").hint(hint))
+    let hint = format!("list the backups with `bko-install app {} backups NAME`", kind.verb());
+    Err(usage("backup: expected a name such as 20260301-020000").hint(hint))
 }
 
 /// `from` may have been deleted.
@@ -59,21 +59,22 @@ pub(crate) async fn restore(ctx: &Context, kind: DataKind, from: &str, restore: 
         return Err(super::absent(kind, from));
     }
     if to.is_some() && backup.is_some() {
-        return Err(usage("want a time or a backup, not both"));
+        return Err(usage("specify either a time or a backup, not both"));
     }
     if kind != DataKind::Redis && (engine.is_some() || version.is_some()) {
-        return Err(usage("engine and version: only a key-value store has them"));
+        return Err(usage("engine and version: these apply only to Redis"));
     }
     check_backup(kind, backup.as_deref())?;
     let time = to.map(|text| point_in_time::parse(&text, Clock::default().now())).transpose();
     let time = time.map_err(|why| usage(format!("to: {why}")))?;
     if time.is_some_and(|time| time.duration_since(Clock::default().now()) > CLOCK_SKEW) {
-        return Err(usage("to: that time is still to come").hint("leave it out for the newest backup"));
+        return Err(usage("to: that time is in the future").hint("omit the time to restore the newest backup"));
     }
     // Under its own name, data that was kept would stay and pass for the backup.
     if name == from {
-        let failure = because(Reason::Refused, format!("a restore makes a new {kind}, and overwrites nothing"));
-        return Err(failure.hint(format!("give it another name, such as {from}-restored")));
+        let failure =
+            because(Reason::Refused, format!("a restore creates a new {kind}, and cannot overwrite an existing one"));
+        return Err(failure.hint(format!("choose another name, such as {from}-restored")));
     }
     let old = find(ctx, kind, from).await?;
     require_backup(ctx, (kind, from), old.as_ref(), (backup.as_deref(), time)).await?;
@@ -101,8 +102,10 @@ pub(super) async fn require_backup(
     }
     let hint = match (all.is_empty(), object) {
         (true, None) => return Err(super::absent(kind, name)),
-        (true, Some(_)) => format!("it has none yet; `bko-install app {} backup {name}` takes one", kind.verb()),
-        (false, _) => format!("`bko-install app {} backups {name}` lists those that it has", kind.verb()),
+        (true, Some(_)) => {
+            format!("there are no backups yet; take one with `bko-install app {} backup {name}`", kind.verb())
+        }
+        (false, _) => format!("list the available backups with `bko-install app {} backups {name}`", kind.verb()),
     };
     Err(because(Reason::Refused, format!("{kind} {name} has no such backup")).hint(hint))
 }
@@ -147,8 +150,8 @@ fn copied(
         spec.insert("persistent".into(), true.into());
     }
     if kind == DataKind::Volume && !spec.contains_key("size") {
-        let failure = usage(format!("storage: Volume {} is gone, so its size is not known", recovery.from));
-        return Err(failure.hint("give one, such as --storage 5Gi"));
+        let failure = usage(format!("storage: Volume {} no longer exists, so its size is unknown", recovery.from));
+        return Err(failure.hint("specify a size, such as --storage 5Gi"));
     }
     Ok(spec)
 }

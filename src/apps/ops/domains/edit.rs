@@ -18,8 +18,9 @@ pub(super) fn further_hosts(texts: &[String], platform: &str) -> Outcome<Vec<Str
     for text in texts {
         let host = host(text)?;
         if host.strip_suffix(platform).is_some_and(|label| label.ends_with('.')) {
-            let failure = usage(format!("\"{host}\" is below {platform}, where each app has only its own name"));
-            return Err(failure.hint("that one is always served; add a host of a domain of yours"));
+            let failure =
+                usage(format!("\"{host}\" is a subdomain of {platform}, where each app can use only its own name"));
+            return Err(failure.hint("the app's default host is always served; add a host from a domain that you own"));
         }
         if !hosts.contains(&host) {
             hosts.push(host);
@@ -36,12 +37,13 @@ pub(super) fn existing_host(app: &App, own: Option<&str>, text: &str) -> Outcome
         return Ok(host);
     }
     if own == Some(host.as_str()) {
-        let failure = usage(format!("\"{host}\" is the app's own host, which is always served"));
+        let failure = usage(format!("\"{host}\" is the app's default host, which is always served"));
         return Err(failure.hint("to serve no host at all, deploy with `exposure: internal` in shpyrd.yaml"));
     }
     let near = did_you_mean(&host, hosts.iter().map(String::as_str));
     let all = if hosts.is_empty() { "none".into() } else { hosts.join(", ") };
-    Err(usage(format!("\"{host}\" is no further host of the app{near}")).hint(format!("it has: {all}")))
+    Err(usage(format!("\"{host}\" is not a custom domain of the app{near}"))
+        .hint(format!("the app's custom domains: {all}")))
 }
 
 /// A host as it is stored.
@@ -51,17 +53,23 @@ pub(crate) fn host(text: &str) -> Outcome<String> {
     let authority = rest.split(['/', '?', '#']).next().and_then(|before| before.rsplit('@').next()).unwrap_or_default();
     let bare = authority.split(':').next().unwrap_or_default();
     let is_address = authority.matches(':').count() > 1 || (dns::is_name(bare) && dns::is_address(bare));
-    let alone = format!("give the host alone, as in {}", if dns::is_name(bare) { bare } else { "www.example.com" });
+    let alone =
+        format!("specify only the host name, as in {}", if dns::is_name(bare) { bare } else { "www.example.com" });
     let (fault, hint) = match name.as_str() {
-        _ if is_address => ("is an address", "give a name that DNS leads to the edge, such as www.example.com"),
+        _ if is_address => {
+            ("is an IP address", "specify a host name whose DNS record points to the platform, such as www.example.com")
+        }
         whole if whole != authority => ("is a URL", &*alone),
         whole if whole != bare => ("has a port", &*alone),
         _ if bare.contains('*') => ("is a wildcard", "add each host by its name"),
-        _ if !bare.is_ascii() => ("is not ASCII", "give its Punycode form, which has xn-- and is in its DNS records"),
-        _ if !dns::is_name(bare) => {
-            ("is no host name", "use up to 253 characters: labels of up to 63 letters, digits and inner -, with dots")
+        _ if !bare.is_ascii() => {
+            ("is not ASCII", "specify its Punycode form, which contains xn-- and appears in its DNS records")
         }
-        _ if !bare.contains('.') => ("has no domain", "give the whole name, such as www.example.com"),
+        _ if !dns::is_name(bare) => (
+            "is not a valid host name",
+            "use up to 253 characters: labels of up to 63 letters, digits and inner hyphens, separated by dots",
+        ),
+        _ if !bare.contains('.') => ("has no domain", "specify the full name, such as www.example.com"),
         _ => return Ok(name),
     };
     // The rest of a URL may hold a password or a token.
@@ -122,19 +130,22 @@ mod tests {
     #[test]
     fn what_is_no_host_is_refused_with_its_mend() {
         for (text, want) in [
-            ("https://u:hunter2@a.test/x?hunter2", "\"https://…a.test/…\" is a URL; give the host alone, as in a.test"),
+            (
+                "https://u:hunter2@a.test/x?hunter2",
+                "\"https://…a.test/…\" is a URL; specify only the host name, as in a.test",
+            ),
             ("https://a.test", "\"https://a.test\" is a URL"),
             ("a.test/", "\"a.test/\" is a URL"),
-            ("a.test:443", "\"a.test:443\" has a port; give the host alone, as in a.test"),
+            ("a.test:443", "\"a.test:443\" has a port; specify only the host name, as in a.test"),
             ("*.a.test", "is a wildcard"),
-            ("192.0.2.1", "is an address"),
-            ("[2001:db8::1]", "is an address"),
+            ("192.0.2.1", "is an IP address"),
+            ("[2001:db8::1]", "is an IP address"),
             ("bücher.test", "Punycode"),
-            ("a_b.test", "is no host name"),
-            ("a.test..", "is no host name"),
-            ("", "is no host name"),
+            ("a_b.test", "is not a valid host name"),
+            ("a.test..", "is not a valid host name"),
+            ("", "is not a valid host name"),
             ("shop", "has no domain"),
-            ("other.apps.test", "is below apps.test"),
+            ("other.apps.test", "is a subdomain of apps.test"),
         ] {
             let said = read(&["good.test", text]).unwrap_err();
             assert!(said.contains(want) && !said.contains("hunter2"), "{text}: {said}");
@@ -159,6 +170,6 @@ mod tests {
     fn the_own_host_cannot_be_removed() {
         let app = App::new("shop", AppSpec { domains: vec!["shop.app.test".into()], ..AppSpec::default() });
         let failure = existing_host(&app, Some("shop.apps.test"), "Shop.apps.test").unwrap_err();
-        assert!(failure.error.unwrap().to_string().ends_with("own host, which is always served"));
+        assert!(failure.error.unwrap().to_string().ends_with("default host, which is always served"));
     }
 }

@@ -11,7 +11,7 @@ pub(super) const TAKEN: &str = "HostTaken";
 
 /// Why a host is not served with a certificate, or will not stay so.
 pub fn trouble(host: &DomainStatus) -> Option<String> {
-    let plainly = if host.served { "it has no certificate yet" } else { "it is not served yet" };
+    let plainly = if host.served { "the host has no certificate yet" } else { "the host is not served yet" };
     let said = host.message.clone().or(host.reason.clone());
     (!is_secure(host) || host.reason.is_some()).then(|| said.unwrap_or_else(|| plainly.into()))
 }
@@ -45,13 +45,13 @@ fn inferred(host: &str, app: &App, status: &AppStatus, mode: RoutingMode) -> Dom
     let (reason, message) = ready(&status.conditions);
     let is_taken = reason == TAKEN && Subject::Host(host).matches(message);
     let obstacle = match mode {
-        _ if is_taken => Some("it belongs to another project"),
-        RoutingMode::None => Some("this installation writes no routes"),
+        _ if is_taken => Some("the host belongs to another project"),
+        RoutingMode::None => Some("this installation does not create routes"),
         _ if app.spec.exposure == Some(Exposure::Internal) => Some("the app's exposure is internal"),
         _ if status.url.as_ref().is_none_or(|url| url.ends_with(".svc")) => {
             Some("the app has no route yet; see `app info`")
         }
-        RoutingMode::Edge => Some("it has not been checked yet"),
+        RoutingMode::Edge => Some("the host has not been checked yet"),
         RoutingMode::Ingress | RoutingMode::GatewayApi => None,
     };
     let (reason, message) = (is_taken.then(|| TAKEN.into()), obstacle.map(Into::into));

@@ -32,13 +32,13 @@ pub(super) async fn check_secret(ctx: &Context, hosts: &[String], name: &str) ->
     let mut data = secret.and_then(|secret| secret.data).unwrap_or_default();
     let (chain, key) = data.remove(CHAIN).zip(data.remove(KEY)).ok_or_else(|| {
         let failure = usage(format!("namespace {space} has no Secret \"{shown}\" with {CHAIN} and {KEY}"));
-        failure.hint(format!("make it with `kubectl -n {space} create secret tls`, or pass --certificate and --key"))
+        failure.hint(format!("create it with `kubectl -n {space} create secret tls`, or pass --certificate and --key"))
     })?;
     Ok(check(hosts, &chain.0, &key.0)?.not_after)
 }
 
 fn check(hosts: &[String], chain: &[u8], key: &[u8]) -> Outcome<Pair> {
-    let mut last = Err(usage("no host is named"));
+    let mut last = Err(usage("no host was specified"));
     for host in hosts {
         let pair = bko_apps_certificates::check(chain, key, host, timestamp());
         last = Ok(pair.map_err(|failure| Failure::new(Code::Usage, *failure.problem))?);
@@ -68,7 +68,7 @@ pub(super) async fn discard_unused(ctx: &Context, before: &App, now: &App) {
             && ask("delete a Secret", unless(404, secrets.delete(&name, &params))).await.is_err()
             && put(ctx, &name, "", "").await.is_err()
         {
-            ctx.warn(format!("Secret {name} still holds the key of {}; delete it", one.host));
+            ctx.warn(format!("Secret {name} still contains the key of {}; delete the Secret", one.host));
         }
     }
 }

@@ -54,7 +54,7 @@ impl Channels {
     ) -> Outcome<Self> {
         let pods = Request::new(Pod::url_path(&(), Some(&ctx.namespace)));
         let (what, request) = match command {
-            Some(command) => (format!("enter pod {pod}"), pods.exec(pod, command, params)),
+            Some(command) => (format!("run a command in pod {pod}"), pods.exec(pod, command, params)),
             None => (format!("attach to pod {pod}"), pods.attach(pod, params)),
         };
         let connect = async { ctx.client.connect(request.map_err(kube::Error::BuildRequest)?).await };

@@ -13,20 +13,26 @@ pub(super) fn sentence(app: &App, live: Option<&Release>, before: &Before, has_s
     let declared = image.and_then(|image| image.declared.as_ref());
     if let Some(declared) = declared.filter(|_| !before.guards.is_internal()) {
         let file = &declared.file;
-        return Some(format!("Nobody outside the cluster can open {name}, since {file} says \"exposure: internal\"."));
+        return Some(format!(
+            "{name} cannot be reached from outside the cluster, because {file} sets \"exposure: internal\"."
+        ));
     }
     let has_gained_route = before.was_unrouted && !url.ends_with(".svc");
     (before.live_release.is_none() || has_gained_route).then(|| match app.spec.access.unwrap_or_default() {
-        _ if url.ends_with(".svc") => format!("Nobody outside the cluster can open {name}, since it has no route."),
+        _ if url.ends_with(".svc") => {
+            format!("{name} cannot be reached from outside the cluster, because it has no route.")
+        }
         Access::Public if !has_sign_in => format!("Anybody can open {name}, since its access is public."),
         Access::Public => format!(
             "Anybody can open {name}, since its access is public. To require a sign-in, run \
              `bko-install app access authenticated -a {name}`."
         ),
-        Access::Identified => format!("Anybody can open {name}, and it is told who has signed in."),
+        Access::Identified => {
+            format!("Anybody can open {name}, and the app receives the identity of visitors who are signed in.")
+        }
         Access::Authenticated => format!(
-            "Only people who sign in and have a role can open {name}. To give somebody one, run \
-             `bko-install members set EMAIL user -a {name}`."
+            "Only people who sign in and have a role can open {name}. To give somebody a role, run `bko-install \
+                 members set EMAIL user -a {name}`."
         ),
     })
 }

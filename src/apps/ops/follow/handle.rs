@@ -58,8 +58,10 @@ impl Request {
 
     /// The request of a handle. Following it reports its progress from where it is, and its logs from their start.
     pub fn resume(ctx: &Context, handle: &str) -> Outcome<Self> {
-        let none =
-            || because(Reason::NotFound, "there is no such request").hint("give the `handle` of a change's answer");
+        let none = || {
+            because(Reason::NotFound, "the request does not exist")
+                .hint("pass the `handle` from the response to a change")
+        };
         let (token, goal, before) = read(handle).ok_or_else(none)?;
         Ok(Self::new(ctx.clone(), goal, token, before))
     }

@@ -130,11 +130,14 @@ impl Progress {
         let (info, cancel) = (format!("`bko-install app info -a {app}`"), format!("`bko-install app cancel -a {app}`"));
         match self.build.filter(|_| self.phase == AppPhase::Building && !self.is_queued) {
             Some(number) => format!(
-                "follow the build with `bko-install app logs --build {number} --follow -a {app}`, or end it with {cancel}"
+                "follow the build with `bko-install app logs --build {number} --follow -a {app}`, or cancel it \
+                     with {cancel}"
             ),
-            None if self.awaits_server => format!("see what it waits for with {info}; another deploy ends the wait"),
-            None if self.scaled.is_empty() => format!("see how far it is with {info}, or end it with {cancel}"),
-            None => format!("see how far it is with {info}"),
+            None if self.awaits_server => {
+                format!("see what the deploy is waiting for with {info}; a new deploy replaces it")
+            }
+            None if self.scaled.is_empty() => format!("check the progress with {info}, or cancel with {cancel}"),
+            None => format!("check the progress with {info}"),
         }
     }
 }
@@ -149,9 +152,9 @@ fn obstacle(why: &str) -> Event {
     } else if let Some([check]) = marker::NOT_PASSED.read(what) {
         format!("{process}: waiting for {check}")
     } else if let Some([asked, seconds]) = late {
-        format!("{process}: waiting for {asked} to answer within {seconds} s")
+        format!("{process}: waiting for {asked} to respond within {seconds} s")
     } else if marker::CANNOT_PULL.read(why).is_some() {
-        format!("{process}: its node pulls the image")
+        format!("{process}: pulling the image")
     } else if marker::ONLY_REDIRECTS.read(what).is_some() {
         // The release goes live, and its visitors may still get nowhere.
         return Event::Warning(why.into());
@@ -212,7 +215,7 @@ mod tests {
     fn a_wait_for_a_server_is_not_offered_to_be_cancelled() {
         let mut progress = second_deploy();
         progress.building(&status("Pending", "SourceUnavailable", "cannot reach the Git server", json!({})));
-        assert!(progress.advice("shop").contains("another deploy") && !progress.advice("shop").contains("cancel"));
+        assert!(progress.advice("shop").contains("a new deploy") && !progress.advice("shop").contains("cancel"));
     }
 
     #[test]
@@ -220,15 +223,15 @@ mod tests {
         let (mut progress, mut lines) = (second_deploy(), Vec::new());
         for message in [
             "the release command of v2 runs",
-            "v2 waits: release: its node pulls the image",
+            "v2 waits: release: pulling the image",
             "v2 waits: release: its node cannot pull the image: pull access denied",
-            "v2 waits: release: its node pulls the image",
+            "v2 waits: release: pulling the image",
             "the release command of v2 runs",
         ] {
             let events = progress.releasing(&status("Releasing", "Releasing", message, json!({})));
             lines.extend(events.iter().map(Event::to_string));
         }
-        assert_eq!(lines, ["==> The release command of v2 runs", "    release: its node pulls the image"]);
+        assert_eq!(lines, ["==> The release command of v2 runs", "    release: pulling the image"]);
     }
 
     #[test]
@@ -249,7 +252,7 @@ mod tests {
     #[test]
     fn calm_lines_word_a_slow_first_answer_as_a_wait() {
         let slow = obstacle("web: GET /up gave no answer within 5 s");
-        assert_eq!(slow, Event::Detail("web: waiting for GET /up to answer within 5 s".into()));
+        assert_eq!(slow, Event::Detail("web: waiting for GET /up to respond within 5 s".into()));
         let astray = "web: GET /up redirects to https://10.0.0.7/up, which gave no answer within 5 s";
         assert_eq!(obstacle(astray), Event::Detail(astray.into()));
     }

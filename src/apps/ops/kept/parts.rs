@@ -17,7 +17,7 @@ enum Fate {
 /// What a project has of one part: nothing, or the part with the names of its objects.
 type Look = fn(&Found) -> Option<Vec<String>>;
 
-const ADDONS: &str = "add-ons, which run on and keep their data";
+const ADDONS: &str = "add-ons, which keep running and keep their data";
 
 const PARTS: [(Fate, &str, Look); 18] = [
     (Fate::Stays, "config vars", |found| named(&found.config_vars)),
@@ -26,18 +26,18 @@ const PARTS: [(Fate, &str, Look); 18] = [
     (Fate::Stays, "the data of deleted add-ons", |found| named(&found.addon_data)),
     (Fate::Stays, "the key of its database backups", |found| present(found.has_backup_key)),
     (Fate::Stays, "other Secrets, such as uploaded certificates", |found| named(&found.secrets)),
-    (Fate::Stays, "the build cache, and for a week the images", |found| present(found.has_id)),
+    (Fate::Stays, "the build cache, and the images for one week", |found| present(found.has_id)),
     (Fate::Stays, "access", |found| named(found.access.as_slice())),
     (Fate::Stays, "exposure", |found| named(found.exposure.as_slice())),
-    (Fate::Stays, "RoleBindings made with kubectl", |found| named(&found.role_bindings)),
+    (Fate::Stays, "RoleBindings created with kubectl", |found| named(&found.role_bindings)),
     (Fate::Ends, "instances, releases and builds", |found| present(found.has_app)),
     (Fate::Ends, "all other settings, and the attachments of add-ons", |found| present(found.has_app)),
     (Fate::Ends, "custom domains, whose DNS records you should remove", |found| named(&found.domains)),
     (Fate::Ends, "log drains, with their headers", |found| named(&found.drains)),
     (Fate::Ends, "credentials for Git servers and registries", |found| named(&found.credentials)),
-    (Fate::Ends, "the consent to root", |found| present(found.may_be_root)),
+    (Fate::Ends, "the permission to run as root", |found| present(found.may_be_root)),
     (Fate::Ends, "roles in the console, and tokens that are limited to the project", |found| present(found.has_app)),
-    (Fate::Ends, "the audit trail, for all but the platform's admins", |found| present(found.has_app)),
+    (Fate::Ends, "access to the audit trail, except for the platform's admins", |found| present(found.has_app)),
 ];
 
 /// The most names that a message gives for one part.
@@ -146,6 +146,9 @@ mod tests {
         let config_vars = Vec::from_iter(('A'..='N').map(String::from));
         let Remains { stays, ends } = Found { config_vars, may_be_root: true, ..Found::default() }.remains();
         let said = Vec::from_iter(stays.iter().chain(&ends).map(ToString::to_string));
-        assert_eq!(said, ["config vars: A, B, C, D, E, F, G, H, I, J, K, L and 2 more", "the consent to root"]);
+        assert_eq!(
+            said,
+            ["config vars: A, B, C, D, E, F, G, H, I, J, K, L and 2 more", "the permission to run as root"]
+        );
     }
 }

@@ -98,7 +98,8 @@ impl Protection {
 
     /// Access and exposure in words. The usual exposure is left out.
     pub(super) fn words(self) -> (Option<String>, Option<String>) {
-        let why = |closes: bool| if closes && self.is_assumed { ", since the earlier one is unknown" } else { "" };
+        let why =
+            |closes: bool| if closes && self.is_assumed { ", because the earlier setting is unknown" } else { "" };
         let access = format!("{}{}", self.access.as_str(), why(self.access != Access::Public));
         (Some(access), (self.exposure == Exposure::Internal).then(|| format!("internal{}", why(true))))
     }

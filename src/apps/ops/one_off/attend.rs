@@ -29,8 +29,9 @@ pub(crate) async fn run(
     exec::while_open(socket.closed.clone(), wake(ctx)).await?;
     let mut input = allowed(ctx, input, &socket.output).await;
     let lacking = unsaved::lacking(&release.spec, |_| true);
-    let without =
-        lacking.map(|volumes| format!(", without {volumes}; `app shell` reaches those files")).unwrap_or_default();
+    let without = lacking
+        .map(|volumes| format!(", without {volumes}; use `app shell` to access those files"))
+        .unwrap_or_default();
     loop {
         let (name, words) = create(ctx, release, command, input).await?;
         ctx.emit(Event::Notice(format!("Running in pod {name}, release v{}{without}", release.spec.number)));
@@ -86,7 +87,7 @@ async fn attend(
         failure = attach(ctx, name, &mut socket.input, client), if input == Input::Stream => return Err(failure),
     };
     code.map(|code| Some(End::Code(code)))
-        .ok_or_else(|| failed(format!("pod {name} was stopped before the command ended")))
+        .ok_or_else(|| failed(format!("pod {name} was stopped before the command finished")))
 }
 
 /// Passes the input on. It returns only if a command that still runs cannot have it.
@@ -108,8 +109,8 @@ async fn attach(ctx: &Context, name: &str, input: &mut SocketInput, client: &Soc
                 }
                 // The runtime closes the command's input when the connection ends.
                 None if is_partial => {
-                    client.complain(format!("warning: pod {name} has not got all of standard input\n")).await;
-                    failed(format!("the connection to pod {name} broke off"))
+                    client.complain(format!("warning: pod {name} did not receive all of standard input\n")).await;
+                    failed(format!("the connection to pod {name} was lost"))
                 }
                 _ => return pending().await,
             }

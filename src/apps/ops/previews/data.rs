@@ -72,11 +72,14 @@ pub(crate) async fn list(ctx: &Context) -> Outcome<PreviewData> {
         };
         let is_proved = |found: &Postgres| found.status.as_ref().is_some_and(|it| it.last_good_backup.is_some());
         let problem = match ctx.get::<Postgres>(&database).await? {
-            _ if is_void => Some(format!("the app {app} that it was given to is gone: allow it again, or revoke it")),
-            None => Some(format!("there is no database {database} any more")),
+            _ if is_void => Some(format!(
+                "the app {app} that was allowed to use the data no longer exists: allow it again, or revoke the \
+                 permission"
+            )),
+            None => Some(format!("database {database} no longer exists")),
             Some(found) if is_proved(&found) => None,
             Some(_) => {
-                Some(format!("{database} has no proved backup: run `bko-install app pg backup {database} -a {own}`"))
+                Some(format!("{database} has no verified backup: run `bko-install app pg backup {database} -a {own}`"))
             }
         };
         let scrub_sha256 = hex::encode(Sha256::digest(&scrub));
@@ -90,7 +93,7 @@ pub(crate) async fn allow(ctx: &Context, app: &str, asked: NewDataConsent) -> Ou
     check_sql(&asked.scrub)?;
     let (space, parent) = (existing_namespace(ctx).await?, other(ctx, app).await?);
     if let Some(its) = preview::parent(&parent.metadata) {
-        return Err(usage(format!("{app} is a preview")).hint(format!("name its parent, {its}")));
+        return Err(usage(format!("{app} is a preview")).hint(format!("specify its parent app, {its}")));
     }
     let own = Vec::from_iter(ctx.list::<Postgres>("").await?.iter().map(|database| database.name_any()));
     let database = choose(("database", &ctx.name), asked.database, &own)?;
@@ -112,8 +115,9 @@ pub(crate) async fn revoke(ctx: &Context, app: &str) -> Outcome<PreviewData> {
     let space = existing_namespace(ctx).await?;
     let (gone, kept): (Vec<_>, Vec<_>) = data::consents(&space.metadata).into_iter().partition(|one| one.app == app);
     if gone.is_empty() {
-        let failure = because(Reason::NotFound, format!("the previews of {app} may have no data of {}", ctx.name));
-        return Err(failure.hint("`bko-install app previews data` lists whose may"));
+        let failure =
+            because(Reason::NotFound, format!("the previews of {app} are not allowed to use the data of {}", ctx.name));
+        return Err(failure.hint("`bko-install app previews data` lists the apps whose previews are allowed to"));
     }
     store(ctx, &space, &kept).await
 }
@@ -128,14 +132,14 @@ async fn store(ctx: &Context, space: &Namespace, all: &[Consent]) -> Outcome<Pre
 
 /// The database that a field names among `all` of an app, or the only one.
 fn choose((field, app): (&str, &str), named: Option<String>, all: &[String]) -> Outcome<String> {
-    let hint = format!("name one of {} with --{field}", all.join(", "));
+    let hint = format!("choose one of {} with --{field}", all.join(", "));
     match (named, all) {
         (_, []) => {
-            let hint = format!("make and attach one, beginning with `bko-install app pg create db -a {app}`");
-            Err(refused(format!("app {app} uses no database")).hint(hint))
+            let hint = format!("create a database with `bko-install app pg create db -a {app}`, and attach it");
+            Err(refused(format!("app {app} does not use a database")).hint(hint))
         }
         (Some(name), _) if all.contains(&name) => Ok(name),
-        (Some(name), _) => Err(usage(format!("{field}: app {app} uses no database {name:?}")).hint(hint)),
+        (Some(name), _) => Err(usage(format!("{field}: app {app} does not use a database named {name:?}")).hint(hint)),
         (None, [only]) => Ok(only.clone()),
         (None, _) => Err(usage(format!("{field}: app {app} uses more than one database")).hint(hint)),
     }
@@ -144,15 +148,15 @@ fn choose((field, app): (&str, &str), named: Option<String>, all: &[String]) -> 
 /// Finds what would otherwise fail only in the first preview. The server has the last word.
 fn check_sql(sql: &str) -> Outcome {
     if sql.lines().map(str::trim).all(|line| line.is_empty() || line.starts_with("--")) {
-        return Err(usage("scrub: the SQL has no statement").hint("for data that needs no scrub, write `SELECT 1;`"));
+        return Err(usage("scrub: the SQL has no statement").hint("if the data needs no scrubbing, write `SELECT 1;`"));
     }
     if sql.len() > LONGEST_SQL || sql.contains('\0') {
-        return Err(usage(format!("scrub: want text of at most {} KiB", LONGEST_SQL >> 10)));
+        return Err(usage(format!("scrub: expected text of at most {} KiB", LONGEST_SQL >> 10)));
     }
     let ends = ["begin;", "commit;", "rollback;", "start transaction;"];
     match (1..).zip(sql.lines()).find(|(_, line)| ends.contains(&line.trim().to_lowercase().as_str())) {
         Some((number, line)) => Err(usage(format!("scrub: line {number}: `{}` cannot be used", line.trim()))
-            .hint("leave it out: the whole file runs in one transaction")),
+            .hint("remove that statement: the whole file runs in one transaction")),
         None => Ok(()),
     }
 }
@@ -167,8 +171,8 @@ pub(crate) async fn obstacle(ctx: &Context, parent: &App, source: &str) -> Outco
     let is_missing = found.is_some_and(|found| data::given_to(parent, &found.unwrap_or_default().metadata).is_empty());
     Ok(is_missing.then(|| {
         format!(
-            "the previews of {own} may have no data of {source}: an admin of {source} allows that with \
-             `bko-install app previews data allow {own} --scrub FILE -a {source}`"
+            "the previews of {own} are not allowed to use the data of {source}: an admin of {source} can allow \
+                 it with `bko-install app previews data allow {own} --scrub FILE -a {source}`"
         )
     }))
 }
@@ -182,7 +186,7 @@ mod tests {
         let said = |sql: &str| check_sql(sql).unwrap_err().into_problem().error;
         assert_eq!(said("-- later\n\n"), "scrub: the SQL has no statement");
         assert_eq!(said("TRUNCATE mail;\r\n Rollback;\r\n"), "scrub: line 2: `Rollback;` cannot be used");
-        assert_eq!(said(&"SELECT 1;".repeat(8000)), "scrub: want text of at most 64 KiB");
+        assert_eq!(said(&"SELECT 1;".repeat(8000)), "scrub: expected text of at most 64 KiB");
         assert!(check_sql("DO $$\nBEGIN\n  TRUNCATE mail;\nEND $$;").is_ok());
     }
 
@@ -194,7 +198,7 @@ mod tests {
         };
         assert_eq!([of(None, &["db"]), of(Some("db"), &["a", "db"])], [Ok("db".into()), Ok("db".into())]);
         assert_eq!(of(None, &["a", "b"]).unwrap_err(), "into: app shop uses more than one database");
-        assert_eq!(of(Some("c"), &["a"]).unwrap_err(), "into: app shop uses no database \"c\"");
-        assert_eq!(of(None, &[]).unwrap_err(), "app shop uses no database");
+        assert_eq!(of(Some("c"), &["a"]).unwrap_err(), "into: app shop does not use a database named \"c\"");
+        assert_eq!(of(None, &[]).unwrap_err(), "app shop does not use a database");
     }
 }

@@ -205,7 +205,9 @@ impl ProcessChange {
         }
         match (&mut process.sleep, self.resuming.as_deref().map(|it| text("resuming", it)).transpose()?) {
             (Some(sleep), Some(resuming)) => sleep.resuming = resuming,
-            (None, Some(Some(_))) => return Err("resuming: it does not sleep, so give sleepAfter too".into()),
+            (None, Some(Some(_))) => {
+                return Err("resuming: this process type does not sleep, so set sleepAfter too".into());
+            }
             _ => {}
         }
         Ok(())
@@ -214,7 +216,7 @@ impl ProcessChange {
     fn apply_mounts(&self, mounts: &mut Vec<Mount>) -> Result<(), String> {
         if let Some(name) = &self.unmount {
             if !mounts.iter().any(|mount| mount.name == *name) {
-                return Err("unmount: this process type mounts no volume of that name".into());
+                return Err("unmount: this process type does not mount a volume with that name".into());
             }
             mounts.retain(|mount| mount.name != *name);
         }
@@ -236,7 +238,7 @@ impl HealthSettings {
         };
         let duration = |field: &str, given: &Option<String>| match read(field, given)? {
             Some(time) if time.contains(' ') || quantity::seconds(Some(&time), -1) < 0 => {
-                Err(format!("healthCheck.{field}: want a time with its unit, such as 30s or 2m"))
+                Err(format!("healthCheck.{field}: expected a duration with its unit, such as 30s or 2m"))
             }
             time => Ok(time),
         };
@@ -264,7 +266,7 @@ impl AutoscaleRange {
         match within("autoscale.max", self.max, MOST_INSTANCES)? {
             Some(max) => Ok(Some(Autoscale { min: min.unwrap_or(1), max, cpu_percent })),
             None if min.or(cpu_percent).is_none() => Ok(None),
-            None => Err("autoscale.max: want the most instances too".into()),
+            None => Err("autoscale.max: the maximum number of instances is required too".into()),
         }
     }
 }
@@ -272,14 +274,14 @@ impl AutoscaleRange {
 /// None if it is empty.
 pub(in crate::ops) fn text(field: &str, given: &str) -> Result<Option<String>, String> {
     if given.chars().count() > LONGEST_TEXT || given.contains('\0') {
-        return Err(format!("{field}: want at most {LONGEST_TEXT} characters, and no null character"));
+        return Err(format!("{field}: expected at most {LONGEST_TEXT} characters, and no null character"));
     }
     Ok(Some(given.trim().to_owned()).filter(|text| !text.is_empty()))
 }
 
 fn within(field: &str, number: Option<i32>, most: i32) -> Result<Option<i32>, String> {
     let is_within = number.is_none_or(|it| (1..=most).contains(&it));
-    if is_within { Ok(number) } else { Err(format!("{field}: want 1 to {most}")) }
+    if is_within { Ok(number) } else { Err(format!("{field}: expected 1 to {most}")) }
 }
 
 fn line_of(process: &Process) -> Option<String> {
@@ -347,12 +349,12 @@ mod tests {
     #[test]
     fn a_fault_names_its_field() {
         for (change, want) in [
-            (json!({"port": 65536}), "port: want 1 to 65535"),
-            (json!({"command": "x".repeat(LONGEST_TEXT + 1)}), "command: want at most"),
+            (json!({"port": 65536}), "port: expected 1 to 65535"),
+            (json!({"command": "x".repeat(LONGEST_TEXT + 1)}), "command: expected at most"),
             (json!({"healthCheck": {"timeout": "soon"}}), "healthCheck.timeout: expected a duration"),
             (json!({"schedule": "0 9 30 2 *"}), "schedule: that date never occurs"),
-            (json!({"autoscale": {"min": 2}}), "autoscale.max: want"),
-            (json!({"resuming": "page"}), "resuming: it does not sleep"),
+            (json!({"autoscale": {"min": 2}}), "autoscale.max: the maximum"),
+            (json!({"resuming": "page"}), "resuming: this process type does not sleep"),
             (json!({"unmount": "a"}), "unmount: this process type"),
         ] {
             let fault = after(&json!({}), change).unwrap_err();

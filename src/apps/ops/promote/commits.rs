@@ -69,9 +69,8 @@ pub(super) async fn between(
         match compare(ctx, app, base, head, asker).await {
             Ok(Some(commits)) => return Ok(commits),
             Ok(None) => {}
-            Err(failure) => {
-                warnings.push(format!("the forge has not told the commits: {}", failure.into_problem().error))
-            }
+            Err(failure) => warnings
+                .push(format!("cannot get the list of commits from the Git server: {}", failure.into_problem().error)),
         }
     }
     Ok(released(&inspect::releases(ctx).await?, old, new.number))

@@ -20,10 +20,12 @@ use crate::ops::context::ready;
 /// The kind of the cluster's archive.
 pub(crate) const ARCHIVE: &str = "Archive";
 
-const NO_LOCATION: &str = "the installation has no backup location; an administrator sets `backup.url`";
-const SWITCHED_OFF: &str = "the installation backs up only databases; an administrator sets `backup.volumes=true`";
-const ONE_OF_BOTH: &str = "an administrator has not set `backup.url`, or not `backup.volumes=true`";
-const FIRST: &str = "no backup was proved since it was made or restored, or since the backup location has changed";
+const NO_LOCATION: &str = "the installation has no backup location; ask an administrator to set `backup.url`";
+const SWITCHED_OFF: &str =
+    "the installation backs up only databases; ask an administrator to set `backup.volumes=true`";
+const ONE_OF_BOTH: &str = "an administrator needs to set both `backup.url` and `backup.volumes=true`";
+const FIRST: &str =
+    "no backup has been verified since this data was created or restored, or since the backup location changed";
 
 /// How a piece of data stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
@@ -109,7 +111,7 @@ impl Judge<'_> {
         let verdict = match restoring(database.spec.recovery.is_some(), status.addon.phase.as_deref(), conditions) {
             Some(verdict) => verdict,
             None if is_external && database.spec.backups.is_none() => {
-                (State::Excluded, "it runs elsewhere, and has no schedule here".into())
+                (State::Excluded, "hosted externally, with no backup schedule here".into())
             }
             None if reason == Some("NoPlace") || self.lack(DataKind::Postgres).is_some() => {
                 (State::Off, NO_LOCATION.into())
@@ -117,7 +119,9 @@ impl Judge<'_> {
             None => {
                 let trouble = postgres::backup_trouble(database, self.now);
                 match scheduled(trouble, postgres::has_failed(&status), dumped_at.is_some()) {
-                    (State::Proved, _) if log.is_none() => (State::Proved, "it returns only to its dumps".into()),
+                    (State::Proved, _) if log.is_none() => {
+                        (State::Proved, "point-in-time recovery is off; only dumps can be restored".into())
+                    }
                     verdict => verdict,
                 }
             }
@@ -133,7 +137,7 @@ impl Judge<'_> {
         };
         // A restore needs no dump while the log leads to the newest state.
         if state == State::Proved && dumps.detail == FIRST {
-            let verdict = (state, "it returns by its log, and has no dump yet".into());
+            let verdict = (state, "point-in-time recovery works, but there is no dump yet".into());
             dumps = Piece { since: dumps.since, ..self.piece(DataKind::Postgres, &name, proved_at.clone(), verdict) };
         }
         let command = format!("bko-install app pg info {name} --app {}", self.project);
@@ -153,14 +157,14 @@ impl Judge<'_> {
         let is_opted_out = volume_backups::is_opted_out(backup_source, self.app.map(|app| &app.spec));
         let verdict = match (restoring, self.lack(kind)) {
             (Some(verdict), _) => verdict,
-            _ if is_preview => excluded("it belongs to a preview"),
-            _ if is_opted_out => excluded("its backups are switched off"),
+            _ if is_preview => excluded("previews are not backed up"),
+            _ if is_opted_out => excluded("backups are disabled"),
             (_, Some(why)) => (State::Off, why.into()),
             _ if reason.is_none() && self.place.is_none() => (State::Off, ONE_OF_BOTH.into()),
             _ if reason == Some("NoData") && had_data => {
-                (State::Failed, "its disk is gone; restore its backup under a new name".into())
+                (State::Failed, "its disk no longer exists; restore its backup under a new name".into())
             }
-            _ if reason == Some("NoData") => excluded("it has no disk yet"),
+            _ if reason == Some("NoData") => excluded("no disk has been created yet"),
             _ => {
                 let is_proved = proved_at.is_some();
                 // Data that is older than the installation's backups is late from their first moment on.
@@ -202,8 +206,8 @@ fn since(metadata: &ObjectMeta, conditions: &[Condition], backups: &[DatabaseBac
 fn restoring(has_recovery: bool, phase: Option<&str>, conditions: &[Condition]) -> Option<Verdict> {
     (has_recovery && !condition::is_true(conditions, RESTORED)).then(|| match phase {
         Some("Failed") => (State::Missing, ready(conditions).1.into()),
-        None => (State::Waiting, "its restore has not begun; a volume is restored only while its app exists".into()),
-        Some(_) => (State::Waiting, "it is being restored".into()),
+        None => (State::Waiting, "the restore has not started; a volume is restored only while its app exists".into()),
+        Some(_) => (State::Waiting, "a restore is in progress".into()),
     })
 }
 
@@ -217,26 +221,26 @@ fn scheduled(trouble: Option<String>, has_failed: bool, is_proved: bool) -> Verd
 
 /// The cluster's archive, which has the config vars, the releases and the keys that open all other backups.
 pub(super) fn archive(status: Option<&Status>, data: &[Piece], is_admin: bool, now: Timestamp) -> Piece {
-    let told = |why: String| if is_admin { why } else { "an administrator sees why".into() };
+    let told = |why: String| if is_admin { why } else { "only an administrator can see the cause".into() };
     let proved_at = status.and_then(|status| status.outcome.last_success);
     let saved_until = proved_at.max(status.and_then(|status| status.changes.saved_until));
     let is_newer = |one: &&Piece| one.since > saved_until && ![State::Off, State::Excluded].contains(&one.state);
     let newer = data.iter().find(is_newer).map(|one| {
         let (project, more) = (one.project.as_deref().unwrap_or_default(), data.iter().filter(is_newer).count() - 1);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        format!("a lost cluster would come back without what is newer: {} {project}/{}{more}", one.kind, one.name)
+        format!("the last cluster backup does not include newer data: {} {project}/{}{more}", one.kind, one.name)
     });
     let (state, detail) = match status {
-        None => (State::Waiting, "its state cannot be read".into()),
+        None => (State::Waiting, "the backup status cannot be read".into()),
         Some(status) if !status.enabled => (State::Off, NO_LOCATION.into()),
         Some(status) => match (status.error().map(str::to_owned), status.overdue(now)) {
             (Some(error), _) => (State::Failed, told(error)),
-            (_, Some(late)) => (State::Overdue, format!("a good backup is {} hours overdue", late.as_hours())),
+            (_, Some(late)) => (State::Overdue, format!("a successful backup is {} hours overdue", late.as_hours())),
             _ if status.outcome.last_success.is_none() => (State::Waiting, FIRST.into()),
             _ if status.outcome.missed.is_empty() => {
                 newer.map_or((State::Proved, String::new()), |why| (State::Waiting, why))
             }
-            _ => (State::Incomplete, told(format!("it lacks {}", status.outcome.missed.join("; ")))),
+            _ => (State::Incomplete, told(format!("the backup is missing {}", status.outcome.missed.join("; ")))),
         },
     };
     let (proved_at, command) = (proved_at.map(Time), "bko-install cluster backup".into());

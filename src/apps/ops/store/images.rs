@@ -40,7 +40,7 @@ impl Images {
 
     /// Downloads a part as it is read. The last read fails unless the bytes have this hash.
     pub(crate) async fn get(&self, sha256: &str) -> Outcome<impl AsyncRead + Send + use<>> {
-        let damaged = "it is damaged in the registry".to_owned();
+        let damaged = "the image is damaged in the registry".to_owned();
         download(&self.client, (&part_path(sha256), &self.token), "a part of an image", sha256, damaged).await
     }
 
@@ -56,7 +56,7 @@ impl Images {
         let body = Some((Some(list.len() as u64), list.into()));
         match send(&self.client, Method::PUT, &image_path(repository, sha256), &self.token, body).await? {
             (StatusCode::CONFLICT, lacking) => Ok(serde_json::from_str(&lacking)?),
-            answer => accepted("put an image back", answer).map(|_| Vec::new()),
+            answer => accepted("restore an image", answer).map(|_| Vec::new()),
         }
     }
 }

@@ -71,7 +71,7 @@ async fn pass(source: impl AsyncRead + Unpin, most: u64, mut sender: mpsc::Sende
     let failure = loop {
         let chunk = match chunks.next().await {
             Some(Ok(chunk)) => chunk,
-            Some(Err(error)) => break usage(format!("the upload is cut off: {error}")),
+            Some(Err(error)) => break usage(format!("the upload was interrupted: {error}")),
             None => return Ok(()),
         };
         size += chunk.len() as u64;

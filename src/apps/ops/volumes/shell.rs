@@ -27,8 +27,8 @@ const FOLDER: &str = "/data";
 const LIFETIME_SECONDS: i64 = 3600;
 /// The user of a pod whose app has no release.
 const DEFAULT_USER: i64 = 1000;
-const START_HINT: &str = "if the server's disk is too full to start a pod, free other space as `bko-install cluster \
-    usage` shows, or delete files on the server itself, where k3s keeps volumes in /var/lib/rancher/k3s/storage";
+const START_HINT: &str = "if the server's disk is too full to start a pod, free up space as `bko-install cluster usage` suggests, or \
+     delete files on the server itself, where k3s keeps volumes in /var/lib/rancher/k3s/storage";
 
 /// Runs the command, or a shell if there is none. Returns the name of the deleted pod, and how the command ended.
 pub(crate) async fn run(

@@ -53,7 +53,7 @@ impl Backup<'_> {
         let written = self.write(&target, planned, summary).await;
         // After a failure too, or each attempt would leave its files behind.
         if let Err(error) = prune(&target.place).await {
-            report::message(self.global, &format!("warning: older saves stay: {}", one_line(&error)));
+            report::message(self.global, &format!("warning: cannot delete older saved changes: {}", one_line(&error)));
         }
         let written = written?;
         report::message(self.global, &format!("saved the changes as {}", written.location));
@@ -75,14 +75,16 @@ impl Backup<'_> {
             return Ok(());
         }
         Err(match failures {
-            [] => failed("the last save lacks an image or a source that cannot be read from the registry"),
+            [] => {
+                failed("the last saved changes are missing an image or a source that cannot be read from the registry")
+            }
             failures => lacks(failures),
         })
     }
 }
 
 fn lacks(failures: &[String]) -> Failure {
-    failed(format!("the last save lacks {}", failures.join("; ")))
+    failed(format!("the last saved changes are missing {}", failures.join("; ")))
 }
 
 /// Blobs are left to the next archive, so that a save never deletes one while that archive is written.

@@ -49,7 +49,7 @@ impl Backup<'_> {
             let run = Backup { started: Timestamp::now(), countdown: Countdown::new(self.args.stop_at), ..*self };
             let result = match timeout(SAVE_TIMEOUT, Box::pin(run.pass(&client))).await {
                 Ok(result) => result.map_err(api::explained),
-                Err(_) => Err(failed("the save did not finish within an hour")),
+                Err(_) => Err(failed("saving the changes did not finish within an hour")),
             };
             let cause = result.as_ref().err().and_then(|failure| failure.error.as_ref());
             let error =

@@ -108,13 +108,14 @@ impl Backup<'_> {
         };
         // A key that may not delete is a wise choice, and the new archive is good all the same.
         if let Err(error) = delete_archives.await {
-            report::message(self.global, &format!("warning: older archives stay: {}", one_line(&error)));
+            report::message(self.global, &format!("warning: cannot delete older archives: {}", one_line(&error)));
         }
         match blobs::prune(place, Timestamp::now()).await {
             Ok(count) => written.blobs.deleted = count,
-            Err(error) => {
-                report::message(self.global, &format!("warning: older parts of images stay: {}", one_line(&error)))
-            }
+            Err(error) => report::message(
+                self.global,
+                &format!("warning: cannot delete older parts of images: {}", one_line(&error)),
+            ),
         }
         self.countdown.tick();
     }

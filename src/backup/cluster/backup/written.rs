@@ -48,7 +48,7 @@ impl Written {
     /// The error of a backup whose archive is incomplete.
     pub(super) fn error(&self) -> Option<String> {
         let lacking = self.failed.join("; ");
-        (!lacking.is_empty()).then(|| format!("{} is incomplete: it lacks {lacking}", self.location))
+        (!lacking.is_empty()).then(|| format!("{} is incomplete: it is missing {lacking}", self.location))
     }
 
     pub(super) fn print(&self, output: Output, global: &Global) -> Result<(), Failure> {
@@ -70,14 +70,21 @@ impl fmt::Display for Written {
         let objects: u64 = lists.iter().filter(|entry| entry.path.contains('/')).map(|entry| entry.count).sum();
         let keys = lists.iter().find(|entry| entry.path == "keys.json").map_or(0, |entry| entry.count);
         let bytes: u64 = streams.iter().map(|entry| entry.digest.size).sum();
-        writeln!(f, "it holds {keys} keys, {objects} objects, and {bytes} bytes in {} streams", streams.len())?;
-        self.dated.iter().chain(&self.blobs.held).try_for_each(|what| writeln!(f, "it holds {what}"))?;
+        writeln!(
+            f,
+            "the archive contains {keys} keys, {objects} objects, and {bytes} bytes in {} streams",
+            streams.len()
+        )?;
+        self.dated.iter().chain(&self.blobs.held).try_for_each(|what| writeln!(f, "the archive contains {what}"))?;
         let Tally { count, bytes, new, new_bytes, deleted, .. } = self.blobs;
         if count > 0 {
-            writeln!(f, "its images have {count} parts with {bytes} bytes; {new} with {new_bytes} bytes were new")?;
+            writeln!(
+                f,
+                "the archive's images have {count} parts with {bytes} bytes; {new} with {new_bytes} bytes were new"
+            )?;
         }
-        self.beside.iter().try_for_each(|what| writeln!(f, "the backup location holds {what}"))?;
-        self.not_held.iter().try_for_each(|what| writeln!(f, "it does not hold {what}"))?;
+        self.beside.iter().try_for_each(|what| writeln!(f, "the backup location contains {what}"))?;
+        self.not_held.iter().try_for_each(|what| writeln!(f, "the archive does not contain {what}"))?;
         self.deleted.iter().try_for_each(|name| writeln!(f, "deleted the older archive {name}"))?;
         if deleted > 0 {
             writeln!(f, "deleted {deleted} parts of images that no archive needs")?;

@@ -30,10 +30,10 @@ pub(super) async fn write(place: &Place, archive: &str, recipients: &[Recipient]
 pub(super) async fn read(place: &Place, name: &str) -> Result<BTreeSet<String>> {
     let read = async {
         let list: serde_json::Value = bko_base::json::from_slice(&place.read(name).await?.bytes(LONGEST_LIST).await?)?;
-        ensure!(list["format"] == LIST_FORMAT, "a later release wrote it");
+        ensure!(list["format"] == LIST_FORMAT, "it was written by a later release");
         anyhow::Ok(List::deserialize(list)?.blobs)
     };
-    read.await.with_context(|| format!("cannot understand {}", place.locate(name)))
+    read.await.with_context(|| format!("cannot parse {}", place.locate(name)))
 }
 
 /// The blobs of the lists in `place` that are not `known` yet.

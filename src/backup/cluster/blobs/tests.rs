@@ -172,7 +172,7 @@ async fn nothing_goes_while_it_is_not_known_what_an_archive_needs() {
     shelf.back_up(day(1), 1, &[image(&["base"])]).await;
     let (place, list) = (shelf.0.below(FOLDER).unwrap(), name_at(day(1), SUFFIX) + LIST);
     place.delete(&list).await.unwrap();
-    assert!(shelf.keep(1, day(1)).await.unwrap_err().to_string().contains("is gone"));
+    assert!(shelf.keep(1, day(1)).await.unwrap_err().to_string().contains("no longer exists"));
     place.put(&list, br#"{"format": 2, "blobs": []}"#).await.unwrap();
     assert!(format!("{:#}", shelf.keep(1, day(1)).await.unwrap_err()).contains("a later release"));
     assert_eq!(shelf.read(day(1), 1, "base").await.unwrap(), "base");

@@ -16,49 +16,49 @@ use crate::shelf::SourceArgs;
 pub struct RestoreArgs {
     #[command(flatten)]
     pub(super) source: SourceArgs,
-    /// File with the private key of age; - is standard input
+    /// The file with the age private key, or - for standard input
     #[arg(long, short, value_name = "FILE", required_unless_present = "abandon")]
     pub(super) identity: Option<PathBuf>,
-    /// Only this project; may be repeated. An empty cluster gets the installation too
+    /// Restore only this project; may be repeated. In an empty cluster, the installation is restored too
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub(super) project: Vec<String>,
     /// Use another storage class in values and objects; may be repeated
     #[arg(long, value_name = "OLD=NEW", value_parser = class_pair)]
     pub(super) map_storage_class: Vec<(String, String)>,
-    /// What to do with what is there already and differs from the archive
+    /// What to do with objects that already exist and differ from the archive
     #[arg(long, value_enum, default_value_t = Conflict::Fail)]
     conflict: Conflict,
     /// The same as --conflict replace
     #[arg(long, conflicts_with = "conflict")]
     overwrite: bool,
-    /// Let a database, volume, bucket or Redis that has no backup begin empty, so that its app starts
+    /// Start a database, volume, bucket or Redis empty if it has no backup, so that its app can start
     #[arg(long, conflicts_with_all = ["no_wait", "state_dir"])]
     pub(super) accept_empty: bool,
     /// Test the backups: only read the backup location, and start no worker, schedule, webhook or notification
     #[arg(long, conflicts_with_all = ["abandon", "state_dir"])]
     pub(super) drill: bool,
-    /// Take the backup location over from the archive's installation without checking that nothing writes there
+    /// Take over the backup location from the archive's installation, without checking that nothing else writes there
     #[arg(long, conflicts_with_all = ["abandon", "drill", "state_dir"])]
     pub(super) take_over: bool,
-    /// Do not wait until data is filled and apps answer
+    /// Do not wait until data is restored and apps respond
     #[arg(long, conflicts_with = "state_dir")]
     pub(super) no_wait: bool,
-    /// The most values of JSON to read of the archive; a million take up to 100 MB of memory
+    /// The maximum number of JSON values to read from the archive; a million use up to 100 MB of memory
     #[arg(long, value_name = "N", default_value_t = bko_backup::MOST_VALUES)]
     pub(super) max_json_values: u64,
     /// Check the archive, print the plan, and write nothing
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Do not ask before the first write
+    /// Do not ask for confirmation
     #[arg(long, short)]
     pub(super) yes: bool,
-    /// Give up a restore that was begun, and let the controllers act on what is there
+    /// Abandon an unfinished restore, and resume the controllers with what has been restored
     #[arg(long, conflicts_with_all = ["identity", "dry_run", "state_dir"])]
     pub(super) abandon: bool,
-    /// Restore this state folder of `up`, and no cluster
+    /// Restore this state folder of `up`, instead of a cluster
     #[arg(long, value_name = "DIR", conflicts_with_all = ["project", "map_storage_class", "namespace"])]
     pub(super) state_dir: Option<PathBuf>,
-    /// Namespace of the installation's record [default: wherever it is found]
+    /// Namespace of the installation's record [default: detected automatically]
     #[arg(long, value_name = "NAME", value_parser = dns_label)]
     pub(super) namespace: Option<String>,
     /// Kill the process at this point of its work
@@ -74,7 +74,7 @@ fn without_choice(arg: clap::Arg) -> clap::Arg {
 }
 
 fn class_pair(text: &str) -> Result<(String, String), String> {
-    let (old, new) = text.split_once('=').ok_or("want OLD=NEW, such as gp3=standard")?;
+    let (old, new) = text.split_once('=').ok_or("expected OLD=NEW, such as gp3=standard")?;
     let name = |text| object_name(text).map_err(|error| error.to_string());
     Ok((name(old)?, name(new)?))
 }
@@ -90,7 +90,7 @@ impl RestoreArgs {
 
     pub(super) fn check(&self) -> Result<(), Failure> {
         if !self.init.choice.only.is_empty() || !self.init.choice.skip.is_empty() {
-            return Err(usage("a restore installs all components, so it takes neither --only nor --skip")
+            return Err(usage("a restore installs all components, so --only and --skip cannot be used")
                 .hint("choose projects with --project"));
         }
         Ok(())

@@ -82,8 +82,8 @@ pub(super) async fn restore(
     let Manifest { place, beside, .. } = &opened.manifest;
     if !beside.is_empty() && place != installation.text("backup.url") {
         plan.notes.push(format!(
-            "those backups that the archive does not hold were made in {place}, and this installation has another \
-             location: copy all but archives/ there first"
+            "the backups that are not in the archive are stored in {place}, but this installation uses another \
+                 location: first copy everything except archives/ to the new location"
         ));
     }
     if journal.reached < Reached::Keys {
@@ -98,8 +98,8 @@ pub(super) async fn restore(
 
 fn rotations(opened: &Opened) -> String {
     format!(
-        "the CA and the installation's tokens return to their state of {}; repeat each later `bko-install token rotate` \
-         and `certs rotate`",
+        "the CA and the installation's tokens are restored to their state of {}; repeat each later `bko-install \
+             token rotate` and `certs rotate`",
         opened.id
     )
 }
@@ -121,8 +121,7 @@ fn parts<'a>(
         parts.push((*contributor, part));
     }
     let left = opened.manifest.families.keys().filter(|family| parts.iter().all(|(it, _)| it.family != *family));
-    let notes =
-        left.map(|family| format!("the family {family} is not installed, so nothing of it is restored")).collect();
+    let notes = left.map(|family| format!("the family {family} is not installed, so none of it is restored")).collect();
     Ok((parts, notes))
 }
 
@@ -147,7 +146,7 @@ impl<'a> Run<'a> {
         if differing.is_empty() || self.args.conflict() != Conflict::Fail || self.goal.is_resumed {
             return Ok(());
         }
-        let error = format!("the cluster has these in another state than the archive: {}", names(differing));
+        let error = format!("these objects in the cluster differ from the archive: {}", names(differing));
         Err(refused(error).hint("keep them with --conflict skip, or replace them with --overwrite"))
     }
 
@@ -166,11 +165,11 @@ impl<'a> Run<'a> {
             keys.extend(differing);
         } else if !differing.is_empty() {
             // A running database would not know the password of the archive.
-            plan.notes.push(format!("these keys stay as the cluster has them: {}", names(&differing)));
+            plan.notes.push(format!("these keys in the cluster are left unchanged: {}", names(&differing)));
         }
         let record =
             if journal.is_fresh { format!(", and the values of profile {}", settings.profile) } else { String::new() };
-        plan.add(format!("put back {} keys{record}", keys.len()), async move {
+        plan.add(format!("restore {} keys{record}", keys.len()), async move {
             installer::make_namespace(installation, &installation.rendered.operator_namespace).await?;
             self.note(Reached::Nothing).await?;
             for key in keys {
@@ -199,13 +198,15 @@ impl<'a> Run<'a> {
         let Sorted { missing, differing } = Sorted::of(self.objects, saved).await?;
         self.allow(&differing)?;
         for class in survey::absent_classes(self.goal, &missing).await? {
-            plan.notes.push(format!("there is no storage class {class}; use --map-storage-class {class}=NEW"));
+            plan.notes.push(format!("storage class {class} does not exist; use --map-storage-class {class}=NEW"));
         }
-        let mut line = format!("make {} objects with their owners and status", missing.len());
+        let mut line = format!("create {} objects with their owners and status", missing.len());
         match (differing.is_empty(), conflict) {
             (true, _) => {}
             (false, Conflict::Replace) => line += &format!(", and replace {}", names(&differing)),
-            (false, _) => plan.notes.push(format!("these stay as the cluster has them: {}", names(&differing))),
+            (false, _) => {
+                plan.notes.push(format!("these objects in the cluster are left unchanged: {}", names(&differing)))
+            }
         }
         plan.add("pause the controllers", async move {
             for namespace in journal.leases.iter().filter_map(|lease| lease.namespace.as_deref()) {
@@ -215,7 +216,7 @@ impl<'a> Run<'a> {
         });
         if journal.is_fresh {
             let skip = installer::later(&installation.rendered, stores);
-            let line = "install the definitions, the rights and what stores data";
+            let line = "install the definitions, the permissions and the components that store data";
             plan.add(line, async move { self.install(skip) });
         }
         plan.add(line, async move { Ok(self.objects.put_back(saved, conflict, self.countdown).await?) });
@@ -225,7 +226,7 @@ impl<'a> Run<'a> {
 
     fn plan_end(&'a self, plan: &mut Plan<'a>, steps: Vec<Step<'a>>, closings: Vec<Closing<'a>>) {
         let Goal { installation, journal, .. } = self.goal;
-        plan.add("let the controllers act", async move {
+        plan.add("resume the controllers", async move {
             self.note(Reached::Data).await?;
             self.countdown.tick();
             Ok(leases::release(&installation.client, &journal.leases).await?)

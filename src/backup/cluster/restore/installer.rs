@@ -76,5 +76,5 @@ pub(super) fn init(args: &RestoreArgs, namespace: &str, skip: Vec<String>, globa
     }
     let run = move || cluster::run(ClusterCommand::Init(Box::new(init)), &global);
     let thread = std::thread::Builder::new().stack_size(16 << 20).spawn(run)?;
-    thread.join().map_err(|_| anyhow!("the installer has crashed"))?
+    thread.join().map_err(|_| anyhow!("the installer crashed"))?
 }

@@ -73,7 +73,7 @@ impl Location {
             let access = |key: (Origin, Value)| Ok(Access { root: installation.bucket(&key.1)?, key: Some(key) });
             keys(installation, archived).await?.into_iter().map(access).collect()
         };
-        let (mut accesses, mut problem) = (Vec::new(), "there is no key for it".to_owned());
+        let (mut accesses, mut problem) = (Vec::new(), "no access key is set for it".to_owned());
         for tried in join_all(candidates.into_iter().map(try_listing)).await {
             match tried {
                 Ok(access) => accesses.push(access),
@@ -106,14 +106,14 @@ impl Location {
             }
         }
         Err(failed(format!("the restored installation could not write its backups: {problem}"))
-            .hint("make the location writable, or export a key that may write; a test with --drill only reads"))
+            .hint("make the location writable, or export a key with write access; a test with --drill only reads"))
     }
 }
 
 async fn try_listing(access: Result<Access>) -> Result<Access> {
     let access = access?;
     let listed = tokio::time::timeout(LIST_TIMEOUT, access.root.places()).await;
-    listed.map_err(|_| anyhow!("{} does not answer within {} s", access.root, LIST_TIMEOUT.as_secs()))??;
+    listed.map_err(|_| anyhow!("{} did not respond within {} s", access.root, LIST_TIMEOUT.as_secs()))??;
     Ok(access)
 }
 

@@ -75,7 +75,7 @@ impl Objects<'_> {
         };
         let Some(live) = live else { return Ok((Standing::Missing, Value::Null)) };
         let standing = if Live(&live).is_terminating() {
-            bail!("{id} is being deleted: run again when it is gone");
+            bail!("{id} is being deleted: run this command again when it is gone");
         } else if Live(&live).annotation(MARK) == Some(self.mark) {
             Standing::Ours
         } else if shape::is_same(&shape::anew(saved, self.classes), &live) || self.originals.is_unchanged(saved, &live)
@@ -106,7 +106,7 @@ impl Objects<'_> {
             let owners = shape::owners(saved, &uids);
             if !owners.is_empty() {
                 let linked = self.set(&path, "/metadata/ownerReferences", owners.into()).await;
-                linked.with_context(|| format!("cannot give {id} its owners"))?;
+                linked.with_context(|| format!("cannot set the owners of {id}"))?;
                 countdown.tick();
             }
             // Kubernetes' own kinds get their status from what really runs.
@@ -116,7 +116,7 @@ impl Objects<'_> {
                     Err(kube::Error::Api(refusal)) if refusal.code == 404 => self.set(&path, "/status", status).await,
                     set => set,
                 };
-                set.with_context(|| format!("cannot give {id} its status"))?;
+                set.with_context(|| format!("cannot set the status of {id}"))?;
                 countdown.tick();
             }
         }

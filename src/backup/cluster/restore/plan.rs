@@ -61,8 +61,8 @@ struct ArchiveId<'a> {
 impl<'a> Plan<'a> {
     pub(super) fn new(name: String, location: String, opened: &Opened, projects: &[String]) -> Self {
         let Manifest { beside, not_held, .. } = &opened.manifest;
-        let beside = beside.iter().map(|what| format!("the backup location held {what}"));
-        let notes = beside.chain(not_held.iter().map(|what| format!("the archive does not hold {what}")));
+        let beside = beside.iter().map(|what| format!("the backup location contained {what}"));
+        let notes = beside.chain(not_held.iter().map(|what| format!("the archive does not contain {what}")));
         let notes = notes.filter(|note| concerns(note, projects)).collect();
         Self {
             name,
@@ -107,7 +107,7 @@ impl<'a> Plan<'a> {
             Output::Json => drop(report::print_json(&event)),
             Output::Text => print_text(text),
         };
-        let mut text = format!("{location} of {created} is whole; the plan:\n");
+        let mut text = format!("{location} of {created} is intact; the plan:\n");
         text.extend((1..).zip(&lines).map(|(number, line)| format!("{number:>3}. {line}\n")));
         text.extend(notes.iter().map(|note| format!("note: {note}\n")));
         let warned: String = warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
@@ -133,7 +133,7 @@ impl<'a> Plan<'a> {
             print_text(&warned);
         }
         for Verdict { name, up, message } in &verdicts {
-            let text = format!("{name}{}: {message}", if *up { "" } else { " is not back" });
+            let text = format!("{name}{}: {message}", if *up { "" } else { " is not restored" });
             print(&text, Event::Verdict { name, up: *up, message });
         }
         ended.map_err(unfinished)?;
@@ -153,9 +153,10 @@ fn require_all(verdicts: &[Verdict]) -> Result<(), Failure> {
     if down.is_empty() {
         return Ok(());
     }
-    let hint = "do not restore again: the controllers go on by themselves once you have done what the lines above say, \
-                and `bko-install app list` shows how far they are";
-    Err(error::not_ready(format!("the restore has ended, but these are not back: {}", down.join(", "))).hint(hint))
+    let hint = "do not restore again: the controllers continue automatically once you have followed the instructions \
+         above, and `bko-install app list` shows the progress";
+    Err(error::not_ready(format!("the restore has finished, but these are not restored: {}", down.join(", ")))
+        .hint(hint))
 }
 
 async fn run(
@@ -180,7 +181,7 @@ async fn run(
             }
             Work::Closing(work) => match work.await {
                 Ok(found) => verdicts.extend(found),
-                Err(error) => failed.push(format!("cannot tell what is back: {}", one_line(&error))),
+                Err(error) => failed.push(format!("cannot determine what was restored: {}", one_line(&error))),
             },
         }
         countdown.tick();
@@ -189,16 +190,16 @@ async fn run(
 }
 
 fn unfinished(failure: Failure) -> Failure {
-    let again = "the restore has not ended, and controllers may be paused: the same command goes on from here";
+    let again = "the restore has not finished, and controllers may be paused: run the same command again to continue";
     Failure { hint: Some(failure.hint.map_or(again.to_owned(), |hint| format!("{hint}\n      {again}"))), ..failure }
 }
 
 async fn confirm() -> Result<(), Failure> {
-    let refused = || error::refused("nothing was written").hint("carry the plan out with --yes");
+    let refused = || error::refused("nothing was written").hint("apply the plan with --yes");
     if !std::io::stdin().is_terminal() {
         return Err(refused());
     }
-    report::complain("Carry this out? Type yes.");
+    report::complain("Apply this plan? Type yes.");
     let answer = tokio::task::spawn_blocking(|| std::io::stdin().lines().next().transpose()).await??;
     if answer.is_some_and(|answer| matches!(answer.trim(), "y" | "yes")) { Ok(()) } else { Err(refused()) }
 }
@@ -218,7 +219,7 @@ mod tests {
             step("load one", Err(anyhow!("no volume"))),
             step("load two", Ok(())),
             step("load three", Err(anyhow!("no key"))),
-            ("let the controllers act".to_owned(), Work::InOrder(Box::pin(async { Ok(()) }))),
+            ("resume the controllers".to_owned(), Work::InOrder(Box::pin(async { Ok(()) }))),
             step("wait", Ok(())),
         ];
         let begun = RefCell::new(Vec::new());
@@ -241,7 +242,10 @@ mod tests {
         assert!(require_all(&verdicts[..1]).is_ok());
         let failure = require_all(&verdicts).unwrap_err();
         assert!(matches!(failure.code, error::Code::NotReady));
-        assert_eq!(failure.error.unwrap().to_string(), "the restore has ended, but these are not back: app blog");
+        assert_eq!(
+            failure.error.unwrap().to_string(),
+            "the restore has finished, but these are not restored: app blog"
+        );
     }
 
     #[test]

@@ -52,16 +52,20 @@ impl Goal {
         // An uninstall has taken away what that one had done.
         let begun = begun.filter(|begun| found.is_some() || (begun.is_fresh && begun.reached == Reached::Nothing));
         if let Some(begun) = begun.as_ref().filter(|begun| begun.asked != asked) {
-            let error = format!("another restore has not ended: {}", begun.asked);
-            return Err(refused(error).hint("ask for the same again, or give it up with --abandon"));
+            let error = format!("another restore has not finished: {}", begun.asked);
+            return Err(
+                refused(error).hint("run that restore again with the same options, or abandon it with --abandon")
+            );
         }
         let is_resumed = begun.is_some();
         let (mark, is_fresh, name) = (Timestamp::now().to_string(), found.is_none(), name.to_owned());
         let journal =
             begun.unwrap_or(Journal { name, asked, mark, is_fresh, leases: Vec::new(), reached: Reached::Nothing });
         if !journal.is_fresh && args.has_values() {
-            return Err(usage("this cluster has an installation, whose values and image a restore does not change")
-                .hint("change them with `bko-install cluster init`"));
+            return Err(usage(
+                "this cluster already has an installation, and a restore cannot change its values or image",
+            )
+            .hint("change them with `bko-install cluster init`"));
         }
         let flags = &args.init.bundle;
         let mut settings = found.as_ref().map_or(record, |found| &found.record).run.settings.clone();
@@ -98,13 +102,13 @@ fn set_drill(settings: &mut Settings, is_drill: bool) {
 
 fn check_drill(installation: &Installation, journal: &Journal) -> Result<(), Failure> {
     if journal.is_fresh && journal.asked.drill != installation.is_drill() {
-        return Err(usage("a restore sets the value \"drill\" itself").hint("leave that value out, and use --drill"));
+        return Err(usage("a restore sets the value \"drill\" itself").hint("omit that value, and use --drill"));
     }
     match (journal.asked.drill, installation.is_drill()) {
         (true, false) => Err(refused("a drill needs an empty cluster, and this one has an installation")
             .hint("choose another cluster with --context")),
-        (false, true) => Err(refused("this cluster holds a restore drill, which cannot become a real installation")
-            .hint("restore on an empty cluster, or add --drill to go on testing")),
+        (false, true) => Err(refused("this cluster contains a restore drill, which cannot become a real installation")
+            .hint("restore on an empty cluster, or add --drill to continue testing")),
         _ => Ok(()),
     }
 }
@@ -112,7 +116,7 @@ fn check_drill(installation: &Installation, journal: &Journal) -> Result<(), Fai
 fn asked(opened: &Opened, args: &RestoreArgs) -> Result<Asked, Failure> {
     let (held, projects) = (opened.projects()?, BTreeSet::from_iter(args.project.iter().cloned()));
     if let Some(unknown) = projects.difference(&held).next() {
-        let hint = format!("it holds {} projects: {}", held.len(), excerpt(held.iter()));
+        let hint = format!("the archive contains {} projects: {}", held.len(), excerpt(held.iter()));
         return Err(usage(format!("the archive has no project {unknown:?}")).hint(hint));
     }
     let classes = args.map_storage_class.iter().cloned().collect();

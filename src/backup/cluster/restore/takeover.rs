@@ -38,11 +38,13 @@ impl Takeover<'_> {
         if let Some(problem) = &self.location.problem {
             if self.is_due() && !self.args.dry_run && !self.args.take_over {
                 return Err(failed(problem.clone()).hint(
-                    "export its key, or correct it with --set backup.url=… or --set backup.endpoint=…; \
-                     if only the cluster can reach it and the old installation is off, pass --take-over",
+                    "export the location's access key, or correct the location with --set backup.url=… or --set \
+                         backup.endpoint=…; if only the cluster can reach it and the old installation is off, pass \
+                         --take-over",
                 ));
             }
-            plan.warnings.push(format!("{problem}; so it is checked neither for other writers nor for newer data"));
+            plan.warnings
+                .push(format!("{problem}; so the location is not checked for other writers or for newer data"));
         }
         if self.args.drill {
             plan.warnings.push(
@@ -56,8 +58,9 @@ impl Takeover<'_> {
         plan.notes.push(format!("this cluster takes over {url} from the old installation; a test needs --drill"));
         if self.old.is_empty() || owner::last_heartbeat(root, self.old).await?.is_none() {
             plan.notes.push(
-                "no heartbeat of the old installation is known, so it may run unnoticed, and an earlier release does \
-                 not stop writing by itself: make sure that it stays off, or revoke its key to the location"
+                "no heartbeat of the old installation was found, so it may still be running, and an earlier \
+                     release does not stop writing automatically: make sure that it stays off, or revoke its key to \
+                     the location"
                     .into(),
             );
         }
@@ -89,12 +92,12 @@ impl Takeover<'_> {
         let seconds = time.as_secs() + 1;
         report::message(
             self.global,
-            &format!("watching {root} for {seconds} s, to be sure that nothing still writes there"),
+            &format!("watching {root} for {seconds} s, to make sure that nothing is still writing there"),
         );
         let Some(sign) = signs.watch(root, time).await? else { return Ok(()) };
-        Err(refused(format!("another installation still writes to {root}: {sign} has just been updated")).hint(
-            "to test your backups, add --drill; to replace that installation, switch it off and run this again; \
-             if it is an unrelated one that shares the location, add --take-over",
+        Err(refused(format!("another installation is still writing to {root}: {sign} has just been updated")).hint(
+            "to test your backups, add --drill; to replace that installation, shut it down and run this again; \
+                 if it is an unrelated one that shares the location, add --take-over",
         ))
     }
 

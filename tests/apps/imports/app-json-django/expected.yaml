@@ -1,4 +1,4 @@
-# Made of app.json.
+# Generated from app.json.
 name: app-json-django
 create: true
 compatibility: heroku

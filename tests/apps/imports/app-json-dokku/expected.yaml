@@ -1,4 +1,4 @@
-# Made of app.json.
+# Generated from app.json.
 name: app-json-dokku
 create: true
 compatibility: heroku

@@ -1,4 +1,4 @@
-# Made of docker-compose.yml.
+# Generated from docker-compose.yml.
 name: compose-django
 create: true
 

@@ -1,4 +1,4 @@
-# Made of compose.yml and compose.override.yml.
+# Generated from compose.yml and compose.override.yml.
 name: compose-override
 create: true
 subPath: backend

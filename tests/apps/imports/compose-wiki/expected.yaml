@@ -1,4 +1,4 @@
-# Made of compose.yaml.
+# Generated from compose.yaml.
 # Deploy it with `bko-install app deploy --image docker.io/outlinewiki/outline:0.82.0`.
 name: handbook
 create: true

@@ -1,4 +1,4 @@
-# Made of fly.toml.
+# Generated from fly.toml.
 # Deploy it with `bko-install app deploy --image gitea/gitea:1.25-rootless`.
 name: team-git
 create: true

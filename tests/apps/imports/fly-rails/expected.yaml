@@ -1,4 +1,4 @@
-# Made of fly.toml.
+# Generated from fly.toml.
 name: ledger
 create: true
 

@@ -1,4 +1,4 @@
-# Made of heroku.yml.
+# Generated from heroku.yml.
 name: heroku-yml-api
 create: true
 compatibility: heroku

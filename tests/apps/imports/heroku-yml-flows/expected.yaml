@@ -1,4 +1,4 @@
-# Made of app.json and heroku.yml.
+# Generated from app.json and heroku.yml.
 name: heroku-yml-flows
 create: true
 compatibility: heroku

@@ -1,4 +1,4 @@
-# Made of heroku.yml.
+# Generated from heroku.yml.
 name: heroku-yml-shop
 create: true
 compatibility: heroku

@@ -1,4 +1,4 @@
-# Made of render.yaml.
+# Generated from render.yaml.
 # Deploy it with `bko-install app deploy --image docker.io/n8nio/n8n:1.80.0`.
 name: flows
 create: true

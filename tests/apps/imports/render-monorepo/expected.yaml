@@ -1,4 +1,4 @@
-# Made of render.yaml.
+# Generated from render.yaml.
 name: orders
 create: true
 subPath: api

@@ -24,7 +24,7 @@ export default (tour) => ({
     await refused(olga, "Set config vars", { dotenv: `A=1\nB="${HIDDEN}` }, "never closed");
     lacks("the refusal", await olga.page.content(), HIDDEN);
     await olga.submit("Set config vars", { dotenv: `# mine\nexport A=${HIDDEN}\nPORT=1\nKEY="one\ntwo"\n` });
-    mentions(await olga.text(), "2 config vars are set", "PORT is left out");
+    mentions(await olga.text(), "2 config vars are set", "PORT is skipped");
     await olga.check();
     await olga.follow("Follow the release");
     await olga.sees("v2 is live");

@@ -17,6 +17,6 @@ export default (tour) => ({
     await visit(`${APP}/releases/2`, "from its write-ahead log", "None: it was not ready");
     await visit(await link("/releases/2/restore"), "What will happen", "variables of v1");
     await olga.submit("Roll back code and data");
-    mentions((await olga.texts("[role=alert]")).join(), "no database was made");
+    mentions((await olga.texts("[role=alert]")).join(), "no database was created");
   },
 });

@@ -41,7 +41,7 @@ export default (tour) => {
       await send(`${APP}/settings/build`, "Save", { strategy: "dockerfile", secrets: "A, KEY", root: "never" });
       await visit(`${APP}/settings/rollout`, "No release is created");
       await olga.submit("Save", { deadline: "soon" });
-      mentions(await olga.text("[role=alert]"), "a time with its unit");
+      mentions(await olga.text("[role=alert]"), "a duration with its unit");
       await olga.submit("Save", { deadline: "5m", onFailure: "hold" });
       await send(`${APP}/settings/allow`, "Save", { allow: "tour\nshop\n" });
       await visit(`${APP}/settings`, "A Dockerfile", "A, KEY", "Never", "5m", "Keep the failed release", "tour, shop");

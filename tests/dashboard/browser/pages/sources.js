@@ -26,7 +26,7 @@ export default (tour) => ({
     await visit(`${APP}/deploy?from=git`, "Is the repository private?");
     await olga.follow("Add a token");
     await olga.submit("Test and save", { address: `http://${host}/acme/shop`, token: "canary-wrong" });
-    mentions(await olga.text("[role=alert]"), "refuses this token");
+    mentions(await olga.text("[role=alert]"), "rejected this token");
     lacks("the refused form", await olga.page.content(), "canary");
     await olga.check();
     await olga.submit("Test and save", { token: TOKEN });

@@ -193,7 +193,7 @@ pub(crate) async fn a_lost_cluster_comes_back_from_the_bucket_and_the_key(cluste
     site.killed(nightly, 4).await?;
     assert!(site.good().await?.is_empty());
     let written = site.bko(nightly).await?.expect(0);
-    assert!(written.out.contains("it does not hold "), "{}", written.out);
+    assert!(written.out.contains("the archive does not contain "), "{}", written.out);
     let good = site.good().await?;
     assert_eq!(good.len(), 1);
 
@@ -212,7 +212,7 @@ pub(crate) async fn a_lost_cluster_comes_back_from_the_bucket_and_the_key(cluste
     site.killed(&unwatched, 11).await?;
     assert_eq!(site.get(operator, LEASE).await?["spec"]["holderIdentity"], "bko-install cluster restore");
     assert_eq!(site.get(operator, "deployment/bko-delivery").await?, Value::Null);
-    site.bko("backup --to half.tar.zst.age").await?.expect(5).says("a restore has not ended");
+    site.bko("backup --to half.tar.zst.age").await?.expect(5).says("a restore has not finished");
     site.bko(&Site::restore()).await?.expect(0);
     site.is_restored(&keys).await?;
     assert_eq!(site.get(&site.farm.names.builds, PROJECT).await?["spec"]["idleTimeoutSec"], 120, "the last change");

@@ -100,14 +100,14 @@ async fn a_first_run_installs(machine: &Machine) -> anyhow::Result<()> {
 }
 
 async fn a_second_run_keeps_the_ports(machine: &Machine) -> anyhow::Result<()> {
-    machine.create(&["--no-init"]).await?.expect(0).says("was not made by this command");
+    machine.create(&["--no-init"]).await?.expect(0).says("was not created by this command");
     // As kind's kubelet would have.
     let configuration: Value = serde_json::from_str(&machine.read("configuration")?)?;
     machine.label_node(&configuration["nodes"][0]["labels"]).await?;
 
     std::fs::remove_file(machine.folder.path().join("kubeconfig"))?;
     let run = machine.create(&["--https-port=9443"]).await?.expect(0);
-    run.says("stays as it was made, with --workers 0 --http-port 80 --https-port 8443");
+    run.says("keeps the settings that it was created with: --workers 0 --http-port 80 --https-port 8443");
     assert!(run.out.starts_with("cluster bko exists"), "{}", run.out);
     assert_eq!(machine.read("calls")?, "get\ncreate\nget\nexport\nget\nexport\n");
     let map = Api::<ConfigMap>::namespaced(machine.farm.client(), "bko-apps").get("bko-apps").await?;
@@ -123,7 +123,7 @@ async fn a_second_run_keeps_the_ports(machine: &Machine) -> anyhow::Result<()> {
 async fn the_authority_is_printed_without_its_key(machine: &Machine) -> anyhow::Result<()> {
     let early = machine.ca("text").await?.expect(4);
     early.says("waiting for the controller");
-    early.says("not made yet");
+    early.says("has not been created yet");
     let secrets = Api::<Secret>::namespaced(machine.farm.client(), "bko-apps");
     Authority::new(machine.folder.path(), "ca")?;
     let (certificate, key) = (machine.read("ca.crt")?, machine.read("ca.key")?);

@@ -128,10 +128,12 @@ impl Commands {
         let update = match branches.as_slice() {
             [] => {
                 let hint = "to deploy the commit of a tag, run `git push REMOTE 'TAG^{commit}:refs/heads/main'`";
-                return Err(usage("tags are neither kept nor deployed").hint(hint));
+                return Err(usage("tags are not stored or deployed").hint(hint));
             }
             [update] if are_deployed => *update,
-            _ if are_deployed => return Err(usage("main and master are the same here").hint("push only one of them")),
+            _ if are_deployed => {
+                return Err(usage("main and master are treated as the same branch here").hint("push only one of them"));
+            }
             _ => {
                 let hint = "to deploy another branch, run `git push REMOTE BRANCH:main`";
                 return Err(usage("only main and master are deployed").hint(hint));
@@ -142,24 +144,24 @@ impl Commands {
         let commit = update.new.clone().ok_or_else(undeletable)?;
         let mut push = Push { base: update.old.clone(), commit, is_shallow: self.is_shallow, ..Push::default() };
         if self.options.len() > MOST_OPTIONS {
-            return Err(usage(format!("want at most {MOST_OPTIONS} options")));
+            return Err(usage(format!("expected at most {MOST_OPTIONS} options")));
         }
         for option in &self.options {
             check_text("an option", Some(option))?;
             let wrong = |why: &str| usage(format!("the option \"{}\" {why}", printable::line(option, 100)));
             match option.split_once('=') {
                 Some(("folder", way)) => {
-                    push.folder = Some(join("", way).ok_or_else(|| wrong("leads out of the repository"))?);
+                    push.folder = Some(join("", way).ok_or_else(|| wrong("points outside the repository"))?);
                 }
                 Some(("switch-to", addon)) => push.switch_to.push(addon.into()),
                 None if option == "rehearse" => push.rehearse = true,
                 // The audit trail has no options of a push.
                 Some(("rehearse", _)) => {
                     let hint = "use `-o rehearse`; only `bko-install app deploy --rehearse=false` skips a rehearsal";
-                    return Err(wrong("takes no value").hint(hint));
+                    return Err(wrong("does not take a value").hint(hint));
                 }
                 _ => {
-                    let hint = "there are `-o folder=DIR`, `-o switch-to=ADDON` and `-o rehearse`";
+                    let hint = "the available options are `-o folder=DIR`, `-o switch-to=ADDON` and `-o rehearse`";
                     return Err(wrong("is unknown").hint(hint));
                 }
             }
@@ -247,7 +249,7 @@ mod tests {
             (vec![main, (NEW, "heads/other")], vec![], "only main and master"),
             (vec![main, (NEW, "heads/master")], vec![], "only one of them"),
             (vec![(NONE, "heads/main")], vec![], "cannot be deleted"),
-            (vec![main], vec!["folder=../a"], "leads out"),
+            (vec![main], vec!["folder=../a"], "points outside"),
             (vec![main], vec!["ci.skip"], "\"ci.skip\" is unknown"),
         ] {
             let said = commands(&updates, &options).await.push().unwrap_err().into_problem().line();

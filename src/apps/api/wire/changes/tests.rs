@@ -36,9 +36,9 @@ fn a_deploy_says_no_more_than_a_verb_can() {
         (json!({"image": "a", "settings": {"id": "other"}}), "does not set \"id\""),
         (json!({"image": "a", "settings": {"maintenance": true}}), "does not set \"maintenance\""),
         (json!({"settings": {"processes": {"web": {"replica": 2}}}}), "settings.processes.web.replica: unknown field"),
-        (json!({"blob": {"sha256": "../other"}}), "64 digits"),
+        (json!({"blob": {"sha256": "../other"}}), "64 lowercase hexadecimal digits"),
         (json!({"image": "a", "blob": {"sha256": sha256}}), "only one of"),
-        (json!({"image": "a".repeat(LONGEST_TEXT + 1)}), "image: want at most"),
+        (json!({"image": "a".repeat(LONGEST_TEXT + 1)}), "image: expected at most"),
     ] {
         let said = deploy(body).unwrap_err();
         assert!(said.contains(want), "{said}");

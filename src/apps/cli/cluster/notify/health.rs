@@ -12,7 +12,7 @@ pub(super) const ADD: &str = "add one with `bko-install cluster notify add NAME 
 pub(crate) async fn health(cluster: &Cluster) -> Result<Vec<Finding>, RequestError> {
     Ok(match cluster.ask(&format!("/api/v1/namespaces/{NAMESPACE}/configmaps/{NAME}")).await? {
         ApiAnswer::Yes(map) => judge(&bko_base::json::from_value(&map).unwrap_or_default()),
-        ApiAnswer::No { forbidden: true, .. } => vec![NOTIFICATIONS.unseen("read what was told")],
+        ApiAnswer::No { forbidden: true, .. } => vec![NOTIFICATIONS.unseen("read the notification history")],
         ApiAnswer::No { .. } => Vec::new(),
     })
 }
@@ -25,38 +25,45 @@ fn judge(stored: &Stored) -> Vec<Finding> {
 fn heartbeat(name: &str, state: &HeartbeatState) -> Finding {
     match (&state.withheld, &state.error) {
         (Some(reason), _) => NOTIFICATIONS.warn(
-            format!("the heartbeat {name} is withheld: {}", printable::line(reason, 300)),
-            "`bko-install cluster notify list` shows the faults",
+            format!("the heartbeat {name} is not being sent: {}", printable::line(reason, 300)),
+            "list the problems with `bko-install cluster notify list`",
         ),
         (None, Some(error)) => NOTIFICATIONS.warn(
-            format!("the heartbeat {name} does not arrive: {}", printable::line(error, 300)),
+            format!("the heartbeat {name} cannot be delivered: {}", printable::line(error, 300)),
             format!("check the monitor, and run `bko-install cluster notify test {name}`"),
         ),
-        (None, None) => NOTIFICATIONS.ok(format!("the heartbeat {name} is set")),
+        (None, None) => NOTIFICATIONS.ok(format!("the heartbeat {name} is configured")),
     }
 }
 
 fn receivers(Stored { settings, ledger }: &Stored) -> Vec<Finding> {
     if ledger.receivers.is_empty() {
         return vec![if settings.as_ref().is_some_and(|settings| settings.has_alertmanager) {
-            NOTIFICATIONS.ok("no receiver is set, and alerts go through Prometheus")
+            NOTIFICATIONS.ok("no receiver is configured, and alerts go through Prometheus")
         } else {
-            NOTIFICATIONS.warn("no receiver is set, so nobody hears of a failed deploy or backup, or a full disk", ADD)
+            NOTIFICATIONS.warn(
+                "no receiver is configured, so nobody is notified of a failed deploy, a failed backup or a full disk",
+                ADD,
+            )
         }];
     }
     let mut findings = Vec::new();
     for (name, progress) in &ledger.receivers {
         findings.push(match &progress.error {
             Some(error) => NOTIFICATIONS.warn(
-                format!("{name} takes no messages, and {} wait: {}", ledger.waiting(name), printable::line(error, 300)),
-                format!("mend that, and run `bko-install cluster notify test {name}`"),
+                format!(
+                    "{name} is not accepting messages ({} queued): {}",
+                    ledger.waiting(name),
+                    printable::line(error, 300)
+                ),
+                format!("fix the receiver, and run `bko-install cluster notify test {name}`"),
             ),
-            None => NOTIFICATIONS.ok(format!("faults are told to {name}")),
+            None => NOTIFICATIONS.ok(format!("notifications go to {name}")),
         });
     }
     findings.extend(ledger.unmeasured.iter().map(|why| {
-        let hint = "the controller must reach each kubelet; if they sign their own certificates, set \
-                    prometheus.kubeletInsecureTls=true";
+        let hint = "the controller must be able to reach each kubelet; if the kubelets use self-signed certificates, set \
+             prometheus.kubeletInsecureTls=true";
         NOTIFICATIONS.warn(format!("some disks are not measured: {}", printable::line(why, 300)), hint)
     }));
     findings
@@ -76,13 +83,12 @@ mod tests {
             Vec::from_iter(findings.iter().map(|finding| format!("{:?} {}", finding.verdict, finding.message)))
                 .join("|")
         };
-        assert!(judged(json!({}), json!({})).starts_with("Warn no receiver is set"));
+        assert!(judged(json!({}), json!({})).starts_with("Warn no receiver is configured"));
         assert!(judged(json!({"hasAlertmanager": true}), json!({})).starts_with("Ok "));
         let ledger = json!({"receivers": {"a": {}, "b": {"error": "404"}}, "unmeasured": "why"});
-        let said =
-            "Ok faults are told to a|Warn b takes no messages, and 0 wait: 404|Warn some disks are not measured: why";
+        let said = "Ok notifications go to a|Warn b is not accepting messages (0 queued): 404|Warn some disks are not measured: why";
         assert_eq!(judged(json!({}), ledger), said);
         let withheld = judged(json!({}), json!({"heartbeats": {"uptime": {"withheld": "why"}}}));
-        assert!(withheld.ends_with("|Warn the heartbeat uptime is withheld: why"), "{withheld}");
+        assert!(withheld.ends_with("|Warn the heartbeat uptime is not being sent: why"), "{withheld}");
     }
 }

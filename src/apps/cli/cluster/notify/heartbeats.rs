@@ -17,7 +17,7 @@ pub(super) struct Row {
 pub(super) fn rows(receivers: &Receivers, ledger: &Ledger, is_stale: bool) -> Vec<Row> {
     let row = |(name, monitor): (&String, &Receiver)| {
         let (state, reason) = match ledger.heartbeats.get(name) {
-            _ if is_stale => ("withheld", Some("The controller does not run".to_owned())),
+            _ if is_stale => ("withheld", Some("The controller is not running".to_owned())),
             Some(HeartbeatState { withheld: Some(reason), .. }) => ("withheld", Some(reason.clone())),
             Some(HeartbeatState { error: Some(error), .. }) => ("failing", Some(error.clone())),
             Some(_) => ("sending", None),

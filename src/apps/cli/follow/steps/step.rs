@@ -82,7 +82,7 @@ impl Step {
                 last.map(|text| line::output(text, look.width, look.colour)).collect()
             }
             Some((Mark::Failed, _)) => {
-                let gap = (self.left_out > 0).then(|| format!("({} earlier lines are in its log)", self.left_out));
+                let gap = (self.left_out > 0).then(|| format!("({} earlier lines are in the full log)", self.left_out));
                 gap.iter().chain(&self.printed).map(|text| format!("      {}", printable(text))).collect()
             }
             Some(_) => Vec::new(),

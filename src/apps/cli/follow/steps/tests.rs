@@ -92,7 +92,7 @@ fn calm_deploys_leave_the_lines_of_what_fails_and_of_nothing_else() {
 
     let command = left(&["==> The release command of v2 runs\nbuild | no table"]);
     assert_eq!(command, "✗ Release command of v2 2.0 s\nbuild | no table");
-    let rollout = left(&["==> Starting v2\nweb: its node pulls the image\n==> Going back to v1"]);
+    let rollout = left(&["==> Starting v2\nweb: pulling the image\n==> Going back to v1"]);
     assert_eq!(rollout, "✗ Starting v2 2.0 s\n✓ Going back to v1 1.0 s");
     let refused = left(&[BUILDS, "push  | pushed the image; 0 of 3 steps came from the cache"]);
     assert!(!refused.contains('✗'), "{refused}");

@@ -67,20 +67,21 @@ impl Answer {
 /// How to fix the failure of which psql has said this.
 pub(super) fn hint(errors: &str) -> &'static str {
     if errors.contains("permission denied to create extension") || errors.contains("\" is not available") {
-        return "give the database that extension first, with `bko-install app pg update NAME --extension EXTENSION`";
+        return "first add that extension to the database with `bko-install app pg update NAME --extension EXTENSION`";
     }
     let is_in_function = errors.lines().any(|line| line.starts_with("CONTEXT:") && line.contains(" function "));
     if is_in_function && errors.contains("does not exist") {
-        return "a function names something without its schema, which PostgreSQL 17 and later do not find for an index \
-                or a materialized view; run `ALTER FUNCTION … SET search_path = …` in the source and dump it again, \
-                or import into a database with --version 16";
+        return "a function refers to an object without its schema, which PostgreSQL 17 and later cannot resolve in an \
+             index or a materialized view; run `ALTER FUNCTION … SET search_path = …` in the source database and \
+             dump it again, or import into a database with --version 16";
     }
     if errors.lines().any(|line| line.contains("ERROR:  relation ") || line.contains("ERROR:  table "))
         && errors.contains("does not exist")
     {
-        return "if the dump was made with --clean, make it without, or add --if-exists; --replace empties the database";
+        return "if the dump was created with --clean, create it without that flag or add --if-exists; --replace \
+             empties the database";
     }
-    "the lines above say why"
+    "see the lines above for the cause"
 }
 
 #[cfg(test)]
@@ -114,7 +115,7 @@ mod tests {
     fn a_name_that_a_function_does_not_find_has_its_own_hint() {
         let error = "psql:<stdin>:9: ERROR:  function digits(text) does not exist\n";
         assert!(hint(&format!("{error}CONTEXT:  SQL function \"norm\" during inlining\n")).contains("ALTER FUNCTION"));
-        assert_eq!(hint(error), "the lines above say why");
+        assert_eq!(hint(error), "see the lines above for the cause");
         assert!(hint("psql:<stdin>:21: ERROR:  relation \"public.n\" does not exist\n").contains("--clean"));
     }
 }

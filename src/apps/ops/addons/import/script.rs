@@ -48,7 +48,7 @@ impl Script {
         self.number += 1;
         let mut line = line.strip_prefix("\u{feff}".as_bytes()).filter(|_| self.number == 1).unwrap_or(line);
         if self.statement.len() + line.len() > LONGEST {
-            return Err(format!("line {}: a statement or a row has more than {} MiB", self.number, LONGEST >> 20));
+            return Err(format!("line {}: a statement or a row is larger than {} MiB", self.number, LONGEST >> 20));
         }
         if self.is_copying {
             self.is_copying = !matches!(line, b"\\.\n" | b"\\.\r\n" | b"\\.");
@@ -88,7 +88,7 @@ impl Script {
             Self { has_statements: false, .. } => "before its first statement",
             _ => return Ok(()),
         };
-        Err(format!("the dump is cut off: it ends at line {}, {why}", self.number))
+        Err(format!("the dump is truncated: it ends at line {}, {why}", self.number))
     }
 
     fn is_between(&self) -> bool {
@@ -123,8 +123,8 @@ impl Script {
         let tag = || rest[1..].iter().take_while(|byte| is_word(**byte) && !b"$\"".contains(byte)).count();
         let (within, length, code) = match rest {
             [b'\\', ..] => {
-                let what = "a command of psql, such as \\connect; dump one database, without --create";
-                return Err(format!("line {}: only SQL is run, and this is {what}", self.number));
+                let what = "a psql command, such as \\connect; dump one database, without --create";
+                return Err(format!("line {}: only SQL can be imported, but this is {what}", self.number));
             }
             [b'-', b'-', ..] => (Within::Code, rest.len(), b' '),
             [b'/', b'*', ..] => (Within::Comment(1), 2, b' '),
@@ -151,7 +151,7 @@ impl Script {
             return Ok(());
         }
         if matches!(words[..], ["ROLLBACK" | "ABORT", ..] | ["PREPARE", "TRANSACTION", ..]) && !words.contains(&"TO") {
-            return Err(format!("line {}: this would end the transaction of the import", self.number));
+            return Err(format!("line {}: this statement would end the import's transaction", self.number));
         }
         let is_left_out = is_left_out(&words);
         self.is_copying = words.first() == Some(&"COPY") && words.windows(2).any(|pair| pair == ["FROM", "STDIN"]);
@@ -252,7 +252,7 @@ mod tests {
             ("-- PostgreSQL database dump\nSELECT 1;\n", "without the last comment"),
             ("-- nothing\n", "before its first statement"),
             ("SELECT 1;\n\\connect other\n", "line 2: only SQL"),
-            ("ROLLBACK;\n", "line 1: this would end"),
+            ("ROLLBACK;\n", "line 1: this statement would end"),
         ] {
             let fault = run(text).unwrap_err();
             assert!(fault.contains(want), "{fault}");

@@ -62,7 +62,7 @@ async fn a_running_installation_is_not_replaced(site: &Site, root: &Place, old: 
         run = site.bko(&line) => run?,
         () = running => anyhow::bail!("the old installation can no longer write"),
     };
-    run.expect(5).says("another installation still writes");
+    run.expect(5).says("another installation is still writing");
     assert_eq!(site.sh("kubectl get namespace $OPERATOR bko-backup --ignore-not-found -o name").await?, "");
     Ok(())
 }

@@ -2,9 +2,13 @@
 
 mod circles;
 mod hints;
+mod vocabulary;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use regex::Regex;
 
 fn sources(path: &Path) -> Vec<PathBuf> {
     if path.is_file() {
@@ -15,6 +19,21 @@ fn sources(path: &Path) -> Vec<PathBuf> {
         .flat_map(|entry| sources(&entry.unwrap().path()))
         .filter(|p| p.extension().is_some_and(|e| e == "rs"))
         .collect()
+}
+
+/// The Rust files below `src` that are not tests.
+fn product_sources() -> impl Iterator<Item = PathBuf> {
+    let is_test = |path: &Path| path.iter().any(|part| part == "testkit" || part == "tests" || part == "tests.rs");
+    sources(Path::new("src")).into_iter().filter(move |path| !is_test(path))
+}
+
+/// The string literals of a source file, up to its unit tests.
+fn string_literals(source: &str) -> impl Iterator<Item = &str> {
+    // Comments and the character `"` are matched too, so that their quotes begin no string.
+    static TOKEN: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r##"(?s)//[^\n]*|'\\?"'|r#".*?"#|"(?:[^"\\]|\\.)*""##).unwrap());
+    let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    TOKEN.find_iter(product).map(|token| token.as_str()).filter(|token| !token.starts_with("//"))
 }
 
 /// Code without comments and without its tests.

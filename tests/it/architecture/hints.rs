@@ -1,11 +1,8 @@
 //! A hint is a field of an error, and is joined to the message only where that is shown or stored.
 
 use std::path::Path;
-use std::sync::LazyLock;
 
-use regex::Regex;
-
-use super::sources;
+use super::{product_sources, string_literals};
 
 /// The files whose strings may contain `hint: `, exactly how often, and why.
 const ALLOWED: &[(&str, usize, &str)] = &[
@@ -17,6 +14,7 @@ const ALLOWED: &[(&str, usize, &str)] = &[
     ("src/apps/builder/farm.rs", 1, "prints a hint in a build's log"),
     ("src/apps/builder/progress.rs", 1, "prints the farm's notices in a build's log"),
     ("src/apps/cli/follow/steps/build.rs", 1, "keeps the hints of a build's log on the screen"),
+    ("src/apps/ops/follow/progress.rs", 1, "prints the hint of a rollout that is still waiting"),
     ("src/backup/cluster/backup.rs", 1, "prints what an archive lacks"),
     ("src/backup/cluster/outcome.rs", 1, "reads the warning of an earlier release"),
     ("src/backup/owner.rs", 2, "a typed error displays its hint"),
@@ -34,19 +32,13 @@ const ALLOWED: &[(&str, usize, &str)] = &[
 
 /// Counts `hint: ` in the string literals of a source file, up to its unit tests.
 fn hints_in_strings(source: &str) -> usize {
-    // Comments and the character `"` are matched too, so that their quotes begin no string.
-    static TOKEN: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r##"(?s)//[^\n]*|'\\?"'|r#".*?"#|"(?:[^"\\]|\\.)*""##).unwrap());
-    let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
-    let strings = TOKEN.find_iter(product).map(|token| token.as_str()).filter(|token| !token.starts_with("//"));
-    strings.map(|string| string.matches("hint: ").count()).sum()
+    string_literals(source).map(|string| string.matches("hint: ").count()).sum()
 }
 
 #[test]
 fn no_message_has_a_hint_inside() {
     let mut counts = vec![0; ALLOWED.len()];
-    let is_test = |path: &Path| path.iter().any(|part| part == "testkit" || part == "tests" || part == "tests.rs");
-    for path in sources(Path::new("src")).into_iter().filter(|path| !is_test(path)) {
+    for path in product_sources() {
         let found = hints_in_strings(&std::fs::read_to_string(&path).unwrap());
         match ALLOWED.iter().position(|(allowed, ..)| path == Path::new(allowed)) {
             Some(index) => counts[index] += found,

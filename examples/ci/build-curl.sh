@@ -28,7 +28,7 @@ need() {
 secret() {
     found=$(given "$1")
     case $found in
-    *[[:space:]]* | /*) fail "BUILDKIT_OPERATOR_$1 is not the token alone: want no white space, no \"Bearer\", no path" ;;
+    *[[:space:]]* | /*) fail "BUILDKIT_OPERATOR_$1 is not the token alone: expected no white space, no \"Bearer\", no path" ;;
     esac
     printf %s "$found"
 }
@@ -39,11 +39,11 @@ url=${url%/}
 token=$(secret TOKEN)
 identity=$(secret ID_TOKEN)
 identity_file=$(given ID_TOKEN_FILE)
-[ -z "$identity_file" ] || [ -f "$identity_file" ] || fail "BUILDKIT_OPERATOR_ID_TOKEN_FILE names no file"
+[ -z "$identity_file" ] || [ -f "$identity_file" ] || fail "BUILDKIT_OPERATOR_ID_TOKEN_FILE does not point to a file"
 admin=$(secret ADMIN_TOKEN)
 audience=$(given OIDC_AUDIENCE)
 repo=$(given REPO)
-[ -n "$repo" ] || fail "BUILDKIT_OPERATOR_REPO is not set: want a repository such as github.com/acme/shop"
+[ -n "$repo" ] || fail "BUILDKIT_OPERATOR_REPO is not set: expected a repository such as github.com/acme/shop"
 # The password of a checkout's URL is nobody's business.
 repo=$(printf %s "$repo" | sed 's#^\([hH][tT][tT][pP][sS]*://\)[^/@]*@#\1#')
 name=$(given NAME) target=$(given TARGET)
@@ -55,7 +55,7 @@ said() {
     case $(given "$1" | tr '[:upper:]' '[:lower:]') in
     '' | 0 | f | false | n | no | off) echo false ;;
     1 | t | true | y | yes | on) echo true ;;
-    *) fail "BUILDKIT_OPERATOR_$1: want true or false" ;;
+    *) fail "BUILDKIT_OPERATOR_$1: expected true or false" ;;
     esac
 }
 untrusted=$(said UNTRUSTED)
@@ -81,7 +81,7 @@ arch=${arch#linux/}
 case ${arch:-$(uname -m)} in
 arm64 | aarch64) arch=arm64 ;;
 amd64 | x86_64) arch=amd64 ;;
-*) fail "BUILDKIT_OPERATOR_ARCH: want amd64 or arm64; several at once are for \`bko-install build\`" ;;
+*) fail "BUILDKIT_OPERATOR_ARCH: expected amd64 or arm64; several at once are for \`bko-install build\`" ;;
 esac
 
 # Seconds of a variable, or so many.
@@ -90,7 +90,7 @@ seconds() {
     found=${found:-$2}
     number=${found%[smh]}
     case $number in
-    '' | *[!0-9]* | 0?* | ????????*) fail "BUILDKIT_OPERATOR_$1: want seconds, or a number with s, m or h, such as 5m" ;;
+    '' | *[!0-9]* | 0?* | ????????*) fail "BUILDKIT_OPERATOR_$1: expected seconds, or a number with s, m or h, such as 5m" ;;
     esac
     case $found in
     *m) echo $((number * 60)) ;;
@@ -103,10 +103,10 @@ patience=$(seconds ROUTE_WAIT 300)
 limit=$(seconds API_TIMEOUT 0)
 
 host=$(given GATEWAY_HOST) port=$(given GATEWAY_PORT) ip=$(given GATEWAY_IP)
-case $host in *[!a-zA-Z0-9.-]*) fail "BUILDKIT_OPERATOR_GATEWAY_HOST: want a domain such as builds.example.org" ;; esac
-case $port in *[!0-9]* | ??????*) fail "BUILDKIT_OPERATOR_GATEWAY_PORT: want 1 to 65535" ;; esac
+case $host in *[!a-zA-Z0-9.-]*) fail "BUILDKIT_OPERATOR_GATEWAY_HOST: expected a domain such as builds.example.org" ;; esac
+case $port in *[!0-9]* | ??????*) fail "BUILDKIT_OPERATOR_GATEWAY_PORT: expected 1 to 65535" ;; esac
 case $ip in
-*[!0-9a-fA-F.:]*) fail "BUILDKIT_OPERATOR_GATEWAY_IP: want an IPv4 or IPv6 address" ;;
+*[!0-9a-fA-F.:]*) fail "BUILDKIT_OPERATOR_GATEWAY_IP: expected an IPv4 or IPv6 address" ;;
 *:*) ip="[$ip]" ;;
 esac
 
@@ -179,7 +179,7 @@ file() {
     for found in "$1" "$2"; do
         [ ! -f "$found" ] || { cat "$found" && return; }
     done
-    fail "there is no \"$1\", nor \"$2\": BUILDKIT_OPERATOR_CLIENT_CERTS wants a folder with ca.pem, cert.pem and key.pem"
+    fail "there is no \"$1\", nor \"$2\": BUILDKIT_OPERATOR_CLIENT_CERTS must be a folder with ca.pem, cert.pem and key.pem"
 }
 certs=$(given CLIENT_CERTS)
 if [ -n "$certs" ]; then

@@ -47,7 +47,7 @@ struct Cluster {
 
 fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let namespace = host.settings["namespace"].as_str().filter(|name| dns::is_label(name));
-    let namespace = namespace.context("parts.farm.namespace: want the namespace of the daemons")?.to_owned();
+    let namespace = namespace.context("parts.farm.namespace: expected the namespace of the daemons")?.to_owned();
     let config = host.settings.get("config").cloned().unwrap_or_else(|| json!({}));
     let config = FarmConfig::installed(&config.to_string()).context("parts.farm.config")?;
     let place: Option<_> = bko_base::json::from_value(&host.settings["insight"]).context("parts.farm.insight")?;
@@ -116,7 +116,7 @@ impl Backend for Cluster {
                 written => written.map(|_| true).map_err(failed),
             }
         };
-        let changed = || Problem::new(Reason::Refused, "the project has changed meanwhile").hint("try again");
+        let changed = || Problem::new(Reason::Refused, "the project was changed at the same time").hint("try again");
         answered(write).await?.then(|| told.to_owned()).ok_or_else(changed)
     }
 
@@ -129,6 +129,6 @@ impl Backend for Cluster {
 async fn answered<T>(request: impl Future<Output = Result<T, Failure>>) -> Outcome<T> {
     let unavailable = |why: String| Problem::new(Reason::Unavailable, why);
     let answer = tokio::time::timeout(TIMEOUT, request).await;
-    let answer = answer.map_err(|_| unavailable("the API server does not answer".into()))?;
+    let answer = answer.map_err(|_| unavailable("the API server is not responding".into()))?;
     answer.map_err(|failure| unavailable(bko_api::problem(failure).error))
 }

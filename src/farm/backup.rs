@@ -71,10 +71,10 @@ async fn save_projects(installation: &Installation) -> Result<Contribution<'_>> 
         _ => caches::handles(client, namespace, &projects).await?,
     };
     contribution.not_held.push(match handles.len() {
-        0 => "the caches of builds, which builds fill again".to_owned(),
-        count => format!("the caches of builds, but only where the storage keeps a snapshot of {count} of them"),
+        0 => "the build caches, which later builds refill".to_owned(),
+        count => format!("the build caches, except that the storage keeps a snapshot of {count} of them"),
     });
-    contribution.not_held.push("forks, clones and builds in flight".to_owned());
+    contribution.not_held.push("forks, clones and running builds".to_owned());
     if !handles.is_empty() {
         let reader: Reader = Box::pin(Cursor::new(serde_json::to_vec_pretty(&handles)?));
         contribution.data.push(Data {
@@ -99,8 +99,7 @@ async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>> {
         restore.contents.read(SNAPSHOTS).await?.take(LONGEST_SNAPSHOTS).read_to_end(&mut text).await?;
         let handles: Vec<caches::Handle> =
             bko_base::json::from_slice(&text).context("cannot read the archive's snapshots")?;
-        let line =
-            format!("make {} caches from their snapshots, where this cluster's storage has those", handles.len());
+        let line = format!("restore {} caches from their snapshots, if this cluster's storage has them", handles.len());
         let run = async move {
             let namespace = installation.text("namespaces.builds");
             let warn = |what: &str| report::complain(&format!("warning: {what}"));

@@ -54,42 +54,42 @@ pub enum Command {
     Up(Box<up::UpCommand>),
     /// Open the dashboard of the farm on this host with a one-time link
     Dashboard(Box<dashboard::DashboardArgs>),
-    /// Print what the daemon of a project on this host has said
+    /// Print the logs of a project's daemon on this host
     Logs(Box<host::LogsArgs>),
-    /// Erase the log of a build from the history, as after it has shown a secret
+    /// Erase a build's log from the history, for example if it contains a secret
     EraseLog(Box<erase_log::EraseLogArgs>),
-    /// Send the daemon of a project on this host to zero before its time; its cache stays
+    /// Stop a project's daemon on this host before its idle timeout, and keep its cache
     Stop(Box<host::StopArgs>),
     /// Remove a project on this host with its cache and snapshots
     Rm(Box<host::RmArgs>),
-    /// Empty the caches of projects on this host that nobody has used for long
+    /// Empty the caches of projects on this host that have not been used for a long time
     Prune(Box<host::PruneArgs>),
-    /// Let a repository have the cache of a project on this host, though its ids have changed
+    /// Let a repository use a project's cache on this host, although the repository's ids have changed
     Accept(Box<host::AcceptArgs>),
     /// Build an image on the farm: route, build with docker buildx or buildctl, release
     Build(Box<build::BuildArgs>),
-    /// Build what a bake or Compose file says on the farm: route, build with docker buildx, release
+    /// Build the targets of a bake or Compose file on the farm: route, build with docker buildx, release
     Bake(Box<bake::BakeArgs>),
     /// Print what a CI system needs: address, token, certificate
     Credentials(credentials::CredentialsArgs),
     /// Replace the token of the routing API
     #[command(subcommand)]
     Token(token::TokenCommand),
-    /// List, export, make and replace certificates
+    /// List, export, issue and rotate certificates
     #[command(subcommand)]
     Certs(certs::CertsCommand),
-    /// Make the bucket of the cold cache expire unused caches
+    /// Configure the cold cache's bucket to expire unused caches
     S3Lifecycle(Box<s3_lifecycle::LifecycleArgs>),
     /// Run the sidecar of a daemon
     Companion(Box<companion::CompanionCommand>),
-    /// Show what runs where: daemons, their builds, and when they go to zero
+    /// List daemons, their builds, and when they scale to zero
     Ps(Box<ps::PsArgs>),
     /// Print the project key of a repository; needs no cluster
     Key(key::KeyArgs),
-    /// Do nothing until a signal comes
+    /// Sleep until a signal is received
     #[command(hide = true)]
     Pause,
-    /// Around daemons and their steps on this host
+    /// Internal helpers for daemons and their build steps on this host
     #[cfg_attr(target_os = "linux", command(subcommand))]
     #[command(hide = true)]
     Step(step::StepCommand),

@@ -78,14 +78,14 @@ async fn route(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, R
     let namespace = &rendered.operator_namespace;
     let service = ROUTE_SERVICE;
     let path = format!("/api/v1/namespaces/{namespace}/services/{service}/proxy/healthz");
-    let hint = format!("`bko-install cluster status`, and `kubectl -n {namespace} get endpointslices,pods`");
+    let hint = format!("check `bko-install cluster status` and `kubectl -n {namespace} get endpointslices,pods`");
     Ok(vec![match cluster.ask_through(&path).await {
-        Ok(_) => check::ROUTE.ok("the routing API answers"),
+        Ok(_) => check::ROUTE.ok("the routing API is responding"),
         Err(why) if why.contains("cannot get resource \"services/proxy\"") => {
             check::ROUTE.unseen(&format!("get services/proxy \"{service}\" in namespace \"{namespace}\""))
         }
         Err(why) if why.contains("no endpoints available") => check::ROUTE.fail("no pod serves the routing API", hint),
-        Err(why) => check::ROUTE.warn(format!("the API server gets no answer of the routing API: {why}"), hint),
+        Err(why) => check::ROUTE.warn(format!("the API server gets no response from the routing API: {why}"), hint),
     }])
 }
 

@@ -67,14 +67,14 @@ pub enum Role {
     Route,
     /// Relays builds to daemons by their TLS server name.
     Gateway,
-    /// Keeps the history of builds on a volume, and answers the console.
+    /// Stores the build history on a volume, and serves it to the console.
     Insight,
 }
 
 /// Flags of `bko-install server`.
 #[derive(Clone, Debug, Args)]
 pub struct ServerArgs {
-    /// What this process does, separated by commas
+    /// Roles of this process, separated by commas
     #[arg(long, value_enum, value_delimiter = ',', default_value = "controller,route,gateway")]
     pub roles: Vec<Role>,
     /// File of values in YAML or JSON; a flag overrides its value. The gateway reads its domains, limits and proxyFrom
@@ -90,13 +90,14 @@ pub struct ServerArgs {
     /// Address of the routing API over TLS, which the gateway relays `api.<domain>` to
     #[arg(long, value_name = "ADDRESS", requires = "api_tls_cert", requires = "api_tls_key")]
     pub api_tls_listen: Option<ListenAddress>,
-    /// Its certificate in PEM, with the chain; read again when it changes
+    /// TLS certificate of the routing API in PEM, with the chain; reloaded when it changes
     #[arg(long, value_name = "FILE", requires = "api_tls_listen")]
     pub api_tls_cert: Option<PathBuf>,
-    /// The certificate's private key in PEM; read again when it changes
+    /// The certificate's private key in PEM; reloaded when it changes
     #[arg(long, value_name = "FILE", requires = "api_tls_listen")]
     pub api_tls_key: Option<PathBuf>,
-    /// Address of a dashboard that has the history, such as `https://shpyrd.example.org`; routes then name their pages
+    /// Address of a dashboard with the build history, such as `https://shpyrd.example.org`; route responses then link
+    /// to its pages
     // Not in the file of values, which an older server would refuse.
     #[arg(long, env = "BKO_DASHBOARD_URL", value_name = "URL", value_parser = bko_farm_core::cold_cache::url)]
     pub dashboard_url: Option<String>,
@@ -106,7 +107,7 @@ pub struct ServerArgs {
     /// Namespace of the leader's Lease
     #[arg(long, env = "POD_NAMESPACE", value_name = "NAME", default_value = OPERATOR_NAMESPACE)]
     pub pod_namespace: String,
-    /// Token that our own processes know one another by
+    /// Token with which the farm's own processes authenticate to each other
     #[arg(long, env = "BUILDKIT_OPERATOR_INTERNAL_TOKEN", hide_env_values = true, value_name = "TOKEN")]
     pub internal_token: Option<InternalToken>,
     /// Port of /internal/streams on the gateways' pods
@@ -115,10 +116,10 @@ pub struct ServerArgs {
     /// Port of /internal/wake on the servers' pods
     #[arg(long, value_name = "PORT", default_value_t = 8081)]
     pub server_metrics_port: u16,
-    /// File that declares the certificates which the leader renews before they end; without it none is
+    /// File that declares the certificates which the leader renews before they expire; without it, none are renewed
     #[arg(long, value_name = "FILE")]
     pub renew_certificates: Option<PathBuf>,
-    /// Seconds that listeners go on accepting after SIGTERM, while the address is still being given out
+    /// Seconds to keep accepting connections after SIGTERM, while clients are still being sent to this address
     #[arg(long, value_name = "SECONDS", default_value_t = 15)]
     pub shutdown_delay_seconds: u64,
     /// Flags of the build farm.
@@ -155,8 +156,9 @@ pub enum ServerSetupError {
     Config(#[source] ReloadError),
     /// Nothing would know of builds that nobody registered.
     #[error(
-        "--companion-image: the role controller needs the image of the companion, which is this executable's own; \
-         --companion=false runs daemons without it, and then only registered builds keep them"
+        "--companion-image: the role controller needs the companion's image, which is the image of this \
+             executable; --companion=false runs daemons without a companion, and then only registered builds keep \
+             them up"
     )]
     NoCompanionImage,
     /// The gateway without a domain would refuse every name.

@@ -871,7 +871,7 @@ async fn the_export_writes_what_a_client_needs_and_nothing_else() {
     let output = certs(&kubeconfig, &["export", "--dir", out_text, "--namespace", "elsewhere"]).await;
     let text = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1));
-    assert!(text.starts_with("error: there is no Secret \"elsewhere/buildkit-client-certs\"\n\nhint: "), "{text}");
+    assert!(text.starts_with("error: Secret \"elsewhere/buildkit-client-certs\" does not exist\n\nhint: "), "{text}");
 }
 
 // ── tools ───────────────────────────────────────────────────────────────────

@@ -329,7 +329,7 @@ fn a_wrong_file_is_not_quoted() {
         let output = run(args);
         assert_eq!(output.status.code(), Some(2), "{args:?}");
         let said = stderr(&output);
-        assert!(said.contains("want a mapping, found a string") && !said.contains("hush"), "{said}");
+        assert!(said.contains("expected a mapping, found a string") && !said.contains("hush"), "{said}");
     }
 }
 

@@ -210,7 +210,7 @@ async fn the_gate_outlives_a_restart_of_the_daemon_only_when_closed_for_good() {
     let mut daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
     daemon.kill().await;
-    companion.until_unready("nothing listens on the daemon's socket").await;
+    companion.until_unready("nothing is listening on the daemon's socket").await;
     daemon.restart().await;
     companion.until("/readyz", 200).await;
 

@@ -146,7 +146,7 @@ fn an_architecture_without_a_companion_is_refused_with_its_reason() {
         assert_eq!(servable(Arch::Arm64, &settings(companion, known)).is_err(), refused, "{companion:?} {known:?}");
     }
     let why = servable(Arch::Arm64, &settings(Some("i:1"), &[Arch::Amd64])).unwrap_err().to_string();
-    assert!(why.starts_with("spec.arch is \"arm64\", and the companion's image is for amd64: "), "{why}");
+    assert!(why.starts_with("spec.arch is \"arm64\", but the companion's image is for amd64: "), "{why}");
 }
 
 #[test]

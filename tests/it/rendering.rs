@@ -353,9 +353,12 @@ pub(crate) fn authority() -> String {
 #[test]
 fn what_would_stop_a_pod_later_is_refused_now() {
     for (set, want) in [
-        ("daemon.scheduling={nodeSelectr: {}}", "nodeSelectr: unknown field, want one of nodeSelector, tolerations"),
-        ("daemon.scheduling.pinArch=maybe", "pinArch: want true or false, found \"maybe\""),
-        ("daemon.scheduling.nodeSelector.gpu=true", "nodeSelector.gpu: want a string in quotes, found true"),
+        (
+            "daemon.scheduling={nodeSelectr: {}}",
+            "nodeSelectr: unknown field, expected one of nodeSelector, tolerations",
+        ),
+        ("daemon.scheduling.pinArch=maybe", "pinArch: expected true or false, found \"maybe\""),
+        ("daemon.scheduling.nodeSelector.gpu=true", "nodeSelector.gpu: expected a string in quotes, found true"),
         ("daemon.scheduling.tolerations=[{kee: a}]", "tolerations[0].kee: unknown field"),
         (
             "api.trustedProxies=10.0.0.0/33",
@@ -364,24 +367,24 @@ fn what_would_stop_a_pod_later_is_refused_now() {
         ("gateway.proxyFrom=10.0.0.1,balancer", "found \"balancer\" as item 1"),
         (
             "gateway.service.loadBalancerSourceRanges=192.0.2.1",
-            "want a network such as 10.0.0.0/8, found \"192.0.2.1\"",
+            "expected a network such as 10.0.0.0/8, found \"192.0.2.1\"",
         ),
         ("server.service.loadBalancerSourceRanges=192.0.2.0/40", "found \"192.0.2.0/40\" as item 0"),
         ("server.tolerations=[{efect: NoSchedule}]", "item 0: efect: unknown field"),
         ("gateway.tolerations=[{key: 1}]", "item 0: key: expected a string in quotes, found 1"),
-        ("oidc.caBundle=/etc/ssl/ca.pem", "want certificates in PEM, at least one, that can be used, found none"),
-        ("oidc.providers=[{type: github, caFile: /ca.pem}]", "item 0: caFile: nothing mounts such a file"),
+        ("oidc.caBundle=/etc/ssl/ca.pem", "expected at least one usable certificate in PEM, found none"),
+        ("oidc.providers=[{type: github, caFile: /ca.pem}]", "item 0: caFile: this file is not mounted"),
         ("oidc.repoAllowlist=github.com/acme/*", "oidc.repoAllowlist restricts the identities of oidc.providers"),
         ("registries.mirrors={https://docker.io: [a.test]}", "expected registries such as docker.io"),
-        ("registries.mirrors={docker.io: a.test}", "\"docker.io\": want a list of mirrors, found \"a.test\""),
+        ("registries.mirrors={docker.io: a.test}", "\"docker.io\": expected a list of mirrors, found \"a.test\""),
         ("images.registry=https://mirror.test", "expected a registry such as registry.example.com/mirror"),
-        ("images.architectures=x86", "want one of amd64, arm64, found \"x86\" as item 0"),
+        ("images.architectures=x86", "expected one of amd64, arm64, found \"x86\" as item 0"),
         ("storage.class.create=true", "storage.class.create needs the CSI driver"),
         ("networkPolicy.extraEgress=[{}, {too: []}]", "item 1: too: unknown field"),
         ("networkPolicy.extraEgress=[{to: [{ipBlock: {cidr: 10.0.0.1}}]}]", "item 0: to[0].ipBlock: expected networks"),
         ("projects.defaults=[{tier: hot, tier: warm}]", "duplicate entry with key \"tier\""),
-        ("projects.defaults=[{teir: hot}, {tier: 1}]", "rules[0].teir: unknown field, want some of match, tier"),
-        ("projects.defaults=[{teir: hot}, {tier: 1}]", "; rules[1].tier: want hot or warm, found 1"),
+        ("projects.defaults=[{teir: hot}, {tier: 1}]", "rules[0].teir: unknown field, expected one of match, tier"),
+        ("projects.defaults=[{teir: hot}, {tier: 1}]", "; rules[1].tier: expected hot or warm, found 1"),
     ] {
         let found = embedded("default", &[set]).unwrap_err().to_string();
         let name = set.split(['=', '[']).next().unwrap();
@@ -454,7 +457,7 @@ fn rules_for_new_projects_reach_the_server_and_a_change_restarts_it() {
     assert!(checksum(&one).is_some() && checksum(&one) != checksum(&two));
     assert!(!identities(&[]).0.to_string().contains("project-defaults"));
     let wrong = embedded("default", &["projects.defaults=[{tier: hot}, {tier: cold}]"]).unwrap_err().to_string();
-    assert!(wrong.contains("rules[1].tier: want hot or warm, found \"cold\""), "{wrong}");
+    assert!(wrong.contains("rules[1].tier: expected hot or warm, found \"cold\""), "{wrong}");
 }
 
 /// Clients reach daemons through the gateway alone, so no role needs more.
@@ -485,8 +488,8 @@ fn wrong_identity_providers_are_named_before_anything_is_installed() {
     let wrong = "oidc.providers=[{type: github}, {type: github}]";
     assert_eq!(
         embedded("default", &[wrong]).unwrap_err().to_string(),
-        "--set oidc.providers: value \"oidc.providers\": want identity providers, found a wrong one as item 1: issuer: \
-         \"https://token.actions.githubusercontent.com\" is that of providers[0] too"
+        "--set oidc.providers: value \"oidc.providers\": expected identity providers, found an invalid one at item 1: issuer: \
+         \"https://token.actions.githubusercontent.com\" is already used by providers[0]"
     );
 }
 
@@ -964,7 +967,7 @@ fn what_a_server_would_refuse_is_not_rendered() {
     for name in ["gateway.wakesPerSource", "projects.idleSeconds", "api.rateBurst"] {
         let set = &format!("{name}=99999999999");
         let faults = server_config::check(&embedded("default", &[domain, set]).unwrap()).unwrap_err().to_string();
-        assert!(faults.contains(&format!("its server would refuse \"config.json\": {name}: ")), "{faults}");
+        assert!(faults.contains(&format!("the server would reject \"config.json\": {name}: ")), "{faults}");
         assert!(!faults.contains('\n'), "{faults}");
     }
     for (profile, _) in profile::list(PLATFORM.bundle().unwrap()).unwrap() {

@@ -71,7 +71,7 @@ impl Opener<'_> {
             match self.newest_archive(&archives, &opened).await {
                 Ok(archive) => opened.earlier.push((Lent::Streams, archive)),
                 Err(error) => opened.manifest.not_held.push(format!(
-                    "the history of builds and second copies of dumps, which only a full archive has: {}",
+                    "the build history and second copies of dumps, which only a full archive has: {}",
                     one_line(&error)
                 )),
             }

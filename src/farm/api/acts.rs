@@ -33,16 +33,21 @@ pub(super) fn plan(
     let told = match act {
         Act::Prewarm => {
             let patch = json!({"status": {"lastBuildTime": Time(now)}});
-            return Ok((patch, "Its daemon is wanted now, and stays for one idle period."));
+            return Ok((patch, "The daemon is starting, and stays up for one idle period."));
         }
-        Act::Stop => "Its daemon goes to zero as soon as nothing builds there. The cache is kept.",
-        Act::Remove => "The fork is deleted with its cache as soon as nothing builds there.",
+        Act::Stop => "The daemon scales to zero as soon as its builds have finished. The cache is kept.",
+        Act::Remove => "The fork and its cache are deleted as soon as its builds have finished.",
         Act::Prune => {
-            return Err(Problem::new(Reason::Refused, "the console cannot do that in a cluster"));
+            return Err(Problem::new(
+                Reason::Refused,
+                "the console does not support this action for a farm in a cluster",
+            ));
         }
     };
     if clones::inflight(project, settings, now) > 0 {
-        return Err(Problem::new(Reason::Refused, "builds are in flight there").hint("wait until they have ended"));
+        return Err(
+            Problem::new(Reason::Refused, "the project has running builds").hint("wait until the builds have finished")
+        );
     }
     // A build that is routed meanwhile makes this write fail.
     let version = json!({"resourceVersion": project.metadata.resource_version});

@@ -32,8 +32,8 @@ pub(super) struct Insight {
 
 /// The answer of a farm that has no such role.
 pub(super) fn off() -> Problem {
-    Problem::new(Reason::Unavailable, "this farm keeps no history of builds")
-        .hint("switch it on with `bko-install cluster init --set insight.enabled=true`")
+    Problem::new(Reason::Unavailable, "the build history is disabled on this farm")
+        .hint("enable it with `bko-install cluster init --set insight.enabled=true`")
 }
 
 impl Insight {
@@ -56,25 +56,30 @@ impl Insight {
     fn problem(&self, why: &Unanswered) -> Problem {
         let kubectl = format!("kubectl -n {}", self.namespace);
         let hint = match why {
-            Unanswered::Away => format!("builds go on; `{kubectl} describe pod buildkit-operator-insight-0` says why"),
-            Unanswered::Token => {
-                format!("`{kubectl} delete pod buildkit-operator-insight-0` makes it read the new one")
+            Unanswered::Away => {
+                format!("builds are not affected; `{kubectl} describe pod buildkit-operator-insight-0` shows the cause")
             }
-            Unanswered::Version => "let the upgrade end; `bko-install cluster status` shows it".to_owned(),
+            Unanswered::Token => {
+                format!("run `{kubectl} delete pod buildkit-operator-insight-0`, so that insight reads the new token")
+            }
+            Unanswered::Version => {
+                "wait for the upgrade to finish; `bko-install cluster status` shows its progress".to_owned()
+            }
         };
-        Problem::new(Reason::Unavailable, format!("insight, which keeps the history of builds, {why}")).hint(hint)
+        Problem::new(Reason::Unavailable, format!("insight, which stores the build history, {why}")).hint(hint)
     }
 
     async fn read_token(&self) -> Outcome<String> {
         let failed = |why: String| {
-            let what = format!("the history of builds needs the Secret {}/{SECRET}: {why}", self.namespace);
+            let what = format!("the build history needs the Secret {}/{SECRET}: {why}", self.namespace);
             Problem::new(Reason::Unavailable, what)
-                .hint("`bko-install cluster init` makes it, and the right to read it")
+                .hint("`bko-install cluster init` creates the Secret and the permission to read it")
         };
         let read = tokio::time::timeout(TIMEOUT, self.secrets.get(SECRET)).await;
-        let read = read.map_err(|_| failed("the API server does not answer".into()))?;
+        let read = read.map_err(|_| failed("the API server is not responding".into()))?;
         let secret = read.map_err(|error| failed(reason::of_request(&error)))?;
-        let token = secret.data.unwrap_or_default().remove("token").ok_or_else(|| failed("it has no token".into()))?;
+        let token =
+            secret.data.unwrap_or_default().remove("token").ok_or_else(|| failed("the Secret has no token".into()))?;
         Ok(String::from_utf8_lossy(&token.0).trim().to_owned())
     }
 }

@@ -90,7 +90,7 @@ pub async fn restore(
     mut warn: impl FnMut(&str),
 ) -> Result<usize> {
     if api::get(client, API).await?.is_none() {
-        warn("this cluster has no VolumeSnapshots, so the caches begin empty");
+        warn("this cluster does not support VolumeSnapshots, so the caches start empty");
         return Ok(0);
     }
     let classes = api::list(client, "/apis/storage.k8s.io/v1/storageclasses").await?;
@@ -111,7 +111,9 @@ pub async fn restore(
                 create(client, &snapshots, &snapshot).await?;
                 awaited.push((handle, name(&content).to_owned(), claim));
             }
-            None => warn(&format!("the cache of {key} begins empty: its snapshot is of another driver or repository")),
+            None => {
+                warn(&format!("the cache of {key} starts empty: its snapshot belongs to another driver or repository"))
+            }
         }
     }
     let mut made = 0;
@@ -131,7 +133,7 @@ pub async fn restore(
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     for (handle, content, _) in awaited {
-        warn(&format!("the cache of {} begins empty: the driver has not found its snapshot", handle.key));
+        warn(&format!("the cache of {} starts empty: the driver did not find its snapshot", handle.key));
         for (collection, name) in [(snapshots.as_str(), handle.source()), (CONTENTS, content)] {
             let deleted = client.request_text(Request::new(collection).delete(&name, &DeleteParams::default())?).await;
             deleted.with_context(|| format!("cannot delete {collection}/{name}"))?;
@@ -194,6 +196,6 @@ async fn create(client: &Client, collection: &str, object: &Value) -> Result<()>
     match client.request_text(Request::new(collection).create(&Default::default(), serde_json::to_vec(object)?)?).await
     {
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
-        made => made.map(drop).with_context(|| format!("cannot make {collection}/{}", name(object))),
+        made => made.map(drop).with_context(|| format!("cannot create {collection}/{}", name(object))),
     }
 }

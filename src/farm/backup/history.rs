@@ -43,7 +43,7 @@ async fn reach(installation: &Installation) -> Result<Option<Insight>> {
 }
 
 async fn forward(pods: Api<Pod>) -> Result<Box<dyn Tunnel>> {
-    let failed = || format!("cannot forward a port to pod {POD}, which has the history of builds");
+    let failed = || format!("cannot forward a port to pod {POD}, which stores the build history");
     Ok(Box::new(port_forward::Tunnel::open(&pods, POD, PORT).await.with_context(failed)?.into_stream()))
 }
 
@@ -61,7 +61,7 @@ pub(super) async fn save(installation: &Installation, contribution: &mut Contrib
             return Ok(());
         }
     };
-    contribution.missed.push(format!("the history of builds, because pod {POD} {why}"));
+    contribution.missed.push(format!("the build history, because pod {POD} {why}"));
     Ok(())
 }
 
@@ -69,9 +69,9 @@ pub(super) async fn save(installation: &Installation, contribution: &mut Contrib
 pub(super) fn step<'a>(restore: &'a Restore<'a>) -> Step<'a> {
     let (is_on, replaces) = (is_on(restore.installation), restore.conflict == Conflict::Replace);
     let line = match (is_on, replaces) {
-        (false, _) => "leave the history of builds out, since insight.enabled is false",
-        (true, true) => "replace the history of builds",
-        (true, false) => "load the history of builds, unless insight has builds already",
+        (false, _) => "skip the build history, because insight.enabled is false",
+        (true, true) => "replace the build history",
+        (true, false) => "load the build history, unless insight already has builds",
     };
     let run = async move {
         if is_on {
@@ -98,5 +98,5 @@ async fn wait(installation: &Installation) -> Result<(Insight, u64)> {
         }
         sleep(Duration::from_secs(2)).await;
     }
-    bail!(hinted(why, "mend that and run the restore again, or do without the history by --set insight.enabled=false"))
+    bail!(hinted(why, "fix that and run the restore again, or skip the history with --set insight.enabled=false"))
 }

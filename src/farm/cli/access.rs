@@ -30,22 +30,22 @@ pub(super) struct ApiArgs {
     /// Folder with the client certificate: ca.pem, cert.pem, key.pem
     #[arg(long, env = "BUILDKIT_OPERATOR_CLIENT_CERTS", value_name = "DIR", value_parser = folder)]
     client_certs: Option<PathBuf>,
-    /// Authority of the daemons, without a folder: PEM, PEM in base64, or a file
+    /// CA certificate of the daemons, instead of a folder: PEM, PEM in base64, or a file
     #[arg(long, env = "BUILDKIT_OPERATOR_CA", value_name = "PEM|FILE", hide_env_values = true)]
     ca: Option<String>,
-    /// Authority of the routing API, in the same forms as --ca [default: that of the daemons, and those of the system]
+    /// CA certificate of the routing API, in the same forms as --ca [default: the daemons' CA and the system's CAs]
     #[arg(long, env = "BUILDKIT_OPERATOR_API_CA", value_name = "PEM|FILE", hide_env_values = true)]
     api_ca: Option<String>,
-    /// Token of the routing API; better in the variable, since a command line can be read by others
+    /// Token for the routing API; prefer the environment variable, because other users can read a command line
     #[arg(long, env = "BUILDKIT_OPERATOR_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     token: Option<String>,
     /// Token that lets its holder act for any repository
     #[arg(long, env = "BUILDKIT_OPERATOR_ADMIN_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     admin_token: Option<String>,
-    /// Identity that the CI system made for this job, as GitLab's `id_tokens` do
+    /// Identity token that the CI system issued for this job, such as one of GitLab's `id_tokens`
     #[arg(long, env = "BUILDKIT_OPERATOR_ID_TOKEN", value_name = "JWT", hide_env_values = true)]
     id_token: Option<String>,
-    /// File with such an identity, read for every call: a projected service account token
+    /// File with an identity token, read for every call, such as a projected service account token
     #[arg(long, env = "BUILDKIT_OPERATOR_ID_TOKEN_FILE", value_name = "FILE", hide_env_values = true)]
     id_token_file: Option<String>,
     /// Audience of the identity token requested from GitHub or Forgejo
@@ -57,10 +57,10 @@ pub(super) struct ApiArgs {
     /// Token that authorises the request for an identity token
     #[arg(long, env = "ACTIONS_ID_TOKEN_REQUEST_TOKEN", hide = true, hide_env_values = true)]
     id_token_request_token: Option<String>,
-    /// Domain of the gateway; overrides the routing answer
+    /// Domain of the gateway; overrides the routing API's response
     #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_HOST", value_name = "DOMAIN", value_parser = names::domain_or_nothing)]
     gateway_host: Option<String>,
-    /// Address of the gateway, when DNS does not know its names
+    /// IP address of the gateway, if its names are not in DNS
     #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_IP", value_name = "ADDRESS", value_parser = address)]
     gateway_ip: Option<Maybe<IpAddr>>,
 }
@@ -73,7 +73,7 @@ fn folder(text: &str) -> Result<PathBuf, std::convert::Infallible> {
 }
 
 fn address(text: &str) -> Result<Option<IpAddr>, String> {
-    or_nothing(text, |text| text.parse().map_err(|_| "want an IPv4 or IPv6 address".to_owned()))
+    or_nothing(text, |text| text.parse().map_err(|_| "expected an IPv4 or IPv6 address".to_owned()))
 }
 
 /// Treats an empty value as absent: CI systems set empty variables as often as they leave them out.
@@ -92,7 +92,7 @@ pub(super) fn value(given: Option<&String>) -> Option<&str> {
 /// Parses the address of the routing API. The error hides any password in it.
 pub(super) fn base_url(text: &str) -> Result<BaseUrl, Failure> {
     let parsed = text.parse::<BaseUrl>();
-    parsed.map_err(|error| Failure::new(Code::Usage, error).hint("`bko-install credentials` prints it"))
+    parsed.map_err(|error| Failure::new(Code::Usage, error).hint("`bko-install credentials` prints the address"))
 }
 
 impl ApiArgs {
@@ -164,7 +164,7 @@ impl ApiArgs {
         }
         if let Some(path) = value(self.id_token_file.as_ref()).map(PathBuf::from) {
             // The value is not shown: it may be the token itself.
-            let failure = usage("BUILDKIT_OPERATOR_ID_TOKEN_FILE names no file")
+            let failure = usage("BUILDKIT_OPERATOR_ID_TOKEN_FILE does not point to a file")
                 .hint("docs/farm/identity.md shows how to mount a token");
             return if path.is_file() { Ok(TokenSource::File(path)) } else { Err(failure) };
         }
@@ -183,14 +183,14 @@ fn token(variable: &str, given: Option<&String>) -> Result<Option<Token>, Failur
     let token = given.and_then(|text| Token::new(text));
     // Some CI systems pass a variable of type file as a path.
     if given.is_some_and(|text| text.trim().starts_with('/') && Path::new(text.trim()).is_file()) {
-        return Err(usage(format!("{variable} is the path of a file, and not what is in it"))
-            .hint("make it a variable that holds the token itself"));
+        return Err(usage(format!("{variable} contains the path of a file instead of the file's contents"))
+            .hint("set the variable to the token itself"));
     }
     if token.as_ref().is_none_or(Token::is_well_formed) {
         return Ok(token);
     }
-    Err(usage(format!("{variable} holds white space or characters that no token has"))
-        .hint("it is the token alone, without a name, quotes or \"Bearer\" before it"))
+    Err(usage(format!("{variable} contains white space or characters that are not valid in a token"))
+        .hint("set only the token, without a name, quotes or \"Bearer\" before it"))
 }
 
 /// The failure for a client certificate that cannot be read.
@@ -205,7 +205,7 @@ pub(super) fn tls(error: TlsError) -> Failure {
 }
 
 /// How to get another certificate.
-pub(super) const RENEW: &str = "fetch it anew: `bko-install credentials`";
+pub(super) const RENEW: &str = "get the current one with `bko-install credentials`";
 
 #[cfg(test)]
 mod tests {

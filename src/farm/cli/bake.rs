@@ -22,15 +22,15 @@ use crate::client::{self, Private, ProgressPrinter};
 /// Build what a bake or Compose file says on the farm: route, build with docker buildx, release.
 #[derive(Debug, Args)]
 #[command(
-    after_long_help = "All targets are built on the daemon of the one project that the routing options name. Needs \
-                       docker buildx. The output is the builder's, and so is the exit code; 130 after Ctrl-C, 143 after \
-                       SIGTERM. File, targets and overrides are read before a daemon is woken."
+    after_long_help = "All targets are built on the daemon of the one project that the routing options select. Needs docker \
+         buildx. The output and the exit code are the builder's; the exit code is 130 after Ctrl-C and 143 after \
+         SIGTERM. The file, targets and overrides are checked before a daemon is started."
 )]
 pub struct BakeArgs {
     /// Targets and groups of the file [default: default]; put a repository URL first to use its file
     #[arg(value_name = "TARGET")]
     targets: Vec<String>,
-    /// Further arguments of `docker buildx bake`
+    /// Additional arguments for `docker buildx bake`
     #[arg(last = true, value_name = "BUILDER ARGS")]
     extra: Vec<OsString>,
     /// What it shall be.
@@ -67,7 +67,7 @@ struct DefinitionArgs {
     /// Push the images to their registries
     #[arg(long)]
     push: bool,
-    /// Hand the images to the local Docker
+    /// Load the images into the local Docker
     #[arg(long)]
     load: bool,
     /// Secrets that every target gets beside those of the file.
@@ -79,10 +79,10 @@ struct DefinitionArgs {
     /// SBOM attestation: true, false, or its generator
     #[arg(long, value_name = "HOW")]
     sbom: Option<String>,
-    /// Repeat every step
+    /// Do not use the cache; run every step again
     #[arg(long)]
     no_cache: bool,
-    /// Write what was built to this file, as JSON
+    /// Write the build's metadata to this file, as JSON
     #[arg(long, value_name = "FILE")]
     metadata_file: Option<PathBuf>,
     /// Print the resolved definition and build nothing; needs no farm
@@ -100,8 +100,8 @@ pub fn run(args: BakeArgs, global: &Global) -> ExitCode {
 
 async fn bake(mut args: BakeArgs, global: &Global, narrator: &ProgressPrinter) -> Result<u8, Failure> {
     if global.context.is_some() {
-        return Err(usage("--context means nothing to bake: the file names what is built")
-            .hint("run it in the folder that the file's paths are relative to"));
+        return Err(usage("bake does not support --context: the bake file sets the build contexts")
+            .hint("run the command in the folder that the file's paths are relative to"));
     }
     let _piped_copy = copy_piped_file(&mut args).await?;
     if args.definition.print || args.definition.list.is_some() {
@@ -146,9 +146,9 @@ async fn copy_piped_file(args: &mut BakeArgs) -> Result<Option<Private>, Failure
 /// buildctl knows no bake files.
 async fn builder(global: &Global) -> Result<Builder, Failure> {
     find(Wanted::Buildx, &trip::surroundings(global)).await.map_err(|error| {
-        let error = anyhow::Error::new(error).context("bake needs docker buildx, and buildctl does not do it instead");
+        let error = anyhow::Error::new(error).context("bake needs docker buildx, and does not work with buildctl");
         Failure::new(Code::Failed, error)
-            .hint("install Docker with buildx, or buildx: https://github.com/docker/buildx")
+            .hint("install Docker with buildx, or standalone buildx: https://github.com/docker/buildx")
     })
 }
 
@@ -159,7 +159,7 @@ impl BakeArgs {
             // If the first target is a repository URL, the file is in that repository.
             let elsewhere = self.targets.first().is_some_and(|target| is_remote(target));
             if !elsewhere && !file.is_file() {
-                return Err(usage(format!("there is no bake or Compose file \"{}\"", file.display()))
+                return Err(usage(format!("the bake or Compose file \"{}\" does not exist", file.display()))
                     .hint("--file is relative to the current folder"));
             }
         }

@@ -26,29 +26,29 @@ use crate::ops::certs::{self, rotate::Step};
 /// List, export, make and replace certificates.
 #[derive(Debug, Subcommand)]
 pub enum CertsCommand {
-    /// List the certificates in the cluster, with their age and what is wrong with them
+    /// List the certificates in the cluster, with their age and any problems
     ///
-    /// The verdict is what the next `cluster init` would do: keep, issue, renew, provided
-    /// (somebody else's, never written) or blocked (nothing here can sign it). Whether their names
-    /// suffice is judged by `cluster plan`, which knows the gateway's domains.
+    /// The verdict is what the next `cluster init` would do: keep, issue, renew, provided (managed externally, never
+    /// written) or blocked (no CA key is available to sign it). `cluster plan`, which knows the gateway's domains,
+    /// checks whether the certificates have the right names.
     List(list::ListArgs),
     /// Write the client certificate to files, for a CI system: ca.pem, cert.pem, key.pem
     ///
-    /// The files have mode 0600, and a directory that is made has mode 0700. Files with other
-    /// content are not overwritten, and then nothing is written. Prints the paths.
+    /// The files have mode 0600, and a new directory has mode 0700. If a file exists with different content, nothing is
+    /// written. Prints the paths.
     Export(export::ExportArgs),
-    /// Issue or renew now what the next `cluster init` would
+    /// Issue or renew now the certificates that the next `cluster init` would
     ///
     /// Issues the certificates that are declared in the cluster, and missing tokens. Secrets that
     /// are up to date are not written. A daemon reads its certificate when it starts.
     Issue(IssueArgs),
-    /// Replace the certificate authority while builds go on, in three stages
+    /// Replace the certificate authority in three stages, without interrupting builds
     ///
-    /// 1: there is a new authority, and everybody trusts both; the old one signs. 2: the new one
-    /// signs. 3: the old one is trusted no more. The first call begins; every other one completes
-    /// the stage that it finds. Between stages, export the client certificate again
-    /// (`certs export`), so that no client trusts the old authority alone, and let daemons end that
-    /// were started before: they read whom to trust when they start. `certs list` tells the stage.
+    /// Stage 1: a new CA is created and both are trusted; the old one still signs. Stage 2: the new CA signs. Stage 3:
+    /// the old CA is no longer trusted. The first call starts the rotation; each later call completes the current
+    /// stage. Between stages, export the client certificate again (`certs export`), so that no client trusts only the
+    /// old CA, and wait until older daemons have stopped: a daemon reads the trusted CAs when it starts. `certs list`
+    /// shows the stage.
     Rotate(RotateArgs),
 }
 
@@ -69,13 +69,13 @@ pub struct IssueArgs {
     /// Certificate to renew early: daemon, client, api; may be repeated
     #[arg(long, value_name = "NAME")]
     renew: Vec<String>,
-    /// Namespace of the control plane, whose ConfigMap holds the declarations
+    /// Namespace of the control plane, whose ConfigMap declares the certificates
     #[arg(long, value_name = "NAMESPACE", default_value = OPERATOR_NAMESPACE)]
     operator_namespace: String,
     /// Read the declarations from this file instead; the first step of an export mounts it
     #[arg(long, value_name = "FILE", hide = true)]
     declared: Option<PathBuf>,
-    /// How long it may take
+    /// How long to wait before giving up
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = humantime::parse_duration)]
     timeout: Duration,
     /// How to print.
@@ -95,13 +95,13 @@ pub struct RotateArgs {
     /// Abort the rotation; possible while the old authority still signs
     #[arg(long, conflicts_with_all = ["go_on", "overlap"])]
     abort: bool,
-    /// Continue even if the stage has just begun, or daemons from before it still run
+    /// Continue even if the stage has only just begun, or daemons started before it are still running
     #[arg(long)]
     force: bool,
     /// Namespace of the control plane
     #[arg(long, value_name = "NAMESPACE", default_value = OPERATOR_NAMESPACE)]
     operator_namespace: String,
-    /// How long it may take
+    /// How long to wait before giving up
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = humantime::parse_duration)]
     timeout: Duration,
     /// How to print.
@@ -176,14 +176,14 @@ async fn rotate(args: RotateArgs, global: &Global) -> Result<(), Failure> {
 fn advice(stage: Stage) -> String {
     let next = "bko-install certs rotate --continue";
     match stage {
-        Stage::Idle | Stage::Drop => "no rotation is under way".to_owned(),
+        Stage::Idle | Stage::Drop => "no rotation is in progress".to_owned(),
         Stage::Trust { .. } => format!(
-            "{stage}\nhand ca.pem out to every client:  bko-install certs export --dir DIR\n\
-             then let the new one sign:         {next}\nor give up:                        bko-install certs rotate --abort"
+            "{stage}\ndistribute ca.pem to every client:  bko-install certs export --dir DIR\nthen let the new \
+                 CA sign:           {next}\nor cancel the rotation:             bko-install certs rotate --abort"
         ),
         Stage::Sign { .. } => format!(
-            "{stage}\nhand the new certificate out to every client:  bko-install certs export --dir DIR\n\
-             then end the old authority:                    {next}"
+            "{stage}\ndistribute the new certificate to every client:  bko-install certs export --dir DIR\nthen \
+                 retire the old CA:                          {next}"
         ),
     }
 }

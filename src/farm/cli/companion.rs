@@ -28,11 +28,11 @@ pub struct CompanionCommand {
 /// What the daemon's container runs.
 #[derive(Debug, Subcommand)]
 pub enum Hook {
-    /// Wait until the daemon builds nothing; for its preStop hook
+    /// Wait until the daemon has no running builds; for its preStop hook
     WaitIdle(WaitIdleArgs),
     /// Wait for the daemon, and let the companion see its memory; for its postStart hook
     Started(StartedArgs),
-    /// End steps that fill a shared disk or reach the memory limit; the postStart hook starts it
+    /// Kill build steps that fill a shared disk or reach the memory limit; started by the postStart hook
     Guard(GuardArgs),
 }
 

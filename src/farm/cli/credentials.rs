@@ -18,12 +18,12 @@ use crate::ops::credentials::{Handover, Request, of_cluster, of_host};
 /// Print what a CI system needs: address, token, certificate.
 #[derive(Debug, Args)]
 #[command(
-    after_long_help = "Everything secret goes to standard output and nowhere else: redirect it to a file that only you \
-                       can read (umask 077), or into the CI system's own command. Nothing is changed in the cluster. \
-                       What cannot be read from the installation is named with the options."
+    after_long_help = "Secrets are written only to standard output: redirect it to a file that only you can read (umask 077), or \
+         pipe it to the CI system's own command. Nothing is changed in the cluster. Use the options for settings \
+         that cannot be read from the installation."
 )]
 pub struct CredentialsArgs {
-    /// Format of the credentials; its json is that of --output
+    /// Format of the credentials; json is the same as --output json
     #[arg(long, value_enum, default_value_t = Format::Env, conflicts_with_all = ["output", "json"])]
     format: Format,
     /// Address of the routing API [default: `api.DOMAIN` through the gateway, else the Service within the cluster]
@@ -64,7 +64,7 @@ pub(super) struct Place {
 /// For whom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Format {
-    /// A POSIX shell, to source.
+    /// Variables to source in a POSIX shell.
     Env,
     /// GitHub: `gh` commands that set secrets and variables.
     Github,
@@ -80,7 +80,7 @@ pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
     if let Some(forward) = forward {
         report::message(
             global,
-            &format!("these addresses mean this machine; keep this running beside them: {forward}"),
+            &format!("these addresses refer to this machine; keep this command running while you use them: {forward}"),
         );
     }
     let outside = credentials.reachable_from_outside();
@@ -88,15 +88,14 @@ pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
         report::message(
             global,
             &format!(
-                "warning: not allowed to read {objects}, so the routing API's address is known within \
-                 the cluster only; name another with --url, and the gateway with --gateway-host"
+                "warning: not allowed to read {objects}, so this routing API address works only inside the \
+                     cluster; set another with --url, and the gateway with --gateway-host"
             ),
         );
     } else if !outside {
         report::message(
             global,
-            "warning: the routing API's address is known within the cluster, or on this host, only; name another with \
-             --url",
+            "warning: this routing API address works only inside the cluster or on this host; set another with --url",
         );
     }
     let format = if args.output.output == Output::Json { Format::Json } else { args.format };
@@ -110,7 +109,8 @@ pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
 }
 
 async fn gather(args: &CredentialsArgs, global: &Global) -> Result<Handover, Failure> {
-    let address = |failure: Failure| failure.hint("--url is the address under which a CI reaches the routing API");
+    let address =
+        |failure: Failure| failure.hint("--url is the address at which the CI system reaches the routing API");
     let url = args.url.as_deref().map(base_url).transpose().map_err(address)?;
     let Place { operator_namespace, namespace, token_secret } = args.place.clone();
     let request = Request {
@@ -125,6 +125,6 @@ async fn gather(args: &CredentialsArgs, global: &Global) -> Result<Handover, Fai
     if let Some((_, info)) = host::preferred(&args.state, global).await? {
         return of_host(&info, &request);
     }
-    let what = "no farm to read from: none runs on this host, and no cluster answers";
+    let what = "no build farm found: none is running on this host, and no cluster is reachable";
     of_cluster(&host::cluster_instead(global, what, "").await?, &request).await
 }

@@ -49,16 +49,16 @@ pub fn run(args: &DashboardArgs, global: &Global) -> Result<(), Failure> {
 }
 
 async fn link(state: &StateArgs, global: &Global) -> Result<Link, Failure> {
-    linux::require("the dashboard of a farm on this host", "a cluster's opens with `bko-install cluster dashboard`")?;
+    linux::require("the dashboard of a farm on this host", "for a cluster, run `bko-install cluster dashboard`")?;
     let Some((layout, info)) = preferred(state, global).await? else {
-        return Err(failed("this verb is for a farm that you run on this host").hint(
-            "start one with `bko-install up`, or use sudo for that of root; a cluster's dashboard opens with \
-             `bko-install cluster dashboard`",
+        return Err(failed("this command needs a farm that you run on this host").hint(
+            "start one with `bko-install up`, or use sudo if root runs the farm; for a cluster, run \
+                 `bko-install cluster dashboard`",
         ));
     };
     if info.dashboard.is_none() {
-        return Err(refused(format!("the farm on \"{}\" serves no dashboard", layout.root().display()))
-            .hint("start it again with `bko-install up --dashboard-addr 127.0.0.1:PORT`"));
+        return Err(refused(format!("the farm on \"{}\" does not serve a dashboard", layout.root().display()))
+            .hint("restart the farm with `bko-install up --dashboard-addr 127.0.0.1:PORT`"));
     }
     ops::link(&layout).await
 }

@@ -15,10 +15,10 @@ use crate::ops::host as ops;
 /// Erase the log of a build from the history, as after it has shown a secret.
 #[derive(Debug, Args)]
 pub struct EraseLogArgs {
-    /// Address of the build's page, or the id at its end
+    /// URL of the build's page, or the id at the end of that URL
     #[arg(value_parser = id)]
     build: String,
-    /// Why, in at most 200 characters; the audit trail keeps it
+    /// Reason for erasing the log, in at most 200 characters; recorded in the audit trail
     #[arg(long, value_name = "TEXT")]
     reason: String,
     /// Where the farm is.
@@ -33,7 +33,7 @@ fn id(given: &str) -> Result<String, &'static str> {
     let last = given.split(['?', '#']).next().and_then(|path| path.trim_end_matches('/').rsplit('/').next());
     let is_hash = |hash: &str| hash.len() == 20 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
     let id = last.filter(|id| id.strip_prefix(['b', 'r']).is_some_and(is_hash));
-    id.map(str::to_owned).ok_or("want the address that `build` has printed, or the id at its end")
+    id.map(str::to_owned).ok_or("expected the URL that `build` printed, or the id at the end of that URL")
 }
 
 /// The farm checks it too, but names it as its API does.
@@ -42,8 +42,8 @@ fn check_reason(given: &str) -> Result<(), Failure> {
     if (1..=LONGEST_REASON).contains(&length) {
         return Ok(());
     }
-    let error = format!("--reason: want 1 to {LONGEST_REASON} characters, not {length}");
-    Err(usage(error).hint("say why, for whoever reads the audit trail"))
+    let error = format!("--reason: expected 1 to {LONGEST_REASON} characters, not {length}");
+    Err(usage(error).hint("give a short reason for the audit trail"))
 }
 
 /// Runs the command.
@@ -64,11 +64,11 @@ async fn erase(EraseLogArgs { build, reason, state, .. }: &EraseLogArgs, global:
     }
     let sign_in = "sign in with `bko-install login URL`, or set SHPYRD_URL and SHPYRD_TOKEN";
     if global.kubeconfig.is_some() || global.context.is_some() {
-        return Err(usage("this command asks the console, so --kubeconfig and --context do not apply").hint(sign_in));
+        return Err(usage("this command uses the console, so --kubeconfig and --context do not apply").hint(sign_in));
     }
     let console = bko_api_client::find()?.ok_or_else(|| {
-        failed("no farm runs on this host, and you are not signed in to a console")
-            .hint(format!("name the folder of `up` with --state-dir; for a cluster, {sign_in}"))
+        failed("no farm is running on this host, and you are not signed in to a console")
+            .hint(format!("pass the state folder of `up` with --state-dir; for a cluster, {sign_in}"))
     })?;
     console.post(&["farm", "builds", build, "log", "erase"]).json(&json!({"because": reason})).send().await
 }
@@ -82,7 +82,7 @@ mod tests {
         assert!(check_reason(&"é".repeat(200)).is_ok());
         for (given, length) in [(" ".to_owned(), 0), ("é".repeat(201), 201)] {
             let refusal = format!("{:?}", check_reason(&given).unwrap_err());
-            assert!(refusal.contains(&format!("--reason: want 1 to 200 characters, not {length}")), "{refusal}");
+            assert!(refusal.contains(&format!("--reason: expected 1 to 200 characters, not {length}")), "{refusal}");
         }
     }
 

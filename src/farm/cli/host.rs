@@ -45,7 +45,7 @@ pub struct LogsArgs {
 pub struct StopArgs {
     /// Key of the project
     key: ProjectKey,
-    /// End its builds, too
+    /// Also cancel the project's running builds
     #[arg(long)]
     cut_builds: bool,
     /// Where the farm is.
@@ -62,7 +62,7 @@ pub struct RmArgs {
     /// Key of the project; may be repeated
     #[arg(required = true)]
     keys: Vec<ProjectKey>,
-    /// End its builds, too
+    /// Also cancel the project's running builds
     #[arg(long)]
     cut_builds: bool,
     /// How long to wait for the cache to be deleted; after that the command fails and the deletion continues
@@ -79,9 +79,9 @@ pub struct RmArgs {
 /// Empty the caches of projects on this host that nobody has used for long.
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// Keys of projects, however recently used [default: all that were not used for --unused-for]
+    /// Keys of the projects to prune, even if recently used [default: all that were not used for --unused-for]
     keys: Vec<ProjectKey>,
-    /// How long a project must not have been used
+    /// Prune only projects that have not been used for this long
     #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = humantime::parse_duration)]
     unused_for: Duration,
     /// Where the farm is.
@@ -95,7 +95,7 @@ pub struct PruneArgs {
 /// Let a repository have the cache of a project on this host, though its ids have changed.
 #[derive(Debug, Args)]
 pub struct AcceptArgs {
-    /// Key of the project, as the refusal names it; may be repeated
+    /// Key of the project, as shown in the build's error; may be repeated
     #[arg(required = true)]
     keys: Vec<ProjectKey>,
     /// How to print.
@@ -184,7 +184,7 @@ pub fn logs(args: &LogsArgs) -> Result<(), Failure> {
 /// The farm refuses.
 pub fn stop(args: &StopArgs, global: &Global) -> Result<(), Failure> {
     let stopped = block_on(ops::stop(&layout(&args.state)?, &args.key, args.cut_builds))?;
-    let how = if stopped.ended { "is stopped" } else { "still runs, and goes to zero when no build uses it" };
+    let how = if stopped.ended { "is stopped" } else { "is still running, and scales to zero when no build uses it" };
     let document = json!({"key": args.key.as_str(), "cut": args.cut_builds, "ended": stopped.ended});
     print::result(args.output, global, &document, &format!("{} {how}", args.key))
 }
@@ -215,8 +215,8 @@ pub fn accept(args: &AcceptArgs, global: &Global) -> Result<(), Failure> {
         for key in &args.keys {
             let accepted = ops::accept(&layout, key).await?;
             let what = match accepted.pinned {
-                true => "goes to the next verified repository of that name",
-                false => "was pinned to no repository",
+                true => "will be assigned to the next verified repository of that name",
+                false => "was not pinned to a repository",
             };
             let document = json!({"key": key.as_str(), "pinned": accepted.pinned});
             print::result(args.output, global, &document, &format!("{key} {what}"))?;
@@ -259,8 +259,8 @@ pub fn prune(args: &PruneArgs, global: &Global) -> Result<(), Failure> {
 /// Explains why some long-unused caches were kept.
 fn not_pruned(keys: &[ProjectKey]) -> String {
     format!(
-        "not pruned, since builds are in flight there or were never released: {}; `bko-install prune KEY` prunes \
-         what they do not use, `bko-install stop KEY --cut-builds` ends them",
+        "not pruned, because builds are running there or were never released: {}; `bko-install prune KEY` \
+             prunes what those builds do not use, and `bko-install stop KEY --cut-builds` cancels them",
         keys.iter().map(ProjectKey::as_str).collect::<Vec<_>>().join(", ")
     )
 }

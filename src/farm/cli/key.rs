@@ -34,7 +34,7 @@ pub struct KeyArgs {
     /// Architecture to build natively, amd64 or arm64 [default: this machine's]
     #[arg(long, env = "BUILDKIT_OPERATOR_ARCH", value_name = "ARCH")]
     arch: Option<String>,
-    /// The build comes from code that nobody has reviewed: a fork
+    /// The build is of unreviewed code, such as a pull request from a fork
     #[arg(long, env = "BUILDKIT_OPERATOR_UNTRUSTED", value_parser = yes_or_no)]
     untrusted: bool,
     /// Domain of the gateway, for the endpoint outside of the cluster
@@ -58,7 +58,7 @@ pub(super) fn yes_or_no(text: &str) -> Result<bool, String> {
     match text.trim().to_ascii_lowercase().as_str() {
         "" | "0" | "f" | "false" | "n" | "no" | "off" => Ok(false),
         "1" | "t" | "true" | "y" | "yes" | "on" => Ok(true),
-        _ => Err("want true or false".to_owned()),
+        _ => Err("expected true or false".to_owned()),
     }
 }
 
@@ -92,18 +92,20 @@ pub fn run(args: KeyArgs, _global: &Global) -> Result<(), Failure> {
 /// This machine's architecture, if daemons build for it.
 pub(super) fn own_arch() -> Result<String, Failure> {
     native_arch().map(|arch| arch.to_string()).ok_or_else(|| {
-        let error = format!("no daemon builds for this machine's architecture, {}", std::env::consts::ARCH);
-        usage(error).hint("name one with --arch amd64 or --arch arm64")
+        let error = format!("the farm does not support this machine's architecture, {}", std::env::consts::ARCH);
+        usage(error).hint("choose an architecture with --arch amd64 or --arch arm64")
     })
 }
 
 pub(super) fn refuse(error: KeyError) -> Failure {
     let hint = match &error {
-        KeyError::UnsupportedArch(_) => "want --arch amd64 or --arch arm64",
-        KeyError::TooLong(_) => "at most 512 bytes of a repository, 128 of a name or a target",
+        KeyError::UnsupportedArch(_) => "use --arch amd64 or --arch arm64",
+        KeyError::TooLong(_) => "the limit is 512 bytes for a repository, and 128 for a name or a target",
         KeyError::Credentials => "write the URL as git does, https://USER:PASSWORD@HOST/PATH, or without the password",
-        KeyError::ControlCharacter { .. } => "remove the control character; is a variable cut or joined wrongly?",
-        _ => "want a repository such as https://github.com/acme/shop.git, git@github.com:acme/shop or acme/shop",
+        KeyError::ControlCharacter { .. } => {
+            "remove the control character; check whether a variable was truncated or joined incorrectly"
+        }
+        _ => "use a repository such as https://github.com/acme/shop.git, git@github.com:acme/shop or acme/shop",
     };
     Failure::new(Code::Usage, error).hint(hint)
 }

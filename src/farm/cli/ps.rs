@@ -36,10 +36,11 @@ const UNSEEN: u16 = u16::MAX;
 /// Show what runs where: daemons, their builds, and when they go to zero.
 #[derive(Debug, Args)]
 #[command(
-    after_long_help = "Asks the routing API when its address is given, else the farm that runs on this host, else \
-    the cluster of the kubeconfig. The cluster knows which builds were routed and which ended; which run, and at which step, only the routing API tells.\n\n\
-    CACHED is how many steps of the last build the cache answered, of all its steps. For a build whose details \
-    were not recorded, these are BuildKit's own counts, which include reading the Dockerfile and every export."
+    after_long_help = "Queries the routing API if its address is given, otherwise the farm on this host, otherwise the cluster of \
+         the kubeconfig. The cluster knows which builds were routed and which finished; only the routing API \
+         reports which are running, and at which step.\n\nCACHED is the number of cached steps in the last build, \
+         out of all its steps. For a build whose details were not recorded, these are BuildKit's own counts, which \
+         include reading the Dockerfile and every export."
 )]
 #[command(mut_arg("output", |it| it.alias("format").long_help(
     "How to print results; with --watch, json is one line for each change\n\n--format means the same, and its `table` is text."
@@ -49,12 +50,12 @@ const UNSEEN: u16 = u16::MAX;
     "ps --all --json  # All projects, for a program",
 ])]
 pub struct PsArgs {
-    /// Keep watching: redraw on a terminal, else print what changes; Ctrl-C ends it
+    /// Keep watching: redraw on a terminal, otherwise print changes; Ctrl-C exits
     #[arg(long, short)]
     watch: bool,
     #[command(flatten)]
     output: OutputArgs,
-    /// Show projects at zero, too
+    /// Also show projects that are scaled to zero
     #[arg(long, short)]
     all: bool,
     #[command(flatten)]
@@ -62,7 +63,7 @@ pub struct PsArgs {
     /// A farm on this host.
     #[command(flatten)]
     state: StateArgs,
-    /// Namespace of the daemons, when the cluster is asked
+    /// Namespace of the daemons, when querying the cluster
     #[arg(long, value_name = "NAMESPACE", default_value = BUILDS_NAMESPACE, value_parser = dns_label, help_heading = "Access")]
     namespace: String,
     /// Never use colour, whatever its value (see <https://no-color.org>)
@@ -108,8 +109,9 @@ async fn source(args: &PsArgs, global: &Global) -> Result<Source, Failure> {
         }
         return Ok(Source::Host(layout));
     }
-    let what = "no farm to ask: none runs on this host, no routing API is named, and no cluster answers";
-    let other_way = "of one elsewhere, set BUILDKIT_OPERATOR_BUILDD_URL to its routing API; ";
+    let what =
+        "no build farm found: none is running on this host, no routing API address is set, and no cluster is reachable";
+    let other_way = "for a remote farm, set BUILDKIT_OPERATOR_BUILDD_URL to its routing API; ";
     Ok(Source::Cluster(host::cluster_instead(global, what, other_way).await?, args.namespace.clone()))
 }
 
@@ -125,7 +127,7 @@ impl PsArgs {
 
     fn page(&self, projects: &[Summary], look: Look) -> String {
         match self.all && projects.is_empty() {
-            true => "there is no project yet\n".to_owned(),
+            true => "there are no projects yet\n".to_owned(),
             false => table::table(projects, Timestamp::now(), look),
         }
     }

@@ -12,8 +12,10 @@ use crate::ops::lifecycle::{Request, apply};
 
 /// Make the bucket of the cold cache expire unused caches.
 #[derive(Debug, Args)]
-#[command(after_long_help = "Credentials come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN. \
-                             Other rules of the bucket stay.")]
+#[command(
+    after_long_help = "Credentials come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN. The bucket's other rules \
+     are kept."
+)]
 pub struct LifecycleArgs {
     /// S3 bucket of the cold cache
     #[arg(long, value_name = "NAME", value_parser = cold_cache::name)]
@@ -54,8 +56,7 @@ fn days(value: &str) -> u32 {
 pub fn run(args: &LifecycleArgs) -> Result<(), Failure> {
     let required = |name: &str| {
         variable(name).ok_or_else(|| {
-            usage(format!("{name} is not set"))
-                .hint("in a cluster, it is a key of the Secret that s3.credsSecret names")
+            usage(format!("{name} is not set")).hint("in a cluster, add it as a key of the Secret in s3.credsSecret")
         })
     };
     let (key_id, secret) = (required("AWS_ACCESS_KEY_ID")?, required("AWS_SECRET_ACCESS_KEY")?);

@@ -13,18 +13,18 @@ use crate::ops::token::{Rotated, rotate};
 /// Replace the token of the routing API.
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
-    /// Make a new token; the old one stays valid beside it
+    /// Create a new token; the old one also stays valid
     ///
-    /// The old token is valid until the next rotation, or until `token rotate --drop-previous`. The
-    /// server reads both without a restart, within a minute or two: hand the new one out with
-    /// `bko-install credentials` after that, then drop the old one.
+    /// The old token is valid until the next rotation, or until `token rotate --drop-previous`. The server reads both
+    /// without a restart, within a minute or two: after that, distribute the new one with `bko-install credentials`,
+    /// then drop the old one.
     Rotate(RotateArgs),
 }
 
 /// Which token.
 #[derive(Debug, Args)]
 pub struct RotateArgs {
-    /// Revoke the previous token instead of making a new one
+    /// Revoke the previous token instead of creating a new one
     #[arg(long)]
     drop_previous: bool,
     #[command(flatten)]
@@ -42,7 +42,7 @@ pub fn run(command: TokenCommand, global: &Global) -> Result<(), Failure> {
         rotate(&connect(global).await?, &place.operator_namespace, place.token_secret.as_deref(), drop_previous).await
     })?;
     let text = match (changed, drop_previous) {
-        (false, _) => &format!("Secret \"{secret}\" holds no previous token: nothing to do"),
+        (false, _) => &format!("Secret \"{secret}\" has no previous token: nothing to do"),
         (true, true) => DROPPED,
         (true, false) => ROTATED,
     };
@@ -51,6 +51,5 @@ pub fn run(command: TokenCommand, global: &Global) -> Result<(), Failure> {
 }
 
 const DROPPED: &str = "the previous token is no longer valid";
-const ROTATED: &str = "there is a new token; the previous one stays valid beside it\n\
-    hand the new one out:  bko-install credentials\n\
-    then end the old one:  bko-install token rotate --drop-previous";
+const ROTATED: &str = "created a new token; the previous one also stays valid\ndistribute the new one:   bko-install \
+     credentials\nthen revoke the old one:  bko-install token rotate --drop-previous";

@@ -33,11 +33,11 @@ use crate::host::up::{self, UpError};
 /// Run the farm on this host; needs no cluster.
 #[derive(Debug, Args)]
 #[command(
-    after_long_help = "Every project gets a buildkitd of its own, as a process of this host, with a cache below \
-    the state folder. Ctrl-C lets builds end first, the second one does not. Killed in any other way, clients lose \
-    their builds; daemons and caches stay, and the next `up` on the same folder takes them over.\n\n\
-    On a terminal its last lines show every project with its builds; elsewhere, and with --plain, a line tells of \
-    everything that begins and ends."
+    after_long_help = "Every project gets its own buildkitd, as a process on this host, with a cache in the state folder. Ctrl-C \
+         waits for running builds to finish; a second Ctrl-C cancels them. If the process is killed in any other \
+         way, running builds fail, but daemons and caches remain, and the next `up` on the same folder takes them \
+         over.\n\nOn a terminal, the last lines show every project with its builds. Otherwise, and with --plain, \
+         one line is printed whenever something starts or finishes."
 )]
 #[command(examples = [
     "up  # For builds on this host",
@@ -198,28 +198,21 @@ fn greeting(info: &Info) -> String {
     let options = shell::quote(&options(info, None));
     let elsewhere = info.domain.as_ref().map(|domain| {
         format!(
-            "Other hosts build here, too, once *.{domain} leads to this host, with what this prints:\n  \
-             bko-install credentials{state}\n\n"
+            "Other hosts can build here too, once *.{domain} resolves to this host. Give them the output of:\n  \
+                 bko-install credentials{state}\n\n"
         )
     });
     let elsewhere = elsewhere.unwrap_or_default();
     format!(
-        "The farm is up.\n  \
-         routing API    {api}{token}\n  \
-         certificates   {}\n  \
-         daemons        {buildkit}, caches: {storage}\n\n\
-         Build with it, in any checkout (docker buildx or buildctl does the work):\n  \
-         bko-install build{state} .\n\n\
-         Or with any client: ask for the daemon of a repository,\n  \
-         {call}/route -d '{{\"repo\":\"github.com/acme/shop\",\"arch\":\"{arch}\"}}'{bearer}\n\
-         and build there:\n  \
-         docker buildx create --name shop --driver remote ENDPOINT \\\n    \
-         --driver-opt {options}\n  \
-         docker buildx build --builder shop .\n\
-         and say that the build has ended, with what was answered (the daemon is kept for it until then):\n  \
-         {call}/complete -d '{{\"key\":\"KEY\",\"buildId\":\"BUILD_ID\"}}'{bearer}\n\n\
-         {elsewhere}\
-         `bko-install ps{state}` shows what runs where. Ctrl-C ends the farm when its builds have ended.",
+        "The farm is up.\n  routing API    {api}{token}\n  certificates   {}\n  daemons        {buildkit}, \
+             caches: {storage}\n\nBuild with it, in any checkout (docker buildx or buildctl does the work):\n  \
+             bko-install build{state} .\n\nOr with any client: ask for the daemon of a repository,\n  {call}/route \
+             -d '{{\"repo\":\"github.com/acme/shop\",\"arch\":\"{arch}\"}}'{bearer}\nand build there:\n  docker \
+             buildx create --name shop --driver remote ENDPOINT \\\n    --driver-opt {options}\n  docker buildx \
+             build --builder shop .\nand report that the build has finished, with the values from the response (the \
+             daemon stays up until then):\n  {call}/complete -d \
+             '{{\"key\":\"KEY\",\"buildId\":\"BUILD_ID\"}}'{bearer}\n\n{elsewhere}`bko-install ps{state}` shows \
+             what runs where. Ctrl-C stops the farm when its builds have finished.",
         certificates.display()
     )
 }
@@ -229,7 +222,8 @@ fn dashboard(info: &Info, is_logged: bool) -> String {
     let (Some(address), state) = (&info.dashboard, info.state_flag()) else { return String::new() };
     match info.link.as_ref().filter(|_| !is_logged) {
         Some(link) => format!(
-            "\n\nOpen the dashboard with this link, once and within {} minutes; `bko-install dashboard{state}` gives another:\n  {}",
+            "\n\nOpen the dashboard with this link, once and within {} minutes; `bko-install dashboard{state}` \
+                 prints a new one:\n  {}",
             link.expires_in_seconds / 60,
             link.url
         ),
@@ -268,7 +262,7 @@ fn builders(info: &Info, mut projects: Vec<Summary>) -> String {
     let more = if more > 0 { format!("\n  and {more} more: `bko-install ps --all`") } else { String::new() };
     match lines.is_empty() {
         true => String::new(),
-        false => format!("\nBuilders of the projects that are known:\n  {}{more}", lines.join("\n  ")),
+        false => format!("\nBuilders of the existing projects:\n  {}{more}", lines.join("\n  ")),
     }
 }
 
@@ -314,7 +308,7 @@ pub(super) mod tests {
         assert_eq!(dashboard(&info, false), "");
         let link = Some(crate::host::control::Link { url: "http://here/link?secret".into(), expires_in_seconds: 600 });
         let served = Info { dashboard: Some("http://here".into()), link, ..info.clone() };
-        assert!(dashboard(&served, false).ends_with("gives another:\n  http://here/link?secret"));
+        assert!(dashboard(&served, false).ends_with("prints a new one:\n  http://here/link?secret"));
         assert!(dashboard(&served, true).contains("at http://here. ") && !dashboard(&served, true).contains("secret"));
         assert!(!format!("{served:?} {}", serde_json::json!(served)).contains("secret"));
         insta::assert_snapshot!(greeting(&info));
@@ -325,7 +319,7 @@ pub(super) mod tests {
         );
         let named = greeting(&Info { domain: Some("builds.example.org".into()), ..info.clone() });
         assert!(
-            named.contains("once *.builds.example.org leads to this host")
+            named.contains("once *.builds.example.org resolves to this host")
                 && named.contains("\n  bko-install credentials\n")
         );
         let odd = |path: &str| std::path::PathBuf::from(format!("/it's here/{path}"));

@@ -42,8 +42,8 @@ impl BaseUrl {
 /// Not the address of an API.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error(
-    "\"{0}\" is no address of a routing API: want http://HOST:PORT, https://HOST:PORT or unix:///SOCKET, without a \
-     password"
+    "\"{0}\" is not a valid routing API address: expected http://HOST:PORT, https://HOST:PORT or \
+         unix:///SOCKET, without a password"
 )]
 pub struct ParseBaseUrl(String);
 
@@ -189,13 +189,13 @@ struct Completion<'a> {
 #[derive(Debug, thiserror::Error)]
 pub enum ApiError {
     /// No answer.
-    #[error("no answer from the routing API")]
+    #[error("no response from the routing API")]
     Http(#[source] HttpError),
     /// No identity.
-    #[error("no identity for the routing API")]
+    #[error("cannot get an identity token for the routing API")]
     Token(#[source] TokenError),
     /// A refusal, with its reason.
-    #[error("the routing API answers {}: {text}", status.as_u16())]
+    #[error("the routing API returned {}: {text}", status.as_u16())]
     Refused {
         /// Its status.
         status: StatusCode,
@@ -207,7 +207,7 @@ pub enum ApiError {
         waiting_for: Option<String>,
     },
     /// It answers, but not like a routing API.
-    #[error("this is no routing API: {0}")]
+    #[error("the server is not a routing API: {0}")]
     Foreign(String),
 }
 
@@ -298,9 +298,8 @@ fn answer<T: DeserializeOwned>(response: &Response, path: &str) -> Result<T, Api
 
 fn read<T: DeserializeOwned>(response: &Response, path: &str) -> Result<T, ApiError> {
     let known = bko_base::json::from_slice(&response.body);
-    known.map_err(|error| {
-        ApiError::Foreign(format!("the answer of {path} cannot be read: {error}{}", through(response)))
-    })
+    known
+        .map_err(|error| ApiError::Foreign(format!("cannot read the response of {path}: {error}{}", through(response))))
 }
 
 fn refusal(response: &Response) -> ApiError {
@@ -319,7 +318,7 @@ fn refusal(response: &Response) -> ApiError {
     let mut text = match text.chars().next() {
         None => reason.to_owned(),
         // HTML comes from a proxy or another server.
-        Some('<') => format!("{reason}, with a page in HTML as no routing API has it"),
+        Some('<') => format!("{reason}, with an HTML page, which a routing API never sends"),
         Some(_) => text,
     };
     if let Some(why) = header(WWW_AUTHENTICATE.as_str()).and_then(description) {
@@ -337,7 +336,7 @@ fn refusal(response: &Response) -> ApiError {
 const LONGEST: usize = 500;
 
 fn through(response: &Response) -> String {
-    response.proxy.as_ref().map_or_else(String::new, |proxy| format!(" (asked through the proxy {proxy})"))
+    response.proxy.as_ref().map_or_else(String::new, |proxy| format!(" (requested through the proxy {proxy})"))
 }
 
 /// What a challenge says of the token: its description, or else its error.

@@ -42,13 +42,14 @@ impl std::fmt::Debug for Given {
 #[derive(Debug, thiserror::Error)]
 pub enum CertificatesError {
     /// No such folder.
-    #[error("there is no folder \"{}\" with a client certificate", folder.display())]
+    #[error("the client certificate folder \"{}\" does not exist", folder.display())]
     NoFolder {
         /// The path.
         folder: PathBuf,
     },
     /// No such file.
-    #[error("\"{}\" holds no client certificate: want ca.pem, cert.pem and key.pem, or ca.crt, tls.crt and tls.key", folder.display())]
+    #[error("\"{}\" does not contain a client certificate: expected ca.pem, cert.pem and key.pem, or ca.crt, tls.crt \
+         and tls.key", folder.display())]
     Incomplete {
         /// Which folder.
         folder: PathBuf,
@@ -68,7 +69,7 @@ pub enum CertificatesError {
         what: &'static str,
     },
     /// No private folder.
-    #[error("cannot make a private folder for the time of the build")]
+    #[error("cannot create a private temporary folder for the build")]
     Private(#[source] io::Error),
 }
 

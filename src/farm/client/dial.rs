@@ -66,7 +66,7 @@ impl Endpoint {
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// Its name does not resolve.
-    #[error("cannot resolve \"{host}\", where the daemon is")]
+    #[error("cannot resolve the daemon's host name \"{host}\"")]
     Resolve {
         /// The name.
         host: String,
@@ -82,7 +82,7 @@ pub enum DialError {
         why: String,
     },
     /// It refuses our certificate.
-    #[error("the daemon at \"{host}\" refuses the client certificate: {why}")]
+    #[error("the daemon at \"{host}\" rejected the client certificate: {why}")]
     Refused {
         /// The name.
         host: String,
@@ -90,7 +90,7 @@ pub enum DialError {
         why: String,
     },
     /// It is not there, or has gone away.
-    #[error("the daemon at \"{host}\" does not answer: {why}")]
+    #[error("the daemon at \"{host}\" is not responding: {why}")]
     Away {
         /// The name.
         host: String,
@@ -116,12 +116,12 @@ pub(super) async fn probe(endpoint: &Endpoint, tls: &Arc<ClientConfig>) -> Resul
             TlsConnector::from(Arc::clone(tls)).connect(name, stream).await.map_err(|error| told(endpoint, &error))?;
         stream.write_all(HELLO).await.map_err(|error| told(endpoint, &error))?;
         match stream.read(&mut [0; 9]).await {
-            Ok(0) => Err(away("it closes the connection".into())),
+            Ok(0) => Err(away("the connection was closed".into())),
             Ok(_) => Ok(()),
             Err(error) => Err(told(endpoint, &error)),
         }
     };
-    tokio::time::timeout(DIAL_TIMEOUT, answered).await.unwrap_or_else(|_| Err(away("no answer in time".into())))
+    tokio::time::timeout(DIAL_TIMEOUT, answered).await.unwrap_or_else(|_| Err(away("timed out".into())))
 }
 
 /// Classifies an error: one side distrusts the other, or the connection was lost.

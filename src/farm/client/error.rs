@@ -15,7 +15,7 @@ use super::tunnel::TunnelError;
 #[derive(Debug, thiserror::Error)]
 pub enum BuildError {
     /// No daemon, and asking again does not help.
-    #[error("no daemon for {what}")]
+    #[error("cannot get a build daemon for {what}")]
     Refused {
         /// Which build.
         what: String,
@@ -23,7 +23,7 @@ pub enum BuildError {
         source: ApiError,
     },
     /// No daemon in time.
-    #[error("no daemon for {what} after {} s", waited.as_secs())]
+    #[error("no build daemon became available for {what} after {} s", waited.as_secs())]
     NotInTime {
         /// Which build.
         what: String,
@@ -33,7 +33,7 @@ pub enum BuildError {
         source: Option<ApiError>,
     },
     /// The answer holds no valid endpoint.
-    #[error("the routing API answers with endpoint \"{0}\": want tcp://HOST:PORT")]
+    #[error("the routing API returned the invalid endpoint \"{0}\": expected tcp://HOST:PORT")]
     Endpoint(String),
     /// The daemon takes no connection.
     #[error("cannot build on {key}")]
@@ -50,19 +50,19 @@ pub enum BuildError {
     #[error(transparent)]
     Unsupported(#[from] Unsupported),
     /// The builder does not run.
-    #[error("the builder does not run")]
+    #[error("cannot run the builder")]
     Execute(#[source] ExecuteError),
     /// Neither the caller nor the route has a client certificate.
-    #[error("no client certificate: the daemon of {0} wants the farm's shared one")]
+    #[error("no client certificate: the daemon of {0} requires the farm's shared client certificate")]
     NoCertificate(String),
     /// The certificate of a route cannot be written.
-    #[error("cannot keep the client certificate of the route")]
+    #[error("cannot save the client certificate that the routing API issued")]
     KeepCertificate(#[source] CertificatesError),
     /// The certificate cannot be used.
     #[error("the client certificate cannot be used")]
     Tls(#[source] TlsError),
     /// Signal handlers cannot be installed.
-    #[error("cannot listen to signals")]
+    #[error("cannot install signal handlers")]
     Signals(#[source] std::io::Error),
     /// The result file of an earlier build cannot be removed.
     #[error("cannot remove \"{}\", which an earlier build wrote", path.display())]
@@ -73,7 +73,7 @@ pub enum BuildError {
         source: std::io::Error,
     },
     /// The metadata file cannot be written.
-    #[error("cannot write what was built to \"{}\"", path.display())]
+    #[error("cannot write the build's metadata to \"{}\"", path.display())]
     Metadata {
         /// The file.
         path: PathBuf,

@@ -170,12 +170,12 @@ pub(crate) async fn printed_within(
     let mut process = process(command, surroundings);
     let output = tokio::time::timeout(limit, process.stdin(Stdio::null()).output())
         .await
-        .map_err(|_| ExecuteError::Failed { command: shown(), said: "it does not end".into() })?
+        .map_err(|_| ExecuteError::Failed { command: shown(), said: "timed out".into() })?
         .map_err(|source| ExecuteError::Start { command: shown(), source })?;
     if output.status.success() {
         return Ok(output.stdout);
     }
     let said = String::from_utf8_lossy(&output.stderr);
-    let said = said.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("without a word").trim().to_owned();
+    let said = said.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("no error output").trim().to_owned();
     Err(ExecuteError::Failed { command: shown(), said })
 }

@@ -54,8 +54,8 @@ impl Lookout {
         let page = if let [page] = pages { page.as_str() } else { "BUILD" };
         let warning = |id: &String| {
             format!(
-                "the secret `{id}` appears in the output of this build, which the farm keeps; replace it, and have an \
-                 administrator run `bko-install erase-log {page} --reason TEXT`"
+                "the secret `{id}` appears in the output of this build, which the farm stores; replace the \
+                     secret, and ask an administrator to run `bko-install erase-log {page} --reason TEXT`"
             )
         };
         self.seen.iter().map(warning).collect()

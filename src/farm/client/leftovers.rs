@@ -18,7 +18,7 @@ pub(super) async fn remove(build: &Build, narrator: &ProgressPrinter) {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let Some(command) = build.builder.forget(&names) else { return };
     if execute::quietly(&command, &build.surroundings).await.is_ok() {
-        narrator.say(&format!("removed builders that earlier builds left to docker buildx: {}", names.join(", ")));
+        narrator.say(&format!("removed docker buildx builders left over from earlier builds: {}", names.join(", ")));
     }
 }
 

@@ -64,21 +64,21 @@ impl Trouble {
     pub fn hint(self) -> &'static str {
         match self {
             Self::Distrusted => {
-                "the daemon does not know the authority of that registry: give it to the farm with `up \
-                 --buildkitd-config FILE` on one host, with `registries.caBundle` in a cluster; docs/farm/mirrors.md"
+                "the daemon does not trust that registry's CA: add the CA with `up --buildkitd-config FILE` on \
+                     one host, or with `registries.caBundle` in a cluster; see docs/farm/mirrors.md"
             }
             Self::NoTls => {
-                "that registry has no TLS: tell the farm with `up --buildkitd-config FILE` on one host, with \
-                 `registries.http` in a cluster; docs/farm/mirrors.md"
+                "that registry does not use TLS: allow plain HTTP with `up --buildkitd-config FILE` on one \
+                     host, or with `registries.http` in a cluster; see docs/farm/mirrors.md"
             }
             Self::NoStage => {
-                "the Dockerfile has no such stage. If it was named with --target, that made a project of its own: \
-                 `bko-install rm KEY` on one host, `kubectl delete buildproject KEY` in a cluster remove it, and \
-                 `bko-install ps --all` lists the keys"
+                "the Dockerfile has no such stage. If you passed the stage with --target, a separate project \
+                     was created for it: remove that with `bko-install rm KEY` on one host, or `kubectl delete \
+                     buildproject KEY` in a cluster. `bko-install ps --all` lists the keys"
             }
             Self::Loopback(_) => {
-                "a daemon has a loopback of its own: on one host, `up --host-port PORT` lets builds reach that port of \
-                 the host's; in a cluster, use an address that pods reach"
+                "a build daemon has its own loopback interface: on one host, `up --host-port PORT` lets builds \
+                     reach that port on the host; in a cluster, use an address that pods can reach"
             }
         }
     }

@@ -73,7 +73,7 @@ fn digest(metadata: &Path, field: &str) -> Result<String, String> {
     let text = std::fs::read_to_string(metadata).map_err(|error| error.to_string())?;
     let json: serde_json::Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     let digest = json[field].as_str().map(str::to_owned);
-    digest.ok_or_else(|| "the builder names none: nothing was exported as an image".into())
+    digest.ok_or_else(|| "the builder reported none, because nothing was exported as an image".into())
 }
 
 #[cfg(test)]

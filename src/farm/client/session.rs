@@ -111,7 +111,7 @@ pub async fn run(mut build: Build, narrator: &ProgressPrinter) -> Result<u8, Bui
                 return Ok(stop.code());
             }
             (Attempt::Again(reason, why), None) => {
-                narrator.notice(reason, &format!("{why}; asking for a daemon once more"));
+                narrator.notice(reason, &format!("{why}; requesting a daemon again"));
                 narrator.forget_pages();
                 repeated += 1;
             }
@@ -155,7 +155,7 @@ impl Build {
         if ended.code != 0 && ended.stopped.is_none() {
             let progress = self.judge(ended.progress, &nodes).await?;
             if output::repeats(&progress, repeated, self.retries) {
-                return Ok(Attempt::Again(Notice::Progress, "the daemon has gone away".to_owned()));
+                return Ok(Attempt::Again(Notice::Progress, "lost the connection to the daemon".to_owned()));
             }
             if let Some(trouble) = progress.trouble {
                 narrator.notice(Notice::Hint, &trouble.advice());
@@ -277,7 +277,9 @@ impl Build {
         let protected = self.api.base.is_protected();
         if !protected {
             let base = &self.api.base;
-            narrator.warn(&format!("the cold cache that {base} names is not used: reach the API over https for that"));
+            narrator.warn(&format!(
+                "the cold cache that {base} offers is not used: connect to the API over https to use it"
+            ));
         }
         protected
     }
@@ -388,12 +390,14 @@ impl Build {
         let results = tokio::select! {
             results = all => results,
             stop = stops.next() => {
-                narrator.warn("the build is not released; the server forgets it by itself");
+                narrator.warn("could not report the end of the build; the server releases the build automatically later");
                 return Some(stop);
             }
         };
         for error in results.into_iter().flatten() {
-            narrator.warn(&format!("the build is not released ({error}); the server forgets it by itself"));
+            narrator.warn(&format!(
+                "could not report the end of the build ({error}); the server releases the build automatically later"
+            ));
         }
         None
     }
@@ -407,11 +411,15 @@ impl Build {
             let error = match timeout(left, self.api.complete(routed)).await {
                 Ok(Ok(())) => return None,
                 Ok(Err(error)) => error,
-                Err(_) => return Some("no answer in time".into()),
+                Err(_) => return Some("timed out".into()),
             };
             match retry.after(&error, begun.elapsed()) {
                 Next::Again(pause) => {
-                    let what = format!("releasing the build, for {} s at most: {}", budget.as_secs(), reason(&error));
+                    let what = format!(
+                        "retrying to report the end of the build, for up to {} s: {}",
+                        budget.as_secs(),
+                        reason(&error)
+                    );
                     narrator.wait(Notice::Progress, &what, sleep(pause)).await;
                 }
                 Next::GiveUp | Next::TimeIsUp => return Some(reason(&error)),

@@ -14,16 +14,16 @@ use super::certificates::Certificates;
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// No certificate within the PEM.
-    #[error("the {0} holds no certificate that can be used")]
+    #[error("the {0} does not contain a usable certificate")]
     NoCertificate(&'static str),
     /// No key within the PEM, or one that does not belong to the certificate.
     #[error("the client's key cannot be used, or does not belong to its certificate")]
     Key(#[source] rustls::Error),
     /// No key within the PEM.
-    #[error("the client's key holds no private key")]
+    #[error("the client's key does not contain a private key")]
     NoKey,
     /// The certificate has expired.
-    #[error("the client's certificate has expired on {0}")]
+    #[error("the client's certificate expired on {0}")]
     Expired(Timestamp),
 }
 

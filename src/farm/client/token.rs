@@ -65,25 +65,25 @@ pub enum TokenSource {
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
     /// Not a URL.
-    #[error("ACTIONS_ID_TOKEN_REQUEST_URL is no URL")]
+    #[error("ACTIONS_ID_TOKEN_REQUEST_URL is not a valid URL")]
     Url,
     /// The file of the identity.
     #[error("cannot read an identity token from \"{}\"", .0.display())]
     Read(PathBuf, #[source] std::io::Error),
     /// Not a header's value.
-    #[error("the {0} holds characters that no token has: is a line break in it?")]
+    #[error("the {0} contains characters that are not valid in a token: check it for a line break")]
     Malformed(&'static str),
     /// No answer.
     #[error("cannot fetch an identity token from the CI system")]
     Fetch(#[source] HttpError),
     /// It refuses.
-    #[error("the CI system answers {status} when asked for an identity token")]
+    #[error("the CI system returned {status} for the identity token request")]
     Refused {
         /// Its answer.
         status: StatusCode,
     },
     /// It answers something else.
-    #[error("the CI system's answer holds no identity token")]
+    #[error("the CI system's response does not contain an identity token")]
     NoToken,
 }
 

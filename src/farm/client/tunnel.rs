@@ -31,13 +31,13 @@ impl std::fmt::Debug for Tunnel {
 #[derive(Debug, thiserror::Error)]
 pub enum TunnelError {
     /// The proxy's address is none.
-    #[error("--tunnel-proxy: want HOST:PORT or http://USER:PASSWORD@HOST:PORT")]
+    #[error("--tunnel-proxy: expected HOST:PORT or http://USER:PASSWORD@HOST:PORT")]
     Address,
     /// The proxy is not there, or refuses.
     #[error(transparent)]
     Proxy(HttpError),
     /// The proxy is silent.
-    #[error("the proxy does not answer")]
+    #[error("the proxy is not responding")]
     Silent,
     /// There is no port for the builder.
     #[error("cannot listen on loopback")]

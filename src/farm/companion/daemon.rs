@@ -46,7 +46,7 @@ pub struct SocketAddress(String);
 
 /// Not the address of a socket.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("\"{0}\" is not the address of a socket; want \"unix:///PATH\"")]
+#[error("\"{0}\" is not the address of a socket; expected \"unix:///PATH\"")]
 pub struct ParseSocketAddress(String);
 
 impl FromStr for SocketAddress {
@@ -68,10 +68,10 @@ impl fmt::Display for SocketAddress {
 #[derive(Debug, thiserror::Error)]
 pub enum AskDaemon {
     /// No process listens on the socket.
-    #[error("nothing listens on \"{0}\"")]
+    #[error("nothing is listening on \"{0}\"")]
     Gone(SocketAddress),
     /// There was no answer in time.
-    #[error("the daemon on \"{0}\" did not answer \"{1}\" within {2:?}")]
+    #[error("the daemon on \"{0}\" did not respond to \"{1}\" within {2:?}")]
     Silent(SocketAddress, &'static str, Duration),
     /// It answered with an error.
     #[error("the daemon on \"{0}\" refused \"{1}\": {2:?}: {3}")]

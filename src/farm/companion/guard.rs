@@ -42,7 +42,7 @@ pub struct Limits {
     /// Folder of the daemon's cache
     #[arg(long, value_name = "DIR", default_value = "/var/lib/buildkit")]
     pub cache_dir: PathBuf,
-    /// Share of a shared disk under that folder which steps must leave free; 0 for none
+    /// Percentage of a shared disk under that folder that build steps must leave free; 0 disables the limit
     #[arg(long, value_name = "PERCENT", default_value_t = 0)]
     pub keep_free_pct: u8,
     /// Memory limit of the daemon's container; 0 for none
@@ -53,7 +53,7 @@ pub struct Limits {
 /// Flags of `companion guard`.
 #[derive(Clone, Debug, Args)]
 pub struct GuardArgs {
-    /// The daemon's process
+    /// Process ID of the daemon
     #[arg(long, value_name = "PID")]
     pub daemon_pid: i32,
     /// What its steps are kept within.
@@ -107,8 +107,8 @@ pub fn run(args: &GuardArgs) {
 fn out_of_memory(used: u64, limit: u64) -> Option<String> {
     (limit > 0 && used > limit / 100 * MEMORY_PERCENT).then(|| {
         format!(
-            "{OUT_OF_MEMORY}: the build is at its limit of {}; an administrator raises it with \
-             `bko-install cluster init --set daemon.limits.memory=SIZE`",
+            "{OUT_OF_MEMORY}: the build is at its limit of {}; an administrator can raise the limit with \
+                 `bko-install cluster init --set daemon.limits.memory=SIZE`",
             size(limit)
         )
     })
@@ -131,8 +131,8 @@ impl Disk {
         self.before = Some(if overruns { free } else { before });
         overruns.then(|| {
             format!(
-                "the disk is nearly full: {} are left, and builds keep {}% free for what else runs there \
-                 (cache.keepFreePct); write less, or make room on the disk",
+                "the disk is nearly full: {} are left, and builds must leave {}% free for other workloads \
+                     (cache.keepFreePct); write less data, or free up disk space",
                 size(free),
                 self.keep_free
             )

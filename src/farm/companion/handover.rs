@@ -56,10 +56,10 @@ pub enum NotStarted {
     #[error("cannot reach the companion at \"{0}\"")]
     ReachCompanion(PathBuf, #[source] io::Error),
     /// A readiness probe would still fail.
-    #[error("the daemon has not answered the companion yet")]
+    #[error("the daemon has not responded to the companion yet")]
     Unobserved,
     /// Steps would run without their limits.
-    #[error("cannot start the guard of the daemon's steps")]
+    #[error("cannot start the process that enforces the disk and memory limits of build steps")]
     StartGuard(#[source] io::Error),
 }
 

@@ -115,12 +115,13 @@ impl Feed for Harvest {
 
     /// BuildKit's record goes first, since a spool that is lost is filled from it.
     async fn erase(&self, reference: &str) -> Result<(), String> {
-        let source = self.source.borrow().clone().ok_or("its daemon has not started")?;
+        let source = self.source.borrow().clone().ok_or("the build's daemon has not started")?;
         let (is_gone, reference) = (tokio::time::timeout(FORGET, source.forget(reference)).await, reference.to_owned());
         let erased = self.desk.with(move |desk| desk.spool.erase_log(&reference)).await;
-        erased.map_err(|error| format!("cannot erase it from the spool: {error}"))?;
-        let is_gone = is_gone.map_err(|_| "its daemon does not answer")?.map_err(|error| error.to_string())?;
-        is_gone.then_some(()).ok_or_else(|| "BuildKit has put off the deletion of its own record".to_owned())
+        erased.map_err(|error| format!("cannot erase the log from the spool: {error}"))?;
+        let is_gone =
+            is_gone.map_err(|_| "the build's daemon is not responding")?.map_err(|error| error.to_string())?;
+        is_gone.then_some(()).ok_or_else(|| "BuildKit has postponed the deletion of its own record".to_owned())
     }
 }
 

@@ -26,7 +26,7 @@ pub struct WaitIdleArgs {
     /// The daemon's socket, used when the companion is unreachable
     #[arg(long, value_name = "ADDRESS", default_value = super::BUILDKIT_ADDRESS, env = "BUILDKIT_OPERATOR_BUILDKIT_ADDR")]
     pub buildkit_addr: SocketAddress,
-    /// Seconds to wait at most
+    /// Maximum number of seconds to wait
     #[arg(long, value_name = "SECONDS", default_value_t = super::DRAIN_SECONDS, env = "BUILDKIT_OPERATOR_DRAIN_SECONDS")]
     pub drain_seconds: u64,
 }
@@ -36,9 +36,9 @@ pub struct WaitIdleArgs {
 enum AskCompanion {
     #[error("cannot connect to \"{0}\"")]
     Connect(PathBuf, #[source] std::io::Error),
-    #[error("no answer from the companion")]
+    #[error("no response from the companion")]
     Request(#[source] hyper::Error),
-    #[error("the companion answered {0}")]
+    #[error("the companion returned {0}")]
     Status(http::StatusCode),
 }
 

@@ -84,7 +84,7 @@ pub struct CompanionArgs {
     /// The daemon's socket
     #[arg(long, value_name = "ADDRESS", default_value = BUILDKIT_ADDRESS, env = "BUILDKIT_OPERATOR_BUILDKIT_ADDR")]
     pub buildkit_addr: SocketAddress,
-    /// Folder of the daemon's cache; its volume is watched
+    /// Folder of the daemon's cache; the usage of its volume is monitored
     #[arg(long, value_name = "DIR", default_value = "/var/lib/buildkit", env = "BUILDKIT_OPERATOR_CACHE_DIR")]
     pub cache_dir: PathBuf,
     /// Address of the read-only HTTP endpoints
@@ -96,7 +96,7 @@ pub struct CompanionArgs {
     /// Folder to copy this executable into, for the daemon's preStop hook
     #[arg(long, value_name = "DIR", env = "BUILDKIT_OPERATOR_INSTALL_TO")]
     pub install_to: Option<PathBuf>,
-    /// Longest pause after a prune before the next
+    /// Longest interval between two prunes
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = humantime::parse_duration, env = "BUILDKIT_OPERATOR_INODE_CHECK_INTERVAL")]
     pub inode_check_interval: Duration,
     /// Share of used inodes at which the cache is pruned
@@ -105,16 +105,17 @@ pub struct CompanionArgs {
     /// Share of used bytes at which the cache is pruned
     #[arg(long, value_name = "SHARE", default_value_t = 0.93, value_parser = share, env = "BUILDKIT_OPERATOR_SPACE_THRESHOLD")]
     pub space_threshold: f64,
-    /// Share of a shared disk that builds leave free; the cache is pruned some percent earlier; 0 for none
+    /// Percentage of a shared disk that builds leave free; the cache is pruned a few percent earlier; 0 disables the
+    /// limit
     #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=50))]
     pub keep_free_pct: u8,
-    /// Seconds that a drain waits at most
+    /// Maximum number of seconds that a drain waits
     #[arg(long, value_name = "SECONDS", default_value_t = DRAIN_SECONDS, env = "BUILDKIT_OPERATOR_DRAIN_SECONDS")]
     pub drain_seconds: u64,
-    /// File whose existence ends a drain; empty for none
+    /// A drain stops as soon as this file exists; empty disables the check
     #[arg(long, value_name = "PATH", default_value = "", env = "BUILDKIT_OPERATOR_DRAIN_DONE_FILE")]
     pub drain_done_file: String,
-    /// Snapshotters, one of which the daemon must use to be ready, for example overlayfs; any when left out
+    /// Snapshotters, one of which the daemon must use to be ready, for example overlayfs; by default any is accepted
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', env = "BUILDKIT_OPERATOR_EXPECT_SNAPSHOTTER")]
     pub expect_snapshotter: Vec<String>,
     /// Key of the daemon's project; with it, reports and logs of builds are spooled beside the cache
@@ -123,7 +124,7 @@ pub struct CompanionArgs {
     /// Size of that spool
     #[arg(long, value_name = "BYTES", default_value_t = SPOOL_BYTES, env = "BUILDKIT_OPERATOR_HISTORY_BYTES")]
     pub history_bytes: u64,
-    /// Address at which the spool is offered to the role insight, over TLS
+    /// Address at which the spool is served to the insight role, over TLS
     #[arg(long, value_name = "ADDRESS", requires = "history_of", env = "BUILDKIT_OPERATOR_FEED_LISTEN")]
     pub feed_listen: Option<ListenAddress>,
     /// Folder with ca.pem, cert.pem and key.pem for that address
@@ -133,7 +134,7 @@ pub struct CompanionArgs {
 
 fn share(text: &str) -> Result<f64, String> {
     let share = text.parse::<f64>().ok().filter(|share| *share > 0.0 && *share <= 1.0);
-    share.ok_or_else(|| "want a number above 0 and up to 1".to_owned())
+    share.ok_or_else(|| "expected a number above 0 and up to 1".to_owned())
 }
 
 /// Why the companion cannot run.
@@ -149,7 +150,7 @@ pub enum RunCompanion {
     #[error("cannot listen on \"{0}\"")]
     Listen(ListenAddress, #[source] std::io::Error),
     /// The control socket cannot be made.
-    #[error("cannot make the control socket \"{0}\"")]
+    #[error("cannot create the control socket \"{0}\"")]
     MakeControlSocket(PathBuf, #[source] std::io::Error),
     /// A part of the companion ended.
     #[error("\"{0}\" ended")]
@@ -187,7 +188,7 @@ pub async fn run(args: CompanionArgs) -> Result<(), RunCompanion> {
     };
     tokio::select! {
         () = drained => {}
-        () = signals.next() => tracing::warn!("ending at once, on a second signal"),
+        () = signals.next() => tracing::warn!("received a second signal, exiting immediately"),
         ended = ended(&mut parts) => return Err(ended),
     }
     closing.cancel();
@@ -206,7 +207,7 @@ fn begin_harvest(args: &CompanionArgs, closing: &CancellationToken) -> Option<Ha
         tokio::spawn(async move {
             let served = async { harvest::listener::serve(listener?, &certs, feed, closing).await };
             if let Err(error) = served.await {
-                tracing::error!(feed.address = %address, %error, "cannot offer the history of builds");
+                tracing::error!(feed.address = %address, %error, "cannot serve the build history");
             }
         });
     }

@@ -84,7 +84,7 @@ impl Counters {
         self.savings.register(registry);
         let registry = registry.sub_registry_with_prefix("companion");
         registry.register("builds", "Builds that ended", self.builds.clone());
-        registry.register("prunes", "Prunes of the cache for want of room", self.prunes.clone());
+        registry.register("prunes", "Cache prunes caused by low disk space", self.prunes.clone());
         registry.register("pruned_bytes", "Bytes that these prunes removed", self.pruned_bytes.clone());
     }
 

@@ -136,7 +136,7 @@ impl Pruner {
                         tracing::warn!(
                             prune.reason = reason.as_str(),
                             builds = running,
-                            "little room is left, but the daemon builds or does not answer: not pruning"
+                            "disk space is low, but the daemon is building or not responding: not pruning"
                         );
                     }
                     continue;
@@ -161,7 +161,7 @@ impl Pruner {
 
     async fn prune(&self, volume: &Volume, reason: Reason, min_free: Option<u64>, keep: u64, persists: bool) {
         let (bytes_ratio, inode_ratio) = (volume.byte_ratio(), volume.inode_ratio());
-        tracing::info!(prune.reason = reason.as_str(), bytes_ratio, inode_ratio, "little room is left: pruning");
+        tracing::info!(prune.reason = reason.as_str(), bytes_ratio, inode_ratio, "disk space is low: pruning");
         if volume.byte_ratio() >= FULL {
             self.give_reserve().await;
         }
@@ -190,7 +190,7 @@ impl Pruner {
             Ok(()) => true,
             Err(error) => {
                 if reserved {
-                    tracing::warn!(%error, "no room can be reserved on the cache's volume: once full, it may stay so");
+                    tracing::warn!(%error, "cannot reserve space on the cache volume: if the volume fills up, pruning may fail");
                 }
                 false
             }
@@ -203,7 +203,7 @@ impl Pruner {
         match given.unwrap_or_else(|error| Err(std::io::Error::other(error))) {
             Ok(given) => given,
             Err(error) => {
-                tracing::warn!(%error, "the reserved room cannot be given back");
+                tracing::warn!(%error, "cannot release the reserved disk space");
                 false
             }
         }

@@ -164,7 +164,7 @@ impl Controller {
                 } else {
                     ("clone", DaemonEvent::CloneReaped)
                 };
-                tracing::info!(project.key = name, "reaped an idle {what} and its cache");
+                tracing::info!(project.key = name, "deleted an idle {what} and its cache");
                 self.notifier.publish(valid.project, event);
                 self.count_held(self.memory().forget(name));
                 Ok(true)

@@ -46,7 +46,9 @@ impl Controller {
         let patch = json!({"metadata": {"annotations": {GAVE_WAY: last.map(|time| time.0.to_string())}}});
         match self.projects.patch(key, &patch_params(), &Patch::Merge(patch)).await {
             Ok(_) => self.notifier.publish(project, DaemonEvent::GaveWay),
-            Err(error) => tracing::warn!(project.key = key, %error, "an idle daemon cannot be told to give way"),
+            Err(error) => {
+                tracing::warn!(project.key = key, %error, "cannot ask an idle daemon to stop for another one")
+            }
         }
     }
 
@@ -73,10 +75,10 @@ impl Controller {
 
     async fn wake_to_prune(&self, project: &BuildProject) {
         let key = project.spec.key.as_str();
-        let note = "the disk that the cache shares is short of room: the daemon starts in order to prune".to_owned();
+        let note = "the disk that the cache shares is low on space: starting the daemon to prune its cache".to_owned();
         match self.writer.submit(key, Operation::Hold, STATUS_BUDGET).await {
             Ok(_) => self.notifier.publish(project, DaemonEvent::Volume(EventType::Normal, "WokenToPrune", note)),
-            Err(error) => tracing::warn!(project.key = key, %error, "a daemon cannot be woken to prune"),
+            Err(error) => tracing::warn!(project.key = key, %error, "cannot start a daemon to prune its cache"),
         }
     }
 

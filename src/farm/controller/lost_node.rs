@@ -146,8 +146,8 @@ impl Controller {
         }
         self.note_lost_claim(valid, None).await?;
         let note = match last.map(|last| &last.name).or(valid.spec.restore_from_snapshot.as_ref()) {
-            Some(name) => format!("the daemon gets a new volume from VolumeSnapshot {name}"),
-            None => "the daemon gets a new volume, and begins empty: there is no ready snapshot".to_owned(),
+            Some(name) => format!("the daemon gets a new volume, restored from VolumeSnapshot {name}"),
+            None => "the daemon gets a new volume with an empty cache, because no snapshot is ready".to_owned(),
         };
         self.tell_of_volume(valid, EventType::Warning, "VolumeReplaced", note);
         Ok(())

@@ -82,7 +82,7 @@ impl Drop for Making<'_> {
 
 /// The error for a project that was deleted. A retry creates it again.
 fn gone(key: &ProjectKey) -> ProvisionError {
-    let message = format!("project {key} was deleted meanwhile");
+    let message = format!("project {key} was deleted during the request");
     ProvisionError::Unavailable { message, retry_after: Duration::from_secs(1) }
 }
 
@@ -473,7 +473,7 @@ pub fn endpoint(key: &ProjectKey, settings: &Settings) -> String {
 fn refusal(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) if status.code == 404 && status.message.contains("page not found") => {
-            "the cluster does not know BuildProjects; run `bko-install cluster init`".to_owned()
+            "the BuildProject CRD is not installed in the cluster; run `bko-install cluster init`".to_owned()
         }
         error => describe(error),
     }

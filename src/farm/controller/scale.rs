@@ -348,7 +348,7 @@ impl Controller {
             }
         };
         if tokio::time::timeout(SEEN_ENDING, ending).await.is_err() {
-            tracing::warn!(project.key = valid.key.as_str(), "the pod was not seen to end after a scale to zero");
+            tracing::warn!(project.key = valid.key.as_str(), "the pod was not seen to terminate after scaling to zero");
         }
     }
 }

@@ -49,18 +49,18 @@ impl Seeds {
     }
 
     async fn read(&self) -> Result<(), String> {
-        let (api, name) = self.source.get().ok_or("no Secret of seeds is named")?;
+        let (api, name) = self.source.get().ok_or("no seed Secret is configured")?;
         let read = async {
             let api = api.lock().await;
             let secret = api.get(name).await.map_err(|error| describe(&error))?;
             let seeds = Seed::all(&LiveSecret::from(secret).data);
             if seeds.is_empty() {
-                return Err("it has neither \"ca-key.pem\" nor a \"seed\" of at least 32 bytes".to_owned());
+                return Err("the Secret has neither \"ca-key.pem\" nor a \"seed\" of at least 32 bytes".to_owned());
             }
             *self.known.write().unwrap_or_else(PoisonError::into_inner) = seeds.into();
             Ok(())
         };
-        let read = timeout(EVERY, read).await.unwrap_or_else(|_| Err("no answer in time".to_owned()));
+        let read = timeout(EVERY, read).await.unwrap_or_else(|_| Err("timed out".to_owned()));
         read.map_err(|why| format!("read Secret {name:?}: {why}"))
     }
 }
@@ -102,7 +102,7 @@ pub(super) async fn client_pair(
     let (Some(project), Some(pod)) = (view.project(key.as_str()), view.pod(key)) else {
         return match settings.identity.data_path {
             DataPath::Shared => Ok(None),
-            DataPath::Project => Err(later(format!("the daemon of {key} has gone meanwhile"))),
+            DataPath::Project => Err(later(format!("the daemon of {key} was removed during the request"))),
         };
     };
     let Some(trusted) = &pod.metadata.labels.client_seeds else { return Ok(None) };
@@ -112,7 +112,10 @@ pub(super) async fn client_pair(
     }
     let seeds = view.seeds.known();
     let seed = trust::signer(&seeds, trusted).ok_or_else(|| {
-        later(format!("the daemon of {key} trusts a seed that was replaced; it restarts when its builds have ended"))
+        later(format!(
+            "the daemon of {key} trusts a certificate seed that was replaced; the daemon restarts when its builds \
+             have finished"
+        ))
     })?;
     let pair =
         seed.client(&trust::scope(&project.metadata), settings.clock.now(), settings.identity.certificate_lifetime);

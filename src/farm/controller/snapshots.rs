@@ -44,7 +44,10 @@ impl Controller {
         self.report_volume(valid, VolumeReport { last_snapshot, ..report(condition) }).await?;
         for surplus in &plan.surplus {
             if self.delete_snapshot(surplus).await? && !surplus.confirmed {
-                let note = format!("deleted VolumeSnapshot {}: the daemon started before it was cut", surplus.name);
+                let note = format!(
+                    "deleted VolumeSnapshot {}: the daemon started before the snapshot was taken",
+                    surplus.name
+                );
                 self.tell_of_volume(valid, EventType::Warning, "SnapshotDiscarded", note);
             }
         }
@@ -62,7 +65,7 @@ impl Controller {
     /// Why this project can have no snapshots.
     fn snapshots_unavailable(&self, valid: &Valid<'_>) -> Option<&'static str> {
         if self.settings.snapshots.class.is_empty() {
-            return Some("the farm has no VolumeSnapshotClass: name one in the value snapshots.class");
+            return Some("the farm has no VolumeSnapshotClass: set one in the value snapshots.class");
         }
         let set = self.view.stateful_set(&valid.key, &valid.project.metadata);
         if volume::is_copy(valid.key.as_str()) {

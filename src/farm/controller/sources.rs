@@ -128,10 +128,15 @@ impl ActivityPoller {
         let foreign = matches!(&said, Err(AskError::Status(_, StatusCode::NOT_FOUND)));
         let said = said
             .map_err(|error| match foreign {
-                true => format!("it is of another version; waited for at most {} s", GATEWAY_FOREIGN.as_secs()),
+                true => format!(
+                    "the gateway runs a different version; waiting for it for at most {} s",
+                    GATEWAY_FOREIGN.as_secs()
+                ),
                 false => error.to_string(),
             })
-            .and_then(|mut all| all.remove(daemon).ok_or_else(|| format!("{address} does not know of {daemon}")));
+            .and_then(|mut all| {
+                all.remove(daemon).ok_or_else(|| format!("{address} has no information about {daemon}"))
+            });
         GatewayReport { name, gone, said, foreign }
     }
 }

@@ -50,10 +50,10 @@ impl Controller {
             Ok(plan) => self.carry_out_sweep(plan, &before, &claims).await,
             Err(brake) if braked == Some(brake.reason()) => {}
             Err(brake) => {
-                tracing::warn!(reason = %brake, "the sweeper deletes nothing");
+                tracing::warn!(reason = %brake, "cleanup of orphaned caches is paused");
                 let claim = orphans.iter().find_map(|orphan| claims.get(&orphan.key));
                 if let Some(claim) = claim {
-                    let note = format!("the sweeper deletes nothing: {brake}");
+                    let note = format!("cleanup of orphaned caches is paused: {brake}");
                     self.tell_of_claim(claim, EventType::Warning, "SweepStopped", note);
                 }
             }
@@ -107,7 +107,10 @@ impl Controller {
     async fn carry_out_sweep(&self, plan: &Plan, before: &Plan, claims: &Claims) {
         for key in plan.report.difference(&before.report) {
             let Some(claim) = claims.get(key) else { continue };
-            let note = format!("there is no BuildProject {key}; delete this claim, or set sweep.mode to delete");
+            let note = format!(
+                "this cache is orphaned: BuildProject {key} does not exist; delete this claim, or set sweep.mode to \
+                 delete"
+            );
             self.tell_of_claim(claim, EventType::Warning, "CacheOrphaned", note);
         }
         for key in plan.prune.union(&plan.delete) {
@@ -132,7 +135,12 @@ impl Controller {
         deleted.map_err(Self::error("delete", format!("PersistentVolumeClaim {name}")))?;
         self.metrics.swept.inc();
         tracing::info!(project.key = key, "deleted a cache without a project");
-        self.tell_of_claim(claim, EventType::Normal, "CacheSwept", format!("deleted: there is no BuildProject {key}"));
+        self.tell_of_claim(
+            claim,
+            EventType::Normal,
+            "CacheSwept",
+            format!("deleted this cache, because BuildProject {key} does not exist"),
+        );
         Ok(())
     }
 

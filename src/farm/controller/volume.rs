@@ -84,8 +84,8 @@ impl Controller {
         let claim = self.view.claim(&valid.key);
         let resize = claim.and_then(|claim| growth::restart_in(valid.project, &claim, &self.settings, now));
         let why = match resize {
-            Some(Duration::ZERO) => "so that its file system grows",
-            _ if self.snapshot_needs_pause(valid, now) => "for a snapshot",
+            Some(Duration::ZERO) => "to resize its file system",
+            _ if self.snapshot_needs_pause(valid, now) => "to take a snapshot",
             _ => return Ok(Scaled { again: kept.again.into_iter().chain(resize).min(), ..kept }),
         };
         if self.view.daemon(&valid.key) != DaemonState::Ready {
@@ -93,7 +93,7 @@ impl Controller {
         }
         let scaled = self.pause(valid, desired).await?;
         if scaled.replicas == 0 {
-            self.tell_of_volume(valid, EventType::Normal, "Paused", format!("the idle daemon is restarted {why}"));
+            self.tell_of_volume(valid, EventType::Normal, "Paused", format!("restarting the idle daemon {why}"));
         }
         Ok(scaled)
     }
@@ -138,7 +138,7 @@ impl Controller {
         let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version}, "spec": {"cacheVolumeGi": gi}}));
         let patched = self.view.learn(self.projects.patch(key, &patch_params(), &patch)).await;
         patched.map_err(Self::error("patch", format!("BuildProject {key}")))?;
-        let note = format!("cacheVolumeGi is now {gi}, the size of the volume; a volume never shrinks");
+        let note = format!("cacheVolumeGi was set to {gi}, the size of the volume, because a volume cannot shrink");
         self.tell_of_volume(valid, EventType::Normal, "VolumeSizeAdopted", note);
         Ok(())
     }

@@ -131,25 +131,25 @@ impl Answers {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ActiveReason {
     /// BuildKit runs builds that nobody registered, or whose entries were lost.
-    #[error("{0} builds run that are not registered")]
+    #[error("{0} unregistered builds are running")]
     Builds(usize),
     /// A build ended a moment ago; another may follow.
-    #[error("a build has just ended")]
+    #[error("a build has just finished")]
     JustBuilt,
     /// New clients may still arrive.
-    #[error("its Service still has endpoints")]
+    #[error("the daemon's Service still has endpoints")]
     Reachable,
     /// It is unknown whether builds run.
-    #[error("it does not say whether builds run: {0}")]
+    #[error("the daemon does not report whether builds are running: {0}")]
     Silent(String),
     /// Bytes move between the daemon and a client.
     #[error("a client is connected through gateway {0}")]
     Stream(String),
     /// A gateway does not say what streams it has.
-    #[error("gateway {0} does not say what streams it has: {1}")]
+    #[error("gateway {0} does not report its connections: {1}")]
     GatewaySilent(String, String),
     /// It is not known yet which gateways there are.
-    #[error("it is not known which gateways there are")]
+    #[error("the list of gateways is not known yet")]
     GatewaysUnknown,
 }
 
@@ -220,7 +220,7 @@ impl From<Builds> for Daemon {
             }
             // The process is gone, and its builds with it.
             "gone" => Self::Absent,
-            link => Self::Silent(format!("the daemon is {link}, last heard {} s ago", heard.as_secs())),
+            link => Self::Silent(format!("the daemon is {link}, and last responded {} s ago", heard.as_secs())),
         }
     }
 }

@@ -66,15 +66,15 @@ pub fn decide_with(observed: &Observed, unschedulable: Duration, volume_wait: Du
         return unsafe_by(why.to_owned());
     }
     if gate.closed {
-        return Step::Wait("waiting for the daemon to come back from zero");
+        return Step::Wait("waiting for the daemon to start again after scaling to zero");
     }
     let Some(set) = observed.set.as_deref() else { return Step::Wait("waiting for the StatefulSet") };
     // Each watch lags by itself: this copy may be older than the closing of the gate.
     if set.metadata.annotations.gate_epoch < gate.epoch {
-        return Step::Wait("waiting for news of the StatefulSet");
+        return Step::Wait("waiting for the StatefulSet's status to update");
     }
     if !set.asks_for_pod() {
-        return Step::Wait("waiting for the daemon to leave zero");
+        return Step::Wait("waiting for the daemon to scale up from zero");
     }
     if pod.is_some_and(|pod| owned_by_other_uid(&pod.metadata, set.metadata.uid.as_deref())) {
         return Step::Wait("waiting for the pod");
@@ -103,7 +103,7 @@ fn progress(set: &CachedSet, pod: Option<&CachedPod>, service: Option<&CachedSer
     let starting = |why: &str| DaemonState::Starting(why.to_owned());
     let Some(pod) = pod else { return starting("waiting for the pod") };
     if pod.metadata.deletion_timestamp.is_some() {
-        return starting("waiting for the old pod to end");
+        return starting("waiting for the old pod to terminate");
     }
     let current = set.metadata.generation == set.status.observed_generation
         && pod.metadata.labels.revision == set.status.update_revision;
@@ -156,17 +156,17 @@ mod tests {
         let starting = |what: &str| Step::ClearFault(DaemonState::Starting(format!("waiting for the {what}")));
         for (path, value, step) in [
             ("gate.closed", json!(false), Step::ClearFault(DaemonState::Ready)),
-            ("gate.closed", json!(true), Step::Wait("waiting for the daemon to come back from zero")),
+            ("gate.closed", json!(true), Step::Wait("waiting for the daemon to start again after scaling to zero")),
             ("set", Value::Null, Step::Wait("waiting for the StatefulSet")),
-            ("gate.epoch", json!(1), Step::Wait("waiting for news of the StatefulSet")),
-            ("set.spec.replicas", json!(0), Step::Wait("waiting for the daemon to leave zero")),
+            ("gate.epoch", json!(1), Step::Wait("waiting for the StatefulSet's status to update")),
+            ("set.spec.replicas", json!(0), Step::Wait("waiting for the daemon to scale up from zero")),
             (
                 "pod.metadata.ownerReferences",
                 json!([{"uid": "x", "controller": true}]),
                 Step::Wait("waiting for the pod"),
             ),
             ("pod", Value::Null, starting("pod")),
-            ("pod.metadata.deletionTimestamp", json!(at(0)), starting("old pod to end")),
+            ("pod.metadata.deletionTimestamp", json!(at(0)), starting("old pod to terminate")),
             ("set.metadata.generation", json!(2), starting("current revision of the pod")),
             ("set.status.updateRevision", json!("next"), starting("current revision of the pod")),
             ("service", Value::Null, starting("Service")),

@@ -151,9 +151,9 @@ groups! {
 #[serde(rename_all = "camelCase")]
 #[value(rename_all = "camelCase")]
 pub enum CacheKind {
-    /// A volume of its own, which outlives its pods.
+    /// A persistent volume for each cache, which outlives the daemon's pods.
     Pvc,
-    /// The disk of its node: every scale to zero loses it.
+    /// The node's disk: the cache is lost whenever the daemon scales to zero.
     EmptyDir,
 }
 
@@ -161,9 +161,9 @@ pub enum CacheKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "camelCase")]
 pub enum DataPath {
-    /// All of the farm's authority.
+    /// Every client certificate that the farm's CA signed.
     Shared,
-    /// Only those that /route has made for it.
+    /// Only the client certificates that /route issued for this daemon.
     Project,
 }
 
@@ -171,13 +171,13 @@ pub enum DataPath {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "camelCase")]
 pub enum SweepMode {
-    /// Nothing looks for them.
+    /// Do not look for orphaned caches.
     Off,
-    /// They are reported.
+    /// Report orphaned caches.
     Report,
-    /// Those of forks and clones are deleted, the others reported.
+    /// Delete the orphaned caches of forks and clones, and report the others.
     Copies,
-    /// They are deleted.
+    /// Delete orphaned caches.
     Delete,
 }
 
@@ -273,7 +273,7 @@ fn merge(tree: &mut Value, file: &Map<String, Value>, prefix: &str, unknown: Unk
                 *field = spec.accept(given).map_err(|problem| ParseConfig::Invalid { name, problem })?;
             }
             (Some(group), None, Value::Object(given)) => merge(group, given, &format!("{name}."), unknown)?,
-            (Some(_), None, _) => return Err(ParseConfig::Invalid { name, problem: "want a mapping".to_owned() }),
+            (Some(_), None, _) => return Err(ParseConfig::Invalid { name, problem: "expected a mapping".to_owned() }),
             (None, ..) if unknown == Unknown::Skip => {}
             (None, ..) => {
                 let known: Vec<_> = tree.as_object().into_iter().flat_map(Map::keys).map(String::as_str).collect();

@@ -46,10 +46,10 @@ pub struct Seed {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DefaultsFault {
     /// It cannot be read.
-    #[error("want rules in YAML: {0}")]
+    #[error("expected rules in YAML: {0}")]
     Syntax(String),
     /// It is no list of rules.
-    #[error("want a list of rules, or a mapping with the one field rules: {0}")]
+    #[error("expected a list of rules, or a mapping with the single field rules: {0}")]
     Shape(String),
     /// Rules are wrong: every fault.
     #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
@@ -82,7 +82,7 @@ impl ProjectDefaults {
                 (Some(other), _) => shape(format!("unknown field {other:?}")),
                 (None, None) => Ok(Self::default()),
                 (None, Some(Value::Array(rules))) => Self::from_values(rules),
-                (None, Some(other)) => shape(format!("rules: want a list, found {}", describe(other))),
+                (None, Some(other)) => shape(format!("rules: expected a list, found {}", describe(other))),
             },
             other => shape(format!("found {}", describe(&other))),
         }
@@ -149,12 +149,12 @@ impl Reader<'_> {
         let Some(raw) = raw else { return Fields(None) };
         let wanted = known.join(", ");
         let Some(map) = raw.as_object() else {
-            self.fault(at, format!("want a mapping of {wanted}, found {}", describe(raw)));
+            self.fault(at, format!("expected a mapping of {wanted}, found {}", describe(raw)));
             return Fields(None);
         };
         for other in map.keys().filter(|key| !known.contains(&key.as_str())) {
             let field = if at.is_empty() { other.clone() } else { format!("{at}.{other}") };
-            self.fault(&field, format!("unknown field, want some of {wanted}"));
+            self.fault(&field, format!("unknown field, expected one of {wanted}"));
         }
         Fields(Some(map))
     }
@@ -179,7 +179,7 @@ fn rule(raw: &Value, reader: &mut Reader<'_>) -> Rule {
         (None, Some(_)) => ("", Fields(fields.0)),
         (nested, beside) => {
             if let Some(name) = beside {
-                reader.fault(name, "stands beside match: want it within match".to_owned());
+                reader.fault(name, "this field must be inside match, not next to it".to_owned());
             }
             ("match.", reader.fields("match", nested, &MATCHED))
         }
@@ -204,7 +204,7 @@ fn rule(raw: &Value, reader: &mut Reader<'_>) -> Rule {
 
 /// One pattern, or a list of them.
 fn repos(raw: Option<&Value>) -> Result<Allowlist, String> {
-    let wanted = |found: &Value| format!("want a repository or a list of them, found {}", describe(found));
+    let wanted = |found: &Value| format!("expected a repository or a list of them, found {}", describe(found));
     let patterns = match raw {
         None => return Ok(Allowlist::default()),
         Some(Value::String(text)) if text.is_empty() => return Ok(Allowlist::default()),
@@ -224,10 +224,10 @@ fn glob(raw: Option<&Value>) -> Result<Option<Glob>, String> {
         None => return Ok(None),
         Some(Value::String(text)) if text.is_empty() => return Ok(None),
         Some(Value::String(text)) => text,
-        Some(other) => return Err(format!("want a pattern of *, ? and [a-z], found {}", describe(other))),
+        Some(other) => return Err(format!("expected a pattern of *, ? and [a-z], found {}", describe(other))),
     };
     if text.contains('\\') || text.contains("**") {
-        return Err(format!("want a pattern of *, ? and [a-z], found {text:?}; a star itself is [*]"));
+        return Err(format!("expected a pattern of *, ? and [a-z], found {text:?}; write [*] for a literal star"));
     }
     let pattern = Glob::new(&text.to_lowercase().replace("[^", "[!"));
     pattern.map(Some).map_err(|error| format!("{text:?}: {}, at character {}", error.msg, error.pos))
@@ -235,7 +235,7 @@ fn glob(raw: Option<&Value>) -> Result<Option<Glob>, String> {
 
 /// One of an enumeration's words; empty is none.
 fn word<T: for<'a> Deserialize<'a>>(raw: Option<&Value>, wanted: &str) -> Result<Option<T>, String> {
-    let wrong = |found: &Value| format!("want {wanted}, found {}", describe(found));
+    let wrong = |found: &Value| format!("expected {wanted}, found {}", describe(found));
     match raw {
         None => Ok(None),
         Some(Value::String(text)) if text.is_empty() => Ok(None),
@@ -250,7 +250,7 @@ fn number(raw: Option<&Value>, most: i32) -> Result<Option<i32>, String> {
     match raw.as_i64().map(i32::try_from) {
         Some(Ok(0)) => Ok(None),
         Some(Ok(value)) if (1..=most).contains(&value) => Ok(Some(value)),
-        _ => Err(format!("want a number from 1 to {most}, or 0 for the usual, found {}", describe(raw))),
+        _ => Err(format!("expected a number from 1 to {most}, or 0 for the default, found {}", describe(raw))),
     }
 }
 
@@ -262,14 +262,14 @@ fn resources(raw: &Value) -> Result<ResourceRequirements, (String, String)> {
     })?;
     for (field, map) in [("requests", &resources.requests), ("limits", &resources.limits)] {
         if let Some((name, bad)) = map.iter().flatten().find(|(_, quantity)| !is_quantity(&quantity.0)) {
-            let what = format!("want a quantity such as 500m or 2Gi, found {:?}", bad.0);
+            let what = format!("expected a quantity such as 500m or 2Gi, found {:?}", bad.0);
             return Err((format!(".{field}.{name}"), what));
         }
     }
     for (name, limit) in resources.limits.iter().flatten() {
         let Some(request) = resources.requests.as_ref().and_then(|requests| requests.get(name)) else { continue };
         if Quantity::parse(&limit.0) < Quantity::parse(&request.0) {
-            let what = format!("want no less than the request, which is {:?}, found {:?}", request.0, limit.0);
+            let what = format!("must not be less than the request, which is {:?}, found {:?}", request.0, limit.0);
             return Err((format!(".limits.{name}"), what));
         }
     }
@@ -371,44 +371,47 @@ rules:
     #[test]
     fn what_is_wrong_is_named_with_its_place() {
         for (text, said) in [
-            ("rules: 5", "want a list of rules"),
-            ("- match: {repo: 'github.com/*/x'}", "rules[0].match.repo: want \"*\""),
+            ("rules: 5", "expected a list of rules"),
+            ("- match: {repo: 'github.com/*/x'}", "rules[0].match.repo: expected \"*\""),
             ("- {}\n- match: {name: '[a'}", "rules[1].match.name: \"[a\""),
-            ("- match: {name: 'a\\*'}", "a star itself is [*]"),
-            ("- match: {arch: x86}", "rules[0].match.arch: want amd64 or arm64, found \"x86\""),
-            ("- tier: cold", "rules[0].tier: want hot or warm, found \"cold\""),
-            ("- s3Cache: sometimes", "rules[0].s3Cache: want cadence, always or never, found \"sometimes\""),
-            ("- idleTimeoutSec: -1", "rules[0].idleTimeoutSec: want a number from 1 to 2147483647"),
-            ("- cacheVolumeGi: 65537", "rules[0].cacheVolumeGi: want a number from 1 to 65536"),
-            ("- resources: {limits: {memory: lots}}", "rules[0].resources.limits.memory: want a quantity"),
-            ("- {match: {repo: '*'}, name: x}", "rules[0].name: stands beside match: want it within match"),
-            ("- {arch: x86}", "rules[0].arch: want amd64 or arm64, found \"x86\""),
-            ("- teir: hot", "rules[0].teir: unknown field, want some of match, tier"),
-            ("- match: {rpo: '*'}", "rules[0].match.rpo: unknown field, want some of repo, name, arch"),
-            ("- {tier: hot, tier: warm}", "want rules in YAML: rules[0]: duplicate entry with key \"tier\" at line 1"),
+            ("- match: {name: 'a\\*'}", "write [*] for a literal star"),
+            ("- match: {arch: x86}", "rules[0].match.arch: expected amd64 or arm64, found \"x86\""),
+            ("- tier: cold", "rules[0].tier: expected hot or warm, found \"cold\""),
+            ("- s3Cache: sometimes", "rules[0].s3Cache: expected cadence, always or never, found \"sometimes\""),
+            ("- idleTimeoutSec: -1", "rules[0].idleTimeoutSec: expected a number from 1 to 2147483647"),
+            ("- cacheVolumeGi: 65537", "rules[0].cacheVolumeGi: expected a number from 1 to 65536"),
+            ("- resources: {limits: {memory: lots}}", "rules[0].resources.limits.memory: expected a quantity"),
+            ("- {match: {repo: '*'}, name: x}", "rules[0].name: this field must be inside match, not next to it"),
+            ("- {arch: x86}", "rules[0].arch: expected amd64 or arm64, found \"x86\""),
+            ("- teir: hot", "rules[0].teir: unknown field, expected one of match, tier"),
+            ("- match: {rpo: '*'}", "rules[0].match.rpo: unknown field, expected one of repo, name, arch"),
+            (
+                "- {tier: hot, tier: warm}",
+                "expected rules in YAML: rules[0]: duplicate entry with key \"tier\" at line 1",
+            ),
             ("rules:\n- {}\n- {tier: hot, tier: warm}", "rules[1]: duplicate entry with key \"tier\" at line 3"),
             ("- resources: {reqests: {cpu: '1'}}", "rules[0].resources.reqests: unknown field"),
             (
                 "- resources: {requests: {cpu: [2]}}",
-                "rules[0].resources.requests.cpu: want a quantity such as 500m or 2Gi, found a list",
+                "rules[0].resources.requests.cpu: expected a quantity such as 500m or 2Gi, found a list",
             ),
             ("- resources: 5", "rules[0].resources: expected a mapping, found 5"),
             (
                 "- resources: {requests: {memory: 4Gi}, limits: {memory: 4G}}",
-                "rules[0].resources.limits.memory: want no less than the request, which is \"4Gi\", found \"4G\"",
+                "rules[0].resources.limits.memory: must not be less than the request, which is \"4Gi\", found \"4G\"",
             ),
             (
                 "- cacheVolumeGi: lots",
-                "rules[0].cacheVolumeGi: want a number from 1 to 65536, or 0 for the usual, found \"lots\"",
+                "rules[0].cacheVolumeGi: expected a number from 1 to 65536, or 0 for the default, found \"lots\"",
             ),
-            ("- tier:", "rules[0].tier: want hot or warm, found null"),
-            ("- match: {repo: [5]}", "rules[0].match.repo: want a repository or a list of them, found 5"),
-            ("- hot", "rules[0]: want a mapping of match, tier"),
+            ("- tier:", "rules[0].tier: expected hot or warm, found null"),
+            ("- match: {repo: [5]}", "rules[0].match.repo: expected a repository or a list of them, found 5"),
+            ("- hot", "rules[0]: expected a mapping of match, tier"),
             (
                 "- tier: cold\n- {}\n- {tier: hot, s3Cache: 1}",
-                "found \"cold\"; rules[2].s3Cache: want cadence, always or never, found 1",
+                "found \"cold\"; rules[2].s3Cache: expected cadence, always or never, found 1",
             ),
-            ("rule: []", "one field rules: unknown field \"rule\""),
+            ("rule: []", "single field rules: unknown field \"rule\""),
         ] {
             let error = ProjectDefaults::read(text).unwrap_err().to_string();
             assert!(error.contains(said), "{text}: {error}");

@@ -26,7 +26,7 @@ const API_LABEL: &str = "api";
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum DomainsError {
     /// No domain at all.
-    #[error("no gateway domain: want at least one, for example \"builds.example.org\"")]
+    #[error("no gateway domain is set: add at least one, for example \"builds.example.org\"")]
     Empty,
     /// Not a DNS name.
     #[error("gateway domain \"{domain}\": {problem}")]
@@ -98,15 +98,15 @@ fn domain_problem(domain: &str) -> Option<&'static str> {
     // A daemon's label, 63 bytes with its dot, must fit in front of it.
     const LONGEST: usize = 253 - 64;
     if domain.starts_with("*.") {
-        return Some("leave out the \"*.\", daemons are matched one label below it");
+        return Some("remove the \"*.\": daemons are matched one label below the domain");
     }
     if domain.len() > LONGEST {
         return Some("longer than 189 bytes");
     }
     if !dns::is_name(domain) {
-        return Some("not a DNS name, want labels of a-z, 0-9 and - with dots between");
+        return Some("not a DNS name, expected labels of a-z, 0-9 and - separated by dots");
     }
-    dns::is_address(domain).then_some("an address, want a DNS name")
+    dns::is_address(domain).then_some("expected a DNS name, not an IP address")
 }
 
 #[cfg(test)]

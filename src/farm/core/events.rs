@@ -72,33 +72,39 @@ impl DaemonEvent {
     /// As an Event about the project.
     pub fn event(&self) -> Event {
         let (type_, reason, action, note) = match self {
-            Self::Created => (EventType::Normal, "DaemonCreated", "Create", "made the daemon and its cache".to_owned()),
-            Self::ScaledUp => (EventType::Normal, "ScaledUp", "Scale", "the daemon leaves zero".to_owned()),
-            Self::Ready => (EventType::Normal, "DaemonReady", "Observe", "the daemon is ready for builds".to_owned()),
-            Self::ScaledToZero => {
-                (EventType::Normal, "ScaledToZero", "Scale", "nothing wants the daemon; its cache is kept".to_owned())
+            Self::Created => {
+                (EventType::Normal, "DaemonCreated", "Create", "created the daemon and its cache".to_owned())
             }
+            Self::ScaledUp => (EventType::Normal, "ScaledUp", "Scale", "scaling the daemon up from zero".to_owned()),
+            Self::Ready => (EventType::Normal, "DaemonReady", "Observe", "the daemon is ready for builds".to_owned()),
+            Self::ScaledToZero => (
+                EventType::Normal,
+                "ScaledToZero",
+                "Scale",
+                "scaled the idle daemon to zero; its cache is kept".to_owned(),
+            ),
             Self::GaveWay => {
-                let note = "no node has room for another daemon, so this idle one goes to zero; its cache is kept";
+                let note =
+                    "no node has capacity for another daemon, so this idle daemon is scaled to zero; its cache is kept";
                 (EventType::Normal, "GaveWay", "Scale", note.to_owned())
             }
             Self::RollHeld => {
-                let note = "a changed pod template waits for the builds in flight";
+                let note = "the pod template changed; the daemon restarts when its running builds have finished";
                 (EventType::Normal, "RollHeld", "Roll", note.to_owned())
             }
             Self::Rolled(cause) => {
                 let type_ = if cause.is_forced() { EventType::Warning } else { EventType::Normal };
-                (type_, "Rolled", "Roll", format!("the daemon is made anew: {cause}"))
+                (type_, "Rolled", "Roll", format!("restarting the daemon: {cause}"))
             }
             Self::Failed(fault) => (EventType::Warning, fault.reason, "Observe", fault.message.clone()),
             Self::Ended(end) => {
                 let reason = if end.out_of_memory { "OutOfMemory" } else { "DaemonRestarted" };
-                let note = format!("container {} {end} and was started again", end.container);
+                let note = format!("container {} {end} and was restarted", end.container);
                 (EventType::Warning, reason, "Observe", note)
             }
             Self::CacheLost => {
-                let note = "BuildKit found its database broken, as a process that was killed may leave it, and began anew: \
-                            what it had cached is lost";
+                let note = "BuildKit found its database corrupt, which can happen when the process is killed, and created \
+                     a new one: the cache is lost";
                 (EventType::Warning, "CacheLost", "Observe", note.to_owned())
             }
             Self::Volume(type_, reason, note) => (*type_, *reason, "Maintain", note.clone()),
@@ -106,12 +112,14 @@ impl DaemonEvent {
                 let reason = if denied.why == TenancyReason::OtherIds { "RepositoryChanged" } else { "KeyContested" };
                 (EventType::Warning, reason, "Route", denied.message.clone())
             }
-            Self::CloneCreated(key) => (EventType::Normal, "CloneCreated", "Create", format!("made the clone {key}")),
+            Self::CloneCreated(key) => {
+                (EventType::Normal, "CloneCreated", "Create", format!("created the clone {key}"))
+            }
             Self::CloneRetiring(key) => (
                 EventType::Normal,
                 "CloneRetiring",
                 "Retire",
-                format!("the clone {key} goes when its builds have ended"),
+                format!("the clone {key} will be deleted when its builds have finished"),
             ),
             Self::CloneReaped => {
                 (EventType::Normal, "CloneReaped", "Delete", "deleted the idle clone with its cache".to_owned())

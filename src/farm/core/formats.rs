@@ -21,7 +21,7 @@ pub const FORMATS: &[Format] = &[
     Format { name: "factor", rule: Rule::Number("a number from 1.01 to 10", |text| Ok(percent(text).is_some())) },
     Format::text("event", "an event such as issue_comment", |text| check_event(text).map(|()| true)),
     Format::text("authorities", AUTHORITIES, certificates),
-    Format::text("s3-name", "a name of a bucket or region", |text| address::name(text).map(|_| true)),
+    Format::text("s3-name", "a bucket or region name", |text| address::name(text).map(|_| true)),
     Format::text("url", "a URL", |text| address::url(text).map(|_| true)),
     Format::text("reserved-address", RESERVED, |text| Ok(is_reserved_address(text))),
     Format { name: "providers", rule: Rule::List(providers) },
@@ -30,18 +30,18 @@ pub const FORMATS: &[Format] = &[
     Format { name: "scheduling", rule: Rule::Map(scheduling) },
 ];
 
-const AUTHORITIES: &str = "certificates in PEM, at least one, that can be used";
+const AUTHORITIES: &str = "at least one usable certificate in PEM";
 
 fn certificates(text: &str) -> Result<bool, String> {
     // The text is a whole file, too long for a message.
     if text.is_empty() || authorities::check(text).is_ok() {
         Ok(true)
     } else {
-        Err(format!("want {AUTHORITIES}, found none"))
+        Err(format!("expected {AUTHORITIES}, found none"))
     }
 }
 
-const RESERVED: &str = "an address such as 192.0.2.1, or allocations of AWS such as eipalloc-0a1b,eipalloc-2c3d";
+const RESERVED: &str = "an address such as 192.0.2.1, or AWS allocation IDs such as eipalloc-0a1b,eipalloc-2c3d";
 
 fn is_reserved_address(text: &str) -> bool {
     let is_hex = |id: &str| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -51,8 +51,8 @@ fn is_reserved_address(text: &str) -> bool {
 
 fn providers(items: &[Value]) -> Result<(), String> {
     check_providers(items).map_err(|faults| {
-        let faults = faults.iter().map(|(position, what)| format!("a wrong one as item {position}: {what}"));
-        format!("want identity providers, found {}", faults.collect::<Vec<_>>().join("; "))
+        let faults = faults.iter().map(|(position, what)| format!("an invalid one at item {position}: {what}"));
+        format!("expected identity providers, found {}", faults.collect::<Vec<_>>().join("; "))
     })
 }
 
@@ -93,13 +93,15 @@ mod tests {
             (
                 "type: list, items: string, format: pattern",
                 json!(["github.com/acme/*", "github.com/ac*"]),
-                Err("want \"*\", \"host/owner/*\" or \"host/owner/repository\", found \"github.com/ac*\" as item 1"),
+                Err(
+                    "expected \"*\", \"host/owner/*\" or \"host/owner/repository\", found \"github.com/ac*\" as item 1",
+                ),
             ),
             (
                 "type: list, items: map, format: providers",
                 json!([{"type": "github"}, {"type": "forgejo"}]),
                 Err(
-                    "want identity providers, found a wrong one as item 1: issuer: is missing; type \"forgejo\" needs it",
+                    "expected identity providers, found an invalid one at item 1: issuer: is missing; type \"forgejo\" needs it",
                 ),
             ),
             ("type: list, items: map, format: providers", json!([{"type": "github"}]), Ok(json!([{"type": "github"}]))),
@@ -113,24 +115,25 @@ mod tests {
                 json!(["issue_comment", "deployment"]),
                 Ok(json!(["issue_comment", "deployment"])),
             ),
-            ("type: list, items: string, format: event", json!(["push"]), Err("push is trusted anyway as item 0")),
+            ("type: list, items: string, format: event", json!(["push"]), Err("push is always trusted as item 0")),
             (
                 "type: list, items: map, format: providers",
                 json!([{"type": "github", "caFile": "/ca.pem"}]),
-                Err("want identity providers, found a wrong one as item 0: caFile: nothing mounts such a file in a \
-                     cluster; put the authority into oidc.caBundle"),
+                Err(
+                    "expected identity providers, found an invalid one at item 0: caFile: this file is not mounted in a cluster; put the CA certificate into oidc.caBundle",
+                ),
             ),
             ("type: string, format: authorities", json!(""), Ok(json!(""))),
             (
                 "type: string, format: authorities",
                 json!("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
-                Err("want certificates in PEM, at least one, that can be used, found none"),
+                Err("expected at least one usable certificate in PEM, found none"),
             ),
             ("type: map, format: scheduling", json!({"pinArch": false}), Ok(json!({"pinArch": false}))),
             (
                 "type: map, format: scheduling",
                 json!({"nodeSelector": {"a": 1}}),
-                Err("nodeSelector.a: want a string in quotes, found 1"),
+                Err("nodeSelector.a: expected a string in quotes, found 1"),
             ),
         ];
         for (yaml, value, expected) in table {

@@ -95,15 +95,16 @@ pub fn condition(step: Step, claim: &CachedClaim, refusal: Option<&str>) -> Opti
     let conditions = &claim.status.conditions;
     let error = conditions.holding("ControllerResizeError").or_else(|| conditions.holding("NodeResizeError"));
     let (holds, reason, message) = if let Some(refusal) = refusal {
-        let hint = "its StorageClass needs allowVolumeExpansion: true, and the namespace's quota must have room";
+        let hint = "its StorageClass needs allowVolumeExpansion: true, and the namespace's storage quota must allow the \
+             new size";
         (false, "ResizeRefused", format!("claim {name} cannot grow to {target}: {refusal}; {hint}"))
     } else if let Some(error) = error {
         let why = error.message.as_deref().unwrap_or("see the claim's Events");
         (false, "ResizeFailed", format!("the driver cannot grow claim {name} to {target}: {why}"))
     } else if conditions.holding(PENDING).is_some() {
-        (true, PENDING, format!("the file system of claim {name} grows to {target} by the daemon's next start"))
+        (true, PENDING, format!("the file system of claim {name} will grow to {target} by the daemon's next start"))
     } else {
-        (true, "Resizing", format!("claim {name} grows to {target}"))
+        (true, "Resizing", format!("resizing claim {name} to {target}"))
     };
     Some(UndatedCondition { type_: VOLUME_RESIZING, holds, reason, message })
 }

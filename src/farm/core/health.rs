@@ -288,7 +288,7 @@ pub struct End {
 impl fmt::Display for End {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let why = if self.out_of_memory { " (out of memory)" } else { "" };
-        write!(f, "ended with exit code {}{why}", self.code)?;
+        write!(f, "exited with code {}{why}", self.code)?;
         let Some(said) = &self.said else { return Ok(()) };
         write!(f, ": {said}")?;
         rootless_advice::advice(said).map_or(Ok(()), |advice| write!(f, "; {advice}"))

@@ -40,7 +40,7 @@ pub const FAMILY: Family = Family {
     derivations: &[storage::KEEP_FREE],
     kubernetes: None,
     work: Some(Work { plural: "builds", is_running: has_builds }),
-    how_work_ends: "wait until they have ended",
+    how_work_ends: "wait until the builds have finished",
     data: Some(Data {
         singular: "cache",
         plural: "caches",

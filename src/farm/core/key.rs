@@ -62,10 +62,10 @@ pub enum KeyError {
         code: u32,
     },
     /// A scheme that is no Git transport.
-    #[error("repo has the scheme \"{0}\", want https, http, ssh, git or git+ssh")]
+    #[error("repo has the scheme \"{0}\", expected https, http, ssh, git or git+ssh")]
     UnsupportedScheme(String),
     /// The reference seems to hold a password that normalisation would not remove.
-    #[error("repo has an \"@\" behind its host, before which a password may stand")]
+    #[error("repo has an \"@\" after its host, so the text before it may be a password")]
     Credentials,
     /// A URL without a host.
     #[error("repo \"{0}\" is a URL without a host")]
@@ -417,7 +417,7 @@ mod tests {
             ("ssh://git@github.com:acme/shop.git", "github.com/acme/shop"),
             ("acme/\0shop", "error: repo contains a control character (U+0000)"),
             ("acme/\u{85}shop", "error: repo contains a control character (U+0085)"),
-            ("file:///srv/git/x", "error: repo has the scheme \"file\", want https, http, ssh, git or git+ssh"),
+            ("file:///srv/git/x", "error: repo has the scheme \"file\", expected https, http, ssh, git or git+ssh"),
             ("https:///acme/shop", "error: repo \"https:///acme/shop\" is a URL without a host"),
             ("ssh://git@[::1/acme", "error: repo \"…@[::1/acme\" has an IPv6 host without a closing bracket"),
             ("https://.git", "error: repo is required"),

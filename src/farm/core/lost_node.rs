@@ -82,7 +82,8 @@ impl<'a> Stranded<'a> {
 
     /// Judges by the nodes that have the label or the name of the volume's home.
     pub fn judge(self, home: &Home, nodes: &[Node]) -> Verdict {
-        let gone = |how| Verdict::GiveUp(format!("node {} {how}, so the cache's volume there is given up", home.name));
+        let gone =
+            |how| Verdict::GiveUp(format!("node {} {how}, so the cache volume on that node is abandoned", home.name));
         let Some(node) = nodes.iter().find(|node| is_ready(node) || !is_out_of_service(node)) else {
             return gone(if nodes.is_empty() { "was deleted" } else { "is out of service" });
         };
@@ -91,7 +92,8 @@ impl<'a> Stranded<'a> {
             Verdict::Wait(unreachable(NODE_LOST, silent_node::message(&name)))
         } else if node.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true)) {
             let message = format!(
-                "node {name} has the cache's volume and is cordoned; the daemon starts after: kubectl uncordon {name}; {}",
+                "node {name} has the cache's volume and is cordoned; to start the daemon, run: kubectl uncordon \
+                     {name}; {}",
                 self.way_out()
             );
             Verdict::Wait(unreachable(NODE_CORDONED, message))
@@ -108,12 +110,12 @@ impl<'a> Stranded<'a> {
             return Verdict::Unrelated;
         }
         let place = match &self.claim.metadata.annotations.selected_node {
-            Some(node) => format!("was made on node {node}"),
+            Some(node) => format!("was created on node {node}"),
             None => format!("is {}", self.claim.spec.volume_name.as_deref().unwrap_or_default()),
         };
         let refusal = self.refusal.split(". ").next().unwrap_or_default();
         let message = format!(
-            "the cache's volume {place}, and the daemon waits for a node that can mount it ({refusal}); {}",
+            "the cache's volume {place}, and the daemon is waiting for a node that can mount it ({refusal}); {}",
             self.way_out()
         );
         Verdict::Wait(unreachable(UNSCHEDULABLE, message))
@@ -121,7 +123,7 @@ impl<'a> Stranded<'a> {
 
     fn way_out(self) -> String {
         format!(
-            "to give the volume up: kubectl -n {} annotate --overwrite buildproject {} {LOST_CLAIM}={}",
+            "to abandon the volume: kubectl -n {} annotate --overwrite buildproject {} {LOST_CLAIM}={}",
             self.project.namespace().unwrap_or_default(),
             self.project.name_any(),
             self.claim.metadata.uid.as_deref().unwrap_or_default()

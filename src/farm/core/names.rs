@@ -38,7 +38,7 @@ pub struct DaemonName(Arc<str>);
 
 /// Why a string is no daemon name.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("\"{0}\" is not a daemon name: want `buildkitd-` and 1 to 53 of a-z, 0-9 and -")]
+#[error("\"{0}\" is not a daemon name: expected `buildkitd-` and 1 to 53 of a-z, 0-9 and -")]
 pub struct ParseDaemonName(String);
 
 impl DaemonName {

@@ -212,9 +212,9 @@ pub fn unready(daemon: &DaemonObservation, gate: Gate, snapshotters: &[String]) 
         return Some("draining".to_owned());
     }
     match daemon.link {
-        Link::Unknown => return Some("the daemon has not answered yet".to_owned()),
-        Link::Silent(_) => return Some("the daemon does not answer".to_owned()),
-        Link::Gone(_) => return Some("nothing listens on the daemon's socket".to_owned()),
+        Link::Unknown => return Some("the daemon has not responded yet".to_owned()),
+        Link::Silent(_) => return Some("the daemon is not responding".to_owned()),
+        Link::Gone(_) => return Some("nothing is listening on the daemon's socket".to_owned()),
         Link::Answering => {}
     }
     let actual = daemon.identity.snapshotter.as_str();
@@ -222,8 +222,9 @@ pub fn unready(daemon: &DaemonObservation, gate: Gate, snapshotters: &[String]) 
     let wrong = !snapshotters.is_empty() && !actual.is_empty() && !snapshotters.iter().any(|name| name == actual);
     wrong.then(|| {
         format!(
-            "the daemon uses the snapshotter \"{actual}\", want {}: the node's kernel or the cache's file system lacks \
-             what that needs; where \"{actual}\" is wanted, set worker.oci.snapshotter in the ConfigMap buildkitd-config",
+            "the daemon uses the snapshotter \"{actual}\", expected {}: the node's kernel or the cache's file \
+                 system does not support that; to use \"{actual}\", set worker.oci.snapshotter in the ConfigMap \
+                 buildkitd-config",
             snapshotters.join(" or ")
         )
     })
@@ -238,9 +239,9 @@ pub fn dead(daemon: &DaemonObservation, now: Uptime, longest: Duration) -> Optio
         Link::Answering => None,
         Link::Silent(_) | Link::Gone(_) if protected => None,
         Link::Silent(since) if daemon.is_loading && now.saturating_sub(since) < LOADING => None,
-        Link::Unknown => Some("the daemon has not answered yet"),
-        Link::Silent(_) => Some("the daemon does not answer, and no build is known to run"),
-        Link::Gone(_) => Some("nothing listens on the daemon's socket"),
+        Link::Unknown => Some("the daemon has not responded yet"),
+        Link::Silent(_) => Some("the daemon is not responding, and no build is known to be running"),
+        Link::Gone(_) => Some("nothing is listening on the daemon's socket"),
     }
 }
 

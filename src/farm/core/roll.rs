@@ -73,11 +73,11 @@ impl Cause {
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Idle => "its template changed and no build is in flight",
-            Self::Overdue => "its template changed and has waited for as long as a build may take",
-            Self::Broken => "it is broken",
-            Self::Recycle(Recycle::Certificates) => "its certificates changed and no build is in flight",
-            Self::Recycle(Recycle::Memory) => "it is idle and holds more memory than its bound",
+            Self::Idle => "its pod template changed and no build is running",
+            Self::Overdue => "its pod template changed, and running builds have exceeded the maximum build time",
+            Self::Broken => "its pod is unhealthy",
+            Self::Recycle(Recycle::Certificates) => "its certificates changed and no build is running",
+            Self::Recycle(Recycle::Memory) => "it is idle and uses more memory than its idle limit",
         })
     }
 }

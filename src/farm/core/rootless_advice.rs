@@ -15,14 +15,15 @@ const KNOBS: [(&[&str], &str); 9] = [
     (&["/proc/self/exe", "permission denied"], RESTRICTED),
     (
         &["/proc/self/exe", "no space left on device"],
-        "the node allows no user namespaces: set the sysctl user.max_user_namespaces=28633 in the configuration of its \
-         node pool (Bottlerocket: settings.kernel.sysctl); where that is impossible, as in EKS Auto Mode, use other \
-         nodes, or securityProfile: privileged (projects.securityProfile for new projects)",
+        "the node does not allow user namespaces: set the sysctl user.max_user_namespaces=28633 in the \
+             configuration of its node pool (Bottlerocket: settings.kernel.sysctl); where that is impossible, as in \
+             EKS Auto Mode, use other nodes, or securityProfile: privileged (projects.securityProfile for new \
+             projects)",
     ),
     (
         &["failed to share mount point"],
-        "AppArmor or seccomp forbids mounts to the daemon: the node must let pods be Unconfined, or use \
-         securityProfile: userns (Kubernetes 1.33 or later)",
+        "AppArmor or seccomp does not allow the daemon to mount: the node must let pods be Unconfined, or use \
+             securityProfile: userns (Kubernetes 1.33 or later)",
     ),
 ];
 
@@ -33,9 +34,9 @@ const NO_CAPABILITIES: &str = "newuidmap does not get the capabilities SETUID an
     force allowPrivilegeEscalation: false; where the cluster does not allow that, as GKE Autopilot may not, use other \
     nodes";
 
-const RESTRICTED: &str = "the node lets no ordinary user make user namespaces: set the sysctl \
-    kernel.apparmor_restrict_unprivileged_userns=0 (Ubuntu 23.10 and later) or kernel.unprivileged_userns_clone=1 \
-    (Debian) in the configuration of its node pool, or use securityProfile: userns (Kubernetes 1.33 or later)";
+const RESTRICTED: &str = "the node does not allow unprivileged users to create user namespaces: set the sysctl \
+     kernel.apparmor_restrict_unprivileged_userns=0 (Ubuntu 23.10 and later) or kernel.unprivileged_userns_clone=1 \
+     (Debian) in the configuration of its node pool, or use securityProfile: userns (Kubernetes 1.33 or later)";
 
 /// What to change so that a daemon that ended with these words starts.
 pub fn advice(words: &str) -> Option<&'static str> {

@@ -79,7 +79,9 @@ fn lost(sent: &Map<String, Value>, got: &Map<String, Value>) -> Option<String> {
     } else {
         "exempt the namespace from the admission policy or webhook that changes the field"
     };
-    Some(format!("the cluster does not keep {name}: {value} of the daemon's pod, so the daemon is not safe: {advice}"))
+    Some(format!(
+        "the cluster changes or drops {name}: {value} in the daemon's pod, so the daemon is not safe to run: {advice}"
+    ))
 }
 
 /// Why the controller holds this project's daemon at zero, if it does.
@@ -119,7 +121,7 @@ mod tests {
                 spec[field] = value;
                 let got = pod(json!(sent.metadata), spec);
                 let said = lost_by_pod(&got, SecurityProfile::Rootless).expect(field);
-                assert!(said.contains(&format!("keep {field}")), "{said}");
+                assert!(said.contains(&format!("changes or drops {field}")), "{said}");
             }
         }
     }

@@ -49,7 +49,7 @@ impl Scheduling {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseScheduling {
     /// It is no JSON.
-    #[error("want a JSON object: {0}")]
+    #[error("expected a JSON object: {0}")]
     Json(String),
     /// A field is wrong.
     #[error("{0}")]
@@ -67,7 +67,7 @@ impl FromStr for Scheduling {
         let raw: Value = serde_json::from_str(json).map_err(syntax)?;
         // Serde would read a list as the fields in order.
         if !raw.is_object() {
-            return Err(ParseScheduling::Field(format!("want a mapping, found {}", describe(&raw))));
+            return Err(ParseScheduling::Field(format!("expected a mapping, found {}", describe(&raw))));
         }
         let asked = strict::read(&raw).map_err(ParseScheduling::Field)?;
         // Parse the text again to catch duplicate fields, which the JSON value has lost.
@@ -100,11 +100,11 @@ mod tests {
     #[test]
     fn a_wrong_field_is_named_however_deep() {
         for (json, want) in [
-            ("{", "want a JSON object: EOF"),
-            ("[]", "want a mapping, found a list"),
+            ("{", "expected a JSON object: EOF"),
+            ("[]", "expected a mapping, found a list"),
             (r#"{"pinArch": true, "pinArch": false}"#, "duplicate field `pinArch`"),
-            (r#"{"pinArch": "false"}"#, "pinArch: want true or false, found \"false\""),
-            (r#"{"nodeSelector": {"gpu": true}}"#, "nodeSelector.gpu: want a string in quotes, found true"),
+            (r#"{"pinArch": "false"}"#, "pinArch: expected true or false, found \"false\""),
+            (r#"{"nodeSelector": {"gpu": true}}"#, "nodeSelector.gpu: expected a string in quotes, found true"),
             (r#"{"tolerations": [{"kee": "a"}]}"#, "tolerations[0].kee: unknown field"),
             (r#"{"affinity": {"nodeAfinity": {}}}"#, "affinity.nodeAfinity: unknown field"),
         ] {

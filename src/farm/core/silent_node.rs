@@ -28,8 +28,8 @@ pub(crate) fn of(pod: &CachedPod) -> Option<&str> {
 
 pub(crate) fn message(node: &str) -> String {
     format!(
-        "node {node} does not answer; the daemon comes back with its cache when the node does; if it is down for \
-         good: kubectl taint node {node} {OUT_OF_SERVICE}=nodeshutdown:NoExecute"
+        "node {node} is not responding; the daemon returns with its cache when the node recovers; if the node \
+             is permanently down, run: kubectl taint node {node} {OUT_OF_SERVICE}=nodeshutdown:NoExecute"
     )
 }
 

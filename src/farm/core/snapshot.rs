@@ -134,7 +134,7 @@ impl Plan<'_> {
                 not_ready("SnapshotPending", format!("VolumeSnapshot {} is not ready yet", pending.name))
             }
             (Some(Snapshot { name, error, .. }), _) => {
-                let why = error.as_deref().unwrap_or("it is not ready after six hours");
+                let why = error.as_deref().unwrap_or("still not ready after six hours");
                 let hint = "see the logs of the snapshot controller and of the CSI driver";
                 not_ready("SnapshotFailed", format!("VolumeSnapshot {name} failed: {why}; {hint}"))
             }

@@ -90,8 +90,8 @@ impl std::fmt::Display for Undersized {
         let Self { claim, asked, has } = self;
         write!(
             f,
-            "cacheVolumeGi asks for {}, and the volume of claim {claim} has {}: it cannot grow, so the cache is \
-             kept within what it has; the condition VolumeResizing says why",
+            "cacheVolumeGi requests {}, but the volume of claim {claim} has {} and cannot grow, so the cache is \
+                 limited to that size; see the condition VolumeResizing for the reason",
             size(*asked),
             size(*has)
         )
@@ -105,19 +105,22 @@ impl Report {
         let ready = verdict(READY, phase == Phase::Warm, reason, &message);
         let progressing = match phase {
             Phase::Scaling => verdict(PROGRESSING, true, reason, &message),
-            _ if facts.roll_held => {
-                verdict(PROGRESSING, true, "RollHeld", "a changed pod template waits for the builds in flight")
-            }
-            _ => verdict(PROGRESSING, false, "Settled", "as wanted"),
+            _ if facts.roll_held => verdict(
+                PROGRESSING,
+                true,
+                "RollHeld",
+                "the pod template changed; the daemon restarts when its running builds have finished",
+            ),
+            _ => verdict(PROGRESSING, false, "Settled", "the daemon is up to date"),
         };
         let degraded = match (phase, facts.base) {
             (Phase::Failed, _) => verdict(DEGRADED, true, reason, &message),
             (_, Some(fault)) => {
-                let message = format!("the configuration of all daemons was not taken over: {fault}");
+                let message = format!("the shared configuration of the daemons was rejected: {fault}");
                 verdict(DEGRADED, true, "ConfigurationRejected", &message)
             }
             _ if let Some(volume) = facts.volume => verdict(DEGRADED, true, "VolumeNotGrown", &volume.to_string()),
-            _ => verdict(DEGRADED, false, "AsExpected", "nothing to mend"),
+            _ => verdict(DEGRADED, false, "AsExpected", "no problems found"),
         };
         let conditions = vec![ready, progressing, degraded];
         Self { phase, replicas: facts.replicas, endpoint, generation, ticket: None, conditions }
@@ -128,7 +131,7 @@ impl Report {
     pub fn with_fields_without_effect(mut self, fields: &[&str]) -> Self {
         if !fields.is_empty() {
             let named: Vec<String> = fields.iter().map(|field| format!("spec.{field}")).collect();
-            let message = format!("{}: accepted, and without effect on this project", named.join(", "));
+            let message = format!("{}: accepted, but has no effect on this project", named.join(", "));
             self.conditions.push(verdict(FIELDS_WITHOUT_EFFECT, true, "NotApplicable", &message));
         }
         self
@@ -197,7 +200,7 @@ fn verdict(type_: &'static str, holds: bool, reason: &'static str, message: &str
 
 fn outcome(facts: Facts<'_>) -> (Phase, &'static str, String) {
     match (facts.replicas, facts.daemon) {
-        (0, _) => (Phase::Idle, "ScaledToZero", "at zero, the cache is kept".to_owned()),
+        (0, _) => (Phase::Idle, "ScaledToZero", "scaled to zero, the cache is kept".to_owned()),
         (_, DaemonState::Ready) => (Phase::Warm, "DaemonReady", "ready for builds".to_owned()),
         (_, DaemonState::Failed(fault)) => (Phase::Failed, fault.reason, fault.message.clone()),
         (_, DaemonState::Troubled(fault, _)) => (Phase::Scaling, fault.reason, fault.message.clone()),
@@ -273,7 +276,7 @@ mod tests {
         let (phase, states, reasons) = summary(&report);
         assert_eq!((phase, states.as_str(), reasons[2]), (Phase::Warm, "TFT", "VolumeNotGrown"));
         let said = &report.conditions[2].message;
-        assert!(said.contains("asks for 200.0 GiB") && said.contains("has 60.0 GiB"), "{said}");
+        assert!(said.contains("requests 200.0 GiB") && said.contains("has 60.0 GiB"), "{said}");
         for has in [None, Some(200 << 30), Some(201 << 30)] {
             assert_eq!(Undersized::of(&"p1".parse().unwrap(), 200, has), None, "{has:?}");
         }
@@ -304,7 +307,7 @@ mod tests {
         let at = |second| Timestamp::from_second(second).unwrap();
         report().with_fields_without_effect(&["fanout", "snapshotEverySec"]).apply(&mut status, at(1));
         let told = status.conditions.iter().find(|c| c.type_ == FIELDS_WITHOUT_EFFECT).unwrap();
-        assert_eq!(told.message, "spec.fanout, spec.snapshotEverySec: accepted, and without effect on this project");
+        assert_eq!(told.message, "spec.fanout, spec.snapshotEverySec: accepted, but has no effect on this project");
         assert_eq!(told.status, "True");
         report().with_fields_without_effect(&[]).apply(&mut status, at(2));
         assert!(status.conditions.iter().all(|c| c.type_ != FIELDS_WITHOUT_EFFECT), "{:?}", status.conditions);

@@ -29,10 +29,10 @@ pub struct Cache {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Brake {
     /// The projects are unknown.
-    #[error("BuildProjects cannot be listed: {0}; if their CRD is gone, run `bko-install cluster init`")]
+    #[error("cannot list BuildProjects: {0}; if their CRD is missing, run `bko-install cluster init`")]
     Unread(String),
     /// No cache has a project.
-    #[error("none of the {0} caches has a BuildProject; the next build of a project finds its cache again")]
+    #[error("none of the {0} caches has a BuildProject; the next build of a project reuses its cache")]
     All(usize),
     /// Too many have none.
     #[error("{0} of {1} caches have no BuildProject, which is more than 20%; delete the unwanted claims by hand")]

@@ -40,7 +40,8 @@ impl TenancyRefusal {
     #[must_use]
     pub fn or_accept(mut self, command: &str) -> Self {
         if self.why == TenancyReason::OtherIds {
-            let _ = write!(self.message, "; who runs the farm can let it have the cache: {command}");
+            let _ =
+                write!(self.message, "; an administrator of the farm can give the repository this cache: {command}");
         }
         self
     }
@@ -54,8 +55,8 @@ impl TenancyRefusal {
 pub fn check(wanted: &Project, there: &BuildProject) -> Result<(), TenancyRefusal> {
     if !is_for(wanted, &there.spec) {
         let message = format!(
-            "the key {} is another project's: two projects fell on one key, or somebody made them; build with another \
-             name or target",
+            "the key {} belongs to another project: two projects have the same key, or the project was created \
+                 by hand; build with another name or target",
             there.spec.key
         );
         return Err(TenancyRefusal::new(TenancyReason::Contested, message));
@@ -105,7 +106,8 @@ pub fn merged(
     let Some(pinned) = pinned(metadata) else { return Ok(Some(ids.clone())) };
     if !pinned.agrees(ids) {
         let message = format!(
-            "{ids} is not the one whose cache {key} is: it was made anew, moved, or somebody else has its name now"
+            "{ids} does not own the cache {key}: the repository was recreated or transferred, or its name now \
+                 belongs to somebody else"
         );
         return Err(TenancyRefusal::new(TenancyReason::OtherIds, message));
     }
@@ -158,14 +160,15 @@ pub fn room<'a>(
     }
     let orphan = |fork: &ProjectKey| !own.contains(&fork.canonical());
     if forks.len() >= most {
-        let message = format!("{repo} has {most} forks already, which is the most at once; they go when they are idle");
+        let message =
+            format!("{repo} already has {most} forks, which is the limit; forks are deleted when they are idle");
         return Err(TenancyRefusal::new(TenancyReason::TooManyForks, message));
     }
     let orphans = (most / ORPHANS).max(1);
     if orphan(key) && forks.iter().filter(|fork| orphan(fork)).count() >= orphans {
         let message = format!(
-            "{repo} has {orphans} forks of projects already that nobody has built from reviewed code, which is the most \
-             at once; they go when they are idle; build this name and target from a branch first"
+            "{repo} already has {orphans} forks of projects that were never built from reviewed code, which is \
+                 the limit; forks are deleted when they are idle; build this name and target from a branch first"
         );
         return Err(TenancyRefusal::new(TenancyReason::TooManyForks, message));
     }
@@ -174,8 +177,9 @@ pub fn room<'a>(
 
 fn too_many_projects(repo: &Repo, most: usize) -> TenancyRefusal {
     let message = format!(
-        "{repo} has {most} projects already, which is the most that one repository may have: names, targets and \
-         architectures count each; remove some, or raise --max-projects-per-repository (value projects.maxPerRepository)"
+        "{repo} already has {most} projects, which is the limit for one repository: each name, target and \
+             architecture counts; remove some, or raise --max-projects-per-repository (value \
+             projects.maxPerRepository)"
     );
     TenancyRefusal::new(TenancyReason::TooManyProjects, message)
 }
@@ -266,8 +270,7 @@ mod tests {
         assert_eq!(denied.why, TenancyReason::OtherIds);
         assert_eq!(
             denied.clone().or_accept("bko-install accept p1").message,
-            "repository 99 of owner 65 is not the one whose cache p41bd34a2227aca39 is: it was made anew, moved, or somebody \
-             else has its name now; who runs the farm can let it have the cache: bko-install accept p1"
+            "repository 99 of owner 65 does not own the cache p41bd34a2227aca39: the repository was recreated or transferred, or its name now belongs to somebody else; an administrator of the farm can give the repository this cache: bko-install accept p1"
         );
         let mut shop = wanted("github.com/acme/shop", "", "");
         shop.ids = ids("99", "65");

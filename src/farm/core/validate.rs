@@ -34,8 +34,8 @@ pub enum Invalid {
     },
     /// There is no companion for its architecture.
     #[error(
-        "spec.arch is \"{arch}\", and the companion's image is for {}: install an image of that architecture too, and \
-         add it to images.architectures",
+        "spec.arch is \"{arch}\", but the companion's image is for {}: install an image for that architecture \
+             too, and add it to images.architectures",
         list(known)
     )]
     Architecture {

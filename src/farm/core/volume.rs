@@ -110,7 +110,7 @@ impl VolumeReport {
     pub fn event(&self, before: &BuildProjectStatus) -> Option<DaemonEvent> {
         let Some(new) = &self.condition else {
             let grown = self.type_ == VOLUME_RESIZING && holds_since(before, VOLUME_RESIZING).is_some();
-            let note = "the volume has the size that its claim asks for";
+            let note = "the volume has the requested size";
             return grown.then(|| DaemonEvent::Volume(EventType::Normal, "VolumeResized", note.to_owned()));
         };
         let known = before.conditions.iter().any(|old| old.type_ == new.type_ && old.reason == new.reason);

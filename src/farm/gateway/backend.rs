@@ -193,7 +193,7 @@ async fn dial(
             Ok(Err(error)) => error.to_string(),
             Err(_) => "timed out".to_owned(),
         };
-        tracing::warn!(daemon.name = daemon, backend.addr = %address, error, "cannot reach a daemon that is listed");
+        tracing::warn!(daemon.name = daemon, backend.addr = %address, error, "cannot reach a daemon that is listed as ready");
     }
     None
 }

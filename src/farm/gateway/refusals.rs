@@ -46,7 +46,7 @@ impl Refusals {
         };
         Some(move || {
             tracing::warn!(sni = sni.as_deref(), peer.addr = %peer, duration_ms, reason, limit, others,
-                "connection refused; further ones of this reason are counted for a minute");
+                "connection refused; for one minute, further refusals for this reason are only counted");
         })
     }
 

@@ -63,7 +63,7 @@ pub async fn follow(
                 let said = format!("{error}: {cause}");
                 if complaint.as_ref() != Some(&said) {
                     metrics.reloaded(false);
-                    tracing::error!(error = said, "keeping the configuration as it was");
+                    tracing::error!(error = said, "keeping the previous configuration");
                     complaint = Some(said);
                 }
             }

@@ -154,7 +154,7 @@ mod tests {
                 "domains: [a.test, b.a.test]",
                 "domains: gateway domains \"a.test\" and \"b.a.test\" overlap: keep one of them",
             ),
-            ("domains: []", "domains: no gateway domain: want at least one, for example \"builds.example.org\""),
+            ("domains: []", "domains: no gateway domain is set: add at least one, for example \"builds.example.org\""),
             (
                 "proxyFrom: [10.0.0.0/33]",
                 "proxyFrom: \"10.0.0.0/33\" is not a network: expected an address such as 10.0.0.1, or address/prefix such as 10.0.0.0/8",

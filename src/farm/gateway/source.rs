@@ -75,7 +75,8 @@ fn warn_of_another_key() {
     if headers.is_power_of_two() {
         tracing::warn!(
             headers,
-            "a gateway has another internal token, so all its clients count as one source; restart gateways and servers"
+            "a gateway has a different internal token, so all its clients count as one source; restart gateways \
+                 and servers"
         );
     }
 }

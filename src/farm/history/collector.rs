@@ -92,7 +92,7 @@ struct Followed {
 impl Collector {
     /// One that knows nothing yet.
     pub fn new(config: Config, registry: &mut Registry) -> Arc<Self> {
-        let starting = Problem::new(Reason::Unavailable, "the history of builds is starting").hint("try again shortly");
+        let starting = Problem::new(Reason::Unavailable, "the build history is starting").hint("try again shortly");
         Arc::new(Self {
             config,
             metrics: Metrics::register(registry),
@@ -164,8 +164,10 @@ impl Collector {
         };
         // That ends only by a panic, and a history that ages must not pass for the present.
         let _ = AssertUnwindSafe(work).catch_unwind().await;
-        let ended = Problem::new(Reason::Unavailable, "the history of builds has stopped for a fault of ours");
-        self.set_store(Err(ended.hint("builds go on; restart its process, and report the panic in its log")));
+        let ended = Problem::new(Reason::Unavailable, "the build history stopped because of an internal error");
+        self.set_store(Err(
+            ended.hint("builds are not affected; restart the history's process, and report the panic in its log")
+        ));
     }
 
     /// Takes the last builds of a farm whose daemons have all stopped, and writes what is in memory.
@@ -296,7 +298,7 @@ impl Collector {
         let failed = |error: store::Error| {
             self.metrics.store_failures.inc();
             if told.is_news(&error.to_string()) {
-                tracing::warn!(%error, "the history is not kept at present; builds go on");
+                tracing::warn!(%error, "the build history is not being recorded; builds are not affected");
             }
         };
         done.map_err(failed).ok()

@@ -40,13 +40,13 @@ async fn answer(
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unanswered {
     /// The token is not its own.
-    #[error("refuses the console's token")]
+    #[error("rejected the console's token")]
     Token,
     /// Nobody listens, or not in time.
-    #[error("does not answer")]
+    #[error("is not responding")]
     Away,
     /// One end does not understand the other.
-    #[error("is of another version than the console")]
+    #[error("runs a different version than the console")]
     Version,
 }
 

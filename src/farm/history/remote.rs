@@ -42,7 +42,8 @@ impl RemoteFeed {
     }
 
     fn connect(&self) -> Result<Client, String> {
-        let tls = identity(&self.folder).map_err(|why| format!("our certificate in {:?}: {why:#}", self.folder))?;
+        let tls =
+            identity(&self.folder).map_err(|why| format!("the client certificate in {:?}: {why:#}", self.folder))?;
         let builder = http_client::builder(tls, Proxy::Never).resolve(&self.name, self.address);
         builder.connect_timeout(CONNECT).build().map_err(|error| error.to_string())
     }
@@ -56,7 +57,7 @@ impl RemoteFeed {
         let mut response = client.request(method, url).send().await.map_err(failed)?;
         let body = read_bounded(&mut response, ANSWER_BYTES).await.map_err(failed)?;
         if body.len() > ANSWER_BYTES {
-            return Err(format!("an answer has more than {ANSWER_BYTES} bytes"));
+            return Err(format!("a response has more than {ANSWER_BYTES} bytes"));
         }
         if !response.status().is_success() {
             return Err(format!("{}: {}", response.status(), line(&String::from_utf8_lossy(&body), QUOTED)));
@@ -78,9 +79,9 @@ fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
         }
     }
     if commas >= VALUES {
-        return Err(format!("an answer has more than {VALUES} values"));
+        return Err(format!("a response has more than {VALUES} values"));
     }
-    bko_base::json::from_slice(json).map_err(|error| line(&format!("an answer cannot be read: {error}"), QUOTED))
+    bko_base::json::from_slice(json).map_err(|error| line(&format!("cannot read a response: {error}"), QUOTED))
 }
 
 fn identity(folder: &Path) -> anyhow::Result<ClientConfig> {
@@ -124,7 +125,7 @@ mod tests {
         let parsed = |text: &str, times| parse::<Vec<String>>(&serde_json::to_vec(&vec![text; times]).unwrap());
         for text in ["", "\\", "\",,"] {
             assert_eq!(parsed(text, VALUES).unwrap().len(), VALUES);
-            assert_eq!(parsed(text, VALUES + 1).unwrap_err(), "an answer has more than 200000 values");
+            assert_eq!(parsed(text, VALUES + 1).unwrap_err(), "a response has more than 200000 values");
         }
     }
 }

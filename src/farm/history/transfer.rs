@@ -80,7 +80,7 @@ pub fn router(collector: Arc<Collector>) -> Router {
 async fn from_loopback(request: Request, next: Next) -> Response {
     match request.extensions().get::<Arrival>().map(|arrival| arrival.peer.ip().to_canonical()) {
         Some(peer) if peer.is_loopback() => next.run(request).await,
-        _ => (StatusCode::FORBIDDEN, "only a forwarded port may move the history").into_response(),
+        _ => (StatusCode::FORBIDDEN, "the history can only be transferred through a forwarded port").into_response(),
     }
 }
 
@@ -111,7 +111,7 @@ async fn copy(State(transfer): Shared) -> Answer<Json<Digest>> {
     lock(&transfer.copy).take();
     let folder = transfer.collector.folder().to_owned();
     let (file, digest) = blocking(move || {
-        let copy = tempfile::NamedTempFile::new().context("cannot make a temporary file")?;
+        let copy = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
         store::copy(&folder, copy.path())?;
         let file = copy.into_file();
         let digest = digest(&file)?;
@@ -132,7 +132,8 @@ async fn give(State(transfer): Shared, Query(Piece { at, of }): Query<Piece>) ->
     let (file, left) = {
         let mut copy = lock(&transfer.copy);
         let offered = copy.as_ref().filter(|copy| copy.digest.sha256 == of);
-        let offered = offered.ok_or_else(|| failed("its copy is gone, as when another backup has begun meanwhile"))?;
+        let offered = offered
+            .ok_or_else(|| failed("the temporary copy is gone; another backup may have started in the meantime"))?;
         let found = (offered.file.clone(), offered.digest.size.saturating_sub(at));
         copy.take_if(|_| found.1 == 0);
         found
@@ -156,7 +157,7 @@ async fn take(State(transfer): Shared, Query(Piece { at, .. }): Query<Piece>, pi
         let file = File::options().write(true).create(true).truncate(at == 0).mode(0o600).open(&incoming)?;
         let written = file.write_all_at(&piece, at).inspect_err(|_| drop(fs::remove_file(&incoming)));
         let hint = "make insight.size large enough for the archive's history";
-        written.map_err(|error| hinted(format!("cannot write to its volume: {error}"), hint).into())
+        written.map_err(|error| hinted(format!("cannot write to the history's volume: {error}"), hint).into())
     })
     .await
 }
@@ -165,7 +166,7 @@ async fn restore(State(transfer): Shared, Json(wanted): Json<Digest>) -> Answer<
     let incoming = transfer.incoming();
     let arrived = blocking(move || {
         let file = File::open(incoming)?;
-        ensure!(digest(&file)? == wanted, hinted("the history has not arrived as it was sent", "run it again"));
+        ensure!(digest(&file)? == wanted, hinted("the history was corrupted in transfer", "run the command again"));
         Ok(file.sync_all()?)
     });
     let restored = match arrived.await {

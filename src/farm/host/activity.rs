@@ -22,7 +22,9 @@ fn daemon(seen: &DaemonObservation, now: Uptime) -> Daemon {
             Daemon::Told { active: seen.active.len(), idle: seen.last_activity.map(|last| now.saturating_sub(last)) }
         }
         Link::Gone(_) => Daemon::Absent,
-        link => Daemon::Silent(format!("the daemon is {}, last heard {} s ago", link.as_str(), heard.as_secs())),
+        link => {
+            Daemon::Silent(format!("the daemon is {}, and last responded {} s ago", link.as_str(), heard.as_secs()))
+        }
     }
 }
 
@@ -42,8 +44,16 @@ mod tests {
         for (observation, now, expected) in [
             (None, 9, Daemon::Absent),
             (Some(seen(Link::Answering, 8)), 9, Daemon::Told { active: 0, idle: Some(at(8)) }),
-            (Some(seen(Link::Answering, 3)), 9, Daemon::Silent("the daemon is answering, last heard 6 s ago".into())),
-            (Some(seen(Link::Silent(at(8)), 3)), 9, Daemon::Silent("the daemon is silent, last heard 6 s ago".into())),
+            (
+                Some(seen(Link::Answering, 3)),
+                9,
+                Daemon::Silent("the daemon is answering, and last responded 6 s ago".into()),
+            ),
+            (
+                Some(seen(Link::Silent(at(8)), 3)),
+                9,
+                Daemon::Silent("the daemon is silent, and last responded 6 s ago".into()),
+            ),
             (Some(seen(Link::Gone(at(8)), 3)), 9, Daemon::Absent),
         ] {
             assert_eq!(answers(observation.as_ref(), Summary::default(), at(now)).daemon, expected, "{observation:?}");

@@ -33,37 +33,37 @@ pub struct UpArgs {
     /// Address that builds connect to; lo:PORT is every loopback address of this host
     #[arg(long, value_name = "ADDRESS", default_value_t = GatewayListen::Loopback(DAEMON_PORT))]
     pub listen: GatewayListen,
-    /// Domain whose names `buildkitd-<key>.<domain>` and `api.<domain>` lead here; loopback addresses without one
+    /// Domain whose names `buildkitd-<key>.<domain>` and `api.<domain>` resolve to this host; without it, loopback
+    /// addresses are used
     #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_DOMAIN", value_name = "DOMAIN", default_value = "",
           value_parser = domain_or_nothing)]
     pub domain: String,
-    /// Folder with cert.pem and key.pem for `*.<domain>`, which all daemons show instead of their own; they accept
-    /// clients of its ca.pem too
+    /// Folder with cert.pem and key.pem for `*.<domain>`, which all daemons use instead of their own certificates; they
+    /// also accept clients signed by its ca.pem
     #[arg(long, value_name = "DIR")]
     pub daemon_certs: Option<PathBuf>,
-    /// Loopback address of the routing API, without TLS, beside its socket in the state folder; other hosts use
-    /// `https://api.<domain>`. The default is left out when its port is taken, or builds could reach it
-    /// [default: 127.0.0.1:8080]
+    /// Loopback address of the routing API, without TLS, in addition to its socket in the state folder; other hosts use
+    /// `https://api.<domain>`. The default is skipped if its port is in use, or if builds could reach it [default:
+    /// 127.0.0.1:8080]
     #[arg(long, value_name = "ADDRESS")]
     pub api_listen: Option<ListenAddress>,
-    /// Let --api-listen name an address that other hosts reach, although their tokens then cross the network without
+    /// Allow an --api-listen address that other hosts can reach, although their tokens then cross the network without
     /// TLS
     #[arg(long, requires = "api_listen")]
     pub allow_plain_api: bool,
-    /// Address of /metrics, /healthz and /readyz, without authentication, in addition to
-    /// `control.sock` in the state folder. The default is left out as that of --api-listen is
-    /// [default: 127.0.0.1:8081]
+    /// Address of /metrics, /healthz and /readyz, without authentication, in addition to `control.sock` in the state
+    /// folder. The default is skipped in the same cases as for --api-listen [default: 127.0.0.1:8081]
     #[arg(long, value_name = "ADDRESS")]
     pub metrics_addr: Option<ListenAddress>,
     /// Loopback address of the dashboard, which has no TLS; reach it from elsewhere through `ssh -L`. The default is
-    /// left out as that of --api-listen is [default: 127.0.0.1:8082]
+    /// skipped in the same cases as for --api-listen [default: 127.0.0.1:8082]
     #[arg(long, value_name = "ADDRESS")]
     pub dashboard_addr: Option<ListenAddress>,
-    /// Leave out the defaults of --api-listen, --metrics-addr and --dashboard-addr, so that other users of this host
-    /// reach none of them
+    /// Do not listen on the default addresses of --api-listen, --metrics-addr and --dashboard-addr, so that other users
+    /// of this host cannot reach them
     #[arg(long)]
     pub sockets_only: bool,
-    /// How long builds may go on after the first Ctrl-C or SIGTERM; the second ends them
+    /// How long builds may continue after the first Ctrl-C or SIGTERM; a second signal cancels them
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
     pub drain: Duration,
     /// The value `gateway.wakesPerSource`.
@@ -98,14 +98,14 @@ pub struct DaemonArgs {
     /// How daemons are run
     #[arg(long, value_enum, default_value_t)]
     pub runtime: runtime::Kind,
-    /// Cgroup below which each daemon has its own [default: this process's, at the top with cgroup v1; "" for none]
+    /// Parent cgroup of the daemons' cgroups [default: this process's, at the top with cgroup v1; "" for none]
     #[arg(long, value_name = "PATH")]
     pub cgroup: Option<String>,
-    /// Which BuildKit the daemons run: auto is the buildkitd of PATH, else that of the stock image;
-    /// or a file, a folder, an image
+    /// Which BuildKit the daemons run: a file, a folder, an image, or auto, which uses the buildkitd on PATH and
+    /// otherwise the stock image
     #[arg(long, value_name = "auto|PATH|IMAGE", default_value_t = Buildkit::Auto)]
     pub buildkit: Buildkit,
-    /// Registry that has the same images, such as mirror.example.org/hub
+    /// Registry mirror to pull the image from, such as mirror.example.org/hub
     #[arg(long, value_name = "REGISTRY")]
     pub buildkit_mirror: Option<String>,
     /// Where Docker keeps credentials of registries.
@@ -114,10 +114,10 @@ pub struct DaemonArgs {
     /// Base buildkitd.toml for all daemons
     #[arg(long, value_name = "FILE")]
     pub buildkitd_config: Option<PathBuf>,
-    /// Port that daemons listen on, each on a loopback address of its own
+    /// Port that daemons listen on, each on its own loopback address
     #[arg(long, value_name = "PORT", default_value_t = DAEMON_PORT + 1)]
     pub daemon_port: u16,
-    /// How caches are kept
+    /// How caches are stored
     #[arg(long, value_enum, default_value_t = Kind::Auto)]
     pub storage: Kind,
     /// Parent dataset of the caches, such as tank/bko; implies --storage zfs, and takes over buildkit-operator's
@@ -128,13 +128,13 @@ pub struct DaemonArgs {
     #[arg(long, value_name = "GIB", default_value_t = FarmConfig::defaults().cache.size_gi,
           value_parser = clap::value_parser!(i32).range(1..))]
     pub cache_volume_gi: i32,
-    /// Bytes that all caches may have together, such as 200Gi; the least recently used are pruned first
+    /// Maximum total size of all caches, such as 200Gi; the least recently used are pruned first
     #[arg(long, value_name = "BYTES", value_parser = values::bytes)]
     pub cache_budget: Option<u64>,
-    /// How often caches are added up for the budget
+    /// How often the total cache size is checked against the budget
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = humantime::parse_duration, hide = true)]
     pub cache_budget_every: Duration,
-    /// Seconds between snapshots of a cache, taken when its daemon goes to zero; 0 takes none
+    /// Seconds between snapshots of a cache, taken when its daemon scales to zero; 0 disables snapshots
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     pub snapshot_every_seconds: u32,
     /// Snapshots to keep of each cache
@@ -143,7 +143,8 @@ pub struct DaemonArgs {
     /// Let untrusted builds run beside others, with only process isolation between them
     #[arg(long)]
     pub allow_unisolated_forks: bool,
-    /// Variable that daemons get beside PATH, HOME, proxies and the like; may be repeated. Steps of builds do not see it
+    /// Environment variable to pass to daemons in addition to PATH, HOME, proxies and the like; may be repeated. Build
+    /// steps do not see it
     #[arg(long, value_name = "NAME", value_parser = environment::name)]
     pub daemon_env: Vec<String>,
     /// Let builds use this host's network, with its loopback services, daemons of other projects, and its cloud's
@@ -174,8 +175,8 @@ pub struct LifeArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().projects.idle_seconds,
           help = description("projects.idleSeconds"))]
     pub idle_seconds: u32,
-    /// Seconds without a build after which the daemon of untrusted builds goes to zero; its cache goes with it, when it
-    /// is 90 seconds old
+    /// Idle seconds after which the daemon for untrusted builds scales to zero; its cache is then deleted, once it is
+    /// 90 seconds old
     #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().forks.idle_seconds)]
     pub fork_idle_seconds: u32,
     /// The value `adaptiveIdle.maxSeconds`.
@@ -199,14 +200,14 @@ pub struct LifeArgs {
           value_parser = clap::value_parser!(u32).range(1..),
           help = description("maxBuildSeconds"))]
     pub max_build_seconds: u32,
-    /// Age in seconds from which it may do so sooner, when neither a build nor a stream is there; 0 waits for the
-    /// full age
+    /// Age in seconds at which a build that was never released may be dropped early, if the daemon has no build and no
+    /// connection; 0 waits for the full age
     #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().unused_entry_seconds)]
     pub unused_entry_seconds: u32,
-    /// Builds that may be in flight at once on one project
+    /// Maximum number of concurrent builds per project
     #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub max_inflight: u16,
-    /// Clones that a busy project gets; they take its builds beyond 64 in flight
+    /// Number of clones that a busy project gets; they take its builds beyond 64 concurrent ones
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=64))]
     pub fanout: u32,
     /// The value `projects.maxPerRepository`.

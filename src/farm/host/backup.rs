@@ -45,10 +45,10 @@ const PROJECTS: &str = "projects.json";
 const HISTORY: &str = "history/history.db";
 
 const NOT_HELD: [&str; 4] = [
-    "caches and their snapshots, which builds fill again",
-    "forks, clones and builds in flight",
+    "caches and their snapshots, which later builds refill",
+    "forks, clones and running builds",
     "the dashboard's sessions",
-    "the flags and variables of `up`, and the tokens and files that they name",
+    "the flags and variables of `up`, and the tokens and files that they refer to",
 ];
 
 fn layout(folder: &Path) -> Result<Layout> {
@@ -61,7 +61,7 @@ async fn save(folder: &Path) -> Result<Contribution<'_>> {
     let owner = fs::metadata(root).with_context(|| format!("cannot read the state folder {root:?}"))?.uid();
     ensure!(
         owner == rustix::process::geteuid().as_raw(),
-        hinted(format!("{root:?} belongs to user {owner}"), "run this as that user")
+        hinted(format!("{root:?} belongs to user {owner}"), "run this command as that user")
     );
     let mut files = credentials(root).await?;
     files.insert(PROJECTS, serde_json::to_vec_pretty(&projects(&layout).await?)?);
@@ -74,7 +74,7 @@ async fn save(folder: &Path) -> Result<Contribution<'_>> {
     if root.join(HISTORY).try_exists()? {
         data.push(Data { name: HISTORY.to_owned(), project: None, open: Box::pin(copy_history(layout)) });
     } else {
-        not_held.push("a history of builds, since the folder has none".to_owned());
+        not_held.push("a build history, because the folder has none".to_owned());
     }
     Ok(Contribution { data, not_held, ..Contribution::default() })
 }
@@ -91,7 +91,10 @@ async fn credentials(root: &Path) -> Result<BTreeMap<&'static str, Vec<u8>>> {
                     bail!("cannot read {:?}: {error}", root.join(name))
                 }
                 Err(_) if name.starts_with("certs/ca/") => {
-                    bail!(hinted(format!("{root:?} has no {name}"), "give --state-dir the folder that `up` has run on"))
+                    bail!(hinted(
+                        format!("{root:?} has no {name}"),
+                        "set --state-dir to the state folder that `up` used"
+                    ))
                 }
                 Err(_) => {}
             }
@@ -106,19 +109,20 @@ async fn credentials(root: &Path) -> Result<BTreeMap<&'static str, Vec<u8>>> {
 
 /// A farm that runs has its store locked, and is asked.
 async fn projects(layout: &Layout) -> Result<Vec<StoredProject>> {
-    let records: Vec<StoredProject> =
-        match ask(&layout.control(), Method::GET, "/records", Duration::from_secs(60)).await {
-            Err(AskError::NotRunning(_)) => {
-                let _lock = Lock::take(&layout.lock()).context("`up` is starting or ending, so try again")?;
-                let store = layout.store();
-                ensure!(store.try_exists()?, hinted(format!("there is no {store:?}"), "start `up` once"));
-                Store::open(layout)?.1.into_values().map(|record| (*record).clone()).collect()
-            }
-            Err(AskError::Refused(StatusCode::NOT_FOUND, _)) => {
-                bail!(hinted("the `up` that runs is of an earlier release", "stop it, or restart it with this one"))
-            }
-            answer => answer?,
-        };
+    let records: Vec<StoredProject> = match ask(&layout.control(), Method::GET, "/records", Duration::from_secs(60))
+        .await
+    {
+        Err(AskError::NotRunning(_)) => {
+            let _lock = Lock::take(&layout.lock()).context("`up` is starting or stopping, so try again")?;
+            let store = layout.store();
+            ensure!(store.try_exists()?, hinted(format!("{store:?} does not exist"), "start `up` once"));
+            Store::open(layout)?.1.into_values().map(|record| (*record).clone()).collect()
+        }
+        Err(AskError::Refused(StatusCode::NOT_FOUND, _)) => {
+            bail!(hinted("the running `up` is from an earlier release", "stop `up`, or restart it with this release"))
+        }
+        answer => answer?,
+    };
     let mut kept = Vec::new();
     for StoredProject { project, address, .. } in records {
         if let Some(project) = lasting(serde_json::to_value(project)?) {
@@ -131,7 +135,7 @@ async fn projects(layout: &Layout) -> Result<Vec<StoredProject>> {
 
 async fn copy_history(layout: Layout) -> Result<Reader> {
     let work = move || {
-        let copy = tempfile::NamedTempFile::new().context("cannot make a temporary file")?;
+        let copy = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
         history::copy(&layout.history(), copy.path())?;
         anyhow::Ok(copy.into_file())
     };

@@ -29,7 +29,7 @@ pub enum CertificatesError {
     #[error("certificate file \"{}\"", .0.display())]
     File(PathBuf, #[source] io::Error),
     /// Certificates are in use whose authority is not there: another would break all clients.
-    #[error("the authority of the farm's certificates in \"{}\" cannot be used: {why}", folder.display())]
+    #[error("the farm's CA in \"{}\" cannot be used: {why}", folder.display())]
     Authority {
         /// Its folder.
         folder: PathBuf,
@@ -55,15 +55,13 @@ impl CertificatesError {
     /// How to mend it, where there is a way.
     pub fn hint(&self) -> Option<String> {
         if let Self::Provided { domain, .. } = self {
-            return Some(format!(
-                "put cert.pem and key.pem for \"*.{domain}\" there, and the clients' authority as ca.pem"
-            ));
+            return Some(format!("put cert.pem and key.pem for \"*.{domain}\" there, and the clients' CA as ca.pem"));
         }
         let Self::Authority { folder, .. } = self else { return None };
         let all = folder.parent().unwrap_or(folder).display();
         Some(format!(
-            "put the file back from a backup; or move \"{all}\" away: all certificates are made anew then, and clients \
-             need new ones"
+            "restore the file from a backup; or move \"{all}\" away: all certificates are then recreated, and \
+                 clients need new ones"
         ))
     }
 }

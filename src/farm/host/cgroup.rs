@@ -58,7 +58,7 @@ impl Cgroups {
     /// Why there are none.
     pub fn open(asked: Option<&str>, layout: &Layout) -> Result<Self, String> {
         if asked == Some("") {
-            return Err("none are asked for".to_owned());
+            return Err("cgroups are disabled".to_owned());
         }
         let read = |path: &str| fs::read_to_string(path).map_err(|error| format!("\"{path}\": {error}"));
         let place = place::find(&read("/proc/self/mountinfo")?, &read("/proc/self/cgroup")?, asked, layout);
@@ -150,7 +150,7 @@ impl Group {
                     members(folder).into_iter().for_each(|pid| kill(folder, pid));
                 }
                 if Instant::now() > deadline {
-                    tracing::warn!(cgroup = %folder.display(), "what was killed has not ended");
+                    tracing::warn!(cgroup = %folder.display(), "killed processes have not exited");
                     break;
                 }
                 sleep(LOOK).await;
@@ -173,7 +173,7 @@ fn enterable(folder: &Path) -> io::Result<()> {
     let status = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
     // This fails until the kernel has freed the process. A later sweep removes it.
     let _ = fs::remove_dir(&probe);
-    if status?.success() { Ok(()) } else { Err(io::Error::other("no process may be moved there")) }
+    if status?.success() { Ok(()) } else { Err(io::Error::other("processes cannot be moved into the cgroup")) }
 }
 
 fn below(mount: &Path, path: &str) -> PathBuf {

@@ -15,16 +15,16 @@ use tokio::time::timeout;
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
     /// None runs there.
-    #[error("no farm runs on \"{}\"", .0.display())]
+    #[error("no farm is running on \"{}\"", .0.display())]
     NotRunning(PathBuf),
     /// It runs, but cannot be asked.
-    #[error("cannot ask the farm on \"{}\"", .0.display())]
+    #[error("cannot reach the farm on \"{}\"", .0.display())]
     Socket(PathBuf, #[source] io::Error),
     /// The connection failed in between.
-    #[error("the farm did not answer")]
+    #[error("the farm did not respond")]
     Broken(#[source] BoxError),
     /// It does not answer.
-    #[error("the farm did not answer within {0:?}")]
+    #[error("the farm did not respond within {0:?}")]
     Silent(Duration),
     /// It refused.
     #[error("{1}")]

@@ -50,8 +50,8 @@ pub async fn watch(core: Arc<HostState>) {
             }
         } else {
             tracing::warn!(
-                "the clock of this host went forward by {shown}, or the host slept: builds that were routed before \
-                 look older by that; those that run are not cut"
+                "the clock of this host went forward by {shown}, or the host slept: builds that were routed \
+                     earlier appear that much older; running builds are not interrupted"
             );
         }
         renew(&core);

@@ -88,7 +88,7 @@ struct ControlQuery {
 
 async fn projects(State(control): Shared, Query(asked): Query<ControlQuery>) -> Response {
     let after = asked.after.map(|key| key.parse::<ProjectKey>()).transpose();
-    let Ok(after) = after else { return (StatusCode::BAD_REQUEST, "continue is no key\n").into_response() };
+    let Ok(after) = after else { return (StatusCode::BAD_REQUEST, "continue is not a project key\n").into_response() };
     let selection = Selection { repo: None, phase: None, after, limit: 500, visible: &|_, _| true };
     Json(control.farm.projects(&selection)).into_response()
 }
@@ -103,7 +103,7 @@ enum ControlRefusal {
 impl IntoResponse for ControlRefusal {
     fn into_response(self) -> Response {
         match self {
-            Self::Unknown(key) => (StatusCode::NOT_FOUND, format!("there is no project \"{key}\"\n")),
+            Self::Unknown(key) => (StatusCode::NOT_FOUND, format!("project \"{key}\" does not exist\n")),
             Self::Building(why) => (StatusCode::CONFLICT, format!("{why}\n")),
             Self::Failed(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
         }
@@ -114,7 +114,7 @@ impl IntoResponse for ControlRefusal {
 impl ControlRefusal {
     fn building(builds: usize) -> Self {
         let (many, are) = if builds == 1 { ("", "is") } else { ("s", "are") };
-        Self::Building(format!("{builds} build{many} {are} in flight; --cut-builds ends them"))
+        Self::Building(format!("{builds} build{many} {are} running; --cut-builds cancels running builds"))
     }
 }
 

@@ -80,10 +80,7 @@ pub struct Disk {
 
 /// There is no room for a build.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "No space left on device: {free} of {total} are free on {place}, and no cache that is idle \
-         can make room: {frees}"
-)]
+#[error("No space left on device: {free} of {total} are free on {place}, and no idle cache is left to prune: {frees}")]
 pub struct Full {
     free: String,
     total: String,
@@ -147,7 +144,7 @@ impl Disk {
 
 /// How room is freed, as a sentence's end.
 fn frees(flag: &str) -> String {
-    format!("free some, for example with `bko-install prune --unused-for 0s{flag}`")
+    format!("free up disk space, for example with `bko-install prune --unused-for 0s{flag}`")
 }
 
 /// What is wrong with the disk of a state folder, for people; nothing while it has room.
@@ -255,7 +252,7 @@ async fn make_room(core: &HostState, own: Option<&str>) -> bool {
                 (bytes, left >= LITTLE)
             }
             Err(error) => {
-                tracing::warn!(project.key = key, error, "a cache could not make room on the disk");
+                tracing::warn!(project.key = key, error, "cannot prune a cache to free up disk space");
                 (0, !plan::is_full(&volume))
             }
         };
@@ -355,13 +352,13 @@ async fn ask(core: &HostState, key: &str, free: Option<u64>) -> Result<Freed, St
 
 /// Removes the cache of a daemon at zero whole, unless that is about to start.
 async fn remove(core: &HostState, key: &str) -> Result<Freed, String> {
-    let Some(_cache) = core.caches.try_take(key) else { return Err("its daemon is in use".to_owned()) };
+    let Some(_cache) = core.caches.try_take(key) else { return Err("the cache's daemon is in use".to_owned()) };
     core.clear(key).await;
     let removed = core.storage.remove(&core.common.layout.cache(key)).await;
     removed.map_err(|error| super::chain(&error))?;
     note(core, key, 0).await;
     // The freed size is unknown, but the cache did exist.
-    Ok(Freed { bytes: LITTLE, left: 0, said: "removed the cache of a daemon at zero".to_owned() })
+    Ok(Freed { bytes: LITTLE, left: 0, said: "removed the cache of a stopped daemon".to_owned() })
 }
 
 /// Notes what a cache holds by now.
@@ -371,7 +368,7 @@ pub(super) async fn note(core: &HostState, key: &str, bytes: u64) {
     let size = core.common.room(record.project.spec.cache_volume_gi).size;
     let room = CacheRoom { bytes_used: signed(bytes), bytes_total: signed(size) };
     if let Err(error) = core.writer.submit(key, Change::Room(room)).await {
-        tracing::warn!(project.key = key, %error, "the size of a cache could not be noted");
+        tracing::warn!(project.key = key, %error, "cannot record the size of a cache");
     }
 }
 
@@ -396,7 +393,7 @@ mod tests {
     fn what_fails_for_room_says_how_to_make_some() {
         let disk = Disk::new(Path::new("/var/lib/bko"), "");
         let told = disk.explain("cannot write \"x\": No space left on device (os error 28)".to_owned());
-        assert!(told.ends_with("free some, for example with `bko-install prune --unused-for 0s`"), "{told}");
+        assert!(told.ends_with("free up disk space, for example with `bko-install prune --unused-for 0s`"), "{told}");
         assert_eq!(disk.explain(told.clone()), told, "once");
         assert_eq!(disk.explain("no such luck".to_owned()), "no such luck");
     }

@@ -40,10 +40,10 @@ pub fn name(text: &str) -> Result<String, String> {
         && !text.starts_with(|c: char| c.is_ascii_digit())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     if !well_formed {
-        return Err("want the name of a variable, whose value is taken from the environment of `up`".to_owned());
+        return Err("expected the name of a variable, whose value is taken from the environment of `up`".to_owned());
     }
     if environment::is_secret(text) {
-        return Err("this one is for `bko-install` itself, and no daemon gets it".to_owned());
+        return Err("this variable is reserved for `bko-install` itself, and is never passed to daemons".to_owned());
     }
     Ok(text.to_owned())
 }

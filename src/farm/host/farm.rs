@@ -52,7 +52,7 @@ pub struct Farm {
 
 /// The error for a project that was deleted. A retry creates it again.
 fn gone(key: &ProjectKey) -> ProvisionError {
-    let message = format!("project {key} was removed meanwhile");
+    let message = format!("project {key} was removed during the request");
     ProvisionError::Unavailable { message, retry_after: Duration::from_secs(1) }
 }
 
@@ -96,7 +96,7 @@ impl Farm {
     /// Refuses new builds while the farm shuts down.
     fn open(&self) -> Result<(), ProvisionError> {
         if self.core.draining.is_cancelled() {
-            let message = "the farm is ending".to_owned();
+            let message = "the farm is shutting down".to_owned();
             return Err(ProvisionError::Unavailable { message, retry_after: Duration::from_secs(10) });
         }
         Ok(())

@@ -43,7 +43,7 @@ pub struct Source {
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     /// Not a mirror.
-    #[error("--buildkit-mirror: \"{0}\" is no registry; want HOST, HOST:PORT or HOST/PREFIX")]
+    #[error("--buildkit-mirror: \"{0}\" is not a valid registry; expected HOST, HOST:PORT or HOST/PREFIX")]
     Mirror(String),
     /// The registry did not give the image.
     #[error("cannot pull \"{image}\"")]
@@ -54,7 +54,7 @@ pub enum FetchError {
         source: Box<Error>,
     },
     /// The registry does not have the digest that this state folder has pinned.
-    #[error("cannot pull \"{image}\": the registry has not got {digest}, the digest pinned at its first pull")]
+    #[error("cannot pull \"{image}\": the registry does not have {digest}, the digest pinned at its first pull")]
     Held {
         /// The image, as asked for.
         image: String,
@@ -66,7 +66,7 @@ pub enum FetchError {
         source: Box<Error>,
     },
     /// The download does not match its digest.
-    #[error("cannot pull \"{image}\": the download is not {digest}, but {came}")]
+    #[error("cannot pull \"{image}\": expected the digest {digest}, but the download has {came}")]
     Differs {
         /// The image, as asked for.
         image: String,
@@ -76,7 +76,7 @@ pub enum FetchError {
         came: String,
     },
     /// The image's manifest is invalid.
-    #[error("cannot pull \"{image}\": its manifest is refused: {why}")]
+    #[error("cannot pull \"{image}\": its manifest was rejected: {why}")]
     Manifest {
         /// The image, as asked for.
         image: String,
@@ -87,7 +87,7 @@ pub enum FetchError {
     #[error("cannot unpack {0}: {1}")]
     Unpack(String, String),
     /// It is no image of BuildKit.
-    #[error("\"{0}\" has no {1}: want an image as moby/buildkit")]
+    #[error("\"{0}\" has no {1}: expected an image like moby/buildkit")]
     NotBuildkit(String, &'static str),
     /// A file of the state folder.
     #[error("\"{}\"", .0.display())]
@@ -99,17 +99,18 @@ impl FetchError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Pull { .. } => Some(
-                "the download is kept, and the next `up` resumes it; --buildkit-mirror names a registry that has \
-                 the same images, --buildkit PATH a buildkitd that is here already"
+                "the download is kept, and the next `up` resumes it; use --buildkit-mirror to pull from a \
+                     mirror, or --buildkit PATH to use an installed buildkitd"
                     .to_owned(),
             ),
             Self::Held { image, file, .. } => Some(format!(
-                "to accept what \"{image}\" is by now, remove its line from \"{}\"; --buildkit-mirror names a registry \
-                 that may still have it, --buildkit PATH a buildkitd that is here already",
+                "to accept the current version of \"{image}\", remove its line from \"{}\"; or use \
+                     --buildkit-mirror for a registry that may still have the pinned version, or --buildkit PATH \
+                     for an installed buildkitd",
                 file.display()
             )),
             Self::File(_, error) if error.kind() == io::ErrorKind::StorageFull => {
-                Some("make room for about 200 MB on the disk of the state folder".to_owned())
+                Some("free up about 200 MB on the disk of the state folder".to_owned())
             }
             _ => None,
         }
@@ -272,7 +273,7 @@ mod tests {
         let digest = format!("sha256:{}", "a".repeat(64));
         let pinned = format!("docker.io/moby/buildkit:v1@{digest}");
         assert_eq!(place(&pinned, "m.example.org"), Ok(format!("m.example.org/moby/buildkit@{digest}")));
-        assert!(place(tagged, "https://m.example.org").unwrap_err().contains("want HOST"));
+        assert!(place(tagged, "https://m.example.org").unwrap_err().contains("expected HOST"));
         let mirror = Some("m.example.org".to_owned());
         let source = Source { image: tagged.parse().unwrap(), mirror, docker_config: None };
         let held = source.place(digest.parse().ok()).unwrap().to_string();

@@ -24,13 +24,13 @@ pub(super) fn open(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
     })?;
     let metadata = file.metadata()?;
     if !metadata.is_file() {
-        return Err(refused("no plain file"));
+        return Err(refused("not a regular file"));
     }
     if metadata.uid() != rustix::process::geteuid().as_raw() {
-        return Err(refused("another user's"));
+        return Err(refused("owned by another user"));
     }
     if metadata.nlink() > 1 {
-        return Err(refused("also somewhere else, by a hard link"));
+        return Err(refused("hard-linked from somewhere else"));
     }
     Ok(file)
 }
@@ -46,7 +46,10 @@ pub(super) fn or_absent(removed: io::Result<()>) -> io::Result<()> {
 }
 
 fn refused(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::PermissionDenied, format!("it is {what}, so nothing is written to it; remove it"))
+    io::Error::new(
+        io::ErrorKind::PermissionDenied,
+        format!("the file is {what}, so nothing is written to it; remove it"),
+    )
 }
 
 #[cfg(test)]
@@ -75,7 +78,7 @@ mod tests {
         std::os::unix::fs::symlink(&victim, &path).unwrap();
         refused("a symbolic link");
         fs::hard_link(&victim, &path).unwrap();
-        refused("by a hard link");
+        refused("hard-linked");
         std::os::unix::fs::symlink(folder.path().join("nowhere"), &path).unwrap();
         refused("a symbolic link");
         assert!(!folder.path().join("nowhere").exists());

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
     /// It belongs to another user.
-    #[error("the state folder \"{}\" belongs to user {owner}, not to user {user} who runs this", folder.display())]
+    #[error("the state folder \"{}\" belongs to user {owner}, not to the current user {user}", folder.display())]
     Owner {
         /// The folder.
         folder: PathBuf,
@@ -20,7 +20,7 @@ pub enum FolderError {
         user: u32,
     },
     /// A folder for everybody's files, as `/tmp` is.
-    #[error("the state folder \"{}\" is one for everybody's files (mode {mode:04o})", folder.display())]
+    #[error("the state folder \"{}\" is shared by all users (mode {mode:04o})", folder.display())]
     Shared {
         /// The folder.
         folder: PathBuf,
@@ -29,7 +29,7 @@ pub enum FolderError {
     },
     /// Others may write to it, and it holds something.
     #[error(
-        "others may write to the state folder \"{}\" (mode {mode:04o}), so what it holds may be theirs",
+        "other users can write to the state folder \"{}\" (mode {mode:04o}), so its contents cannot be trusted",
         folder.display()
     )]
     Open {
@@ -39,10 +39,10 @@ pub enum FolderError {
         mode: u32,
     },
     /// Others may enter it, and it is no state folder: closing it would lock them out.
-    #[error("the folder \"{}\" holds other things than the state of a farm, and others use it", .0.display())]
+    #[error("the folder \"{}\" contains files that are not a farm's state, and other users have access to it", .0.display())]
     NoState(PathBuf),
     /// An entry belongs to another user.
-    #[error("\"{}\" in the state folder belongs to user {owner}, not to user {user} who runs this", entry.display())]
+    #[error("\"{}\" in the state folder belongs to user {owner}, not to the current user {user}", entry.display())]
     Foreign {
         /// The entry.
         entry: PathBuf,
@@ -52,7 +52,7 @@ pub enum FolderError {
         user: u32,
     },
     /// Something in it could be changed by others.
-    #[error("others may write to \"{}\" in the state folder (mode {mode:04o}), so it may be theirs", entry.display())]
+    #[error("other users can write to \"{}\" in the state folder (mode {mode:04o}), so it cannot be trusted", entry.display())]
     Writable {
         /// The entry.
         entry: PathBuf,
@@ -75,40 +75,43 @@ pub enum FolderError {
 impl FolderError {
     /// How to mend it.
     pub fn hint(&self) -> Option<String> {
-        let look = "look through it, since programs and tokens in it would be used";
+        let look = "review the contents, because programs and tokens there would be used";
         Some(match self {
             Self::Owner { folder, .. } => format!(
-                "choose another folder with --state-dir, or make this one yours: chown -R \"$(id -u)\" \"{}\"",
+                "choose another folder with --state-dir, or take ownership of this one: chown -R \"$(id -u)\" \"{}\"",
                 folder.display()
             ),
             Self::Shared { folder, .. } => {
-                format!("name a folder of its own: --state-dir \"{}\"", folder.join("bko").display())
+                format!("use a dedicated folder: --state-dir \"{}\"", folder.join("bko").display())
             }
             Self::Open { folder, .. } => format!(
-                "choose a new folder with --state-dir; or {look}, and then say that it is yours alone: chmod 0700 \"{}\"",
+                "choose a new folder with --state-dir; or {look}, and then make the folder private: chmod 0700 \"{}\"",
                 folder.display()
             ),
             Self::NoState(folder) => format!(
-                "name a folder of its own, such as --state-dir \"{}\"; or let nobody else in: chmod 0700 \"{}\"",
+                "use a dedicated folder, such as --state-dir \"{}\"; or make this one private: chmod 0700 \"{}\"",
                 folder.join("bko").display(),
                 folder.display()
             ),
             Self::Foreign { entry, .. } => format!(
-                "{look}: remove it, or make it yours: chown -h \"$(id -u)\" \"{}\"; or choose a new folder with \
-                 --state-dir",
+                "{look}: then remove it, or take ownership: chown -h \"$(id -u)\" \"{}\"; or choose a new \
+                     folder with --state-dir",
                 entry.display()
             ),
             Self::Writable { entry, .. } => format!(
-                "{look}: remove it, or close it: chmod go-w \"{}\"; or choose a new folder with --state-dir",
+                "{look}: then remove it, or restrict access: chmod go-w \"{}\"; or choose a new folder with \
+                     --state-dir",
                 entry.display()
             ),
             Self::Above { .. } => {
                 "choose a folder with --state-dir below folders that only you and root can write to".to_owned()
             }
             Self::Io(_, error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                "choose a folder that you may write with --state-dir".to_owned()
+                "choose a writable folder with --state-dir".to_owned()
             }
-            Self::Io(_, error) if error.kind() == io::ErrorKind::StorageFull => "make room on its disk".to_owned(),
+            Self::Io(_, error) if error.kind() == io::ErrorKind::StorageFull => {
+                "free up space on the folder's disk".to_owned()
+            }
             Self::Io(..) => return None,
         })
     }
@@ -235,7 +238,7 @@ pub(super) fn take(root: &Path, user: u32) -> Result<(), FolderError> {
         // Check again: entries may have appeared before the folder was closed.
         judge(&folder, &held(root).map_err(io)?, user)?;
         tracing::warn!(
-            "the state folder was open to others (mode {:04o}), and is its owner's alone now (0700)",
+            "the state folder was accessible to other users (mode {:04o}), and was made private (0700)",
             folder.mode
         );
     }

@@ -63,7 +63,7 @@ impl History {
     pub async fn end(self) {
         self.ending.cancel();
         if !matches!(timeout(ENDING, self.task).await, Ok(Ok(()))) {
-            tracing::warn!("the history may lack the last builds until their daemons start again");
+            tracing::warn!("the latest builds may be missing from the history until their daemons start again");
         }
     }
 }

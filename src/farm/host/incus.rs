@@ -168,7 +168,7 @@ impl Incus {
         let mut daemons = self.daemons();
         let free = bridge.subnet.free(|address| daemons.values().any(|remote| *remote.address.ip() == address));
         let full =
-            || IncusError::lacks(format!("{} has no free address", bridge.subnet), "name a larger --incus-subnet");
+            || IncusError::lacks(format!("{} has no free address", bridge.subnet), "set a larger --incus-subnet");
         let address = SocketAddrV4::new(free.ok_or_else(full)?, template.port);
         let (server_name, certificates) = (start.server_name.clone(), self.layout.certificate("client"));
         daemons.insert(start.key.to_owned(), Remote { address, server_name, pid: None, certificates });
@@ -228,5 +228,5 @@ fn root_of(instance: &Instance) -> Result<Ids, IncusError> {
         u32::try_from(range["Hostid"].as_u64()?).ok()
     };
     let ids = id("Isuid").zip(id("Isgid")).map(|(uid, gid)| Ids { uid, gid });
-    ids.ok_or_else(|| IncusError::Cache(format!("Incus does not say which ids \"{}\" has", instance.name)))
+    ids.ok_or_else(|| IncusError::Cache(format!("Incus does not report the id mapping of \"{}\"", instance.name)))
 }

@@ -147,9 +147,9 @@ impl Index {
         let starting = |why: &str| DaemonState::Starting(why.to_owned());
         let Some(record) = self.get(key) else { return starting("waiting for the project") };
         if record.project.status.as_ref().is_some_and(|status| status.gate.closed) {
-            return starting("waiting for the daemon to come back from zero");
+            return starting("waiting for the daemon to start again after scaling to zero");
         }
-        self.live(key).map_or_else(|| starting("waiting for the daemon to leave zero"), |live| live.state)
+        self.live(key).map_or_else(|| starting("waiting for the daemon to scale up from zero"), |live| live.state)
     }
 
     /// Wakes whenever something about the key changes. Enable the notification

@@ -59,7 +59,10 @@ impl Journal {
         let is_torn = !bytes[end..].iter().take(END.len()).all(|byte| *byte == 0);
         let end = end as u64;
         if is_torn {
-            tracing::warn!(journal.bytes = bytes.len() as u64 - end, "cutting a torn end off the journal");
+            tracing::warn!(
+                journal.bytes = bytes.len() as u64 - end,
+                "truncating an incomplete entry at the end of the journal"
+            );
             file.set_len(end)?;
         }
         let journal = Self { file, end, broken: false };
@@ -73,7 +76,7 @@ impl Journal {
     /// The operating system's; nothing was appended then.
     pub fn append<R: Serialize>(&mut self, entries: &[JournalEntry<R>]) -> io::Result<()> {
         if self.broken {
-            return Err(io::Error::other("an earlier write was cut and could not be taken back"));
+            return Err(io::Error::other("an earlier write was interrupted and could not be rolled back"));
         }
         let mut bytes = Vec::new();
         for entry in entries {

@@ -12,19 +12,22 @@ pub struct Layout {
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum LayoutError {
     /// There is no home folder for the default.
-    #[error("no state folder: HOME is not set to a folder, and an ordinary user's state is below it")]
+    #[error(
+        "cannot determine the state folder: HOME is not set to a folder, and a non-root user's state is stored \
+         below it"
+    )]
     NoHome,
     /// Its sockets would not fit.
     #[error(
-        "the state folder \"{0}\" has a path of {1} bytes, and its sockets would be longer than a socket's path may \
-         be; choose one of at most {ROOT_MAX} bytes"
+        "the state folder \"{0}\" has a path of {1} bytes, which is too long for the sockets in it; choose a \
+             path of at most {ROOT_MAX} bytes"
     )]
     TooLong(String, usize),
     /// The path is relative. Daemons must find it from any working directory.
     #[error("the state folder \"{0}\" is not an absolute path")]
     Relative(String),
     /// The path is not text, which the daemons' configuration requires.
-    #[error("the state folder \"{0}\" is not UTF-8 without control characters, quotes or backslashes")]
+    #[error("the state folder \"{0}\" must be UTF-8 without control characters, quotes or backslashes")]
     NotText(String),
 }
 
@@ -32,7 +35,7 @@ impl LayoutError {
     /// How to mend it.
     pub fn hint(&self) -> String {
         match self {
-            Self::NoHome => "set HOME, or name a folder with --state-dir".to_owned(),
+            Self::NoHome => "set HOME, or choose a folder with --state-dir".to_owned(),
             _ => "choose another folder with --state-dir".to_owned(),
         }
     }

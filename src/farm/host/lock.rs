@@ -17,7 +17,7 @@ pub struct Lock {
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
     /// Somebody else has it.
-    #[error("another `bko-install up` runs on \"{}\" (process {holder})", .folder.display())]
+    #[error("another `bko-install up` is running on \"{}\" (process {holder})", .folder.display())]
     Held {
         /// The state folder.
         folder: PathBuf,

@@ -50,8 +50,8 @@ impl std::fmt::Display for Exit {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         use std::os::unix::process::ExitStatusExt as _;
         match self.0.map(|status| (status.code(), status.signal())) {
-            Some((Some(code), _)) => write!(f, "ended with exit code {code}"),
-            Some((None, Some(signal))) => write!(f, "was ended by signal {signal}"),
+            Some((Some(code), _)) => write!(f, "exited with code {code}"),
+            Some((None, Some(signal))) => write!(f, "was killed by signal {signal}"),
             _ => f.write_str("ended"),
         }
     }
@@ -121,7 +121,7 @@ impl Process {
             self.clear().await;
             return exit;
         }
-        tracing::warn!(process.pid = self.id.pid, "a daemon did not end when asked to");
+        tracing::warn!(process.pid = self.id.pid, "a daemon did not exit when asked to");
         self.kill().await
     }
 
@@ -194,7 +194,7 @@ mod tests {
     async fn output_goes_to_the_log_and_the_end_is_told() {
         let (_folder, log) = log();
         let mut process = Process::start(&shell("echo out; echo err >&2; exit 3"), &log, None).unwrap();
-        assert_eq!(process.ended().await.to_string(), "ended with exit code 3");
+        assert_eq!(process.ended().await.to_string(), "exited with code 3");
         assert_eq!(std::fs::read_to_string(log).unwrap(), "out\nerr\n");
     }
 
@@ -206,7 +206,7 @@ mod tests {
         assert!(Process::adopt(ProcessId { started: id.started + 1, ..id }, None).is_none());
         let mut adopted = Process::adopt(id, None).unwrap();
         let (first, second) = tokio::join!(adopted.stop(Duration::from_secs(5)), started.ended());
-        assert_eq!((first.to_string().as_str(), second.to_string().as_str()), ("ended", "was ended by signal 15"));
+        assert_eq!((first.to_string().as_str(), second.to_string().as_str()), ("ended", "was killed by signal 15"));
         assert!(Process::adopt(id, None).is_none());
     }
 
@@ -226,7 +226,7 @@ mod tests {
             }
         };
         assert!(procfs::one(grandchild).is_some());
-        assert_eq!(process.stop(Duration::from_millis(50)).await.to_string(), "was ended by signal 9");
+        assert_eq!(process.stop(Duration::from_millis(50)).await.to_string(), "was killed by signal 9");
         assert!(procfs::one(grandchild).is_none_or(|seen| seen.ended), "{grandchild}");
     }
 }

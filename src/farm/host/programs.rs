@@ -14,10 +14,10 @@ pub enum ProgramsError {
     #[error("there is no executable \"{name}\" on PATH or in \"{folder}\"", name = .0, folder = .1.display())]
     Missing(&'static str, PathBuf),
     /// The named file cannot be run.
-    #[error("--buildkit: \"{}\" is no executable buildkitd, and no folder with one", .0.display())]
+    #[error("--buildkit: \"{}\" is neither an executable buildkitd nor a folder that contains one", .0.display())]
     NotBuildkit(PathBuf),
     /// The named file is not trusted.
-    #[error("--buildkit: \"{}\" is not run, {why}", file.display())]
+    #[error("--buildkit: refusing to run \"{}\", {why}", file.display())]
     NotSafe {
         /// What was named.
         file: PathBuf,
@@ -25,10 +25,10 @@ pub enum ProgramsError {
         why: String,
     },
     /// A program that rootless daemons need is missing.
-    #[error("an ordinary user runs buildkitd within a user namespace, and that needs the program {0}")]
+    #[error("a non-root user runs buildkitd in a user namespace, which needs the program {0}")]
     Rootless(&'static str),
     /// The user has no range of subordinate ids.
-    #[error("an ordinary user runs buildkitd within a user namespace, and that needs a range of ids for \"{who}\" in {}", .files.join(" and "))]
+    #[error("a non-root user runs buildkitd in a user namespace, which needs a range of ids for \"{who}\" in {}", .files.join(" and "))]
     NoRange {
         /// The user.
         who: String,
@@ -47,18 +47,18 @@ impl ProgramsError {
                 "install rootlesskit (https://github.com/rootless-containers/rootlesskit), or run this as root"
                     .to_owned()
             }
-            Self::Missing(..) => "leave out --buildkit, which fetches the stock image, or install BuildKit \
+            Self::Missing(..) => "omit --buildkit to fetch the stock image, or install BuildKit \
                  (https://github.com/moby/buildkit/releases)"
                 .to_owned(),
             Self::NotSafe { .. } => {
-                "whoever can write to it decides what this farm runs: copy it to a folder that only \
-                                     you and root can write to"
+                "anybody who can write to the file controls what this farm runs: copy it to a folder that only \
+                     you and root can write to"
                     .to_owned()
             }
-            Self::NotBuildkit(_) => "name the file buildkitd, or the folder that has it".to_owned(),
+            Self::NotBuildkit(_) => "pass the path of buildkitd, or of the folder that contains it".to_owned(),
             Self::Rootless(_) => "install it (Debian: apt-get install uidmap), or run this as root".to_owned(),
             Self::NoRange { command, .. } => {
-                format!("run `{command}` as root; these ids are nobody's. Or run `up` as root")
+                format!("run `{command}` as root; these ids are unused. Or run `up` as root")
             }
         }
     }
@@ -186,7 +186,7 @@ fn search(folders: &[PathBuf], name: &str, user: u32) -> Option<PathBuf> {
     files.filter(|file| is_executable(file)).find(|file| {
         let why = unsafe_for(file, user);
         if let Some(why) = &why {
-            tracing::warn!("\"{}\" is not run, {why}", file.display());
+            tracing::warn!("refusing to run \"{}\", {why}", file.display());
         }
         why.is_none()
     })

@@ -20,8 +20,8 @@ use super::process::{Invocation, Process};
 use super::record::{ProcessId, StoredProject};
 use super::{chain, mounts};
 
-const UNISOLATED: &str = "untrusted builds are not isolated from others on this host; `--allow-unisolated-forks` lets \
-    them run all the same";
+const UNISOLATED: &str =
+    "untrusted builds are not isolated from others on this host; `--allow-unisolated-forks` lets them run anyway";
 
 /// How daemons are run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -142,12 +142,16 @@ impl Runtime {
             Self::Incus(incus) => remove(incus, key).await,
         }
         let mounted = mounts::detach(cache).inspect_err(|error| {
-            tracing::warn!(project.key = key, %error, "what a daemon left mounted cannot be unmounted");
+            tracing::warn!(project.key = key, %error, "cannot unmount what a daemon left mounted");
         });
         // Looking at every process is worth it only where some may be left.
         if matches!(self, Self::Process { cgroups: None }) || mounted.unwrap_or(1) > 0 {
             for mut stray in mounts::strays(cache).into_iter().filter_map(|id| Process::adopt(id, None)) {
-                tracing::info!(project.key = key, process.pid = stray.id().pid, "ending a step of a dead daemon");
+                tracing::info!(
+                    project.key = key,
+                    process.pid = stray.id().pid,
+                    "killing a build step of a dead daemon"
+                );
                 stray.kill().await;
             }
         }

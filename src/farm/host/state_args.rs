@@ -10,7 +10,7 @@ use super::layout::LayoutError;
 /// Where the state folder is.
 #[derive(Clone, Debug, Args)]
 pub struct StateArgs {
-    /// Folder of everything that the farm keeps [default: /var/lib/bko for root, else ~/.local/state/bko]
+    /// Folder for all of the farm's state [default: /var/lib/bko for root, else ~/.local/state/bko]
     // An empty variable counts as unset. clap's own path parser would refuse it.
     #[arg(long, env = "BKO_STATE_DIR", value_name = "DIR")]
     pub state_dir: Option<OsString>,

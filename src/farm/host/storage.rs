@@ -27,7 +27,7 @@ use zfs::Zfs;
 /// How caches are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
-    /// The best that the file system of the state folder can do.
+    /// The best option that the state folder's file system supports.
     Auto,
     /// One subvolume per cache; copies share unchanged data and can be made while the daemon runs.
     Btrfs,
@@ -52,8 +52,8 @@ pub enum StorageError {
     },
     /// The flags would leave caches behind that are datasets.
     #[error(
-        "the caches of this state folder are datasets below \"{parent}\", and {why}; leave out --storage and \
-         --zfs-dataset to go on with them, or destroy them and remove \"{}\"",
+        "the caches of this state folder are datasets below \"{parent}\", and {why}; omit --storage and \
+             --zfs-dataset to keep using them, or destroy them and remove \"{}\"",
         record.display()
     )]
     OnZfs {
@@ -255,7 +255,7 @@ impl Storage {
         // A path that was never renamed may hold a new cache by now.
         for (path, Left { of, .. }) in left.into_iter().filter(|(path, _)| name(path).starts_with(UNFINISHED)) {
             if self.discard(&path, &of).await.is_ok() {
-                tracing::info!(path = %path.display(), "what could not be removed is removed now");
+                tracing::info!(path = %path.display(), "removed leftover files that could not be removed earlier");
             }
         }
     }

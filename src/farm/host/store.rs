@@ -59,13 +59,14 @@ impl StoreError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Corrupt { path, .. } => Some(format!(
-                "move it away and start again:\n  mv {0} {0}.damaged\ncaches stay where they are, and a project finds \
-                 its own with its next build; only settings of single projects and builds in flight are forgotten",
+                "move the file away and start again:\n  mv {0} {0}.damaged\ncaches are kept, and each project \
+                     reuses its cache with its next build; only per-project settings and the records of running \
+                     builds are lost",
                 path.display()
             )),
             error if error.lacks_room() => Some(
-                "make room on the disk of the state folder: what is below its folder \"caches\" makes itself again, and \
-                 may be removed while no `up` runs on it"
+                "free up space on the disk of the state folder: the contents of its folder \"caches\" are \
+                     rebuilt automatically, and may be removed while `up` is not running"
                     .to_owned(),
             ),
             _ => None,
@@ -162,8 +163,10 @@ fn open(path: &Path) -> Result<Database, StoreError> {
     file.map_err(|source| StoreError::Io { path: path.to_owned(), source })?;
     // redb panics on some kinds of corruption.
     let opened = std::panic::catch_unwind(|| Database::create(path));
-    let opened =
-        opened.map_err(|_| StoreError::Corrupt { path: path.to_owned(), why: "redb gave up on it".to_owned() })?;
+    let opened = opened.map_err(|_| StoreError::Corrupt {
+        path: path.to_owned(),
+        why: "the database library redb cannot read it".to_owned(),
+    })?;
     opened.map_err(|error| match error {
         DatabaseError::DatabaseAlreadyOpen => StoreError::InUse(path.to_owned()),
         error => fault(path, error),
@@ -189,7 +192,10 @@ fn read(base: &Database, path: &Path) -> Result<(HashMap<String, Arc<StoredProje
         Ok(transaction.open_table(META)?.get(VERSION)?.map_or(0, |version| version.value()))
     };
     let read = std::panic::catch_unwind(std::panic::AssertUnwindSafe(read));
-    let read = read.map_err(|_| StoreError::Corrupt { path: path.to_owned(), why: "redb gave up on it".to_owned() })?;
+    let read = read.map_err(|_| StoreError::Corrupt {
+        path: path.to_owned(),
+        why: "the database library redb cannot read it".to_owned(),
+    })?;
     let version = read.map_err(|error| fault(path, error))?;
     match unreadable.into_iter().next() {
         Some(why) => Err(StoreError::Corrupt { path: path.to_owned(), why }),

@@ -77,7 +77,7 @@ struct Supervisor {
 
 impl Supervisor {
     fn new(core: Arc<HostState>, key: ProjectKey) -> Self {
-        let state = DaemonState::Starting("waiting for the daemon to leave zero".to_owned());
+        let state = DaemonState::Starting("waiting for the daemon to scale up from zero".to_owned());
         Self {
             core,
             key,
@@ -105,7 +105,7 @@ impl Supervisor {
             let (drained, cut) = (core.draining.is_cancelled(), core.cutting.is_cancelled());
             let step = self.step().await;
             let next = step.unwrap_or_else(|error| {
-                tracing::warn!(project.key = self.key.as_str(), %error, "cannot go on, trying again");
+                tracing::warn!(project.key = self.key.as_str(), %error, "managing the daemon failed, trying again");
                 Next::Wait(Some(RETRY))
             });
             let after = match next {
@@ -226,13 +226,13 @@ impl Supervisor {
         self.publish(record, None, Announced::Away);
         if clones::is_retiring(&record.project) {
             if self.core.writer.submit(self.key.as_str(), Change::Reap).await? == Outcome::Done {
-                tracing::info!(project.key = self.key.as_str(), "reaped an idle clone and its cache");
+                tracing::info!(project.key = self.key.as_str(), "deleted an idle clone and its cache");
             }
             return Ok(Next::Again);
         }
         if lifecycle::is_fork(&record.project) {
             if self.core.writer.submit(self.key.as_str(), Change::Reap).await? == Outcome::Done {
-                tracing::info!(project.key = self.key.as_str(), "reaped an idle fork and its cache");
+                tracing::info!(project.key = self.key.as_str(), "deleted an idle fork and its cache");
                 return Ok(Next::Again);
             }
             let born = record.project.metadata.creation_timestamp.as_ref().map_or(now, |t| t.0);
@@ -265,7 +265,7 @@ impl Supervisor {
         }
         if let Err(error) = self.core.storage.remove(&layout.cache(key)).await {
             let error = chain(&error);
-            tracing::warn!(project.key = key, error, "a cache could not be removed whole, trying again later");
+            tracing::warn!(project.key = key, error, "cannot remove a cache completely, trying again later");
         }
         let _ = std::fs::remove_dir(layout.snapshots(key));
         // Remove this last: its presence shows that the removal is unfinished.

@@ -101,8 +101,8 @@ pub fn folders(pool: &Path, state: &StateArgs) -> Result<(), TakeoverError> {
         // Its daemons ran as root, so nobody else can use what they wrote.
         if uid != 0 || !found.is_dir() || found.uid() != 0 || found.mode() & 0o022 != 0 {
             tracing::warn!(
-                "\"{}\" stays where it is, and its project begins with an empty cache: only root takes over a folder, \
-                 and only one that no other user can write to",
+                "\"{}\" was not moved, so its project starts with an empty cache: only root can take over a \
+                     folder, and only one that no other user can write to",
                 from.display()
             );
             continue;

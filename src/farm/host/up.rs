@@ -154,7 +154,7 @@ async fn resize(core: &HostState) {
     let differs = |spec: &&BuildProjectSpec| core.storage.kind() == storage::Kind::Zfs && spec.cache_volume_gi != size;
     for spec in core.index.all().iter().map(|record| &record.project.spec).filter(differs) {
         if let Err(error) = core.writer.submit(&spec.key, Change::Resize(size)).await {
-            tracing::warn!(project.key = spec.key, %error, "a cache keeps its size");
+            tracing::warn!(project.key = spec.key, %error, "cannot resize a cache");
         }
     }
 }
@@ -166,9 +166,9 @@ fn warn_of_small_disk(core: &HostState, args: &UpArgs) {
     let disk = size(core.common.disk);
     if room.size < gib(asked) {
         tracing::warn!(
-            "{place} has {disk}, less than the {asked} GiB that --cache-volume-gi lets each cache have: \
-             a cache is trimmed to {}, or while less than {} of the disk are free to no less than {}, and caches that \
-             are idle make room for builds",
+            "{place} has {disk}, less than the {asked} GiB that --cache-volume-gi allows each cache: a cache is \
+                 trimmed to {}, or, while less than {} of the disk are free, to no less than {}, and idle caches \
+                 are pruned to free up space for builds",
             size(room.ceiling),
             size(room.margin),
             size(room.floor),

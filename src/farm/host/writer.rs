@@ -74,7 +74,7 @@ pub enum WriteError {
     #[error(transparent)]
     Denied(TenancyRefusal),
     /// The farm is ending.
-    #[error("the farm is ending")]
+    #[error("the farm is shutting down")]
     Ended,
 }
 
@@ -217,7 +217,7 @@ impl Desk {
     fn write(&mut self, changes: &[store::Change]) -> Result<(), StoreError> {
         match self.store.write(changes) {
             Err(error) if error.lacks_room() && self.reserve.give().unwrap_or(false) => {
-                tracing::warn!("the disk is full: the state is written into the room that was kept for it");
+                tracing::warn!("the disk is full: the state is written to the space that was reserved for it");
                 self.store.write(changes)
             }
             written => written,

@@ -26,10 +26,10 @@ pub async fn export(client: &kube::Client, namespace: &str, operator_namespace: 
     let specs = declared(namespace, operator_namespace)?;
     let is_client = |role: &Role| matches!(role, Role::Leaf { usages, .. } if usages.contains(&Usage::ClientAuth));
     let spec = specs.iter().find(|spec| is_client(&spec.role)).context("no client certificate is declared")?;
-    let hint = "`bko-install cluster init` issues it; another namespace is named with --namespace";
+    let hint = "`bko-install cluster init` issues the certificate; choose another namespace with --namespace";
     let secret = LiveSecret::from(secrets::require(client, &spec.namespace, &spec.secret, hint).await?);
     LiveCertificate::read_leaf(&secret.data)
-        .with_context(|| format!("Secret \"{}\" holds no client certificate", spec.secret_path()))?;
+        .with_context(|| format!("Secret \"{}\" does not contain a client certificate", spec.secret_path()))?;
     Ok(secret.data)
 }
 
@@ -59,8 +59,8 @@ fn known(declared: &Declarations, renew: &[String]) -> Result<(), Failure> {
         declared.certificates.iter().filter(|spec| !spec.is_authority()).map(|spec| spec.name.as_str()).collect();
     match renew.iter().find(|name| !leaves.contains(&name.as_str())) {
         None => Ok(()),
-        Some(name) => Err(error::usage(format!("--renew: \"{name}\" is none of {}", leaves.join(", ")))
-            .hint("an authority is replaced by `bko-install certs rotate`")),
+        Some(name) => Err(error::usage(format!("--renew: \"{name}\" is not one of {}", leaves.join(", ")))
+            .hint("to replace the CA, run `bko-install certs rotate`")),
     }
 }
 
@@ -100,8 +100,8 @@ pub async fn declarations(client: &kube::Client, namespace: &str) -> Result<Decl
     let map = maps.get_opt(name).await.map_err(|error| plain(&error))?;
     let text = map.and_then(|map| map.data?.remove(key)).ok_or_else(|| {
         failed(format!("there is no ConfigMap \"{namespace}/{name}\" with key \"{key}\"")).hint(
-            "`bko-install cluster init` makes it, unless certificates are made by others; another namespace is \
-                   named with --operator-namespace",
+            "`bko-install cluster init` creates the ConfigMap, unless certificates are managed externally; \
+                 choose another namespace with --operator-namespace",
         )
     })?;
     parse(&text, &format!("ConfigMap \"{namespace}/{name}\""))
@@ -110,5 +110,5 @@ pub async fn declarations(client: &kube::Client, namespace: &str) -> Result<Decl
 /// Parses declarations. `place` says where they come from.
 pub fn parse(text: &str, place: &str) -> Result<Declarations, Failure> {
     let parsed = serde_json::from_str(text);
-    Ok(parsed.with_context(|| format!("{place} holds no declarations of Secrets that this version understands"))?)
+    Ok(parsed.with_context(|| format!("{place} does not contain Secret declarations that this version can read"))?)
 }

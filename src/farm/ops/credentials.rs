@@ -73,7 +73,7 @@ pub async fn of_cluster(client: &kube::Client, request: &Request) -> Result<Hand
         None => None,
     };
     let namespace = request.namespace.as_ref().unwrap_or(&installed.namespace);
-    let hint = "`bko-install cluster init` issues it; name another with --namespace and --client-secret";
+    let hint = "`bko-install cluster init` issues the certificate; choose another with --namespace and --client-secret";
     let secret = LiveSecret::from(secrets::require(client, namespace, &request.client_secret, hint).await?);
     let path = format!("Secret \"{namespace}/{}\"", request.client_secret);
     let expires = valid(&secret.data, &path, "`bko-install cluster init` renews it")?.not_after;
@@ -85,7 +85,7 @@ pub async fn of_cluster(client: &kube::Client, request: &Request) -> Result<Hand
         (None, _) => format!("http://buildkit-operator-buildd.{operator}.svc:8080"),
     };
     let forward = host.as_ref().and_then(|host| port_forward(host, operator, GATEWAY_SERVICE, port.into()));
-    let mend = format!("delete {path}, and let whoever made it make it anew: `bko-install cluster init`");
+    let mend = format!("delete {path}, and recreate it the way it was created: `bko-install cluster init`");
     let found = Found { url, token, gateway: host.map(|host| (host, port)), path, expires, mend };
     Ok(Handover { credentials: assemble(found, &secret.data)?, unread: installed.unread, forward })
 }
@@ -102,7 +102,7 @@ pub fn of_host(info: &Info, request: &Request) -> Result<Handover, Failure> {
         (None, Some(host)) => format!("https://api.{host}:{port}"),
         (None, None) => info.api.clone().unwrap_or_else(|| info.base()),
     };
-    let mend = format!("end `bko-install up`, delete {path}, and start it again: it makes the files anew");
+    let mend = format!("stop `bko-install up`, delete {path}, and start it again: it recreates the files");
     let found = Found { url, token, gateway: host.map(|host| (host, port)), path, expires, mend };
     Ok(Handover { credentials: assemble(found, &data)?, unread: None, forward: None })
 }
@@ -122,17 +122,23 @@ fn assemble(found: Found, data: &SecretData) -> Result<Credentials, Failure> {
     let Found { url, token, gateway, path, expires, mend } = found;
     let mut files = certs::files(data).into_iter();
     let mut pem = || -> Result<String, Failure> {
-        let (_, bytes) = files.next().ok_or_else(|| anyhow!("{path} lacks a key"))?;
-        let text = String::from_utf8(bytes.to_vec()).with_context(|| format!("{path} holds no PEM"))?;
+        let (_, bytes) = files.next().ok_or_else(|| anyhow!("{path} is missing a key"))?;
+        let text = String::from_utf8(bytes.to_vec()).with_context(|| format!("{path} does not contain PEM"))?;
         // Arbitrary text may surround the PEM.
         let odd = text.chars().any(|c| c.is_control() && !c.is_ascii_whitespace());
-        if odd { Err(anyhow!("{path} holds control characters, which are no PEM").into()) } else { Ok(text) }
+        if odd {
+            Err(anyhow!("{path} contains control characters, which are not valid in PEM").into())
+        } else {
+            Ok(text)
+        }
     };
     let (gateway_host, gateway_port) = gateway.unzip();
     let (ca, cert, key) = (pem()?, pem()?, pem()?);
     // Daemons refuse a certificate that does not match its key.
     client::check_pair(ca.as_bytes(), cert.as_bytes(), key.as_bytes())
-        .map_err(|error| anyhow::Error::new(error).context(format!("{path} holds no client certificate that works")))
+        .map_err(|error| {
+            anyhow::Error::new(error).context(format!("{path} does not contain a usable client certificate"))
+        })
         .map_err(|error| Failure::from(error).hint(mend))?;
     Ok(Credentials { version: 1, url, token, ca, cert, key, expires, gateway_host, gateway_port })
 }
@@ -145,7 +151,7 @@ async fn read_token(client: &kube::Client, namespace: &str, name: &str) -> Resul
     match token {
         Some(None) => Err(anyhow!("Secret \"{path}\" has no token under the key \"token\"").into()),
         Some(Some(token)) if token.is_well_formed() => Ok(String::from_utf8_lossy(bytes).into_owned()),
-        _ => Err(anyhow!("Secret \"{path}\" holds a token with white space or characters that no token has").into()),
+        _ => Err(anyhow!("Secret \"{path}\" contains a token with white space or invalid characters").into()),
     }
 }
 
@@ -153,9 +159,9 @@ async fn read_token(client: &kube::Client, namespace: &str, name: &str) -> Resul
 #[expect(clippy::disallowed_methods, reason = "whether a certificate has ended depends on the time")]
 fn valid(data: &SecretData, path: &str, hint: &str) -> Result<LiveCertificate, Failure> {
     let certificate =
-        LiveCertificate::read_leaf(data).with_context(|| format!("{path} holds no client certificate"))?;
+        LiveCertificate::read_leaf(data).with_context(|| format!("{path} does not contain a client certificate"))?;
     if certificate.not_after > Timestamp::now() {
         return Ok(certificate);
     }
-    Err(failed(format!("the certificate in {path} has expired on {}", certificate.not_after)).hint(hint))
+    Err(failed(format!("the certificate in {path} expired on {}", certificate.not_after)).hint(hint))
 }

@@ -15,35 +15,35 @@ pub(crate) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
             401 => unauthorized(text, shown).into(),
             // Any other reason speaks for itself.
             403 if status.canonical_reason().is_some_and(|phrase| text.starts_with(phrase)) => {
-                "this repository is not among those that the farm lets this caller build: docs/farm/identity.md".into()
+                "the farm does not allow this caller to build this repository: see docs/farm/identity.md".into()
             }
-            404 => "is that the address of the routing API? `bko-install credentials` prints it".into(),
+            404 => "check that this is the address of the routing API; `bko-install credentials` prints it".into(),
             _ => return None,
         },
         ApiError::Http(error) => match (error.innermost(), error) {
             (HttpError::NotTrusted { why, .. }, _) => distrusted(why).into(),
             (HttpError::Proxy(status), _) if status.as_u16() == 407 => {
-                "the proxy's URL wants USER:PASSWORD@ before its host".into()
+                "the proxy's URL needs USER:PASSWORD@ before its host".into()
             }
             (HttpError::UnknownProxy(_), _) | (_, HttpError::Through { .. }) => {
-                "is that the proxy to use? A host that is named in no_proxy is reached without one".into()
+                "check that this is the right proxy; hosts listed in no_proxy are reached directly".into()
             }
             (HttpError::Resolve { .. }, _) => {
-                "check BUILDKIT_OPERATOR_BUILDD_URL; if it is right, `bko-install cluster check` names the DNS record \
-                 to create, or BUILDKIT_OPERATOR_GATEWAY_IP takes the gateway's address"
+                "check BUILDKIT_OPERATOR_BUILDD_URL; if it is right, `bko-install cluster check` shows the DNS \
+                     record to create, or set BUILDKIT_OPERATOR_GATEWAY_IP to the gateway's address"
                     .into()
             }
             (HttpError::Connect { address, source }, _) if address.starts_with('/') => match source.kind() {
                 std::io::ErrorKind::PermissionDenied => {
-                    "only the user who runs `bko-install up` may open it: others on this host need its --api-listen, \
-                     others elsewhere its --domain"
+                    "only the user who runs `bko-install up` may open the socket: other users on this host need \
+                         its --api-listen, and other hosts its --domain"
                         .into()
                 }
-                _ => "no farm runs there (any more): start one with `bko-install up`".into(),
+                _ => "no farm is running there: start one with `bko-install up`".into(),
             },
             (HttpError::Connect { address, .. }, _) if is_loopback(address) => format!(
-                "`bko-install up` serves that address with --api-listen {address}, and says at its start when it leaves \
-                 out the default; check BUILDKIT_OPERATOR_BUILDD_URL: `bko-install credentials` prints it"
+                "`bko-install up` serves that address with --api-listen {address}, and warns at startup if it \
+                     skips the default; check BUILDKIT_OPERATOR_BUILDD_URL: `bko-install credentials` prints it"
             ),
             (HttpError::Connect { address, .. }, _) if address.contains(".localhost:") => FORWARD.into(),
             _ => "check BUILDKIT_OPERATOR_BUILDD_URL: `bko-install credentials` prints it".into(),
@@ -52,14 +52,14 @@ pub(crate) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
             "the job needs the permission `id-token: write`".into()
         }
         ApiError::Token(TokenError::Read(..)) => return None,
-        ApiError::Token(error) => return error.source().map(|_| "is the CI system reachable from the job?".into()),
-        ApiError::Foreign(_) => "use the address that answers by itself; redirections are not followed".into(),
+        ApiError::Token(error) => return error.source().map(|_| "check that the job can reach the CI system".into()),
+        ApiError::Foreign(_) => "use the direct address of the routing API; redirects are not followed".into(),
     })
 }
 
 /// The hint for a name below `.localhost` at which nobody listens.
-const FORWARD: &str = "that name means this machine: start the port forward that `bko-install credentials` \
-    prints, or check BUILDKIT_OPERATOR_BUILDD_URL";
+const FORWARD: &str = "that name refers to this machine: start the port forward that `bko-install credentials` prints, or check \
+     BUILDKIT_OPERATOR_BUILDD_URL";
 
 /// Whether `HOST:PORT` is a loopback address.
 fn is_loopback(address: &str) -> bool {
@@ -70,11 +70,11 @@ fn is_loopback(address: &str) -> bool {
 fn distrusted(why: &str) -> &'static str {
     let why = why.to_lowercase();
     if why.contains("expired") {
-        "`bko-install cluster init` renews the farm's own certificates; is the clock of this machine right?"
+        "`bko-install cluster init` renews the farm's own certificates; also check this machine's clock"
     } else if why.contains("not valid for") || why.contains("notvalidforname") {
         "use a name that the certificate has: `bko-install credentials` prints the address"
     } else {
-        "pass the CA of the routing API with --api-ca; `bko-install credentials` hands it over"
+        "pass the CA of the routing API with --api-ca; `bko-install credentials` prints it"
     }
 }
 
@@ -82,37 +82,39 @@ fn distrusted(why: &str) -> &'static str {
 fn unauthorized(text: &str, shown: Shown) -> &'static str {
     match (TokenRefusal::read(text), shown) {
         (Some(TokenRefusal::Claim(why)), _) if why == TokenRefusal::NO_RULE => {
-            "add a rule for it to `oidc.providers`: docs/farm/identity.md"
+            "add a rule for the service account to `oidc.providers`: see docs/farm/identity.md"
         }
         (Some(TokenRefusal::Malformed(_) | TokenRefusal::Claim(_)), _) => {
-            "what BUILDKIT_OPERATOR_TOKEN or BUILDKIT_OPERATOR_ID_TOKEN holds is no identity as docs/farm/identity.md wants it"
+            "BUILDKIT_OPERATOR_TOKEN or BUILDKIT_OPERATOR_ID_TOKEN does not contain a valid identity token: see \
+                 docs/farm/identity.md"
         }
         (Some(TokenRefusal::Expired), _) => {
-            "an identity lives for minutes: let the job that builds ask for its own, and not hand it on"
+            "an identity token expires within minutes: request it in the job that builds, instead of passing it \
+                 between jobs"
         }
         (Some(TokenRefusal::Audience), _) => {
-            "ask for the audience that the farm expects: --oidc-audience, in GitLab `aud:` of the id_token; \
-             `buildkit-operator` unless the farm says otherwise"
+            "request the audience that the farm expects: --oidc-audience, or in GitLab `aud:` of the id_token; \
+                 the default is `buildkit-operator`"
         }
         (Some(TokenRefusal::UnknownIssuer), _) => {
             "the farm does not know this CI system: add it to `oidc.providers` of the installation, docs/farm/identity.md"
         }
         (Some(TokenRefusal::Signature | TokenRefusal::UnknownKey), _) => {
-            "forged, or the CI system's keys have just changed: try again in a minute"
+            "the token is forged, or the CI system's keys have just changed: try again in a minute"
         }
         (Some(TokenRefusal::TooEarly), _) => "the clocks of the CI system and of the farm differ",
         (_, Shown::Nothing) => {
-            "set BUILDKIT_OPERATOR_TOKEN (`bko-install credentials`), or let the job have an identity (GitHub: \
-             `permissions: id-token: write`; Forgejo: `enable-openid-connect: true`; GitLab: `id_tokens`). A pull \
-             request from a fork has neither: see docs/farm/ci.md"
+            "set BUILDKIT_OPERATOR_TOKEN (`bko-install credentials`), or give the job an identity token \
+                 (GitHub: `permissions: id-token: write`; Forgejo: `enable-openid-connect: true`; GitLab: \
+                 `id_tokens`). A pull request from a fork has neither: see docs/farm/ci.md"
         }
         (_, Shown::Token) => {
-            "the token is wrong, or has been rotated: `bko-install credentials` prints the one that is valid. An \
-             --admin-token that is wrong is not made good by another"
+            "the token is wrong, or has been rotated: `bko-install credentials` prints the valid one. A wrong \
+                 --admin-token fails even if another token is valid"
         }
         (_, Shown::Identity | Shown::FreshIdentity) => {
-            "the farm takes no identities of CI systems yet (`oidc.providers`, docs/farm/identity.md): set \
-             BUILDKIT_OPERATOR_TOKEN, `bko-install credentials` prints it"
+            "the farm does not accept identity tokens from CI systems yet (`oidc.providers`, \
+                 docs/farm/identity.md): set BUILDKIT_OPERATOR_TOKEN, which `bko-install credentials` prints"
         }
     }
 }
@@ -124,22 +126,22 @@ mod tests {
     #[test]
     fn a_401_has_the_hint_for_its_reason() {
         for (refused, want) in [
-            (TokenRefusal::Expired, "lives for minutes"),
+            (TokenRefusal::Expired, "expires within minutes"),
             (TokenRefusal::Audience, "--oidc-audience"),
             (TokenRefusal::UnknownIssuer, "oidc.providers"),
             (TokenRefusal::Signature, "try again in a minute"),
             (TokenRefusal::UnknownKey, "try again in a minute"),
             (TokenRefusal::TooEarly, "clocks"),
-            (TokenRefusal::Malformed("it has no signature"), "is no identity"),
-            (TokenRefusal::Claim("\"ref\" is missing".into()), "is no identity"),
+            (TokenRefusal::Malformed("it has no signature"), "not contain a valid identity token"),
+            (TokenRefusal::Claim("\"ref\" is missing".into()), "not contain a valid identity token"),
         ] {
             let hint = unauthorized(&format!("Unauthorized: {refused}"), Shown::Identity);
             assert!(hint.contains(want), "{refused}: {hint}");
         }
         for (shown, want) in [
-            (Shown::Nothing, "let the job have an identity"),
+            (Shown::Nothing, "give the job an identity token"),
             (Shown::Token, "has been rotated"),
-            (Shown::FreshIdentity, "takes no identities"),
+            (Shown::FreshIdentity, "does not accept identity tokens"),
         ] {
             assert!(unauthorized("Unauthorized", shown).contains(want), "{shown:?}");
         }
@@ -159,7 +161,7 @@ mod tests {
     #[test]
     fn a_name_that_does_not_resolve_points_to_the_record() {
         let error = HttpError::Resolve { host: "api.b.test".into(), source: std::io::ErrorKind::NotFound.into() };
-        assert!(hint(&ApiError::Http(error), Shown::Token).unwrap().contains("names the DNS record"));
+        assert!(hint(&ApiError::Http(error), Shown::Token).unwrap().contains("shows the DNS record"));
     }
 
     #[test]

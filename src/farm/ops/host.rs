@@ -146,12 +146,12 @@ fn chunks(file: Result<File, Failure>, follow: bool) -> impl Stream<Item = Resul
 pub fn refused(error: AskError) -> Failure {
     let (code, hint) = match &error {
         AskError::NotRunning(_) => {
-            (Code::Failed, Some("start one with `bko-install up`, or name its folder with --state-dir"))
+            (Code::Failed, Some("start a farm with `bko-install up`, or pass its state folder with --state-dir"))
         }
         AskError::Refused(StatusCode::CONFLICT, _) => (Code::Refused, None),
         // The farm gives a reason for all that it refuses, but for a call that it does not know.
         AskError::Refused(StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED, why) if why.is_empty() => {
-            return failed("the running farm does not know this command").hint(RESTART);
+            return failed("the running farm does not support this command").hint(RESTART);
         }
         AskError::Broken(cause) if cause.is::<serde_json::Error>() => (Code::Failed, Some(RESTART)),
         AskError::Refused(StatusCode::NOT_FOUND, _) => (Code::Failed, Some(LISTS)),
@@ -161,7 +161,7 @@ pub fn refused(error: AskError) -> Failure {
 }
 
 /// The hint for a farm that speaks otherwise.
-const RESTART: &str = "the running farm is of another version: restart `bko-install up` with this executable";
+const RESTART: &str = "the running farm has a different version: restart `bko-install up` with this executable";
 
 /// The hint that says where to find project keys.
 const LISTS: &str = "`bko-install ps --all` lists the projects";

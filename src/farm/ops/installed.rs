@@ -89,10 +89,13 @@ fn decide(deployment: Lookup<Deployment>, map: Lookup<ConfigMap>, name: &str) ->
         (_, Found(map)) => {
             let text = map.data.as_ref().and_then(|data| data.get(FILE));
             let text = text.with_context(|| format!("{name} has no key \"{FILE}\""))?;
-            let config = FarmConfig::installed(text).with_context(|| format!("{name} holds no configuration"))?;
+            let config = FarmConfig::installed(text)
+                .with_context(|| format!("{name} does not contain a valid configuration"))?;
             Ok(Installed::from(&config))
         }
-        (Found(_), Absent) => Err(failed(format!("there is no {name}")).hint("`bko-install cluster init` makes it")),
+        (Found(_), Absent) => {
+            Err(failed(format!("{name} does not exist")).hint("`bko-install cluster init` creates it"))
+        }
         (Found(deployment), Forbidden(map)) => {
             let token = volumes(&deployment).find(|volume| volume.name == "token");
             let token_secret = token.and_then(|volume| volume.secret.as_ref()?.secret_name.clone());

@@ -45,7 +45,7 @@ pub async fn apply(request: Request<'_>, expiry: Expiry) -> Result<bool, Failure
         Some(endpoint) => endpoint.trim_end_matches('/').to_owned(),
     };
     let url = Url::parse(&format!("{endpoint}/{bucket}")).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    let url = url.context("the S3 endpoint is no URL of HTTP or HTTPS")?;
+    let url = url.context("the S3 endpoint is not an HTTP or HTTPS URL")?;
     let (tls, host) = ((*api_trust(authority.as_deref())?).clone(), url.host_str().unwrap_or_default());
     let http = match http_client::localhost_address(host).await {
         Some(address) => http_client::builder(tls, Proxy::Never).resolve(host, (address, 0).into()),
@@ -90,7 +90,7 @@ impl Bucket {
     async fn send(&self, method: Method, body: String) -> anyhow::Result<(StatusCode, String)> {
         let request =
             s3::Request { method, url: self.url.clone(), query: &[("lifecycle", "")], headers: &[], body: body.into() };
-        let silent = |error| anyhow!("no answer from {}?lifecycle: {}", self.url, s3::cause(error));
+        let silent = |error| anyhow!("no response from {}?lifecycle: {}", self.url, s3::cause(error));
         let mut response = self.client.sign(request, Timestamp::now()).send().await.map_err(silent)?;
         let body = http_client::read_bounded(&mut response, LONGEST_ANSWER).await.map_err(silent)?;
         Ok((response.status(), String::from_utf8_lossy(&body).into_owned()))
@@ -99,12 +99,13 @@ impl Bucket {
     fn refused(&self, verb: &str, status: StatusCode, body: &str) -> Failure {
         let code = error_code(body).unwrap_or_default();
         let hint = match status {
-            StatusCode::NOT_IMPLEMENTED => "this server has no lifecycle rules",
+            StatusCode::NOT_IMPLEMENTED => "this server does not support lifecycle rules",
             StatusCode::FORBIDDEN => {
                 "check the credentials; they need s3:GetLifecycleConfiguration and s3:PutLifecycleConfiguration"
             }
             _ if verb == "write" && matches!(&*code, "InvalidRequest" | "InvalidArgument" | "MalformedXML") => {
-                "the server refuses our rules beside those that the bucket has: look for one that overlaps manifests/ or blobs/"
+                "the new rules conflict with the bucket's existing rules: look for one that overlaps manifests/ \
+                     or blobs/"
             }
             _ => "check that the bucket exists in this region, at this endpoint",
         };

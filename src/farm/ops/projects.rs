@@ -74,12 +74,12 @@ async fn ask(api: &RoutingApi, path: &str) -> Result<Page, Failure> {
         Ok(Ok(page)) => return Ok(page),
         Ok(Err(error)) => error,
         Err(late) => {
-            let what = format!("no answer from {} within {LIST_TIMEOUT:?}", api.base);
+            let what = format!("no response from {} within {LIST_TIMEOUT:?}", api.base);
             return Err(anyhow::Error::new(late).context(what).into());
         }
     };
     let hint = hints::hint(&error, api.token.shown());
-    let failure = Failure::new(Code::Failed, anyhow::Error::new(error).context(format!("cannot ask {}", api.base)));
+    let failure = Failure::new(Code::Failed, anyhow::Error::new(error).context(format!("cannot query {}", api.base)));
     Err(Failure { hint, ..failure })
 }
 
@@ -95,8 +95,8 @@ async fn pages(api: &RoutingApi) -> Result<Vec<Summary>, Failure> {
             (first, _) => first.is_some() || page.next.is_none(),
         };
         if !goes_on {
-            return Err(failed(format!("{} repeats its list of projects without an end", api.base))
-                .hint("is this the address of the routing API itself?"));
+            return Err(failed(format!("{} keeps returning the same page of projects", api.base))
+                .hint("check that this is the direct address of the routing API"));
         }
         projects.extend(page.projects);
         match page.next {
@@ -150,7 +150,7 @@ fn refused(error: kube::Error) -> Failure {
     match (unknown, forbidden) {
         (true, _) => failure.hint("the cluster has no farm yet: install it with `bko-install cluster init`"),
         (_, true) => {
-            failure.hint("use credentials that may list BuildProjects, or ask the routing API with --buildd-url")
+            failure.hint("use credentials that may list BuildProjects, or query the routing API with --buildd-url")
         }
         _ => failure,
     }

@@ -16,7 +16,7 @@ pub(super) async fn get(client: &kube::Client, namespace: &str, name: &str) -> R
 
 /// The Secret. `hint` says what to do when it is not there.
 pub(super) async fn require(client: &kube::Client, namespace: &str, name: &str, hint: &str) -> Result<Secret, Failure> {
-    let missing = || failed(format!("there is no Secret \"{namespace}/{name}\"")).hint(hint);
+    let missing = || failed(format!("Secret \"{namespace}/{name}\" does not exist")).hint(hint);
     get(client, namespace, name).await?.ok_or_else(missing)
 }
 

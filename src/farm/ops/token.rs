@@ -23,7 +23,7 @@ const BYTES: usize = 32;
 
 /// The hint for a token's Secret that is not there.
 pub(super) const NO_SECRET: &str =
-    "`bko-install cluster init` makes it; name another with --operator-namespace and --token-secret";
+    "`bko-install cluster init` creates the Secret; choose another with --operator-namespace and --token-secret";
 
 /// What a rotation did. It never holds a token.
 #[derive(Debug)]
@@ -43,8 +43,8 @@ pub async fn rotate(
 ) -> Result<Rotated, Failure> {
     let installed = installed::read(client, namespace).await?;
     let name = secret.or(installed.token_secret.as_deref()).ok_or_else(|| {
-        failed("this farm has no token: everybody may call it")
-            .hint("`bko-install cluster init --set auth.open=false` requires one")
+        failed("this farm has no token: anybody may call it")
+            .hint("to require a token, run `bko-install cluster init --set auth.open=false`")
     })?;
     let path = format!("{namespace}/{name}");
     let live = secrets::require(client, namespace, name, NO_SECRET).await?;
@@ -56,8 +56,8 @@ pub async fn rotate(
     match api.patch(name, &manager, &Patch::Merge(change)).await {
         Ok(_) => Ok(Rotated { secret: path, changed: true }),
         Err(kube::Error::Api(status)) if status.code == 409 => {
-            Err(refused(format!("Secret \"{path}\" has changed meanwhile, and was left alone"))
-                .hint("is somebody else rotating it? look, and run it again"))
+            Err(refused(format!("Secret \"{path}\" was changed at the same time, so it was not updated"))
+                .hint("check whether somebody else is rotating the token, then run the command again"))
         }
         Err(error) => Err(secrets::refused("patch", namespace, name, &error)),
     }
@@ -73,7 +73,7 @@ fn change(live: &Secret, drop_previous: bool, fresh: String) -> Result<Option<Va
     }
     let current = held(TOKEN).ok_or_else(|| {
         failed(format!("the Secret has no token under the key \"{TOKEN}\""))
-            .hint("`bko-install cluster init` makes one")
+            .hint("`bko-install cluster init` creates one")
     })?;
     let data = json!({TOKEN: ByteString(fresh.into_bytes()), PREVIOUS: current});
     Ok(Some(json!({"metadata": metadata, "data": data})))
@@ -82,7 +82,7 @@ fn change(live: &Secret, drop_previous: bool, fresh: String) -> Result<Option<Va
 #[expect(clippy::disallowed_methods, reason = "a token that nobody can guess")]
 fn random() -> Result<String, Failure> {
     let mut bytes = [0; BYTES];
-    getrandom::fill(&mut bytes).map_err(|error| anyhow!("the system has no randomness: {error}"))?;
+    getrandom::fill(&mut bytes).map_err(|error| anyhow!("cannot get random bytes from the system: {error}"))?;
     Ok(URL_SAFE_NO_PAD.encode(bytes))
 }
 

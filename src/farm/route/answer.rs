@@ -282,7 +282,7 @@ impl HttpRefusal {
 
     /// The store did not answer within the budget of the whole route.
     pub(super) fn out_of_time(step: &str) -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, format!("{step}: no answer in time")).retry_after(COLD_START)
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, format!("{step}: timed out")).retry_after(COLD_START)
     }
 
     /// What the audit log says of it.
@@ -313,7 +313,7 @@ impl From<ColdStartError> for HttpRefusal {
         match error {
             ColdStartError::Provision(error) => Self::provisioning("daemon not ready", error),
             ColdStartError::Queued(Position { place, slots }, wait) => {
-                let text = format!("too many cold starts: place {place} in the queue for {slots} slots");
+                let text = format!("too many cold starts: position {place} in the queue for {slots} slots");
                 Self::new(StatusCode::SERVICE_UNAVAILABLE, text).retry_after(wait)
             }
         }

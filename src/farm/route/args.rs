@@ -20,10 +20,10 @@ use super::{Auth, AuthError, Config, GivenToken, RateError, RateLimit, Secret, T
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Routing API")]
 pub struct RouteArgs {
-    /// Bearer token of the callers
+    /// Bearer token that callers must send
     #[arg(long, env = "BUILDKIT_OPERATOR_AUTH_TOKEN", hide_env_values = true, value_name = "TOKEN")]
     pub auth_token: Option<GivenToken>,
-    /// Folder whose file `token`, and `previous` if there is one, hold bearer tokens; read again when it changes
+    /// Folder with the bearer tokens, in the files `token` and optionally `previous`; reloaded when they change
     #[arg(long, value_name = "DIR")]
     pub auth_token_dir: Option<PathBuf>,
     /// Token of the header X-Buildkit-Operator-Admin-Token
@@ -33,29 +33,29 @@ pub struct RouteArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           action = clap::ArgAction::Set, help = help("auth.open"))]
     pub auth_open: Option<bool>,
-    /// File of identity providers, in YAML or JSON
+    /// File that lists identity providers, in YAML or JSON
     #[arg(long, value_name = "FILE")]
     pub oidc_config: Option<PathBuf>,
-    /// Identity providers as a list in JSON, instead of those of the file
+    /// Identity providers as a JSON list; overrides those in the file
     #[arg(long, env = "BUILDKIT_OPERATOR_OIDC_PROVIDERS", value_name = "LIST")]
     pub oidc_providers: Option<String>,
-    /// Repositories that identities may build, instead of those of the file: github.com/acme/*, …
+    /// Repositories that identities may build; overrides those in the file: github.com/acme/*, …
     #[arg(long, env = "BUILDKIT_OPERATOR_OIDC_REPO_ALLOWLIST", value_name = "PATTERN,…")]
     pub oidc_repo_allowlist: Option<String>,
-    /// Accept no identities, whatever the file says
+    /// Do not accept identity tokens, even if the file lists providers
     #[arg(long, env = "BUILDKIT_OPERATOR_OIDC_DISABLE", value_name = "BOOL", num_args = 0..=1,
           default_missing_value = "true")]
     pub oidc_disable: Option<String>,
-    /// Authorities in PEM that are believed of identity providers beside the public ones
+    /// CA certificates in PEM to trust for identity providers, in addition to the public ones
     #[arg(long, value_name = "FILE")]
     pub oidc_ca_file: Option<PathBuf>,
     #[arg(long, value_name = "EVENT,…", value_delimiter = ',', help = help("oidc.trustEvents"))]
     trust_events: Option<Vec<String>>,
-    /// Tokens of identity providers to verify, and calls with a wrong token or none, per second and source address;
-    /// beyond it no token of that address is looked at. 0 lifts the limit
+    /// Rate limit, per second and source address, for identity tokens to verify and for calls with a wrong or missing
+    /// token; above it, no token from that address is checked. 0 disables the limit
     #[arg(long, value_name = "N", default_value_t = 200.0)]
     pub source_rate_limit: f64,
-    /// So many at once, before that rate counts
+    /// Number of calls allowed in a burst before that rate applies
     #[arg(long, value_name = "N", default_value_t = 1000)]
     pub source_rate_burst: u32,
     #[arg(long, value_name = "N", help = help("api.rateLimit"))]
@@ -79,7 +79,9 @@ pub struct RouteArgs {
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// An open API would issue client certificates.
-    #[error("identity.dataPath project with --auth-open would hand client certificates to anybody: close the API")]
+    #[error(
+        "identity.dataPath project with --auth-open would issue client certificates to anybody: remove --auth-open"
+    )]
     OpenIssuer,
     /// Nobody may call, or anybody despite identities.
     #[error(transparent)]
@@ -108,7 +110,7 @@ pub enum ConfigError {
     #[error(transparent)]
     Oidc(ConfigFault),
     /// Service accounts of the own cluster, where there is none.
-    #[error("a provider of type kubernetes needs an issuer here: this farm does not run in a cluster")]
+    #[error("a provider of type kubernetes needs an issuer, because this farm does not run in a cluster")]
     NoCluster,
     /// The authorities of providers.
     #[error("--oidc-ca-file, or caFile of a provider")]

@@ -34,7 +34,7 @@ pub(super) async fn wait(farm: &dyn Provisioner, key: &ProjectKey, budget: Durat
     };
     // The route's entry is about to be released, and the idle time may end before the retry comes.
     if let Ok(Err(error)) = timeout(HOLD_BUDGET, farm.hold(key)).await {
-        tracing::warn!(project.key = %key, %error, "a project may lose its place in the queue");
+        tracing::warn!(project.key = %key, %error, "a project may lose its position in the queue");
     }
     Err(ColdStartError::Queued(now, now.retry_after(earlier, half)))
 }

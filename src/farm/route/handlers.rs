@@ -78,7 +78,8 @@ impl Shared {
             .await
             .map_err(|_| HttpRefusal::out_of_time("ensure project"))??;
         call.about(&key);
-        let build = BuildId::random().map_err(|error| HttpRefusal::internal(format!("draw a build id: {error}")))?;
+        let build =
+            BuildId::random().map_err(|error| HttpRefusal::internal(format!("generate a build id: {error}")))?;
         let begin = self.place(&key, build.drawn_for(call.caller()));
         let entry = timeout_at(deadline, begin)
             .await

@@ -114,15 +114,15 @@ pub enum AuthError {
     /// No credential is configured and the API is not declared open. It would refuse every call or,
     /// worse, none.
     #[error(
-        "nobody may call the routing API: neither a token nor an admin token is set, no identity provider is \
-         configured, and it is not open; set BUILDKIT_OPERATOR_AUTH_TOKEN, --auth-token-dir or --oidc-config, or let \
-         anybody call with --auth-open"
+        "nobody can call the routing API: neither a token nor an admin token is set, no identity provider is \
+             configured, and the API is not open; set BUILDKIT_OPERATOR_AUTH_TOKEN, --auth-token-dir or \
+             --oidc-config, or allow anybody with --auth-open"
     )]
     Nobody,
     /// An anonymous caller could act for any repository, so identities would restrict nobody.
     #[error(
-        "--auth-open lets anybody act for any repository, beside identity providers that restrict who may; remove \
-         --auth-open, or switch the providers off with --oidc-disable=true"
+        "--auth-open lets anybody act for any repository, which conflicts with the configured identity \
+             providers; remove --auth-open, or disable the providers with --oidc-disable=true"
     )]
     OpenDespiteProviders,
 }

@@ -118,8 +118,8 @@ impl Issuers {
         if provider.has_default_audience() {
             info!(
                 oidc.issuer = provider.issuer.as_str(),
-                "the audience is the default of every farm: another farm can replay a job's token here; give this farm \
-                 an audience of its own"
+                "the audience is the default of every farm, so another farm can replay a job's token here; give \
+                     this farm a unique audience"
             );
         }
         if let Some(warning) = provider.warning() {
@@ -129,7 +129,8 @@ impl Issuers {
             if provider.own_cluster && cluster.issuer().is_some_and(|issuer| issuer.is(&provider.audience)) {
                 warn!(
                     oidc.issuer = provider.issuer.as_str(),
-                    "the audience is the API server's own, so all its tokens are refused; give this farm an audience of its own"
+                    "the audience is the API server's own, so all its tokens are refused; give this farm a \
+                         unique audience"
                 );
             }
             metrics.refreshed(provider.issuer.as_str(), succeeded_at);

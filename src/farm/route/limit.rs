@@ -72,10 +72,10 @@ impl Caller {
 #[derive(Debug, thiserror::Error, PartialEq)]
 pub enum RateError {
     /// Negative, infinite or not a number.
-    #[error("a rate of {0} per second is not a rate: want 0 for no limit, or more")]
+    #[error("a rate of {0} per second is not valid: use a positive number, or 0 for no limit")]
     Rate(f64),
     /// Nothing could ever pass.
-    #[error("a burst of 0 lets nothing pass: want 1 or more, or a rate of 0 for no limit")]
+    #[error("a burst of 0 blocks every call: use 1 or more, or a rate of 0 for no limit")]
     Burst,
     /// The bucket would take centuries to fill.
     #[error("a burst of {burst} at {per_second} per second takes more than a century to refill")]

@@ -71,8 +71,8 @@ pub(super) fn document(config: &Config) -> String {
     document.to_json().unwrap_or_default()
 }
 
-const ABOUT: &str = "Endpoints of warm BuildKit daemons, one per project. Every refusal is one line of text. A method that \
-     a path does not have is answered 405 with `Allow`, after the caller has been identified.";
+const ABOUT: &str = "Returns endpoints of warm BuildKit daemons, one per project. Every error is one line of text. An unsupported \
+     method gets 405 with `Allow`, after the caller has been authenticated.";
 
 const BEARER: &str = "bearer";
 const ADMIN: &str = "admin";
@@ -167,14 +167,20 @@ fn operation(endpoint: &Endpoint, method: &HttpMethod, open: bool, identities: b
 
 pub(super) fn route() -> Operation {
     let endpoint = ResponseBuilder::new().description("the endpoint; the build is registered, the daemon ready");
-    identified("route", "An endpoint for one build")
+    identified("route", "Get an endpoint for one build")
         .request_body(Some(project_request()))
         .response("200", with_ignored(endpoint.content("application/json", content("Endpoint"))))
         .response("403", text(NOT_YOURS))
         .response("409", text(CONTESTED))
         .response("429", retry("too many calls, too many builds of the project, or too many forks of the repository"))
-        .response("500", text("the store of projects refuses, and waiting does not help"))
-        .response("503", retry("the store is away, the queue is full, the daemon fails to start, or the issuer's keys are not known yet"))
+        .response("500", text("the project store rejected the request, and retrying does not help"))
+        .response(
+            "503",
+            retry(
+                "the store is unavailable, the queue is full, the daemon fails to start, or the issuer's keys are not \
+             known yet",
+            ),
+        )
         .response("504", waiting())
         .build()
 }
@@ -182,17 +188,18 @@ pub(super) fn route() -> Operation {
 pub(super) fn prewarm() -> Operation {
     let woken = ResponseBuilder::new()
         .description(
-            "the daemon is wanted, of an untrusted build that of its fork; `ready` says whether a route would be answered at once, `/projects/{key}` the rest",
+            "the daemon was requested (for an untrusted build, the fork's daemon); `ready` shows whether a \
+                 route would succeed immediately, and `/projects/{key}` has the details",
         )
         .content("application/json", content("Endpoint"));
-    identified("prewarm", "Wake a project's daemon; wait for nothing, register nothing")
+    identified("prewarm", "Start a project's daemon, without waiting or registering a build")
         .request_body(Some(project_request()))
         .response("202", with_ignored(woken))
         .response("403", text(NOT_YOURS))
         .response("409", text(CONTESTED))
         .response("429", retry("too many calls, or too many forks of the repository"))
-        .response("500", text("the store of projects refuses, and waiting does not help"))
-        .response("503", retry("the store is away, or the issuer's keys are not known yet"))
+        .response("500", text("the project store rejected the request, and retrying does not help"))
+        .response("503", retry("the store is unavailable, or the issuer's keys are not known yet"))
         .build()
 }
 
@@ -201,55 +208,55 @@ pub(super) fn complete() -> Operation {
         .item(Ref::from_schema_name(BuildEnded::name()))
         .item(Ref::from_schema_name(OldestEnded::name()));
     let body = ContentBuilder::new().schema(Some(either)).build();
-    let ended = ResponseBuilder::new().description("the build has ended, or was not known");
-    identified("complete", "A build has ended")
+    let ended = ResponseBuilder::new().description("the build was released, or was not known");
+    identified("complete", "Report that a build has finished")
         .request_body(Some(RequestBodyBuilder::new().content(JSON, body).required(Some(Required::True)).build()))
         .response("204", with_ignored(ended))
-        .response("500", text("the store of projects refuses, and waiting does not help"))
-        .response("503", retry("the store is away, or the issuer's keys are not known yet"))
+        .response("500", text("the project store rejected the request, and retrying does not help"))
+        .response("503", retry("the store is unavailable, or the issuer's keys are not known yet"))
         .build()
 }
 
 pub(super) fn projects() -> Operation {
-    let page = ResponseBuilder::new().description("one page, in the order of keys").content(JSON, content("Page"));
+    let page = ResponseBuilder::new().description("one page, sorted by key").content(JSON, content("Page"));
     let limit = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(1)).maximum(Some(LARGEST_PAGE));
-    identified("projects", "What runs where, page by page")
-        .parameter(query("repo", "Of this repository alone, in any spelling", reference()))
-        .parameter(query("phase", "In this phase alone", Ref::from_schema_name(Phase::name())))
-        .parameter(query("limit", "Projects of a page", limit.default(Some(json!(PAGE)))))
-        .parameter(query("continue", "As the page before gave it", project_key()))
+    identified("projects", "List projects, page by page")
+        .parameter(query("repo", "Only projects of this repository, in any spelling", reference()))
+        .parameter(query("phase", "Only projects in this phase", Ref::from_schema_name(Phase::name())))
+        .parameter(query("limit", "Number of projects per page", limit.default(Some(json!(PAGE)))))
+        .parameter(query("continue", "The value that the previous page returned", project_key()))
         .response("200", with_ignored(page))
         .build()
 }
 
 pub(super) fn project() -> Operation {
     let key = ParameterBuilder::new().name("key").parameter_in(ParameterIn::Path).required(Required::True);
-    let key = key.description(Some("Routing key, as `/route` gives it")).schema(Some(project_key()));
-    let found = ResponseBuilder::new().description("all that is known").content(JSON, content("Detail"));
-    identified("project", "All that is known of one project")
+    let key = key.description(Some("Routing key, as returned by `/route`")).schema(Some(project_key()));
+    let found = ResponseBuilder::new().description("the project's details").content(JSON, content("Detail"));
+    identified("project", "Get the details of one project")
         .parameter(key)
         .response("200", found)
-        .response("404", text("no such project, or none that the caller may know of"))
+        .response("404", text("no such project, or the caller may not see it"))
         .build()
 }
 
 pub(super) fn openapi() -> Operation {
     let schema = ObjectBuilder::new().schema_type(Type::Object).build();
     let this = ContentBuilder::new().schema(Some(schema)).build();
-    start("openapi", "This document; for anybody")
+    start("openapi", "Get this document; needs no authentication")
         .response("200", ResponseBuilder::new().description("this document").content(JSON, this))
         .build()
 }
 
 pub(super) fn healthz() -> Operation {
-    start("healthz", "For probes, by any of these methods and for anybody")
-        .response("200", ResponseBuilder::new().description("the process serves"))
+    start("healthz", "Health check for probes, by any of these methods; needs no authentication")
+        .response("200", ResponseBuilder::new().description("the process is serving"))
         .build()
 }
 
-const NOT_YOURS: &str = "the repository is not on the allowlist, has other ids than the one whose project it is, or as \
-                          many projects as it may have; or the farm takes no such build";
-const CONTESTED: &str = "the key is that of a project of another repository, name, target or architecture";
+const NOT_YOURS: &str = "the repository is not on the allowlist, has different ids than the project's owner, or has reached its project \
+     limit; or the farm does not accept this kind of build";
+const CONTESTED: &str = "the key belongs to a project of another repository, name, target or architecture";
 
 const JSON: &str = "application/json";
 
@@ -259,11 +266,11 @@ fn start(id: &str, summary: &str) -> OperationBuilder {
 
 /// Starts with what every call of an identified caller may be answered.
 fn identified(id: &str, summary: &str) -> OperationBuilder {
-    let challenge = header("the scheme; of a JWT, what is wrong with it");
+    let challenge = header("the scheme and, for a JWT, what is wrong with the token");
     start(id, summary)
         .response("400", text("what is wrong with the request"))
-        .response("401", text("no credential that is accepted").header("WWW-Authenticate", challenge))
-        .response("403", text("the repository is not on the allowlist, or the build is another's"))
+        .response("401", text("the credential is missing or not accepted").header("WWW-Authenticate", challenge))
+        .response("403", text("the repository is not on the allowlist, or the build belongs to another repository"))
         .response("429", retry("too many calls, or too many builds of the project"))
         .response("503", retry("the keys of the token's issuer, or the projects, are not known yet"))
 }
@@ -285,7 +292,7 @@ fn waiting() -> ResponseBuilder {
 }
 
 fn with_ignored(response: ResponseBuilder) -> ResponseBuilder {
-    response.header(IGNORED_FIELDS.as_str(), header("what was sent and not known, if anything"))
+    response.header(IGNORED_FIELDS.as_str(), header("the unknown fields of the request, if any"))
 }
 
 fn header(description: &str) -> utoipa::openapi::Header {

@@ -108,7 +108,10 @@ fn selection<'a>(
         match name {
             "repo" => selection.repo = Some(Repo::normalize(&value).map_err(BadRequest::Key)?),
             "phase" => selection.phase = Some(value.parse().ok().ok_or_else(want(PHASES))?),
-            "continue" => selection.after = Some(value.parse().ok().ok_or_else(want("what the page before gave"))?),
+            "continue" => {
+                selection.after =
+                    Some(value.parse().ok().ok_or_else(want("the value that the previous page returned"))?)
+            }
             _ => {
                 let limit = value.parse().ok().filter(|limit| (1..=LARGEST_PAGE).contains(limit));
                 selection.limit = limit.ok_or_else(want("a number from 1 to 500"))?;

@@ -264,7 +264,7 @@ mod tests {
             (r#"{"repo":"a","target":"b\u007fc"}"#, "target contains a control character (U+007F)"),
             (
                 r#"{"repo":"ftp://a/b","arch":"amd64"}"#,
-                "repo has the scheme \"ftp\", want https, http, ssh, git or git+ssh",
+                "repo has the scheme \"ftp\", expected https, http, ssh, git or git+ssh",
             ),
         ] {
             assert_eq!(parse(body).unwrap_err(), want, "{body}");

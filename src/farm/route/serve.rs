@@ -24,6 +24,6 @@ pub async fn run(
     http::run(listener, router.service(), bounds, tls, shutdown).await;
     router.releases.close();
     if timeout(grace, router.releases.wait()).await.is_err() {
-        warn!(entries = router.releases.len(), "entries of cut routes stay until they expire");
+        warn!(entries = router.releases.len(), "entries of interrupted routes stay until they expire");
     }
 }

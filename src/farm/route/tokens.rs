@@ -41,7 +41,7 @@ pub enum TokenDirError {
         why: String,
     },
     /// A file is too large.
-    #[error("--auth-token-dir: {path:?} has more than 4096 bytes, which no token has")]
+    #[error("--auth-token-dir: {path:?} has more than 4096 bytes, which is too long for a token")]
     TooLarge {
         /// The file.
         path: PathBuf,
@@ -82,7 +82,7 @@ impl TokenDir {
                     }
                 }
                 Err(error) if !failing => {
-                    warn!(%error, "cannot read the bearer tokens again, keeping those known");
+                    warn!(%error, "cannot reload the bearer tokens, keeping the previous ones");
                     failing = true;
                 }
                 Err(_) => {}

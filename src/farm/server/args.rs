@@ -54,27 +54,27 @@ pub struct FarmArgs {
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=3600),
           help = help("daemon.volumeWaitSeconds"))]
     volume_wait_seconds: Option<u32>,
-    /// Whether a companion runs beside each daemon; without it nothing knows of builds that nobody registered
+    /// Whether a companion runs beside each daemon; without it, unregistered builds are not detected
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = true, action = clap::ArgAction::Set)]
     pub companion: bool,
-    /// Image of the companion: of this very executable [value: image]
+    /// Image of the companion, which is the image of this executable [value: image]
     #[arg(long, value_name = "REF")]
     pub companion_image: Option<String>,
-    /// Architectures of the companion's image; daemons of others are refused. Any when left out
+    /// Architectures of the companion's image; daemons for other architectures are refused. By default any is accepted
     /// [value: images.architectures]
     #[arg(long, value_name = "ARCH,…", value_delimiter = ',', value_parser = architecture)]
     pub companion_architectures: Option<Vec<Arch>>,
     /// Proxy of the daemons for plain HTTP [value: proxy.http]
     #[arg(long, value_name = "URL")]
     pub daemon_http_proxy: Option<String>,
-    /// Proxy of the daemons for HTTPS, registries above all [value: proxy.https]
+    /// Proxy of the daemons for HTTPS, mainly for registries [value: proxy.https]
     #[arg(long, value_name = "URL")]
     pub daemon_https_proxy: Option<String>,
-    /// Hosts, domains and networks that daemons use no proxy for [value: proxy.noProxy]
+    /// Hosts, domains and networks that daemons reach without a proxy [value: proxy.noProxy]
     #[arg(long, value_name = "NAME,…")]
     pub daemon_no_proxy: Option<String>,
-    /// File of authorities in PEM that daemons believe of registries beside the public ones; read once
+    /// File of CA certificates in PEM that daemons trust for registries, in addition to the public ones; read once
     #[arg(long, value_name = "FILE")]
     pub registry_ca_file: Option<PathBuf>,
     #[arg(long, value_name = "NAME", value_parser = name_or_nothing, help = help("s3.bucket"))]
@@ -111,7 +111,7 @@ pub struct FarmArgs {
     client_certificate_lifetime: Option<Duration>,
     #[arg(long, value_name = "NAME", help = help("identity.seedSecret"))]
     seed_secret: Option<String>,
-    /// ConfigMap with the buildkitd.toml that all daemons begin with, if it exists
+    /// ConfigMap with the base buildkitd.toml for all daemons, if it exists
     #[arg(long, value_name = "NAME", default_value = "buildkitd-config")]
     pub buildkitd_configmap: String,
     #[arg(long, value_name = "NAME", help = help("cache.storageClass"))]
@@ -150,8 +150,8 @@ pub struct FarmArgs {
     idle_seconds: Option<u32>,
     #[arg(long, value_name = "PROFILE", help = help("projects.securityProfile"))]
     default_security_profile: Option<SecurityProfile>,
-    /// File of rules that say otherwise for some new projects, in YAML or JSON: tier, idleTimeoutSec, cacheVolumeGi,
-    /// s3Cache and resources, by match.repo, match.name and match.arch
+    /// File of rules, in YAML or JSON, that override the defaults of new projects: tier, idleTimeoutSec, cacheVolumeGi,
+    /// s3Cache and resources, selected by match.repo, match.name and match.arch
     #[arg(long, value_name = "FILE")]
     pub project_defaults_config: Option<PathBuf>,
     #[arg(long, value_name = "SECONDS", help = help("forks.idleSeconds"))]
@@ -162,7 +162,7 @@ pub struct FarmArgs {
     max_build_seconds: Option<u32>,
     #[arg(long, value_name = "SECONDS", help = help("unusedEntrySeconds"))]
     unused_entry_seconds: Option<u32>,
-    /// Builds that may be in flight at once on one project
+    /// Maximum number of concurrent builds per project
     #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub max_inflight: u16,
     #[arg(long, value_name = "N", help = help("projects.maxPerRepository"))]
@@ -227,7 +227,7 @@ pub enum FarmError {
         source: std::io::Error,
     },
     /// They are none.
-    #[error("--registry-ca-file {path:?} holds no authority: want certificates in PEM")]
+    #[error("--registry-ca-file {path:?} contains no CA certificate: expected certificates in PEM")]
     Authorities {
         /// The file.
         path: PathBuf,

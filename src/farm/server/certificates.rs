@@ -44,7 +44,7 @@ pub(super) async fn follow(client: Client, settings: Arc<Settings>, view: Arc<Ca
                 object.kind = "Secret",
                 object.name = secret,
                 error,
-                "the daemons' certificate is not known"
+                "cannot read the daemons' certificate"
             ),
         }
         warned = found.is_err();
@@ -54,7 +54,7 @@ pub(super) async fn follow(client: Client, settings: Arc<Settings>, view: Arc<Ca
 }
 
 async fn read(api: &Api<Secret>, secret: &str) -> Result<LiveCertificate, String> {
-    let answer = timeout(EVERY, api.get(secret)).await.map_err(|_| "the API server does not answer")?;
+    let answer = timeout(EVERY, api.get(secret)).await.map_err(|_| "the API server is not responding")?;
     let data = LiveSecret::from(answer.map_err(|error| reason::of_request(&error))?).data;
     let live = LiveCertificate::read_leaf(&data).map_err(|why| why.to_string())?;
     if live.key == KeyState::Differs { Err("its key belongs to another certificate".to_owned()) } else { Ok(live) }
@@ -78,7 +78,7 @@ async fn take(live: &LiveCertificate, settings: &Settings, view: &Caches) {
             object.kind = "Secret",
             object.name = settings.certs_secret,
             lacking = lacking.join(","),
-            "the daemons' certificate lacks names by which clients reach them: their builds fail in TLS"
+            "the daemons' certificate is missing names that clients connect to: their builds fail with TLS errors"
         );
     }
 }

@@ -42,34 +42,35 @@ const CONNECTIONS: usize = 256;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Insight")]
 pub struct InsightArgs {
-    /// Address at which the console asks the history
+    /// Address at which the console queries the build history
     #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(8083))]
     insight_listen: ListenAddress,
-    /// Token that the console shows there
+    /// Token that the console must send to that address
     #[arg(long, env = "BUILDKIT_OPERATOR_INSIGHT_TOKEN", hide_env_values = true, value_name = "TOKEN")]
     insight_token: Option<InternalToken>,
-    /// Folder with the certificate that companions answer: ca.pem, cert.pem and key.pem, or ca.crt, tls.crt and tls.key
+    /// Folder with the client certificate for connecting to companions: ca.pem, cert.pem and key.pem, or ca.crt,
+    /// tls.crt and tls.key
     #[arg(long, value_name = "FOLDER", default_value = "/etc/buildkit-operator/insight")]
     insight_tls_dir: PathBuf,
     /// Folder of the history, which one process uses at a time
     #[arg(long, value_name = "FOLDER")]
     history_dir: Option<PathBuf>,
-    /// Size of its volume; the history fills at most four fifths of it
+    /// Size of the history's volume; the history uses at most 80% of it
     #[arg(long, value_name = "SIZE", default_value = "10Gi", value_parser = volume)]
     history_size: u64,
-    /// Days for which a build is kept
+    /// Number of days to keep a build
     #[arg(long, value_name = "DAYS", default_value_t = Bounds::default().build_days,
           value_parser = value_parser!(u32).range(1..=3650))]
     history_build_days: u32,
-    /// Builds of one project that are kept
+    /// Number of builds to keep per project
     #[arg(long, value_name = "N", default_value_t = Bounds::default().builds_per_project,
           value_parser = value_parser!(u32).range(1..=100_000))]
     history_builds_per_project: u32,
-    /// Days for which the log of a build is kept
+    /// Number of days to keep a build's log
     #[arg(long, value_name = "DAYS", default_value_t = Bounds::default().log_days,
           value_parser = value_parser!(u32).range(1..=3650))]
     history_log_days: u32,
-    /// Size of all logs, compressed
+    /// Maximum total size of the compressed logs
     #[arg(long, value_name = "SIZE", default_value = "5Gi", value_parser = size)]
     history_log_size: u64,
 }

@@ -152,7 +152,7 @@ async fn back_up(world: &World) -> Result<()> {
     };
     let status = eventually("the Job has ended", has_ended).await?;
     let log = world.sh("", &format!("kubectl -n {OPERATOR} logs job/nightly")).await?;
-    let lacks = ["not contain the data of the database", "the history of builds", "is missing from the source store"];
+    let lacks = ["not contain the data of the database", "the build history", "is missing from the source store"];
     ensure!(status["failed"].is_null() && !lacks.iter().any(|what| log.contains(what)), "{log}");
     mentions(
         &log,

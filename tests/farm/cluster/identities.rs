@@ -217,7 +217,7 @@ pub(crate) async fn a_key_that_is_anothers_is_refused_and_told_beside_its_projec
     for (path, untrusted) in [("/route", false), ("/prewarm", false), ("/route", true), ("/prewarm", true)] {
         let body = json!({"repo": server::REPO, "arch": "amd64", "untrusted": untrusted});
         let (status, answer) = server.post(path, &body).await?;
-        let told = answer.to_string().contains(&format!("the key {KEY} is another project's"));
+        let told = answer.to_string().contains(&format!("the key {KEY} belongs to another project"));
         ensure!(status == 409 && told, "{path} {untrusted}: {status} {answer}");
     }
     let told_once = until_told(&cluster, &farm, "KeyContested").await?;

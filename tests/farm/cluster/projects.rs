@@ -89,7 +89,7 @@ pub(crate) async fn fields_without_effect_are_named_by_a_condition(cluster: Arc<
     };
     let told = server::until(&cluster, &farm.namespace, "pidle", "told of", |p| message(p).is_some()).await?;
     let told = message(&told).unwrap_or_default();
-    ensure!(told == "spec.fanout, spec.s3CachePolicy: accepted, and without effect on this project", "{told}");
+    ensure!(told == "spec.fanout, spec.s3CachePolicy: accepted, but has no effect on this project", "{told}");
     // One that says nothing of the kind has no such condition, and it goes with its reason.
     let reported = |p: &BuildProject| !p.status_or_default().conditions.is_empty();
     let plain = server::until(&cluster, &farm.namespace, "pplain", "reported on", reported).await?;
@@ -106,7 +106,7 @@ pub(crate) async fn an_architecture_without_a_companion_is_refused(cluster: Arc<
     let server = Server::start(&cluster, &flags).await?;
     server.route(server::REPO).await?;
     let (status, answer) = server.post("/route", &json!({"repo": server::REPO, "arch": "arm64"})).await?;
-    let reason = "spec.arch is \"arm64\", and the companion's image is for amd64";
+    let reason = "spec.arch is \"arm64\", but the companion's image is for amd64";
     // Whoever tries again would only hear the same.
     ensure!(status == 403 && answer.to_string().replace('\\', "").contains(reason), "{status} {answer}");
     // Nothing was made of it; and one that somebody else makes says why it does not start.

@@ -127,7 +127,7 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
     }
     let place = order.iter().position(|(_, n)| n + 1 == keys).unwrap() + 1 - CAP;
     ensure!(place <= 2 * MATRICES + 1, "the single job is at place {place}: {order:?}");
-    let refusal = (503, json!(format!("too many cold starts: place {place} in the queue for {CAP} slots\n")));
+    let refusal = (503, json!(format!("too many cold starts: position {place} in the queue for {CAP} slots\n")));
     eventually("the single job is told its place", async || {
         let answer = servers[2].post("/route", &body(keys - 1)).await?;
         ensure!(answer == refusal, "{answer:?}, not {refusal:?}");
@@ -199,7 +199,7 @@ pub(crate) async fn a_refused_route_keeps_its_place_beyond_the_idle_time(cluster
         .await?;
     eventually("the route is told its place", async || {
         let (status, said) = server.post("/route", &json!({"repo": REPO, "arch": "amd64"})).await?;
-        ensure!(said.to_string().contains("place 1 in the queue"), "{status} {said}");
+        ensure!(said.to_string().contains("position 1 in the queue"), "{status} {said}");
         Ok(())
     })
     .await?;

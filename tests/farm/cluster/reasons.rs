@@ -32,7 +32,7 @@ pub(crate) async fn a_lease_that_cannot_be_made_and_a_missing_secret_are_told_on
     let log = server.log().replace("\\\"", "\"");
     for (what, reason) in [
         ("cannot write the lease", format!("namespaces \"{missing}\" not found")),
-        ("certificate is not known", "secrets \"buildkit-daemon-certs\" not found".to_owned()),
+        ("cannot read the daemons' certificate", "secrets \"buildkit-daemon-certs\" not found".to_owned()),
     ] {
         let lines: Vec<&str> = log.lines().filter(|line| line.contains(what)).collect();
         ensure!(matches!(lines[..], [line] if line.contains("WARN") && line.contains(&reason)), "{what}: {log}");

@@ -58,7 +58,7 @@ fn pod_spec() -> Value {
 
 async fn is_refused(server: &Server) -> anyhow::Result<()> {
     let (status, text) = server.post("/route", &json!({"repo": REPO, "arch": "amd64"})).await?;
-    let said = "SafeguardDropped: the cluster does not keep hostUsers: false";
+    let said = "SafeguardDropped: the cluster changes or drops hostUsers: false";
     ensure!(status == 503 && text.to_string().contains(said), "{status} {text}");
     Ok(())
 }

@@ -46,7 +46,7 @@ pub(crate) async fn an_account_builds_for_the_repository_of_its_rule(cluster: Ar
     for (token, untrusted) in [(&shop, false), (&review, true)] {
         let key = Project::new("github.com/acme/shop", "", "", "amd64", untrusted)?.key();
         let (status, answer) = ask(token).await?;
-        ensure!(status == 202 && answer["key"] == key.as_str(), "want {key}: {status} {answer}");
+        ensure!(status == 202 && answer["key"] == key.as_str(), "expected {key}: {status} {answer}");
     }
     let of_request = format!("{ci}-pr-7");
     for name in [&of_request, &format!("{other}-pr-7")] {
@@ -56,7 +56,7 @@ pub(crate) async fn an_account_builds_for_the_repository_of_its_rule(cluster: Ar
     }
     let key = format!("fork7-{}", Project::new("github.com/acme/shop", "", "", "amd64", false)?.key());
     let (status, answer) = ask(&token(&cluster, &of_request, "fork.shop", &["farm"]).await?).await?;
-    ensure!(status == 202 && answer["key"] == key.as_str(), "want {key}: {status} {answer}");
+    ensure!(status == 202 && answer["key"] == key.as_str(), "expected {key}: {status} {answer}");
     for (what, token) in [
         ("a request's account that is no fork", token(&cluster, &of_request, "shop", &["farm"]).await?),
         ("a fork of another namespace", token(&cluster, &format!("{other}-pr-7"), "fork.shop", &["farm"]).await?),

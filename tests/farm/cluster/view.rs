@@ -90,7 +90,7 @@ async fn listed(cluster: &Cluster, namespace: &str) -> anyhow::Result<()> {
         process::output(command).await
     };
     let hidden = ps(&[]).await?;
-    ensure!(hidden.starts_with("no daemon is up"), "{hidden}");
+    ensure!(hidden.starts_with("no daemon is running"), "{hidden}");
     let table = ps(&["--all"]).await?;
     let row = table.lines().nth(1).unwrap_or_default();
     for cell in [REPO, KEY, "amd64", "cold", "8/12", "1m02s", "3.0/60Gi"] {

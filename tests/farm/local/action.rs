@@ -204,7 +204,7 @@ pub(crate) async fn a_wrong_input_is_named_before_the_farm_is_asked(machine: Arc
     // Only the executable looks for the context before it asks.
     job.inputs = good;
     job.with(&[("executable", &format!("{PROGRAMS}/bko-install")), ("context", "--help")]);
-    ensure!(job.run(2).await?.contains("there is no folder \"./--help\""));
+    ensure!(job.run(2).await?.contains("the build context folder \"./--help\" does not exist"));
     ensure!(released(&farm)?.is_empty());
     Ok(())
 }

@@ -169,7 +169,7 @@ pub(crate) async fn old_credentials_build_after_a_restore_into_an_empty_folder(m
     let mut new = Farm::new(&machine.tools, Who::Root, &[])?;
     fs::write(Layout::new(new.state.clone())?.restoring(), "cut off")?;
     fs::write(new.state.join("token"), "half")?;
-    ensure!(format!("{:#}", new.start().await.unwrap_err()).contains("a restore into it has not ended"));
+    ensure!(format!("{:#}", new.start().await.unwrap_err()).contains("a restore into the folder did not finish"));
     cluster(&new, folder, restore).await?;
     ensure!(has_build(&new)? && !new.state.join("caches").join(&routed.key).exists());
     new.start().await?;
@@ -186,7 +186,7 @@ pub(crate) async fn old_credentials_build_after_a_restore_into_an_empty_folder(m
 
     let restore = "restore --file stopped.age --identity key --yes";
     fs::write(new.state.join("token"), "newer")?;
-    ensure!(refusal(&new, folder, restore).await?.contains("holds the state of a farm"));
+    ensure!(refusal(&new, folder, restore).await?.contains("already contains the state of a farm"));
     cluster(&new, folder, &format!("{restore} --conflict replace")).await?;
     ensure!(fs::read_to_string(new.state.join("token"))? == token);
     ensure!(sh(&new.state, "cat replaced-*/token").await? == "newer");

@@ -129,7 +129,7 @@ pub(crate) async fn the_caches_and_clients_of_its_runtime_docker_are_taken_over(
     printed(farm.run("build", &["--repo", REPO, "--builder", "buildctl", &folder])?)?;
     let said = farm.said();
     ensure!(
-        said.contains("Docker is not used") && said.contains("*.bko.local must lead") && !said.contains(ADMIN_TOKEN)
+        said.contains("Docker is not used") && said.contains("*.bko.local must resolve") && !said.contains(ADMIN_TOKEN)
     );
     Ok(())
 }

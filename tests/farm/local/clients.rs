@@ -144,9 +144,10 @@ pub(crate) async fn a_registry_without_tls_or_with_an_authority_of_its_own_is_to
     };
     let mut farm = Farm::up(&machine.tools, Who::Root, &[]).await?;
     for builder in ["buildx", "buildctl"] {
-        for (address, hint) in
-            [(plain, "hint: that registry has no TLS"), (secure, "hint: the daemon does not know the authority")]
-        {
+        for (address, hint) in [
+            (plain, "hint: that registry does not use TLS"),
+            (secure, "hint: the daemon does not trust that registry's CA"),
+        ] {
             let output = push(&farm, address, builder)?;
             let said = String::from_utf8_lossy(&output.stderr).into_owned();
             ensure!(output.status.code() == Some(1) && said.contains(hint), "{builder}: {said}");

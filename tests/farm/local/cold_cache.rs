@@ -123,7 +123,7 @@ pub(crate) async fn lifecycle_rules_are_signed_and_written_once(machine: Arc<Mac
     let s3 = S3::start(&machine.tools, "127.0.0.1").await?;
     let right = CREDENTIALS[1].1;
     for (mode, secret, code, want) in [
-        (Mode::Plain, right, 1, "this server has no lifecycle rules"),
+        (Mode::Plain, right, 1, "this server does not support lifecycle rules"),
         (Mode::Lifecycle, "", 2, "AWS_SECRET_ACCESS_KEY is not set"),
         (Mode::Lifecycle, "wrong-hush", 1, "403 SignatureDoesNotMatch"),
         (Mode::Lifecycle, right, 0, "configured: caches expire after 60 days"),

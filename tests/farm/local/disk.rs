@@ -115,7 +115,7 @@ pub(crate) async fn idle_caches_make_room_on_a_small_disk(machine: Arc<Machine>)
         farm.until("the daemon goes to zero", move |farm| Ok(farm.daemons().iter().all(|(_, key)| *key != built.key)))
             .await?;
     }
-    ensure!(farm.said().contains("removed the cache of a daemon at zero"), "{}", farm.said());
+    ensure!(farm.said().contains("removed the cache of a stopped daemon"), "{}", farm.said());
     farm.stop().await?;
     unmount(&folder)
 }

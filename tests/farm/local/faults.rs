@@ -26,7 +26,7 @@ pub(crate) async fn the_second_on_a_folder_is_told_who_has_it(machine: Arc<Machi
     let output = second.up_command().output()?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.code() == Some(5), "{output:?}");
-    ensure!(said.contains("another `bko-install up` runs on") && said.contains("hint: "), "{said}");
+    ensure!(said.contains("another `bko-install up` is running on") && said.contains("hint: "), "{said}");
     route(&farm).context("the first goes on")?;
     std::mem::forget(second);
     Ok(())
@@ -47,7 +47,7 @@ pub(crate) async fn a_taken_port_is_named_with_its_flag(machine: Arc<Machine>) -
     farm.start().await?;
     let (status, said) = route(&farm)?;
     ensure!(status == 503 && said.contains("Address already in use"), "{status} {said}");
-    ensure!(said.contains("give this one its own --daemon-port"), "{said}");
+    ensure!(said.contains("give this farm its own --daemon-port"), "{said}");
     drop(taken);
     farm.until("the daemon starts", |farm| Ok(route(farm)?.0 == 200)).await
 }
@@ -61,12 +61,12 @@ pub(crate) async fn a_daemon_that_cannot_start_is_told_with_its_last_word(machin
     let farm =
         Farm::up(&machine.tools, Who::Root, &["--buildkit", "/tmp/hostpath_pv/broken", "--route-wait=1h"]).await?;
     let (status, said) = route(&farm)?;
-    ensure!(status == 503 && said.contains("ended with exit code 7: buildkitd: no such luck"), "{status} {said}");
+    ensure!(status == 503 && said.contains("exited with code 7: buildkitd: no such luck"), "{status} {said}");
     ensure!(route(&farm)?.0 == 503, "the next is not told");
     let missing = Farm::new(&machine.tools, Who::Root, &["--buildkit", "/nowhere"])?;
     let output = missing.up_command().output()?;
     let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(said.contains("\"/nowhere\" is no executable buildkitd") && said.contains("hint: "), "{said}");
+    ensure!(said.contains("\"/nowhere\" is neither an executable buildkitd") && said.contains("hint: "), "{said}");
     Ok(())
 }
 
@@ -76,7 +76,7 @@ pub(crate) async fn a_state_folder_is_its_owners_alone(machine: Arc<Machine>) ->
     farm.start().await?;
     let mode = |path: &std::path::Path| anyhow::Ok(std::fs::metadata(path)?.permissions().mode() & 0o777);
     ensure!(mode(&farm.state)? == 0o700, "{:o}", mode(&farm.state)?);
-    ensure!(farm.said().matches("was open to others (mode 0777)").count() == 1, "{}", farm.said());
+    ensure!(farm.said().matches("was accessible to other users (mode 0777)").count() == 1, "{}", farm.said());
     for entry in std::fs::read_dir(&farm.state)?.flatten().filter(|entry| entry.path().is_file()) {
         ensure!(mode(&entry.path())? == 0o600, "{}: {:o}", entry.path().display(), mode(&entry.path())?);
     }
@@ -114,7 +114,10 @@ pub(crate) async fn a_damaged_state_is_told_and_caches_are_found_again(machine: 
     std::fs::write(&state, "this is no state")?;
     let output = farm.up_command().output()?;
     let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(!output.status.success() && said.contains("is damaged") && said.contains("hint: move it away"), "{said}");
+    ensure!(
+        !output.status.success() && said.contains("is damaged") && said.contains("hint: move the file away"),
+        "{said}"
+    );
     std::fs::rename(&state, state.with_extension("redb.damaged"))?;
     farm.start().await?;
     let again = farm.route(REPO)?;
@@ -171,7 +174,7 @@ pub(crate) async fn a_clock_that_was_put_back_is_told_and_keeps_no_daemon(machin
     farm.kill()?;
     be_ahead(&farm)?;
     farm.start().await?;
-    ensure!(farm.said().contains("clock was put back"), "{}", farm.said());
+    ensure!(farm.said().contains("clock was set back"), "{}", farm.said());
     ensure!(farm.is_registered(&routed)?, "{routed:?} is lost");
     // Neither its use nor a build that nobody releases lies a day ahead any more.
     farm.route(REPO)?;
@@ -190,9 +193,9 @@ pub(crate) async fn flags_that_cannot_work_are_refused(machine: Arc<Machine>) ->
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.code() == Some(2) && said.contains("--daemon-port 0"), "{output:?}");
     for (flags, code, words) in [
-        (&["--auth-token=x", "--auth-open"][..], 2, "--auth-open lets everybody call"),
-        (&["--cache-budget=0"], 2, "want more than 0 bytes"),
-        (&["--buildkit=/bin/ls"], 2, "/bin/ls\" is no buildkitd: asked"),
+        (&["--auth-token=x", "--auth-open"][..], 2, "--auth-open lets anybody call"),
+        (&["--cache-budget=0"], 2, "must be more than 0 bytes"),
+        (&["--buildkit=/bin/ls"], 2, "/bin/ls\" is not buildkitd: its version output"),
     ] {
         let farm = Farm::new(&machine.tools, Who::Root, &[])?;
         let mut command = farm.up_command();
@@ -205,7 +208,7 @@ pub(crate) async fn flags_that_cannot_work_are_refused(machine: Arc<Machine>) ->
         std::fs::write(farm.state.join("token"), text)?;
         let output = farm.up_command().output()?;
         let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(!output.status.success() && said.contains("holds several lines, blanks"), "{output:?}");
+        ensure!(!output.status.success() && said.contains("contains several lines, spaces"), "{output:?}");
         ensure!(said.contains("hint: ") && !said.contains("hunter"), "{said}");
     }
     Ok(())

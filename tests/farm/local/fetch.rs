@@ -199,8 +199,8 @@ async fn a_tag_is_held_to_what_it_was(machine: &Machine, digest: &str) -> anyhow
     std::fs::remove_dir_all(farm.state.join("bin"))?;
     let refused = farm.up_command().output()?;
     let said = String::from_utf8_lossy(&refused.stderr);
-    ensure!(refused.status.code() == Some(1) && said.contains(&format!("has not got {digest}")), "{said}");
-    ensure!(said.contains("hint: to accept what") && said.contains("/images\""), "{said}");
+    ensure!(refused.status.code() == Some(1) && said.contains(&format!("does not have {digest}")), "{said}");
+    ensure!(said.contains("hint: to accept the current version") && said.contains("/images\""), "{said}");
     std::fs::remove_file(farm.state.join("images"))?;
     farm.start().await?;
     ensure!(std::fs::read_to_string(farm.state.join("images"))? == format!("{tag} {moved}\n"));

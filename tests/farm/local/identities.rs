@@ -89,7 +89,7 @@ pub(crate) async fn a_job_builds_with_its_identity_and_nothing_else(machine: Arc
     for (claims, words, hint) in [
         (json!({"aud": "another"}), "audience", "--oidc-audience"),
         (json!({"iss": "https://localhost:1"}), "issuer", "oidc.providers"),
-        (json!({"exp": 1_000_000_000}), "expired", "lives for minutes"),
+        (json!({"exp": 1_000_000_000}), "expired", "expires within minutes"),
         (json!({"repository": "evil/shop"}), "Forbidden", "docs/farm/identity.md"),
         (json!({"ref": "refs/pull/7/merge", "event_name": "pull_request"}), "--allow-unisolated-forks", ""),
     ] {
@@ -170,7 +170,10 @@ pub(crate) async fn many_targets_make_no_more_projects_than_a_repository_may_hav
     for n in 0..12 {
         let (status, answer) = jobs.ask(&pull(7), "/prewarm", &format!("made-up-{n}"))?;
         statuses.push(status);
-        ensure!(status == 202 || answer.to_string().contains("forks of projects already"), "{status} {answer}");
+        ensure!(
+            status == 202 || answer.to_string().contains("forks of projects that were never built"),
+            "{status} {answer}"
+        );
     }
     ensure!(statuses[0] == 202 && statuses[1..].iter().all(|status| *status == 429), "{statuses:?}");
     jobs.farm.until("its one daemon runs", |farm| Ok(farm.daemons().len() == 1)).await?;
@@ -235,7 +238,7 @@ pub(crate) async fn a_repository_that_took_anothers_name_gets_its_cache_only_whe
     jobs.begin(&FORKS).await?;
     asks(&jobs, &ids(99, "65"), 403)?;
     let said = printed(jobs.farm.run("accept", &[KEY])?)?;
-    ensure!(said.contains("goes to the next verified repository of that name"), "{said}");
+    ensure!(said.contains("will be assigned to the next verified repository of that name"), "{said}");
     asks(&jobs, &ids(99, "65"), 200)?;
     asks(&jobs, &ids(74, "65"), 403)?;
     let unknown = jobs.farm.run("accept", &["p0000000000000000"])?;
@@ -263,7 +266,7 @@ pub(crate) async fn a_key_that_is_anothers_opens_no_other_cache(machine: Arc<Mac
     jobs.begin(&["--allow-unisolated-forks"]).await?;
     for (claims, path) in [(json!({}), "/route"), (json!({}), "/prewarm"), (pull(7), "/route"), (pull(7), "/prewarm")] {
         let (status, answer) = jobs.ask(&claims, path, "")?;
-        let told = answer.to_string().contains(&format!("the key {key} is another project's"));
+        let told = answer.to_string().contains(&format!("the key {key} belongs to another project"));
         ensure!(status == 409 && told && !answer.to_string().contains("tcp://"), "{path} {claims}: {status} {answer}");
     }
     ensure!(jobs.farm.project(&key)?.summary.in_flight.count == 0 && jobs.farm.daemons().is_empty());

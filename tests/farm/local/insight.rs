@@ -127,11 +127,11 @@ impl Bench {
 /// Checks the cached, executed, shared, failed and skipped steps; and work executed, work avoided and time saved.
 fn expect(build: &FinishedBuild, steps: [i32; 5], ms: [i64; 3]) -> anyhow::Result<&Insight> {
     let got = build.insight.as_deref().with_context(|| format!("no insight: {build:?}"))?;
-    ensure!([got.cached, got.executed, got.shared, got.failed, got.skipped] == steps, "want {steps:?}: {build:#?}");
+    ensure!([got.cached, got.executed, got.shared, got.failed, got.skipped] == steps, "expected {steps:?}: {build:#?}");
     // Clients shift the times of a stream, which moves the rounding. The first build is not charged its wait.
     let charged = if got.cached == 0 { 0 } else { got.waited_ms };
     let figures = [got.executed_ms, got.avoided_ms, got.saved_ms + charged];
-    ensure!(figures.iter().zip(ms).all(|(got, want)| got.abs_diff(want) <= 1), "want {ms:?}: {build:#?}");
+    ensure!(figures.iter().zip(ms).all(|(got, want)| got.abs_diff(want) <= 1), "expected {ms:?}: {build:#?}");
     ensure!(build.by.as_ref().is_some_and(|by| by.provider == "bearer"), "{build:#?}");
     Ok(got)
 }
@@ -186,7 +186,7 @@ async fn cases(machine: &Machine, buildx: bool) -> anyhow::Result<()> {
         ("coverage_ratio_sum", 4.0),
     ] {
         let got = metrics.lines().find_map(|line| line.strip_prefix(&format!("buildkit_operator_build_{series} ")));
-        ensure!((got.context(series)?.parse::<f64>()? - want).abs() < 0.01, "want {series} {want}: {metrics}");
+        ensure!((got.context(series)?.parse::<f64>()? - want).abs() < 0.01, "expected {series} {want}: {metrics}");
     }
     bench.farm.complete(&bench.routed)?;
     bench.farm.stop().await

@@ -108,7 +108,7 @@ pub(crate) async fn ctrl_c_lets_builds_end_first(machine: Arc<Machine>) -> anyho
     farm.signal(Signal::INT)?;
     farm.until("the idle daemon goes", |farm| Ok(farm.daemons().len() == 1)).await?;
     let (status, said) = farm.post("/route", &serde_json::json!({"repo": REPO, "arch": "amd64"}))?;
-    ensure!(status == 503 && said.contains("ending"), "{status} {said}");
+    ensure!(status == 503 && said.contains("shutting down"), "{status} {said}");
     held.release().await;
     bko_testkit::host::printed(build.wait_with_output().await?).context("the build was cut")?;
     ensure!(farm.ended()?.is_none(), "it ended before its build was released");
@@ -125,7 +125,7 @@ pub(crate) async fn ctrl_c_lets_builds_end_first(machine: Arc<Machine>) -> anyho
         Ok(farm.project(&routed.key)?.summary.active_builds.is_some_and(|active| !active.is_empty()))
     })
     .await?;
-    let told = |farm: &Farm| farm.said().matches("a second signal ends them").count();
+    let told = |farm: &Farm| farm.said().matches("a second signal cancels them").count();
     let before = told(&farm);
     farm.signal(Signal::INT)?;
     farm.until("it says how to end at once", |farm| Ok(told(farm) > before)).await?;
@@ -178,7 +178,7 @@ pub(crate) async fn cut_builds_end_and_stay_away(machine: Arc<Machine>) -> anyho
         .await?;
         let refused = farm.run(verb, &[key])?;
         let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-        ensure!(refused.status.code() == Some(5) && said.contains("1 build is in flight"), "{refused:?}");
+        ensure!(refused.status.code() == Some(5) && said.contains("1 build is running"), "{refused:?}");
         let begun = Instant::now();
         bko_testkit::host::printed(farm.run(verb, &["--cut-builds", key])?)?;
         ensure!(farm.daemons().is_empty(), "{verb} returned before the daemon had ended");
@@ -264,7 +264,7 @@ pub(crate) async fn stop_logs_rm_and_prune_do_what_they_say(machine: Arc<Machine
     // It is not said to be removed before its daemon and cache have gone, however long that takes.
     let late = farm.run("rm", &["--wait=0s", key])?;
     let said = String::from_utf8_lossy(&late.stderr);
-    ensure!(late.status.code() == Some(1) && said.contains("but not yet its cache"), "{late:?}");
+    ensure!(late.status.code() == Some(1) && said.contains("but its cache is still being deleted"), "{late:?}");
     ensure!(!said.contains(&format!("removed {key}")), "{said}");
     farm.until("everything has gone", |farm| {
         Ok(farm.projects()?.projects.is_empty() && !farm.state.join("daemons").join(key).exists())
@@ -277,6 +277,6 @@ pub(crate) async fn stop_logs_rm_and_prune_do_what_they_say(machine: Arc<Machine
     );
     farm.stop().await?;
     let nobody = farm.run("stop", &[key])?;
-    ensure!(String::from_utf8_lossy(&nobody.stderr).contains("no farm runs on"), "{nobody:?}");
+    ensure!(String::from_utf8_lossy(&nobody.stderr).contains("no farm is running on"), "{nobody:?}");
     Ok(())
 }

@@ -92,7 +92,8 @@ pub(crate) async fn what_a_killed_daemon_left_is_in_nobodys_way(machine: Arc<Mac
         // Nor does the second Ctrl-C.
         let (_, _build) = building(&mut farm, seconds + 30).await?;
         farm.signal(Signal::INT)?;
-        farm.until("it says how to end at once", |farm| Ok(farm.said().contains("a second signal ends them"))).await?;
+        farm.until("it says how to end at once", |farm| Ok(farm.said().contains("a second signal cancels them")))
+            .await?;
         farm.signal(Signal::INT)?;
         farm.until("up ends", |farm| Ok(farm.ended()?.is_some())).await?;
         ensure!(mounted(&farm)?.is_empty() && sleeping(seconds + 30).is_empty(), "{:?}", mounted(&farm)?);
@@ -116,7 +117,7 @@ pub(crate) async fn a_cache_that_cannot_be_removed_keeps_nothing_down(machine: A
     let caches = farm.state.join("caches");
     pin(&caches.join(format!(".unfinished-{}", routed.key)))?;
     farm.start().await?;
-    ensure!(farm.said().contains("what is left cannot be removed, trying again later"), "{}", farm.said());
+    ensure!(farm.said().contains("cannot remove leftover files, trying again later"), "{}", farm.said());
     let again = farm.route(REPO)?;
     farm.build(&again.endpoint, "pinned").await?;
     farm.complete(&again)?;
@@ -130,7 +131,10 @@ pub(crate) async fn a_cache_that_cannot_be_removed_keeps_nothing_down(machine: A
     pin(&caches.join(&kept.key))?;
     let removed = farm.run("rm", &[&kept.key])?;
     let said = String::from_utf8_lossy(&removed.stderr).into_owned();
-    ensure!(removed.status.code() == Some(1) && said.contains("but not all of its cache"), "{removed:?}");
+    ensure!(
+        removed.status.code() == Some(1) && said.contains("but part of its cache could not be deleted"),
+        "{removed:?}"
+    );
     ensure!(said.contains("busy") && !said.contains("removed p"), "{said}");
     Ok(())
 }

@@ -71,23 +71,23 @@ pub(crate) async fn a_folder_that_others_could_have_planted_in_is_refused_and_le
         ensure!(!shared.join("run").exists() && !shared.join("state.redb").exists(), "{what}: it began all the same");
         Ok(())
     };
-    refused(&up_without_buildkit(&farm)?, "others may write to the state folder")?;
+    refused(&up_without_buildkit(&farm)?, "other users can write to the state folder")?;
     untouched("open")?;
     ensure!(mode(&shared)? == 0o777, "its mode was changed");
     // Closed later, what was planted is still there.
     std::fs::set_permissions(&shared, std::fs::Permissions::from_mode(0o700))?;
-    refused(&up_without_buildkit(&farm)?, "belongs to user 4242, not to user 0")?;
+    refused(&up_without_buildkit(&farm)?, "belongs to user 4242, not to the current user 0")?;
     untouched("closed")?;
 
     // Folders that are everybody's, or hold other things, are not closed: that would lock others out.
     let sticky = folder("sticky", 0o1777)?;
     let output = up_without_buildkit(&Farm::at(&machine.tools, Who::Root, &[], sticky.clone())?)?;
-    refused(&output, "is one for everybody's files (mode 1777)")?;
+    refused(&output, "is shared by all users (mode 1777)")?;
     ensure!(mode(&sticky)? == 0o1777 && std::fs::read_dir(&sticky)?.next().is_none());
     let other = folder("other", 0o755)?;
     std::fs::write(other.join("index.html"), "")?;
     let output = up_without_buildkit(&Farm::at(&machine.tools, Who::Root, &[], other.clone())?)?;
-    refused(&output, "holds other things than the state of a farm")?;
+    refused(&output, "contains files that are not a farm's state")?;
     ensure!(mode(&other)? == 0o755);
     // Nor is one believed that could be exchanged as a whole.
     let open = folder("open", 0o777)?;
@@ -101,7 +101,7 @@ pub(crate) async fn a_folder_that_others_could_have_planted_in_is_refused_and_le
         std::fs::rename(own.state.join(name), own.state.join("aside"))?;
         symlink(&victim, own.state.join(name))?;
         let said = String::from_utf8_lossy(&own.up_command().output()?.stderr).into_owned();
-        ensure!(said.contains("it is a symbolic link"), "{name}: {said}");
+        ensure!(said.contains("the file is a symbolic link"), "{name}: {said}");
         untouched(name)?;
         std::fs::rename(own.state.join("aside"), own.state.join(name))?;
     }
@@ -146,7 +146,7 @@ pub(crate) async fn a_registry_names_no_file_outside_the_download_folder(machine
         (absolute.as_str(), 5, "is no digest"),
         ("../../victim-of-a-registry", 5, "is no digest"),
         (&format!("sha256:{}", "a".repeat(64)), 0, "a layer has the size 0"),
-        (&format!("sha256:{}", "a".repeat(64)), 1 << 40, "bytes, want"),
+        (&format!("sha256:{}", "a".repeat(64)), 1 << 40, "bytes, expected"),
     ] {
         std::fs::write(&victim, "mine")?;
         let port = registry(digest, size).await?;
@@ -190,8 +190,8 @@ pub(crate) async fn a_process_that_only_looks_like_a_daemon_is_left_alone(machin
     farm.start().await?;
     let again = farm.route(REPO)?;
     farm.complete(&again)?;
-    ensure!(farm.said().matches("it only looks like a daemon").count() == 4, "{}", farm.said());
-    ensure!(!farm.said().contains("found a running daemon again"), "{}", farm.said());
+    ensure!(farm.said().matches("that only looks like a daemon").count() == 4, "{}", farm.said());
+    ensure!(!farm.said().contains("reattached to a running daemon"), "{}", farm.said());
     for stranger in &mut strangers {
         ensure!(stranger.0.try_wait()?.is_none(), "a process of somebody else was ended\n{}", farm.said());
     }
@@ -199,7 +199,7 @@ pub(crate) async fn a_process_that_only_looks_like_a_daemon_is_left_alone(machin
     let daemons = farm.daemons();
     farm.kill()?;
     farm.start().await?;
-    farm.until("the daemon is found again", |farm| Ok(farm.said().contains("found a running daemon again"))).await?;
+    farm.until("the daemon is found again", |farm| Ok(farm.said().contains("reattached to a running daemon"))).await?;
     ensure!(daemons.len() == 1 && farm.daemons() == daemons, "{daemons:?} {:?}", farm.daemons());
     Ok(())
 }

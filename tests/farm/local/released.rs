@@ -146,7 +146,7 @@ pub(crate) async fn commands_understand_the_running_farm_of_each_release(machine
             ensure!(said.contains(want), "{release}: {verb}: {said}");
         }
         let accept = run("accept", &[KEY]).await?;
-        let is_told = String::from_utf8_lossy(&accept.stderr).contains("the running farm is of another version");
+        let is_told = String::from_utf8_lossy(&accept.stderr).contains("the running farm has a different version");
         ensure!(if release == FIRST { is_told } else { accept.status.success() }, "{release}: {accept:?}");
         server.abort();
     }

@@ -36,7 +36,7 @@ pub(crate) async fn the_builder_line_that_is_printed_builds(machine: Arc<Machine
         farm.stop().await?;
         // At its next start it is known.
         farm.start().await?;
-        let known = format!("Builders of the projects that are known:\n  {REPO} (");
+        let known = format!("Builders of the existing projects:\n  {REPO} (");
         farm.until("the greeting has it", |farm| Ok(farm.said().contains(&known))).await?;
     }
     Ok(())
@@ -55,7 +55,7 @@ pub(crate) async fn what_cannot_begin_says_what_to_set(machine: Arc<Machine>) ->
             let said = String::from_utf8_lossy(&output.stderr);
             if verb == "up" {
                 ensure!(output.status.code() == Some(2) && said.contains("HOME is not set"), "{home:?}: {output:?}");
-                ensure!(said.contains("hint: set HOME, or name a folder with --state-dir"), "{said}");
+                ensure!(said.contains("hint: set HOME, or choose a folder with --state-dir"), "{said}");
             }
             ensure!(!said.contains("--home"), "{home:?}: {said}");
         }
@@ -63,8 +63,8 @@ pub(crate) async fn what_cannot_begin_says_what_to_set(machine: Arc<Machine>) ->
     let farm = Farm::new(&machine.tools, Who::Root, &[])?;
     let same = format!("127.0.0.1:{}", farm.ports.api);
     for (flags, words) in [
-        (&["--cache-budget=300M"][..], "want a number with Ki, Mi, Gi or Ti"),
-        (&["--cache-budget=300"], "300 bytes hold no cache; want a number with Ki, Mi, Gi or Ti"),
+        (&["--cache-budget=300M"][..], "expected a number with Ki, Mi, Gi or Ti"),
+        (&["--cache-budget=300"], "300 bytes is too small for a cache; expected a number with Ki, Mi, Gi or Ti"),
         (&["--api-listen", &same, "--metrics-addr", &same], "--api-listen and --metrics-addr are both"),
     ] {
         let output = farm.run("up", flags)?;
@@ -81,7 +81,7 @@ pub(crate) async fn what_cannot_begin_says_what_to_set(machine: Arc<Machine>) ->
     let output = Farm::at(&machine.tools, Who::Root, &[], state)?.up_command().output()?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.code() == Some(1) && said.contains("No space left on device"), "{output:?}");
-    ensure!(said.contains("hint: make room") && !said.contains("another `bko-install up`"), "{said}");
+    ensure!(said.contains("hint: free up space") && !said.contains("another `bko-install up`"), "{said}");
     Ok(())
 }
 

@@ -25,7 +25,7 @@ pub(crate) async fn a_link_opens_the_page_that_a_failed_build_has_named(machine:
     let said = String::from_utf8(farm.run("build", &words)?.stderr)?;
     let result: Value = serde_json::from_slice(&std::fs::read(&result)?)?;
     let page = result["dashboardUrls"][0].as_str().with_context(|| format!("{result}\n{said}"))?;
-    let at = |text: &str| said.find(text).with_context(|| format!("want {text:?} in:\n{said}"));
+    let at = |text: &str| said.find(text).with_context(|| format!("expected {text:?} in:\n{said}"));
     ensure!(at(&format!("watch this build at {page}\n"))? < at("missing")?, "{said}");
     ensure!(said.ends_with(&format!("see what went wrong at {page}\n")), "{said}");
     let quiet = farm.run("build", &[&["--quiet"], &words[..]].concat())?;

@@ -97,7 +97,7 @@ pub(crate) async fn the_usual_ports_are_served_unless_builds_could_reach_them(
         (&[], true, &[8081, 8082], "not serving the routing API on 127.0.0.1:8080: Address already in use"),
         (&["--host-port=8081"], false, &[8080, 8082], "not serving metrics on 127.0.0.1:8081: builds could reach it"),
         (&["--host-port=8082"], false, &[8080, 8081], "not serving the dashboard on 127.0.0.1:8082: builds could"),
-        (&["--allow-host-network"], false, &[], "(--allow-host-network). Name an address with --api-listen"),
+        (&["--allow-host-network"], false, &[], "(--allow-host-network). Set an address with --api-listen"),
         (&["--metrics-addr=127.0.0.1:8080"], false, &[8080, 8082], ""),
     ] {
         let _other = taken.then(|| std::net::TcpListener::bind("127.0.0.1:8080")).transpose()?;
@@ -120,7 +120,11 @@ pub(crate) async fn the_usual_ports_are_served_unless_builds_could_reach_them(
         }
         farm.stop().await?;
     }
-    ensure!(!farm.said().contains("from now on"), "its own folder is taken for an older one: {}", farm.said());
+    ensure!(
+        !farm.said().contains("now run in their own network"),
+        "its own folder is taken for an older one: {}",
+        farm.said()
+    );
     Ok(())
 }
 
@@ -144,6 +148,6 @@ pub(crate) async fn a_client_whose_farm_is_killed_is_told_and_ends(machine: Arc<
     let output = in_time("the client ends", tokio::task::spawn_blocking(move || build.wait_with_output())).await???;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(!output.status.success(), "{said}");
-    ensure!(said.contains("releasing the build, for 8 s at most"), "{said}");
+    ensure!(said.contains("retrying to report the end of the build, for up to 8 s"), "{said}");
     Ok(())
 }

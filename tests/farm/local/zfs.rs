@@ -71,7 +71,7 @@ pub(crate) async fn a_fork_is_a_clone_that_outlives_its_projects_dataset(machine
     let mut farm = farm_on(&machine, "story", 1 << 30).await?;
     farm.start().await?;
     farm.until("it says how caches are kept", |farm| Ok(farm.said().contains("caches: zfs"))).await?;
-    ensure!(farm.said().contains("snapshotter native, since this ZFS cannot"), "{}", farm.said());
+    ensure!(farm.said().contains("snapshotter native, because this ZFS does not support"), "{}", farm.said());
     let (key, _) = build(&farm, "dataset", false).await?;
     let dataset = format!("story/bko/{key}");
     ensure!(property("refquota", &dataset)? == (1 << 30).to_string());

@@ -57,7 +57,7 @@ fn shell_block(page: &str, heading: &str) -> anyhow::Result<String> {
     let section = text.split(heading).nth(1).with_context(|| format!("{page} has no \"{heading}\""))?;
     let section = section.split("\n## ").next().unwrap_or_default();
     let blocks: Vec<_> = section.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    let [block] = blocks[..] else { anyhow::bail!("{page}: want one block, found {}", blocks.len()) };
+    let [block] = blocks[..] else { anyhow::bail!("{page}: expected one block, found {}", blocks.len()) };
     Ok(block.to_owned())
 }
 

@@ -79,7 +79,7 @@ async fn dial(farm: &Installation<'_>, daemon: &Routed, pair: &Path) -> anyhow::
 
 async fn refused(farm: &Installation<'_>, daemon: &Routed, pair: &Path, alert: &str) -> anyhow::Result<()> {
     let error = dial(farm, daemon, pair).await.err().with_context(|| format!("{} accepts it", daemon.key))?;
-    ensure!(error.to_string().contains(alert), "want {alert:?}: {error}");
+    ensure!(error.to_string().contains(alert), "expected {alert:?}: {error}");
     Ok(())
 }
 

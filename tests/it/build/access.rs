@@ -75,7 +75,7 @@ async fn another_audience_may_be_asked_for_and_a_refusal_is_told() {
         .env("ACTIONS_ID_TOKEN_REQUEST_URL", format!("http://{address}/token"))
         .env("ACTIONS_ID_TOKEN_REQUEST_TOKEN", "of-the-job");
     let printed = ends_with(1, command).await;
-    assert!(printed.contains("answers 403") && printed.contains("id-token: write"), "{printed}");
+    assert!(printed.contains("returned 403") && printed.contains("id-token: write"), "{printed}");
     let head = heads.lock().unwrap()[0].clone();
     assert!(head.starts_with("GET /token?audience=https%3A%2F%2Ffarm%20example HTTP/1.1\n"), "{head}");
 }
@@ -222,7 +222,7 @@ async fn a_tunnel_reaches_a_daemon_that_only_the_proxy_can_find() {
         assert!(heads[0].contains("/prewarm") && tunnels >= 2, "{heads:?}");
     }
     for (proxy, code, want) in
-        [("http://u:hush@127.0.0.1:1", 1, "cannot open a tunnel"), ("ftp://u:hush@h", 2, "want HOST")]
+        [("http://u:hush@127.0.0.1:1", 1, "cannot open a tunnel"), ("ftp://u:hush@h", 2, "expected HOST")]
     {
         let said = ends_with(code, build("buildctl", "BUILDKIT_OPERATOR_HTTP_PROXY", proxy)).await;
         assert!(said.contains(want) && !said.contains("hush"), "{said}");

@@ -67,12 +67,12 @@ async fn a_compose_file_is_too_with_other_values_where_they_are_wanted() {
 async fn what_cannot_be_baked_wakes_nobody() {
     let farm = furnished().await;
     for (args, parts) in [
-        (&["wbe"][..], &["nothing can be baked", "wbe", "hint: `docker buildx bake --print`"][..]),
-        (&["--file", "none.hcl"], &["there is no bake or Compose file \"none.hcl\""]),
-        (&["--set", "web"], &["nothing can be baked", "web"]),
-        (&["--arch", "amd64,arm64", "--load"], &["one archive, as --load asks", "--arch amd64, then arm64"]),
+        (&["wbe"][..], &["cannot resolve the bake definition", "wbe", "hint: `docker buildx bake --print`"][..]),
+        (&["--file", "none.hcl"], &["the bake or Compose file \"none.hcl\" does not exist"]),
+        (&["--set", "web"], &["cannot resolve the bake definition", "web"]),
+        (&["--arch", "amd64,arm64", "--load"], &["one archive, which --load requires", "--arch amd64, then arm64"]),
         (&["--metadata-file", "."], &["--metadata-file cannot be written"]),
-        (&["--context", "x"], &["--context means nothing to bake"]),
+        (&["--context", "x"], &["bake does not support --context"]),
         (&["--secret", "hunter2"], &["--secret 1 is not NAME=VALUE"]),
     ] {
         for dry_run in [&[][..], &["--dry-run"]] {
@@ -86,10 +86,7 @@ async fn what_cannot_be_baked_wakes_nobody() {
     farm.remove_tool("docker");
     let printed = ends_with(1, farm.verb("bake", &[RESULT])).await;
     farm.has_result("NoBuilder", 1);
-    has(
-        &printed,
-        &["bake needs docker buildx, and buildctl does not do it instead", "hint: install Docker with buildx"],
-    );
+    has(&printed, &["bake needs docker buildx, and does not work with buildctl", "hint: install Docker with buildx"]);
     assert!(farm.memory.seen().calls.is_empty());
     farm.is_clean();
 }
@@ -100,10 +97,7 @@ async fn a_build_of_such_a_file_is_told_the_way() {
     let farm = furnished().await;
     for file in ["docker-bake.hcl", "compose.yaml"] {
         let printed = ends_with(2, farm.build(&["-f", file])).await;
-        has(
-            &printed,
-            &["is a file for bake or Compose, and no Dockerfile", &format!("`bko-install bake --file {file}`")],
-        );
+        has(&printed, &["is a bake or Compose file, not a Dockerfile", &format!("`bko-install bake --file {file}`")]);
     }
     assert!(farm.memory.seen().calls.is_empty());
 }

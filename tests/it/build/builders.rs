@@ -152,7 +152,7 @@ async fn builders_that_earlier_versions_and_killed_builds_left_are_forgotten_und
     assert_eq!(left, names[2..]);
     assert_eq!(dialled.load(Ordering::SeqCst), before);
     let printed = ends_with(0, farm.build(&[])).await;
-    assert!(!printed.contains("earlier builds left"), "{printed}");
+    assert!(!printed.contains("left over from earlier builds"), "{printed}");
 }
 
 /// An address before the daemon that counts who dials it.
@@ -361,7 +361,7 @@ async fn the_repository_is_the_context_s_own_and_its_password_stays_at_home() {
     let mut command = farm.build(&[]);
     command.env_remove("BUILDKIT_OPERATOR_REPO");
     let printed = ends_with(2, command).await;
-    assert!(printed.contains("no repository") && printed.contains("--repo"), "{printed}");
+    assert!(printed.contains("cannot determine the repository") && printed.contains("--repo"), "{printed}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -88,7 +88,7 @@ async fn a_gateway_whose_backend_is_away_is_asked_again() {
         command
     };
     let printed = gives_up("3s", "broke off", command).await;
-    has(&printed, &["no daemon for github.com/acme/shop amd64 after ", "broke off"]);
+    has(&printed, &["no build daemon became available for github.com/acme/shop amd64 after ", "broke off"]);
     farm.is_clean();
 }
 
@@ -101,7 +101,7 @@ async fn a_proxy_that_was_used_is_named_and_its_password_is_not() {
     for (variable, url, answer, code, parts) in [
         ("https_proxy", "https://api.example.test", Some(wants), 1, &["the proxy answers 407", "USER:PASSWORD@"][..]),
         ("http_proxy", "http://api.example.test", Some(wants), 1, &["the proxy answers 407", "USER:PASSWORD@"]),
-        ("http_proxy", "http://api.example.test", Some(squid), 1, &["answers 403: Forbidden, with a page in HTML"]),
+        ("http_proxy", "http://api.example.test", Some(squid), 1, &["returned 403: Forbidden, with an HTML page"]),
         ("https_proxy", "https://api.example.test", None, 4, &["cannot connect to 127.0.0.1:1", "no_proxy"]),
     ] {
         let proxy = match answer {
@@ -137,6 +137,6 @@ async fn no_answer_commands_the_terminal_of_a_build() {
     let mut command = farm.build(&[]);
     command.env("BUILDKIT_OPERATOR_BUILDD_URL", format!("http://{}", says(answer.as_bytes()).await));
     let printed = ends_with(1, command).await;
-    has(&printed, &["answers 400: \u{fffd}[2Jre\u{fffd}1m"]);
+    has(&printed, &["returned 400: \u{fffd}[2Jre\u{fffd}1m"]);
     assert!(!printed.contains(|c: char| c.is_control() && c != '\n'), "{printed:?}");
 }

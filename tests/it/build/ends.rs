@@ -91,7 +91,7 @@ async fn a_release_that_fails_is_a_warning() {
     farm.memory.fail(Step::End, || ProvisionError::Refused("disk full".into()));
     let printed = ends_with(0, farm.build(&[RESULT])).await;
     farm.has_result("Succeeded", 0);
-    assert!(printed.contains("warning: the build is not released (release build: disk full)"), "{printed}");
+    assert!(printed.contains("warning: could not report the end of the build (release build: disk full)"), "{printed}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -29,46 +29,52 @@ async fn what_cannot_work_wakes_nobody_and_a_dry_run_says_the_same() {
     let long = "n".repeat(129);
     let deep = format!("github.com/{}", "r".repeat(502));
     for (args, parts) in [
-        (&["nowhere"][..], &["there is no folder \"nowhere\""][..]),
-        (&["Dockerfile"], &["there is no folder \"Dockerfile\""]),
-        (&["../empty"], &["there is no Dockerfile \"../empty/Dockerfile\"", "--file"]),
+        (&["nowhere"][..], &["the build context folder \"nowhere\" does not exist"][..]),
+        (&["Dockerfile"], &["the build context folder \"Dockerfile\" does not exist"]),
+        (&["../empty"], &["the Dockerfile \"../empty/Dockerfile\" does not exist", "--file"]),
         (
             &["../context", "--file", "../Other"],
-            &["there is no Dockerfile \"../Other\"", "is relative to the current folder"],
+            &["the Dockerfile \"../Other\" does not exist", "is relative to the current folder"],
         ),
-        (&["--file", "Missing"], &["there is no Dockerfile \"Missing\""]),
+        (&["--file", "Missing"], &["the Dockerfile \"Missing\" does not exist"]),
         (
             &["--digest-file", "no/where", "--output", "type=image"],
             &["--digest-file cannot be written", "folder \"no\""],
         ),
         (&["--metadata-file", "."], &["--metadata-file cannot be written", "is a folder"]),
-        (&["--digest-file", "digest"], &["nothing else has a digest"]),
-        (&["--digest-file", "digest", "--output", "out"], &["nothing else has a digest"]),
-        (&["--arch", "amd64,arm64", "--output", "type=oci,dest=a"], &["one archive, as --output \"type=oci,dest=a\""]),
+        (&["--digest-file", "digest"], &["other outputs have no digest"]),
+        (&["--digest-file", "digest", "--output", "out"], &["other outputs have no digest"]),
+        (
+            &["--arch", "amd64,arm64", "--output", "type=oci,dest=a"],
+            &["one archive, which --output \"type=oci,dest=a\""],
+        ),
         (&["--arch", "amd64,arm64", "--output", "type=tar,dest=a"], &["one archive"]),
         (
             &["--arch", "amd64,arm64", "--load", "--tag", "a"],
-            &["one archive, as --load asks", "hint: push it with --push, or build each architecture by itself"],
+            &[
+                "one archive, which --load requires",
+                "hint: push the image with --push, or build each architecture separately",
+            ],
         ),
-        (&["--secret", "id=a,src=/"], &["--secret 1 names a folder"]),
+        (&["--secret", "id=a,src=/"], &["--secret 1 refers to a folder"]),
         (&["--secrets", "/hunter2/secrets"], &["BUILDKIT_OPERATOR_SECRETS looks like the path of a file"]),
         (&["--ssh", "default"], &["SSH_AUTH_SOCK is not set", "ssh-agent"]),
-        (&["--ssh", "key=../none"], &["there is no \"../none\""]),
-        (&["--tag", "https://r.example.org/a"], &["is no name of an image", "without https://"]),
-        (&["--push", "--tag", "Shop"], &["is no name of an image", "lower case"]),
+        (&["--ssh", "key=../none"], &["\"../none\" does not exist"]),
+        (&["--tag", "https://r.example.org/a"], &["is not a valid image name", "without https://"]),
+        (&["--push", "--tag", "Shop"], &["is not a valid image name", "lower case"]),
         (&["--name", &long], &["name is too long", "128"]),
         (&["--repo", &deep], &["repo is too long", "512"]),
-        (&["--repo", "../shop"], &["\"../shop\" is a place on this machine", "--repo"]),
+        (&["--repo", "../shop"], &["\"../shop\" is a local path", "--repo"]),
         (&["--secret", "hunter2"], &["--secret 1 is not NAME=VALUE"]),
-        (&["--secret", "a=hunter2", "--secret", "a=hunter3"], &["--secret 2 has the name of another"]),
+        (&["--secret", "a=hunter2", "--secret", "a=hunter3"], &["--secret 2 has the same name as another secret"]),
         (&["--secret", "a="], &["--secret 1 has a name, but no value"]),
-        (&["--secret", "id=a,src=hunter2"], &["--secret 1 names a file that is not there"]),
+        (&["--secret", "id=a,src=hunter2"], &["--secret 1 refers to a file that does not exist"]),
         (&["--builder", "buildctl", "--load", "--tag", "a"], &["cannot load an image into Docker"]),
         (&["--builder", "buildctl", "--arch", "amd64,arm64"], &["several need `docker buildx`"]),
-        (&["--builder", "buildctl", "-"], &["reads nothing from standard input"]),
+        (&["--builder", "buildctl", "-"], &["cannot read from standard input"]),
         (&["--progress", "how"], &["invalid value 'how'", "plain"]),
-        (&["--buildd-url", "https://user:hunter2@h"], &["no address of a routing API"]),
-        (&["--token", "Bearer hunter2"], &["BUILDKIT_OPERATOR_TOKEN holds white space", "Bearer"]),
+        (&["--buildd-url", "https://user:hunter2@h"], &["not a valid routing API address"]),
+        (&["--token", "Bearer hunter2"], &["BUILDKIT_OPERATOR_TOKEN contains white space", "Bearer"]),
         (&["--result-file", "no/where"], &["--result-file cannot be written"]),
         (&["--api-ca", "nonsense"], &["the CA of the routing API is neither PEM"]),
     ] {
@@ -111,7 +117,7 @@ async fn a_certificate_that_has_ended_wakes_nobody() {
     std::fs::write(farm.path("certs/key.pem"), key.serialize_pem()).unwrap();
     let printed = ends_with(2, farm.build(&[RESULT])).await;
     farm.has_result("InvalidInput", 2);
-    has(&printed, &["the client's certificate has expired on 2020-01-01", "bko-install credentials"]);
+    has(&printed, &["the client's certificate expired on 2020-01-01", "bko-install credentials"]);
     farm.nobody_was_called();
 }
 
@@ -186,10 +192,16 @@ async fn why_the_context_names_no_repository_is_told() {
     let farm = Farm::start().await;
     let context = farm.path("context");
     let printed = ends_with(2, elsewhere(&farm, &context)).await;
-    has(&printed, &["no repository: git is not installed", "hint: install git, or pass --repo"]);
+    has(&printed, &["cannot determine the repository: git is not installed", "hint: install git, or pass --repo"]);
     farm.tool("git", &which("git"));
     let printed = ends_with(2, elsewhere(&farm, &context)).await;
-    has(&printed, &[&format!("no repository: \"{}\" is in no git repository", context.display()), "hint: pass --repo"]);
+    has(
+        &printed,
+        &[
+            &format!("cannot determine the repository: \"{}\" is not in a git repository", context.display()),
+            "hint: pass --repo",
+        ],
+    );
     farm.git(&context, &["init", "--quiet"]);
     has(
         &ends_with(2, elsewhere(&farm, &context)).await,
@@ -198,14 +210,14 @@ async fn why_the_context_names_no_repository_is_told() {
     let mut foreign = elsewhere(&farm, &context);
     foreign.env("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1");
     let hint = format!("hint: git config --global --add safe.directory '{}', or pass --repo", context.display());
-    has(&ends_with(2, foreign).await, &["since it belongs to somebody else", &hint]);
+    has(&ends_with(2, foreign).await, &["because it belongs to another user", &hint]);
     for local in ["../y", "/srv/git/y.git", "file:///srv/git/y"] {
         farm.git(&context, &["config", "remote.origin.url", local]);
-        has(&ends_with(2, elsewhere(&farm, &context)).await, &[&format!("\"{local}\" is a place on this machine")]);
+        has(&ends_with(2, elsewhere(&farm, &context)).await, &[&format!("\"{local}\" is a local path")]);
     }
     std::fs::write(context.join(".git/config"), "[remote \"origin\"\nurl = https://a:hunter2@h/x\n").unwrap();
     let printed = ends_with(2, elsewhere(&farm, &context)).await;
-    has(&printed, &["no repository: git fails in", "bad config", "hint: pass --repo"]);
+    has(&printed, &["cannot determine the repository: git failed in", "bad config", "hint: pass --repo"]);
     assert!(!printed.contains("hunter2"), "{printed}");
     // A URL is its own repository, in every form that git knows.
     for url in [
@@ -219,7 +231,7 @@ async fn why_the_context_names_no_repository_is_told() {
         assert!(!printed.contains("hunter2"), "{printed}");
     }
     let printed = ends_with(2, elsewhere(&farm, Path::new("https://h/x.tar.gz"))).await;
-    has(&printed, &["no repository: \"https://h/x.tar.gz\" is an archive"]);
+    has(&printed, &["cannot determine the repository: \"https://h/x.tar.gz\" is an archive"]);
     farm.nobody_was_called();
 }
 
@@ -229,7 +241,7 @@ async fn a_name_without_an_export_is_warned_of() {
     let farm = Farm::start().await;
     for builder in ["buildx", "buildctl"] {
         let args = ["--builder", builder, "--tag", "shop:1"];
-        let warning = "warning: nothing is exported, and --tag names nothing";
+        let warning = "warning: the image is not exported, so --tag has no effect";
         has(&ends_with(0, farm.build(&args)).await, &[warning]);
         let out = farm.path(builder).display().to_string();
         let export = format!("type=oci,dest={out}");

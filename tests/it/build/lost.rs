@@ -61,13 +61,13 @@ async fn a_daemon_that_is_gone_at_once_is_asked_for_again() {
     let cutter = Cutter::start(0).await;
     let farm = Farm::behind(cutter.address).await;
     let mut build = Running::start(farm.build(&[]));
-    build.until("asking for a daemon once more").await;
+    build.until("requesting a daemon again").await;
     cutter.allow(100);
     let (code, printed) = build.ends().await;
     // The second route may have come before the daemon did.
     let persisted = farm.memory.seen().persisted;
     assert_eq!(persisted, 2, "{printed}");
-    assert!(code == Some(0) || printed.contains("does not answer"), "{printed}");
+    assert!(code == Some(0) || printed.contains("is not responding"), "{printed}");
     farm.is_clean();
 }
 
@@ -103,7 +103,7 @@ async fn a_builder_that_finds_no_daemon_has_begun_nothing() {
         let cutter = Cutter::start(1).await;
         let farm = Farm::behind(cutter.address).await;
         let mut build = Running::start(farm.build(&["--builder", builder]));
-        build.until("the daemon has gone away; asking for a daemon once more").await;
+        build.until("lost the connection to the daemon; requesting a daemon again").await;
         cutter.allow(100);
         let (_, printed) = build.ends().await;
         assert_eq!(farm.memory.seen().persisted, 2, "{builder}:\n{printed}");

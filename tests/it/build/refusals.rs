@@ -51,7 +51,11 @@ async fn a_daemon_that_does_not_wake_is_told_with_its_reason() {
     farm.has_result("RouteTimeout", 4);
     has(
         &printed,
-        &["no daemon for github.com/acme/shop amd64 after ", "daemon failed: ImagePullBackOff", "--route-wait"],
+        &[
+            "no build daemon became available for github.com/acme/shop amd64 after ",
+            "daemon failed: ImagePullBackOff",
+            "--route-wait",
+        ],
     );
     farm.memory.until(|seen| seen.projects.values().all(|daemon| daemon.inflight.is_empty())).await;
     farm.is_clean();
@@ -61,12 +65,15 @@ async fn a_daemon_that_does_not_wake_is_told_with_its_reason() {
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_wrong_token_is_told_and_never_shown() {
     let farm = Farm::start().await;
-    for (token, hint) in [("hunter2", "rotated"), ("", "fork"), ("a.hunter2.c", "takes no identities")] {
+    for (token, hint) in [("hunter2", "rotated"), ("", "fork"), ("a.hunter2.c", "does not accept identity tokens")] {
         let mut command = farm.build(&[RESULT]);
         command.env("BUILDKIT_OPERATOR_TOKEN", token);
         let printed = ends_with(1, command).await;
         assert!(!farm.has_result("Unauthorized", 1).to_string().contains("hunter2"));
-        has(&printed, &["error: no daemon", "caused by: the routing API answers 401: Unauthorized", hint]);
+        has(
+            &printed,
+            &["error: cannot get a build daemon", "caused by: the routing API returned 401: Unauthorized", hint],
+        );
         assert!(!printed.contains("hunter2"), "{printed}");
     }
     farm.is_clean();
@@ -77,11 +84,15 @@ async fn a_wrong_token_is_told_and_never_shown() {
 async fn a_wrong_address_is_told() {
     let farm = Farm::start().await;
     for (url, code, parts) in [
-        ("nonsense", 2, &["no address of a routing API: want http://HOST:PORT"][..]),
-        ("", 2, &["no farm: none runs on this host", "`bko-install up`", "BUILDKIT_OPERATOR_BUILDD_URL"]),
+        ("nonsense", 2, &["not a valid routing API address: expected http://HOST:PORT"][..]),
+        (
+            "",
+            2,
+            &["no build farm found: none is running on this host", "`bko-install up`", "BUILDKIT_OPERATOR_BUILDD_URL"],
+        ),
         ("http://127.0.0.1:1", 4, &["cannot connect to 127.0.0.1:1", "BUILDKIT_OPERATOR_BUILDD_URL"]),
         ("http://nowhere.invalid", 4, &["cannot resolve \"nowhere.invalid\"", "BUILDKIT_OPERATOR_BUILDD_URL"]),
-        (&format!("http://{}/else/where", farm.server.address), 1, &["answers 404", "is that the address"]),
+        (&format!("http://{}/else/where", farm.server.address), 1, &["returned 404", "check that this is the address"]),
     ] {
         let command = |wait: &str| {
             let mut command = farm.build(&["--route-wait", wait]);
@@ -127,7 +138,10 @@ async fn certificates_of_another_farm_are_told_apart() {
     other.client_folder(ours, &farm.path("distrusted"));
     for (folder, parts) in [
         ("distrusts", ["is not trusted", "the CA is not the daemon's"]),
-        ("distrusted", ["refuses the client certificate", "it has expired, or comes from another farm"]),
+        (
+            "distrusted",
+            ["rejected the client certificate", "the client certificate has expired, or comes from another farm"],
+        ),
     ] {
         let mut command = farm.build(&[RESULT]);
         command.env("BUILDKIT_OPERATOR_CLIENT_CERTS", farm.path(folder));
@@ -146,7 +160,7 @@ async fn certificates_that_are_none_are_told_before_anybody_is_called() {
     std::fs::create_dir(farm.path("empty")).unwrap();
     let mut empty = farm.build(&[]);
     empty.env("BUILDKIT_OPERATOR_CLIENT_CERTS", farm.path("empty"));
-    has(&ends_with(2, empty).await, &["holds no client certificate: want ca.pem"]);
+    has(&ends_with(2, empty).await, &["does not contain a client certificate: expected ca.pem"]);
     let mut nothing = farm.build(&[]);
     nothing.env_remove("BUILDKIT_OPERATOR_CLIENT_CERTS");
     has(&ends_with(2, nothing).await, &["no client certificate", "bko-install credentials"]);
@@ -174,7 +188,7 @@ async fn a_name_that_dns_does_not_know_is_told_with_both_ways_on() {
     has(
         &printed,
         &[
-            "cannot resolve \"buildkitd-p41bd34a2227aca39.builds.example.test\"",
+            "cannot resolve the daemon's host name \"buildkitd-p41bd34a2227aca39.builds.example.test\"",
             "*.builds.example.test",
             "--gateway-ip",
         ],
@@ -187,13 +201,13 @@ async fn a_name_that_dns_does_not_know_is_told_with_both_ways_on() {
 async fn arguments_that_make_no_sense_are_told() {
     let farm = Farm::start().await;
     for (args, part) in [
-        (&["--push"][..], "--push without --tag"),
+        (&["--push"][..], "--push requires --tag"),
         (&["--arch", "riscv64"], "--arch amd64 or --arch arm64"),
         (&["--secret", "hunter2"], "--secret 1 is not NAME=VALUE"),
-        (&["--context", ".", "."], "they are the same here"),
+        (&["--context", ".", "."], "they mean the same here"),
         (&["--builder", "buildctl", "--load", "--tag", "a"], "cannot load an image into Docker"),
         (&["--route-wait", "soon"], "invalid value 'soon'"),
-        (&["--gateway-ip", "here"], "want an IPv4 or IPv6 address"),
+        (&["--gateway-ip", "here"], "expected an IPv4 or IPv6 address"),
     ] {
         let printed = ends_with(2, farm.build(args)).await;
         has(&printed, &[part]);
@@ -213,7 +227,7 @@ async fn a_pull_request_from_a_fork_is_told_that_it_has_no_secrets() {
     let printed = ends_with(2, command).await;
     has(
         &printed,
-        &["BUILDKIT_OPERATOR_KEY is not set", "A pull request from a fork is given no secrets: docs/farm/ci.md"],
+        &["BUILDKIT_OPERATOR_KEY is not set", "A pull request from a fork gets no secrets: see docs/farm/ci.md"],
     );
     let mut command = farm.build(&[]);
     command.env_remove("BUILDKIT_OPERATOR_CLIENT_CERTS").env("BUILDKIT_OPERATOR_TOKEN", "");
@@ -228,7 +242,7 @@ async fn the_authority_alone_is_not_enough_where_routes_bring_no_certificate() {
     let mut command = farm.build(&[]);
     farm.certificates_in_variables(&mut command);
     command.env_remove("BUILDKIT_OPERATOR_CERT").env_remove("BUILDKIT_OPERATOR_KEY");
-    has(&ends_with(2, command).await, &["wants the farm's shared one", "BUILDKIT_OPERATOR_CERT"]);
+    has(&ends_with(2, command).await, &["requires the farm's shared client certificate", "BUILDKIT_OPERATOR_CERT"]);
     farm.is_clean();
 }
 
@@ -246,7 +260,8 @@ async fn one_call_may_be_bounded_and_is_made_again() {
     // All together they may not take longer.
     farm.memory.hold(Step::Ensure);
     let printed = ends_with(4, farm.build(&["--api-timeout", "1s", "--route-wait", "3s"])).await;
-    let after = printed.split_once("no daemon for github.com/acme/shop amd64 after ").expect(&printed).1;
+    let after =
+        printed.split_once("no build daemon became available for github.com/acme/shop amd64 after ").expect(&printed).1;
     let seconds: u64 = after.split_once(" s").expect(&printed).0.parse().unwrap();
     assert!(seconds >= 3, "{printed}");
     for wrong in ["0", "soon"] {

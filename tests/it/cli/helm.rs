@@ -50,5 +50,5 @@ fn set_string_guesses_no_type_and_wins_over_set() {
 #[ignore = "needs bash; run make test"]
 fn a_number_in_the_place_of_a_text_is_told_to_take_quotes() {
     let said = stderr(&show("-f -", "server: {podAnnotations: {commit: 1443e5}}"));
-    assert!(said.contains("standard input:1") && said.contains("want a string in quotes"), "{said}");
+    assert!(said.contains("standard input:1") && said.contains("expected a string in quotes"), "{said}");
 }

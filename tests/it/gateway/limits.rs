@@ -221,7 +221,8 @@ async fn the_end_of_the_drain_cuts_what_is_left() {
     farm.ended().await;
     assert_eq!(metrics.active.get(), 0);
     let cut: Vec<serde_json::Value> = log.text().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let cut: Vec<_> = cut.iter().filter(|line| line["message"] == "stream cut at the end of the drain").collect();
+    let cut: Vec<_> =
+        cut.iter().filter(|line| line["message"] == "stream closed because the drain timed out").collect();
     assert!(
         cut.len() == 1 && cut[0]["level"] == "WARN" && cut[0]["sni"].as_str().unwrap().starts_with(DAEMON),
         "{cut:?}"

@@ -365,9 +365,8 @@ fn a_server_that_nobody_may_call_does_not_start() {
     assert!(matches!(refused, ConfigError::Auth(_)));
     assert_eq!(
         refused.to_string(),
-        "nobody may call the routing API: neither a token nor an admin token is set, no identity provider is \
-         configured, and it is not open; set BUILDKIT_OPERATOR_AUTH_TOKEN, --auth-token-dir or --oidc-config, or let \
-         anybody call with --auth-open"
+        "nobody can call the routing API: neither a token nor an admin token is set, no identity provider is \
+         configured, and the API is not open; set BUILDKIT_OPERATOR_AUTH_TOKEN, --auth-token-dir or --oidc-config, or allow anybody with --auth-open"
     );
     assert!(Config::try_from(flags(&["--auth-open"])).is_ok());
     let mut given = flags(&[]);
@@ -382,7 +381,7 @@ fn a_rate_that_is_none_does_not_start() {
     let refused = Config::try_from(flags(&["--auth-open", "--api-rate-limit=inf"])).unwrap_err();
     assert_eq!(
         refused.to_string(),
-        "--api-rate-limit and --api-rate-burst: a rate of inf per second is not a rate: want 0 for no limit, or more"
+        "--api-rate-limit and --api-rate-burst: a rate of inf per second is not valid: use a positive number, or 0 for no limit"
     );
 }
 

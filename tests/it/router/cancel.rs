@@ -100,7 +100,7 @@ async fn a_store_that_hangs_is_a_503_within_the_budget() {
         let got = post(&router, "/route", SHOP).await;
         assert_eq!(got.status, StatusCode::SERVICE_UNAVAILABLE, "{}", got.body);
         assert_eq!(began.elapsed().as_secs(), 7);
-        assert!(got.header("retry-after").is_some() && got.body.ends_with(": no answer in time\n"), "{}", got.body);
+        assert!(got.header("retry-after").is_some() && got.body.ends_with(": timed out\n"), "{}", got.body);
         memory.let_go(step);
         router.releases().close();
         router.releases().wait().await;
@@ -156,7 +156,7 @@ async fn queue_and_wait_share_one_budget_and_the_queue_says_its_place() {
     for queued in queued {
         let queued = queued.await.unwrap();
         assert_eq!(queued.status, StatusCode::SERVICE_UNAVAILABLE);
-        assert_eq!(queued.body, "too many cold starts: place 7 in the queue for 1 slots\n");
+        assert_eq!(queued.body, "too many cold starts: position 7 in the queue for 1 slots\n");
         assert_eq!(queued.header("retry-after"), Some("7"), "it moved five places in the last five seconds");
     }
     assert_eq!(began.elapsed().as_secs(), 10);

@@ -84,10 +84,10 @@ async fn what_cannot_be_meant_is_refused() {
         ("limit=1&limit=2", "limit must be given once"),
         ("phase=", "phase must be one of Pending, Idle, Scaling, Warm, Failed"),
         ("phase=hot", "phase must be one of Pending, Idle, Scaling, Warm, Failed"),
-        ("continue=", "continue must be what the page before gave"),
-        ("continue=a/b", "continue must be what the page before gave"),
+        ("continue=", "continue must be the value that the previous page returned"),
+        ("continue=a/b", "continue must be the value that the previous page returned"),
         ("repo=", "repo is required"),
-        ("repo=ftp://x/y", "repo has the scheme \"ftp\", want https, http, ssh, git or git+ssh"),
+        ("repo=ftp://x/y", "repo has the scheme \"ftp\", expected https, http, ssh, git or git+ssh"),
     ] {
         let answer = get(&router, &format!("/projects?{query}")).await;
         assert_eq!((answer.status.as_u16(), answer.body), (400, format!("bad request: {want}\n")), "{query}");

@@ -48,8 +48,8 @@ async fn run(server: &Server, args: &[&str]) -> (Option<i32>, String, String) {
 #[tokio::test]
 async fn all_pages_are_shown_as_a_table_and_as_json() {
     let (server, memory) = farm().await;
-    assert_eq!(run(&server, &[]).await.1, "no daemon is up; --all shows those at zero, too\n");
-    assert_eq!(run(&server, &["--all"]).await.1, "there is no project yet\n");
+    assert_eq!(run(&server, &[]).await.1, "no daemon is running; --all also shows those that are scaled to zero\n");
+    assert_eq!(run(&server, &["--all"]).await.1, "there are no projects yet\n");
     for i in 0..501 {
         add(&memory, &format!("acme/p{i}")).await;
     }
@@ -70,7 +70,7 @@ async fn a_list_that_is_not_complete_is_no_list() {
     memory.begin_to_list();
     let (code, _, said) = run(&server, &[]).await;
     assert_eq!(code, Some(1));
-    assert!(said.contains("answers 503: the projects are not known yet"), "{said}");
+    assert!(said.contains("returned 503: the projects are not known yet"), "{said}");
     server.stop().await;
 }
 
@@ -80,11 +80,15 @@ async fn who_cannot_be_asked_is_an_error_that_says_what_to_do() {
     let output = ps(&server, &[]).env("BUILDKIT_OPERATOR_TOKEN", "s3cret-but-wrong").output().await.unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1));
-    assert!(said.contains("answers 401: Unauthorized") && said.contains("hint: the token is wrong"), "{said}");
+    assert!(said.contains("returned 401: Unauthorized") && said.contains("hint: the token is wrong"), "{said}");
     assert!(!said.contains("s3cret"), "{said}");
     for (url, code, part) in [
         ("http://u:s3cret@h", 2, "expected http://HOST:PORT"),
-        ("http://127.0.0.1:1", 1, "error: cannot ask http://127.0.0.1:1\ncaused by: no answer from the routing API\n"),
+        (
+            "http://127.0.0.1:1",
+            1,
+            "error: cannot query http://127.0.0.1:1\ncaused by: no response from the routing API\n",
+        ),
     ] {
         let output = ps(&server, &["--buildd-url", url]).output().await.unwrap();
         let said = String::from_utf8(output.stderr).unwrap();
@@ -110,19 +114,19 @@ async fn no_answer_commands_the_terminal() {
         (page, 0, "failed"),
         // A word that this version does not know.
         (newer, 0, "p1"),
-        (endless, 1, "repeats its list of projects"),
-        ("HTTP/1.1 500 No\r\ncontent-length: 7\r\n\r\n\x1b[31mno", 1, "answers 500: \u{fffd}[31mno"),
+        (endless, 1, "keeps returning the same page of projects"),
+        ("HTTP/1.1 500 No\r\ncontent-length: 7\r\n\r\n\x1b[31mno", 1, "returned 500: \u{fffd}[31mno"),
         (
             "HTTP/1.1 302 No\r\nlocation: http://u:s3cret@h\r\ncontent-length: 0\r\n\r\n",
             1,
             "redirects (302) to \"http://…@h\"",
         ),
-        ("HTTP/1.1 502 No\r\ncontent-length: 6\r\n\r\n<html>", 1, "answers 502: Bad Gateway, with a page in HTML"),
-        ("HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\n<html>", 1, "this is no routing API"),
+        ("HTTP/1.1 502 No\r\ncontent-length: 6\r\n\r\n<html>", 1, "returned 502: Bad Gateway, with an HTML page"),
+        ("HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\n<html>", 1, "the server is not a routing API"),
         (
             "HTTP/1.1 401 No\r\ncontent-length: 0\r\nwww-authenticate: Bearer error_description=\"the token has expired\"\r\n\r\n",
             1,
-            "answers 401: Unauthorized: the token has expired\n\nhint: an identity lives for minutes",
+            "returned 401: Unauthorized: the token has expired\n\nhint: an identity token expires within minutes",
         ),
         ("\x15\x03\x01\x00\x02\x02\x16", 1, "does not speak HTTP"),
     ] {

@@ -58,7 +58,11 @@ async fn ps_trusts_the_authority_in_every_way_that_it_is_handed_over() {
     for variable in [api_ca, ca] {
         for value in [&text, &packed, file] {
             let (code, said) = ps(address.port(), &[(variable, value)]).await;
-            assert_eq!((code, said.contains("there is no project yet")), (Some(0), true), "{variable}={value}: {said}");
+            assert_eq!(
+                (code, said.contains("there are no projects yet")),
+                (Some(0), true),
+                "{variable}={value}: {said}"
+            );
         }
     }
     for variables in [
@@ -73,8 +77,8 @@ async fn ps_trusts_the_authority_in_every_way_that_it_is_handed_over() {
         (&[(api_ca, ""), (ca, "")][..], 1, "the certificate of \"api.builds.example.test\" is not trusted"),
         (&[(api_ca, &other), (ca, &text)], 1, "--api-ca"),
         (&[(ca, "nonsense")], 2, "the CA is neither PEM"),
-        (&[(certs, "/no/such/folder")], 2, "there is no folder \"/no/such/folder\""),
-        (&[(certs, "/proc")], 2, "holds no client certificate"),
+        (&[(certs, "/no/such/folder")], 2, "the client certificate folder \"/no/such/folder\" does not exist"),
+        (&[(certs, "/proc")], 2, "does not contain a client certificate"),
         (&[("BUILDKIT_OPERATOR_TOKEN", file)], 2, "BUILDKIT_OPERATOR_TOKEN is the path of a file"),
     ] {
         let (got, said) = ps(address.port(), variables).await;

@@ -17,7 +17,7 @@ pub(super) async fn a_daemon_at_zero_gets_a_snapshot(story: &Story<'_>) -> Resul
 
 pub(super) async fn a_volume_grows_in_use_and_at_zero(story: &Story<'_>) -> Result<()> {
     let has_grown = async |endpoint: &str, gi: u64| {
-        story.event("VolumeResized", "has the size").await?;
+        story.event("VolumeResized", "has the requested size").await?;
         eventually("the claim has grown", async || {
             let claim = json!(story.claim().await?);
             ensure!(claim["status"]["capacity"]["storage"] == format!("{gi}Gi"), "{claim}");

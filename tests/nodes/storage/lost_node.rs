@@ -56,7 +56,7 @@ pub(super) async fn without_rights_a_cordoned_node_is_named(story: &Story<'_>) -
     let (node, snapshot) = (story.home().await?, story.project().await?.status_or_default().last_snapshot);
     kubectl(story.nodes, &format!("cordon {node}")).await?;
     let given_up = async {
-        let message = is_told(story, "Unschedulable", &format!("made on node {node}")).await?;
+        let message = is_told(story, "Unschedulable", &format!("created on node {node}")).await?;
         obey(story, &message).await?;
         has_left(story, &node, &snapshot).await
     };

@@ -17,8 +17,8 @@ use crate::host::args::StateArgs;
 /// Build an image on the farm: route, build with docker buildx or buildctl, release.
 #[derive(Debug, Args)]
 #[command(
-    after_long_help = "The output is the builder's, and so is the exit code; 130 after Ctrl-C, 143 after SIGTERM. \
-                       Without --token an identity is asked of the CI system: see docs/farm/ci.md."
+    after_long_help = "The output and the exit code are the builder's; the exit code is 130 after Ctrl-C and 143 after SIGTERM. \
+         Without --token, an identity token is requested from the CI system: see docs/farm/ci.md."
 )]
 #[command(examples = [
     "build .  # Build this folder",
@@ -28,10 +28,10 @@ use crate::host::args::StateArgs;
 pub struct BuildArgs {
     /// Folder to build, or the URL of a repository or an archive [default: .]
     ///
-    /// `--context` means the same here, and no context of a kubeconfig: `build` reads none.
+    /// Here `--context` is the same as CONTEXT, not a kubeconfig context: `build` does not read a kubeconfig.
     #[arg(value_name = "CONTEXT")]
     pub(super) source: Option<String>,
-    /// Further arguments of the builder's own `build`
+    /// Additional arguments for the builder's own `build`
     #[arg(last = true, value_name = "BUILDER ARGS")]
     pub(super) extra: Vec<OsString>,
     /// What the image shall be.
@@ -60,13 +60,13 @@ pub(crate) struct RunArgs {
     /// How the builder shows its progress
     #[arg(long, value_name = "HOW", value_parser = ["auto", "plain", "tty", "rawjson", "quiet", "none"])]
     pub(crate) progress: Option<String>,
-    /// Repeat a build this often when its daemon goes away, even if steps had begun
+    /// How many times to retry a build whose daemon is lost, even if steps had started
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(super) retries: u32,
     /// Run the local checks and print the commands, without contacting the farm
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Write how the command ended to this file, as JSON with a reason: docs/farm/ci.md
+    /// Write the command's result to this file, as JSON with a reason: see docs/farm/ci.md
     #[arg(long, value_name = "FILE")]
     pub(super) result_file: Option<PathBuf>,
     /// Where buildx keeps its builders
@@ -90,10 +90,10 @@ pub(super) struct ImageArgs {
     /// Push the image to its registry
     #[arg(long)]
     pub(super) push: bool,
-    /// Hand the image to the local Docker; docker buildx only
+    /// Load the image into the local Docker; docker buildx only
     #[arg(long)]
     pub(super) load: bool,
-    /// Another export, such as type=local,dest=out; may be repeated
+    /// Additional export, such as type=local,dest=out; may be repeated
     #[arg(long = "output", short, value_name = "EXPORT")]
     pub(super) outputs: Vec<String>,
     /// Build argument; may be repeated
@@ -102,10 +102,10 @@ pub(super) struct ImageArgs {
     /// Label of the image; may be repeated
     #[arg(long = "label", value_name = "NAME=VALUE")]
     pub(super) labels: Vec<String>,
-    /// Stage of the Dockerfile to build, on the daemon of the whole project: it is no part of the project's key
+    /// Dockerfile stage to build on the project's shared daemon; unlike --target, it is not part of the project's key
     #[arg(long, value_name = "NAME")]
     pub(super) stage: Option<String>,
-    /// Platforms, if nothing else names one or an architecture
+    /// Platforms to build for, if neither a platform nor an architecture is set elsewhere
     #[arg(long, env = "DOCKER_DEFAULT_PLATFORM", value_name = "PLATFORM", hide = true)]
     pub(super) default_platform: Option<String>,
     /// What it shall not know by its Dockerfile.
@@ -120,16 +120,16 @@ pub(super) struct ImageArgs {
     /// SBOM attestation: true, false, or its generator
     #[arg(long, value_name = "HOW")]
     pub(super) sbom: Option<String>,
-    /// Cache to read besides the daemon's own; may be repeated
+    /// Cache to import in addition to the daemon's own; may be repeated
     #[arg(long, value_name = "CACHE")]
     pub(super) cache_from: Vec<String>,
-    /// Cache to write; may be repeated. It may fail without failing the build
+    /// Cache to export; may be repeated. A failed export does not fail the build
     #[arg(long, value_name = "CACHE")]
     pub(super) cache_to: Vec<String>,
-    /// Repeat every step
+    /// Do not use the cache; run every step again
     #[arg(long)]
     pub(super) no_cache: bool,
-    /// Write what was built to this file, as JSON
+    /// Write the build's metadata to this file, as JSON
     #[arg(long, value_name = "FILE")]
     pub(super) metadata_file: Option<PathBuf>,
     /// Write the image's digest to this file
@@ -145,12 +145,11 @@ pub(super) struct ImageArgs {
 pub(crate) struct SecretArgs {
     /// Secret of the build: NAME=VALUE, or id=NAME,src=FILE, or id=NAME,env=VARIABLE; may be repeated
     ///
-    /// A value on a command line can be read by everybody on the machine: better in the variable
-    /// BUILDKIT_OPERATOR_SECRETS, one on each line. Values reach the builder in files that only
-    /// their owner can read.
+    /// Every user of the machine can read a command line, so prefer the variable BUILDKIT_OPERATOR_SECRETS, with one
+    /// secret per line. Values are passed to the builder in files that only their owner can read.
     #[arg(long = "secret", value_name = "SECRET")]
     pub(super) secrets: Vec<String>,
-    /// Secrets of the build, one on each line, as a variable of the CI system holds them
+    /// Build secrets, one per line, for example from a variable of the CI system
     #[arg(long = "secrets", env = "BUILDKIT_OPERATOR_SECRETS", hide = true, hide_env_values = true)]
     pub(super) secret_lines: Option<String>,
 }
@@ -166,23 +165,23 @@ pub(crate) struct RouteArgs {
     /// Component of a monorepo
     #[arg(long, env = "BUILDKIT_OPERATOR_NAME", value_name = "NAME")]
     pub(super) name: Option<String>,
-    /// Target that has a daemon of its own; for `build` also the stage of the Dockerfile, unless --stage names another
+    /// Target that gets its own daemon; for `build` also the Dockerfile stage, unless --stage is set
     #[arg(long, env = "BUILDKIT_OPERATOR_TARGET", value_name = "TARGET")]
     pub(super) target: Option<String>,
     // Before `arches`, whose parsing takes its source out of the matches.
     #[command(flatten)]
     pub(super) arch_typed: ArchTyped,
-    /// Architecture to build natively: amd64, arm64; several make one image for all, with docker
-    /// buildx only [default: this machine's]
+    /// Architecture to build natively: amd64, arm64; several produce one multi-platform image, with docker buildx only
+    /// [default: this machine's]
     #[arg(long = "arch", env = "BUILDKIT_OPERATOR_ARCH", value_name = "ARCH", value_delimiter = ',')]
     pub(super) arches: Vec<String>,
     /// Platform to build for, such as linux/arm64; without --arch it chooses the daemon too; may be repeated
     #[arg(long = "platform", value_name = "PLATFORM")]
     pub(crate) platforms: Vec<String>,
-    /// The build comes from code that nobody has reviewed: a fork
+    /// The build is of unreviewed code, such as a pull request from a fork
     #[arg(long, env = "BUILDKIT_OPERATOR_UNTRUSTED", value_parser = yes_or_no)]
     pub(super) untrusted: bool,
-    /// How long a daemon may take to wake
+    /// How long to wait for a daemon to start
     #[arg(
         long,
         env = "BUILDKIT_OPERATOR_ROUTE_WAIT",
@@ -191,7 +190,7 @@ pub(crate) struct RouteArgs {
         value_parser = duration
     )]
     pub(super) route_wait: Duration,
-    /// Request the build only once the daemon is ready; use this behind a proxy that cuts slow answers
+    /// Request the build only once the daemon is ready; use this behind a proxy that times out slow responses
     #[arg(long, env = "BUILDKIT_OPERATOR_WAIT_WARM", value_parser = yes_or_no)]
     pub(super) wait_warm: bool,
     /// Reach the daemon through an HTTP proxy; implies --wait-warm, and 40 s for --api-timeout
@@ -212,13 +211,13 @@ pub(crate) struct RouteArgs {
 pub(crate) struct AccessArgs {
     #[command(flatten)]
     pub(crate) api: ApiArgs,
-    /// Client certificate, without a folder: PEM, PEM in base64, or a file
+    /// Client certificate, instead of a folder: PEM, PEM in base64, or a file
     #[arg(long, env = "BUILDKIT_OPERATOR_CERT", value_name = "PEM|FILE", hide_env_values = true)]
     pub(crate) cert: Option<String>,
     /// Key of the client certificate, in the same forms as --cert
     #[arg(long, env = "BUILDKIT_OPERATOR_KEY", value_name = "PEM|FILE", hide_env_values = true)]
     pub(super) key: Option<String>,
-    /// Port of the gateway; overrides the routing answer
+    /// Port of the gateway; overrides the routing API's response
     #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_PORT", value_name = "PORT", value_parser = port)]
     pub(super) gateway_port: Option<Maybe<u16>>,
     /// A farm on this host, used when no address of a routing API is given.
@@ -241,10 +240,12 @@ fn duration(text: &str) -> Result<Duration, String> {
 fn call(text: &str) -> Result<Option<Duration>, String> {
     or_nothing(text, |text| {
         let time = duration(text)?;
-        if time.is_zero() { Err("want more than nothing".to_owned()) } else { Ok(time) }
+        if time.is_zero() { Err("must be greater than zero".to_owned()) } else { Ok(time) }
     })
 }
 
 fn port(text: &str) -> Result<Option<u16>, String> {
-    or_nothing(text, |text| text.parse().ok().filter(|port| *port > 0).ok_or_else(|| "want 1 to 65535".to_owned()))
+    or_nothing(text, |text| {
+        text.parse().ok().filter(|port| *port > 0).ok_or_else(|| "expected a port from 1 to 65535".to_owned())
+    })
 }

@@ -38,19 +38,19 @@ const RELATIVE: &str = "--file is relative to the current folder, not the contex
 fn sources(spec: &Spec) -> Result<(), Failure> {
     let folder = Path::new(&spec.context);
     if !folder.is_dir() {
-        return Err(usage(format!("there is no folder \"{}\" to build", folder.display()))
+        return Err(usage(format!("the build context folder \"{}\" does not exist", folder.display()))
             .hint("CONTEXT is a folder, the URL of a repository or an archive, or - for standard input"));
     }
-    let missing = |path: &Path| usage(format!("there is no Dockerfile \"{}\"", path.display()));
+    let missing = |path: &Path| usage(format!("the Dockerfile \"{}\" does not exist", path.display()));
     if let Some(file) = spec.file.as_ref().filter(|file| is_definition(file)) {
-        let error = format!("\"{}\" is a file for bake or Compose, and no Dockerfile", file.display());
-        let hint = format!("`bko-install bake --file {}` builds what it says", quote(&file.to_string_lossy()));
+        let error = format!("\"{}\" is a bake or Compose file, not a Dockerfile", file.display());
+        let hint = format!("build it with `bko-install bake --file {}`", quote(&file.to_string_lossy()));
         return Err(usage(error).hint(hint));
     }
     match &spec.file {
         None if gives(&spec.extra, "f", "file") => Ok(()),
         None if ["Dockerfile", "dockerfile"].iter().any(|name| folder.join(name).is_file()) => Ok(()),
-        None => Err(missing(&folder.join("Dockerfile")).hint("name another with --file")),
+        None => Err(missing(&folder.join("Dockerfile")).hint("choose another Dockerfile with --file")),
         Some(file) if file.is_file() || file == Path::new("-") || is_remote(&file.to_string_lossy()) => Ok(()),
         Some(file) if folder.join(file).is_file() => {
             Err(missing(file).hint(format!("{RELATIVE}: --file {}", folder.join(file).display())))
@@ -87,24 +87,24 @@ fn named(tag: &str) -> Result<(), Failure> {
     if !odd && !path.is_empty() && !path.chars().any(|c| c.is_ascii_uppercase()) {
         return Ok(());
     }
-    let error = format!("--tag \"{tag}\" is no name of an image");
-    Err(usage(error).hint("want registry.example.org/shop:1, in lower case, without https:// before it"))
+    let error = format!("--tag \"{tag}\" is not a valid image name");
+    Err(usage(error).hint("use a name such as registry.example.org/shop:1, in lower case and without https://"))
 }
 
 /// Checks that the SSH agent or the key files exist.
 fn reachable(ssh: &str) -> Result<(), Failure> {
     let error = match ssh.split_once('=') {
         None if std::env::var_os("SSH_AUTH_SOCK").is_none_or(|socket| socket.is_empty()) => {
-            format!("--ssh \"{ssh}\" without an SSH agent: SSH_AUTH_SOCK is not set")
+            format!("--ssh \"{ssh}\" needs an SSH agent, but SSH_AUTH_SOCK is not set")
         }
         // With `=` it is an option such as raw=true.
         Some((_, paths)) => match paths.split(',').find(|path| !path.contains('=') && !Path::new(path).exists()) {
-            Some(path) => format!("--ssh \"{ssh}\": there is no \"{path}\""),
+            Some(path) => format!("--ssh \"{ssh}\": \"{path}\" does not exist"),
             None => return Ok(()),
         },
         None => return Ok(()),
     };
-    Err(usage(error).hint("want default with an agent (ssh-agent, ssh-add), or NAME=KEY with the file of a key"))
+    Err(usage(error).hint("use default with an agent (ssh-agent, ssh-add), or NAME=KEY with the path of a key file"))
 }
 
 /// Whether a file that a flag names can be written.
@@ -138,15 +138,15 @@ fn exports(args: &BuildArgs, spec: &Spec) -> Result<Vec<String>, Failure> {
     };
     let digested = spec.push || spec.load || further || spec.outputs.iter().any(image);
     if args.image.digest_file.is_some() && !digested {
-        let error = "--digest-file without --push, --load, or --output of type image, registry, oci or docker: \
-                     nothing else has a digest";
-        return Err(usage(error).hint("add one of them"));
+        let error = "--digest-file needs --push, --load, or --output of type image, registry, oci or docker: other outputs \
+             have no digest";
+        return Err(usage(error).hint("add one of these flags"));
     }
     if digested || !spec.outputs.is_empty() {
         return Ok(Vec::new());
     }
     let tagged = !spec.tags.is_empty();
-    let warning = "nothing is exported, and --tag names nothing: add --push, --load or --output";
+    let warning = "the image is not exported, so --tag has no effect: add --push, --load or --output";
     Ok(tagged.then(|| warning.to_owned()).into_iter().collect())
 }
 

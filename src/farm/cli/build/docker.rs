@@ -44,19 +44,19 @@ impl SharedFlags {
 pub(super) struct BuildFlags {
     #[command(flatten)]
     shared: SharedFlags,
-    /// Further context: a folder, a URL or docker-image://NAME; may be repeated
+    /// Additional build context: a folder, a URL or docker-image://NAME; may be repeated
     #[arg(long, value_name = "NAME=CONTEXT")]
     build_context: Vec<String>,
-    /// Stage whose steps are repeated; may be repeated
+    /// Stage to build without the cache; may be repeated
     #[arg(long, value_name = "STAGE")]
     no_cache_filter: Vec<String>,
-    /// Network of the steps; host is that of the daemon, which must grant it
+    /// Network mode of the build steps; host means the daemon's network, which the daemon must allow
     #[arg(long, value_name = "MODE", value_parser = ["default", "none", "host"])]
     network: Option<String>,
-    /// Line of /etc/hosts in the steps; may be repeated
+    /// Entry to add to /etc/hosts in the build steps; may be repeated
     #[arg(long, value_name = "HOST:ADDRESS")]
     add_host: Vec<String>,
-    /// Limit of the steps, such as nofile=1024:2048; may be repeated
+    /// Ulimit of the build steps, such as nofile=1024:2048; may be repeated
     #[arg(long, value_name = "NAME=LIMIT")]
     ulimit: Vec<String>,
     /// Size of /dev/shm in the steps; docker buildx only
@@ -71,7 +71,7 @@ pub(super) struct BuildFlags {
     /// Attestation, such as type=sbom; may be repeated; docker buildx only
     #[arg(long, value_name = "WHAT")]
     attest: Vec<String>,
-    /// Flags of Docker's old builder, which BuildKit has no use for
+    /// Flags of Docker's legacy builder, which BuildKit ignores
     #[arg(long, hide = true, aliases = ["force-rm", "compress"], num_args = 0..=1, require_equals = true,
           action = clap::ArgAction::Append, default_missing_value = "true")]
     rm: Vec<bool>,

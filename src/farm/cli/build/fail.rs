@@ -25,10 +25,10 @@ pub(crate) fn failure(error: BuildError, shown: Shown, local: Option<&Info>) -> 
 fn instead(error: &Unsupported) -> &'static str {
     match error {
         Unsupported::Archive(_) => {
-            "push it with --push, or build each architecture by itself: --arch amd64, then arm64"
+            "push the image with --push, or build each architecture separately: --arch amd64, then arm64"
         }
-        Unsupported::BuildArgument(_) => "write its value, as in NAME=VALUE, or choose --builder buildx",
-        Unsupported::Bake => "install Docker with buildx, or buildx: https://github.com/docker/buildx",
+        Unsupported::BuildArgument(_) => "pass the value as NAME=VALUE, or choose --builder buildx",
+        Unsupported::Bake => "install Docker with buildx, or standalone buildx: https://github.com/docker/buildx",
         Unsupported::Architectures | Unsupported::Load | Unsupported::StandardInput | Unsupported::Flag(_) => {
             "choose the builder with --builder buildx"
         }
@@ -42,8 +42,8 @@ pub(crate) fn unsupported(error: Unsupported) -> Failure {
 
 pub(crate) fn no_builder(error: FindError) -> Failure {
     Failure::new(Code::Failed, error).hint(
-        "install Docker with buildx, or buildx, or buildctl: https://github.com/docker/buildx, \
-         https://github.com/moby/buildkit/releases",
+        "install Docker with buildx, standalone buildx, or buildctl: https://github.com/docker/buildx, \
+             https://github.com/moby/buildkit/releases",
     )
 }
 
@@ -52,9 +52,10 @@ fn quota(error: &ApiError) -> Option<String> {
     let ApiError::Refused { text, waiting_for, .. } = error else { return None };
     let said = format!("{text} {}", waiting_for.as_deref().unwrap_or_default());
     if lacks_resources(&said) {
-        return Some(format!("{LIMIT_RANGE} of the daemons; `bko-install cluster check` then tries a daemon's pod"));
+        return Some(format!("{LIMIT_RANGE} of the daemons; `bko-install cluster check` then tests a daemon's pod"));
     }
-    let used_up = "a quota of the daemons' namespace is used up: raise it, or build again when fewer daemons are awake";
+    let used_up =
+        "a quota of the daemons' namespace is used up: raise the quota, or build again when fewer daemons are running";
     said.contains("exceeded quota").then(|| used_up.to_owned())
 }
 
@@ -69,33 +70,40 @@ fn hint(error: &BuildError, shown: Shown, local: Option<&Info>) -> Option<String
         BuildError::Refused { source, .. } => return hints::hint(source, shown),
         BuildError::NotInTime { source: Some(source), .. } => match source {
             ApiError::Refused { .. } if local.is_some() => format!(
-                "allow more time with --route-wait; `bko-install logs KEY{state}` prints what its daemon says, and \
-                 `bko-install ps --all{state}` the keys"
+                "allow more time with --route-wait; `bko-install logs KEY{state}` prints the daemon's log, and \
+                     `bko-install ps --all{state}` lists the keys"
             ),
             ApiError::Refused { .. } => {
-                "allow more time with --route-wait; `kubectl get buildprojects` says what daemons wait for".into()
+                "allow more time with --route-wait; `kubectl get buildprojects` shows what daemons are waiting for"
+                    .into()
             }
             source => return hints::hint(source, shown),
         },
         BuildError::NotInTime { .. } => "allow more time with --route-wait".into(),
         BuildError::Dial { source: DialError::Resolve { host, .. }, .. } if host.contains(".svc") => {
-            "that name is known within the cluster only: from outside, install a gateway (gateway.domains)".into()
+            "that name resolves only inside the cluster: to build from outside, install a gateway (gateway.domains)"
+                .into()
         }
         BuildError::Dial { source: DialError::Resolve { host, .. }, .. } => {
             let domain = host.split_once('.').map_or("", |(_, domain)| domain);
             format!("create the DNS record *.{domain}, or pass the gateway's address with --gateway-ip")
         }
         BuildError::Dial { source: DialError::NotTrusted { .. }, .. } => {
-            format!("the CA is not the daemon's, or its certificate lacks that name; {RENEW}")
+            format!("the CA is not the daemon's, or the daemon's certificate does not include that name; {RENEW}")
         }
         BuildError::Dial { source: DialError::Refused { .. }, .. } => {
-            format!("it has expired, or comes from another farm; {RENEW}")
+            format!("the client certificate has expired, or comes from another farm; {RENEW}")
         }
         BuildError::Dial { source: DialError::Away { .. }, key } if local.is_some() => {
-            format!("`bko-install ps{state}` says whether it is up, `bko-install logs {key}{state}` what it says")
+            format!(
+                "`bko-install ps{state}` shows whether the daemon is up, and `bko-install logs {key}{state}` prints \
+                 its log"
+            )
         }
         BuildError::Dial { source: DialError::Away { .. }, .. } => {
-            "is the gateway's port open to you? `bko-install cluster status` says whether it is ready".into()
+            "check that you can reach the gateway's port; `bko-install cluster status` shows whether the \
+                 gateway is ready"
+                .into()
         }
         BuildError::NoCertificate(_) => {
             "set BUILDKIT_OPERATOR_CERT and _KEY: `bko-install credentials` prints them".into()

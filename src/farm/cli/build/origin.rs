@@ -13,21 +13,21 @@ use crate::environment;
 /// Why the repository is unknown.
 #[derive(Debug, thiserror::Error)]
 enum OriginError {
-    #[error("no repository: git is not installed, and so nobody knows where the context is from")]
+    #[error("cannot determine the repository: git is not installed")]
     NoGit,
-    #[error("no repository: \"{}\" is in no git repository", .0.display())]
+    #[error("cannot determine the repository: \"{}\" is not in a git repository", .0.display())]
     NoRepository(PathBuf),
-    #[error("no repository: git does not look into \"{}\", since it belongs to somebody else", .0.display())]
+    #[error("cannot determine the repository: git refuses to read \"{}\", because it belongs to another user", .0.display())]
     Ownership(PathBuf),
-    #[error("no repository: the context has no git remote \"origin\"")]
+    #[error("cannot determine the repository: the context has no git remote \"origin\"")]
     NoOrigin,
-    #[error("no repository: git fails in \"{}\": {said}", folder.display())]
+    #[error("cannot determine the repository: git failed in \"{}\": {said}", folder.display())]
     Git { folder: PathBuf, said: String },
-    #[error("no repository: cannot run git")]
+    #[error("cannot determine the repository: cannot run git")]
     Run(#[source] io::Error),
-    #[error("no repository: \"{0}\" is an archive")]
+    #[error("cannot determine the repository: \"{0}\" is an archive")]
     Archive(String),
-    #[error("\"{0}\" is a place on this machine, and no repository that others know")]
+    #[error("\"{0}\" is a local path, not a remote repository")]
     Local(String),
 }
 

@@ -24,15 +24,15 @@ enum SecretFault {
     NoValue,
     #[error("has neither src=FILE nor env=VARIABLE beside its id")]
     NoSource,
-    #[error("names a file that is not there")]
+    #[error("refers to a file that does not exist")]
     NoFile,
-    #[error("names a folder, or something else that is no file")]
+    #[error("refers to a folder, or something else that is not a regular file")]
     NotFile,
-    #[error("names a variable that is not set")]
+    #[error("refers to a variable that is not set")]
     NoVariable,
-    #[error("names a variable that is not handed to the builder")]
+    #[error("refers to a variable that is not passed to the builder")]
     Hidden,
-    #[error("has the name of another")]
+    #[error("has the same name as another secret")]
     Twice,
     #[error("is the path of a file that cannot be read")]
     Unreadable,
@@ -109,8 +109,9 @@ fn value(text: &str) -> Option<(String, String)> {
 
 fn refuse(place: &str, fault: SecretFault) -> Failure {
     usage(format!("{place} {fault}")).hint(
-        "want NAME=VALUE, with a NAME of letters, digits, _ . and -; in the variable one on each line. A secret of several \
-         lines is `id=NAME,src=FILE`, or `id=NAME,env=VARIABLE` with the value in a variable of its own",
+        "use NAME=VALUE, with a NAME of letters, digits, _ . and -; in the variable, put one secret on each \
+             line. For a multi-line secret use `id=NAME,src=FILE`, or `id=NAME,env=VARIABLE` with the value in a \
+             separate variable",
     )
 }
 

@@ -17,7 +17,9 @@ use crate::client::builder::Spec;
 /// kubeconfig context, which a build does not need.
 pub(super) fn context(args: &BuildArgs, global: &Global) -> Result<String, Failure> {
     match (&args.source, &global.context) {
-        (Some(_), Some(_)) => Err(usage("--context and CONTEXT are both given: they are the same here")),
+        (Some(_), Some(_)) => {
+            Err(usage("both --context and CONTEXT are given, but they mean the same here: pass only one"))
+        }
         (Some(context), None) | (None, Some(context)) => Ok(context.clone()),
         (None, None) => Ok(".".to_owned()),
     }
@@ -32,9 +34,7 @@ pub(super) fn spec(
 ) -> Result<Spec, Failure> {
     let image = &args.image;
     if image.push && image.tags.is_empty() {
-        return Err(
-            usage("--push without --tag: where to?").hint("name the image with --tag registry.example.org/shop:1")
-        );
+        return Err(usage("--push requires --tag").hint("name the image with --tag registry.example.org/shop:1"));
     }
     // `--stage` picks the Dockerfile stage without changing the project.
     let target = value(image.stage.as_ref()).or(value(args.route.target.as_ref())).unwrap_or_default();

@@ -137,9 +137,9 @@ impl Trip<'_> {
     fn open(&self, private: &Private) -> Result<(Api, Certificates), Failure> {
         let base = self.access.api.base()?.ok_or_else(|| {
             let here = if IS_LINUX { "start one here with `bko-install up`; " } else { "" };
-            usage("no farm: none runs on this host, and no address of a routing API is set").hint(format!(
-                "{here}of a farm elsewhere, `bko-install credentials` prints BUILDKIT_OPERATOR_BUILDD_URL and all the \
-                 other variables that a client needs"
+            usage("no build farm found: none is running on this host, and no routing API address is set").hint(format!(
+                "{here}for a remote farm, `bko-install credentials` prints BUILDKIT_OPERATOR_BUILDD_URL and all \
+                     the other variables that a client needs"
             ))
         })?;
         let certificates = certificates(self.access, private)?.ok_or_else(|| {
@@ -180,7 +180,7 @@ impl Trip<'_> {
             let node = node(request, &key.in_cluster_endpoint(BUILDS_NAMESPACE, DAEMON_PORT));
             nodes.push(Node { endpoint: gateway.place(node.endpoint), ..node });
             writeln!(text, "# POST {base}/route {}", serde_json::to_string(request)?)?;
-            writeln!(ends, "# POST {base}/complete {{\"key\":\"{key}\",\"buildId\":\"<of the answer>\"}}")?;
+            writeln!(ends, "# POST {base}/complete {{\"key\":\"{key}\",\"buildId\":\"<from the response>\"}}")?;
         }
         let commands = commands(&builder, &mut job, &nodes, &paths, self.global).await?;
         if matches!(&job, Job::Bake(bake) if bake.is_remote() && bake.takes_platforms_from(&nodes)) {
@@ -194,7 +194,7 @@ impl Trip<'_> {
 }
 
 /// The hint for a pull request from a fork, which gets no secrets.
-const FORK: &str = "A pull request from a fork is given no secrets: docs/farm/ci.md says how to build those";
+const FORK: &str = "A pull request from a fork gets no secrets: see docs/farm/ci.md for how to build those";
 
 /// The builder's commands; a bake learns its targets here. Fails if the builder cannot do the job.
 async fn commands(
@@ -222,8 +222,8 @@ async fn commands(
 /// Runs a command that prints the definition of a bake.
 pub(crate) async fn definition(print: &Command, global: &Global) -> Result<Vec<u8>, Failure> {
     client::printed(print, &surroundings(global)).await.map_err(|error| match error {
-        ExecuteError::Failed { said, .. } => usage(format!("nothing can be baked: {said}"))
-            .hint("`docker buildx bake --print` with the same files and targets says more, and needs no farm"),
+        ExecuteError::Failed { said, .. } => usage(format!("cannot resolve the bake definition: {said}"))
+            .hint("`docker buildx bake --print` with the same files and targets shows more details, and needs no farm"),
         error => error.into(),
     })
 }

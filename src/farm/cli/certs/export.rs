@@ -19,10 +19,10 @@ use crate::ops::certs::{export, files};
 /// Where to write.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
-    /// Directory to write to; made if it is not there
+    /// Directory to write to; created if it does not exist
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// Overwrite files with other content
+    /// Overwrite existing files that have different content
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -52,13 +52,13 @@ fn write(dir: &Path, files: &[(&str, &[u8])], force: bool) -> Result<(), Failure
         .recursive(true)
         .mode(0o700)
         .create(dir)
-        .with_context(|| format!("cannot make directory \"{}\"", dir.display()))?;
+        .with_context(|| format!("cannot create directory \"{}\"", dir.display()))?;
     for (name, content) in files {
         let path = dir.join(name);
         match std::fs::read(&path) {
             Ok(existing) if existing == *content || force => {}
             Ok(_) => {
-                return Err(refused(format!("\"{}\" is there and holds something else", path.display()))
+                return Err(refused(format!("\"{}\" already exists with different content", path.display()))
                     .hint("choose another --dir, or overwrite with --force"));
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -136,7 +136,7 @@ mod tests {
         let file = scratch.path().join("file");
         std::fs::write(&file, "").unwrap();
         let failure = write(&file.join("below"), &FILES, false).unwrap_err();
-        assert!(failure.error.unwrap().to_string().starts_with("cannot make directory"));
+        assert!(failure.error.unwrap().to_string().starts_with("cannot create directory"));
     }
 
     #[test]

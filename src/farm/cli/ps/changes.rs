@@ -65,13 +65,13 @@ fn news(before: Option<&Summary>, project: &Summary, since: Option<Timestamp>, n
     }
     news.extend(project.message.clone().filter(|_| before.is_none_or(|before| before.message != project.message)));
     if before.is_some_and(|before| is_restarted(before, project)) {
-        news.push("warm again: its daemon was started anew".to_owned());
+        news.push("warm again: the daemon was restarted".to_owned());
     }
     let ran: Vec<&str> =
         before.iter().flat_map(|before| active(before)).map(|build| build.reference.as_str()).collect();
     let began = active(project).filter(|build| !ran.contains(&build.reference.as_str()));
     news.extend(began.map(|build| match before {
-        Some(_) => format!("build {} began", short(&build.reference)),
+        Some(_) => format!("build {} started", short(&build.reference)),
         None => running(build, now),
     }));
     let last = project.last_build.as_ref();
@@ -87,11 +87,11 @@ fn news(before: Option<&Summary>, project: &Summary, since: Option<Timestamp>, n
     if let Some(active) = &project.active_builds {
         let runs = |id: &str| active.iter().any(|build| build.reference == id);
         let over = ran.iter().filter(|id| !runs(id) && Some(**id) != newest_id);
-        news.extend(over.map(|id| format!("build {} ended", short(id))));
+        news.extend(over.map(|id| format!("build {} finished", short(id))));
     }
     if let Some(build) = newest {
         if !ran.contains(&build.reference.as_str()) {
-            news.push(format!("build {} began", short(&build.reference)));
+            news.push(format!("build {} started", short(&build.reference)));
         }
         news.push(finished(build));
     }
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn every_build_has_a_beginning_and_an_end() {
         let running = Summary { active_builds: Some(vec![build("aaaaaaaaaa"), build("bbbbbbbbbb")]), ..warm() };
-        assert_eq!(told(vec![warm(), running.clone()]), ["build aaaaaaaa began", "build bbbbbbbb began"]);
+        assert_eq!(told(vec![warm(), running.clone()]), ["build aaaaaaaa started", "build bbbbbbbb started"]);
         let last = FinishedBuild {
             reference: "cccccccccc".into(),
             started: None,
@@ -156,7 +156,7 @@ mod tests {
         let after = Summary { last_build: Some(last), ..warm() };
         assert_eq!(
             told(vec![running, after]),
-            ["build aaaaaaaa ended", "build bbbbbbbb ended", "build cccccccc began", "build cccccccc done"]
+            ["build aaaaaaaa finished", "build bbbbbbbb finished", "build cccccccc started", "build cccccccc done"]
         );
     }
 
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn a_daemon_that_was_started_anew_between_two_looks_is_told() {
         let again = Summary { since: Some(at(7)), ..warm() };
-        assert_eq!(told(vec![warm(), again]), ["warm again: its daemon was started anew"]);
+        assert_eq!(told(vec![warm(), again]), ["warm again: the daemon was restarted"]);
         assert!(told(vec![warm(), warm()]).is_empty());
     }
 

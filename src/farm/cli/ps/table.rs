@@ -38,7 +38,7 @@ const LONGEST_TEXT: usize = 500;
 /// The whole table, with a line below each project for every build that runs.
 pub(crate) fn table(projects: &[Summary], now: Timestamp, look: Look) -> String {
     if projects.is_empty() {
-        return "no daemon is up; --all shows those at zero, too\n".to_owned();
+        return "no daemon is running; --all also shows those that are scaled to zero\n".to_owned();
     }
     let wide = look.width >= WIDE;
     let colour = |colour| if look.colour { colour } else { PLAIN };
@@ -211,7 +211,7 @@ pub(crate) fn frame(text: &str, height: u16, first: bool) -> String {
         let _ = write!(out, "{line}\x1b[K\r\n");
     }
     if shown < lines.len() {
-        let _ = write!(out, "… and {} lines more\x1b[K\r\n", lines.len() - shown);
+        let _ = write!(out, "… and {} more lines\x1b[K\r\n", lines.len() - shown);
     }
     out.push_str("\x1b[J");
     out
@@ -372,6 +372,6 @@ pub(crate) mod tests {
     fn sizes_and_frames() {
         assert_eq!(bytes(1 << 30, 60 << 30), "1.0/60Gi");
         assert_eq!(frame("a\nb\n", 3, false), "\x1b[Ha\x1b[K\r\nb\x1b[K\r\n\x1b[J");
-        assert_eq!(frame("a\nb\nc\n", 3, true), "\x1b[?25l\x1b[2J\x1b[Ha\x1b[K\r\n… and 2 lines more\x1b[K\r\n\x1b[J");
+        assert_eq!(frame("a\nb\nc\n", 3, true), "\x1b[?25l\x1b[2J\x1b[Ha\x1b[K\r\n… and 2 more lines\x1b[K\r\n\x1b[J");
     }
 }

@@ -32,7 +32,7 @@ pub(super) struct LocalArgs {
     /// How daemons are run
     #[arg(long, value_enum, value_name = "RUNTIME", default_value = "incus")]
     pub(super) local_runtime: Runtime,
-    /// ZFS dataset that has one for each cache, such as tank/bko; with docker, a folder whose caches are taken over
+    /// Parent ZFS dataset of the caches, such as tank/bko; with docker, a folder whose caches are taken over
     #[arg(long, value_name = "DATASET")]
     pub(super) incus_pool: Option<String>,
     /// Image of the containers; with docker, the image that BuildKit is taken from
@@ -41,23 +41,23 @@ pub(super) struct LocalArgs {
     /// Image of the virtual machines for untrusted builds
     #[arg(long, value_name = "IMAGE")]
     pub(super) incus_vm_image: Option<String>,
-    /// Where an instance had its cache; it has no effect, since the farm tells each daemon
+    /// Cache path inside an instance; has no effect, because the farm configures each daemon itself
     #[arg(long, value_name = "PATH", default_value = "/var/lib/buildkit")]
     pub(super) local_mount_path: String,
-    /// Time without a build after which a daemon goes to zero
+    /// Idle time after which a daemon scales to zero
     #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = seconds, allow_hyphen_values = true)]
     pub(super) local_idle_timeout: u32,
-    /// Least time between snapshots of a cache, taken when its daemon goes to zero; 0 takes none
+    /// Minimum time between snapshots of a cache, taken when its daemon scales to zero; 0 disables snapshots
     #[arg(long, value_name = "DURATION", default_value = "0", value_parser = seconds, allow_hyphen_values = true)]
     pub(super) local_snapshot_every: u32,
     /// Snapshots to keep of each cache; 0 keeps all
     #[arg(long, value_name = "N", default_value_t = 3, allow_negative_numbers = true)]
     pub(super) local_keep_snapshots: i32,
-    /// Whether private addresses are closed to untrusted builds
+    /// Whether to block untrusted builds from reaching private addresses
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value = "true", value_parser = boolean, action = clap::ArgAction::Set)]
     pub(super) fork_egress_strict: bool,
-    /// Domain whose names `buildkitd-<key>.<domain>` lead to this host; loopback addresses without one
+    /// Domain whose names `buildkitd-<key>.<domain>` resolve to this host; without it, loopback addresses are used
     #[arg(long, value_name = "DOMAIN", value_parser = domain_or_nothing)]
     pub(super) local_endpoint_domain: Option<String>,
     /// Folder with ca.pem, and with cert.pem and key.pem for `*.<domain>`, which all daemons use
@@ -70,7 +70,7 @@ pub(super) struct LocalArgs {
 
 /// A duration as Go writes it, rounded up to seconds.
 fn seconds(text: &str) -> Result<u32, &'static str> {
-    const WANT: &str = "want a duration such as 90s, 1.5h or 1h30m, or 0";
+    const WANT: &str = "expected a duration such as 90s, 1.5h or 1h30m, or 0";
     // Go has no months, so `15M` is a slip.
     let is_go = !text.contains(|c: char| c.is_alphabetic() && !"hmsuµn".contains(c));
     let duration = humantime::parse_duration(text).ok().filter(|_| is_go).ok_or(WANT)?;
@@ -82,7 +82,7 @@ fn boolean(text: &str) -> Result<bool, &'static str> {
     match text {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(true),
         "0" | "f" | "F" | "false" | "False" | "FALSE" => Ok(false),
-        _ => Err("want true or false"),
+        _ => Err("expected true or false"),
     }
 }
 

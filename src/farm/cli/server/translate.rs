@@ -54,7 +54,7 @@ pub(super) fn translate(command: &ServerCommand) -> Result<Translation, Failure>
     line.lifecycle(local);
     line.addresses(command);
     if is_given(matches, "local_mount_path") {
-        line.note("--local-mount-path has no effect: the farm tells each daemon where its cache is");
+        line.note("--local-mount-path has no effect: the farm sets each daemon's cache path itself");
     }
     // Only these are shown, because the others may hold tokens.
     let shown = shell::command_line(&line.words);
@@ -65,17 +65,20 @@ pub(super) fn translate(command: &ServerCommand) -> Result<Translation, Failure>
     let up = up.map_err(|error| {
         let said = error.to_string();
         let said = said.trim_start_matches("error: ").split("\n\n").next().unwrap_or_default();
-        usage(format!("--backend local: {said}")).hint("it runs `up`, whose flags `bko-install up --help` lists")
+        usage(format!("--backend local: {said}"))
+            .hint("this backend runs `up`; see `bko-install up --help` for its flags")
     })?;
     let route = &up.up.route;
     let has_identities = route.oidc_config.is_some() || route.oidc_providers.is_some();
     if route.auth_token.is_none() && route.auth_token_dir.is_none() && route.auth_open.is_none() && !has_identities {
         line.note(
-            "without BUILDKIT_OPERATOR_AUTH_TOKEN the routing API is not open to everybody: callers need the admin \
-             token or the file `token` of the state folder. --auth-open opens it",
+            "without BUILDKIT_OPERATOR_AUTH_TOKEN the routing API still requires a token: callers need the \
+                 admin token, or the one in the file `token` of the state folder. --auth-open allows calls without \
+                 a token",
         );
     }
-    line.notes.insert(0, format!("--backend local runs `bko-install up {shown}`, with the flags that both have"));
+    line.notes
+        .insert(0, format!("--backend local runs `bko-install up {shown}`, with the flags that both commands share"));
     Ok(Translation { up, notes: line.notes })
 }
 
@@ -84,7 +87,7 @@ pub(super) fn refuse_local_flags(matches: &ArgMatches) -> Result<(), Failure> {
     match definition::<LocalArgs>().get_arguments().find(|flag| is_given(matches, flag.get_id().as_str())) {
         Some(flag) => {
             Err(usage(format!("{} has no effect in a cluster", name(flag)))
-                .hint("add --backend local, or leave it out"))
+                .hint("add --backend local, or remove the flag"))
         }
         None => Ok(()),
     }
@@ -101,7 +104,7 @@ impl Line {
 
     fn daemons(&mut self, local: &LocalArgs) -> Result<(), Failure> {
         let (Some(pool), Some(image)) = (text(&local.incus_pool), text(&local.incus_image)) else {
-            let hint = "name both, as for buildd; `bko-install up` runs a farm on one host without either";
+            let hint = "set both, as for buildd; `bko-install up` runs a farm on one host without either";
             return Err(usage("--backend local needs --incus-pool and --incus-image").hint(hint));
         };
         let vm_image = text(&local.incus_vm_image);
@@ -131,9 +134,9 @@ impl Line {
             self.words.push("--allow-fork-private-networks".to_owned());
         } else if vm_image.is_some() {
             self.note(
-                "--fork-egress-strict: the farm's own rules close private addresses to untrusted builds, and leave \
-                 all ports of public ones open. The ACLs bko-fork-strict and bko-baseline are not used, so put what \
-                 else they forbade into this host's firewall",
+                "--fork-egress-strict: the farm's own rules block private addresses for untrusted builds, and \
+                     allow all ports of public ones. The ACLs bko-fork-strict and bko-baseline are not used, so add \
+                     any other rules from them to this host's firewall",
             );
         }
         Ok(())
@@ -148,8 +151,8 @@ impl Line {
         self.set("keep-snapshots", if local.local_keep_snapshots > 0 { local.local_keep_snapshots } else { i32::MAX });
         if local.local_snapshot_every > 0 {
             self.note(
-                "--local-snapshot-every: a snapshot that is due waits until its daemon goes to zero, so that it is \
-                 whole. A shorter --local-idle-timeout gives a busy project more of them",
+                "--local-snapshot-every: a due snapshot is taken only when its daemon scales to zero, so that \
+                     it is consistent. A shorter --local-idle-timeout gives a busy project more snapshots",
             );
         }
     }
@@ -168,24 +171,24 @@ impl Line {
         let Some(domain) = text(&command.local.local_endpoint_domain) else {
             self.set("listen", format!("lo:{port}"));
             self.note(format!(
-                "without --local-endpoint-domain, endpoints are addresses such as tcp://127.26.45.80:{port}, which only \
-                 this host reaches. Name a domain to serve other hosts, containers or instances"
+                "without --local-endpoint-domain, endpoints are addresses such as tcp://127.26.45.80:{port}, \
+                     which only this host can reach. Set a domain to serve other hosts, containers or instances"
             ));
             return self.own_certificates(match certs {
                 Some(_) => "--local-certs-path has no effect without --local-endpoint-domain",
-                None => "daemons never serve without TLS",
+                None => "daemons always use TLS",
             });
         };
         self.set("listen", format!(":{port}"));
         self.set("domain", domain);
         self.note(format!(
-            "--local-endpoint-domain: clients dial this host's port {port} now, and no instance, so *.{domain} must \
-             lead to this host. If they ask the DNS of an Incus bridge: incus network set BRIDGE raw.dnsmasq \
-             address=/{domain}/ADDRESS_OF_THIS_HOST"
+            "--local-endpoint-domain: clients now connect to this host's port {port} instead of an instance, so \
+                 *.{domain} must resolve to this host. If they use the DNS of an Incus bridge: incus network set \
+                 BRIDGE raw.dnsmasq address=/{domain}/ADDRESS_OF_THIS_HOST"
         ));
         match certs {
             Some(folder) => self.set("daemon-certs", folder),
-            None => self.own_certificates("daemons never serve without TLS, and there is no --local-certs-path"),
+            None => self.own_certificates("daemons always use TLS, and --local-certs-path is not set"),
         }
     }
 
@@ -208,14 +211,14 @@ impl Line {
             let variable = flag.get_env().filter(|_| matches.value_source(id) == Some(ValueSource::EnvVariable));
             let name = variable.map_or_else(|| name(flag), |variable| variable.display().to_string());
             if let Some((_, other)) = INSTEAD.iter().find(|(one, _)| *one == long) {
-                return Err(usage(format!("{name} does not go with --backend local")).hint(format!("use --{other}")));
+                return Err(usage(format!("{name} cannot be used with --backend local")).hint(format!("use --{other}")));
             } else if OF_A_CLUSTER.split(' ').any(|it| it == long) || (variable.is_some() && !has(&up, long)) {
-                self.note(format!("{name} has no effect on one host; leave it out"));
+                self.note(format!("{name} has no effect on one host; remove the flag"));
             } else if long.starts_with("s3-") && !has_bucket {
                 self.note(format!("{name} has no effect without a bucket"));
             } else if !has(&up, long) {
-                let hint =
-                    "leave it out; `bko-install up --help` lists what one host can do, and its flags may follow `--`";
+                let hint = "remove the flag; `bko-install up --help` lists the flags for one host, which you can pass \
+                         after `--`";
                 return Err(usage(format!("{name} is not supported with --backend local")).hint(hint));
             } else if variable.is_none() {
                 let values = matches.get_raw(id).into_iter().flatten();

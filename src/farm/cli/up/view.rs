@@ -112,7 +112,7 @@ fn block(mut projects: Vec<Summary>, now: Timestamp, size: Size, colour: bool) -
     if lines.len() > room {
         let more = lines.len() - (room - 1);
         lines.truncate(room - 1);
-        lines.push(format!("… and {more} lines more: `bko-install ps --all`"));
+        lines.push(format!("… and {more} more lines: `bko-install ps --all`"));
     }
     lines
 }
@@ -160,7 +160,7 @@ mod tests {
         let idle = many.iter().find(|project| project.phase == Phase::Idle).unwrap().clone();
         many.splice(0..0, std::iter::repeat_n(idle, 200));
         let low = text(many, 80, 15);
-        assert!(low.contains("acme/shop") && low.contains("205 projects, 4 up") && low.contains("lines more"), "{low}");
+        assert!(low.contains("acme/shop") && low.contains("205 projects, 4 up") && low.contains("more lines"), "{low}");
         assert_eq!(text(vec![], 80, 24), "── 0 projects, 0 up, 0 builds running");
     }
 }

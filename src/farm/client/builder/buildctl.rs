@@ -14,20 +14,23 @@ pub enum Unsupported {
     Architectures,
     /// Even buildx cannot export several architectures as one file.
     #[error(
-        "an image of several architectures cannot be exported as one archive, as {0} asks: want --push, or --output type=local,dest=FOLDER"
+        "an image for several architectures cannot be exported as one archive, which {0} requires: use --push, \
+             or --output type=local,dest=FOLDER"
     )]
     Archive(String),
     /// It cannot load an image into Docker.
     #[error("buildctl cannot load an image into Docker: that needs `docker buildx`")]
     Load,
     /// It reads neither a context nor a Dockerfile from a pipe.
-    #[error("buildctl reads nothing from standard input: that needs `docker buildx`")]
+    #[error("buildctl cannot read from standard input: that needs `docker buildx`")]
     StandardInput,
     /// It knows no bake files.
-    #[error("buildctl knows neither bake files nor Compose: they need `docker buildx`")]
+    #[error("buildctl does not support bake or Compose files: they need `docker buildx`")]
     Bake,
     /// It does not read variables by itself.
-    #[error("build argument \"{0}\" has no value, and buildctl takes none from the environment: want NAME=VALUE")]
+    #[error(
+        "build argument \"{0}\" has no value, and buildctl does not read values from the environment: use NAME=VALUE"
+    )]
     BuildArgument(String),
     /// A flag of `docker build` that it has no option for.
     #[error("buildctl has no option for this --{0}: that needs `docker buildx`")]

@@ -11,10 +11,10 @@ use crate::environment::Surroundings;
 /// Which builder is wanted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Wanted {
-    /// The first that is there: docker buildx, buildx, buildctl.
+    /// The first one that is installed: docker buildx, buildx, buildctl.
     #[default]
     Auto,
-    /// docker buildx, or buildx by itself.
+    /// docker buildx, or standalone buildx.
     Buildx,
     /// buildctl.
     Buildctl,
@@ -22,7 +22,7 @@ pub enum Wanted {
 
 /// Why there is no builder: what was tried, and what came of it.
 #[derive(Debug, thiserror::Error)]
-#[error("no builder works: {}", .0.join("; "))]
+#[error("no working builder was found: {}", .0.join("; "))]
 pub struct FindError(Vec<String>);
 
 /// The builder that is wanted, if it can be run.
@@ -58,7 +58,7 @@ async fn runs(program: &[&str], version: &str, surroundings: &Surroundings) -> R
         Ok(output) if output.status.success() => Ok(()),
         Ok(output) => {
             let said = String::from_utf8_lossy(&output.stderr);
-            let said = said.lines().find(|line| !line.trim().is_empty()).unwrap_or("without a word");
+            let said = said.lines().find(|line| !line.trim().is_empty()).unwrap_or("no error output");
             Err(format!("{shown} fails ({}): {}", output.status, line(said, 200)))
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Err(format!("{shown} is not on the PATH")),

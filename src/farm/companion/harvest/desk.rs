@@ -51,7 +51,7 @@ impl SharedDesk {
         &self,
         work: impl FnOnce(&mut Desk) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        self.locked(|desk| work(desk.as_mut().ok_or_else(|| io::Error::other("it is not open"))?)).await
+        self.locked(|desk| work(desk.as_mut().ok_or_else(|| io::Error::other("the spool is not open"))?)).await
     }
 
     async fn locked<T: Send + 'static>(

@@ -56,7 +56,7 @@ impl Folder {
         let file = File::from(rustix::fs::openat(self.open()?, name, flags | CAREFUL, Mode::RUSR | Mode::WUSR)?);
         let metadata = file.metadata()?;
         if !metadata.is_file() || metadata.nlink() > 1 {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("\"{name}\" is no plain file")));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("\"{name}\" is not a regular file")));
         }
         Ok(file)
     }

@@ -28,9 +28,9 @@ const APPRAISAL: Duration = Duration::from_secs(15);
 pub(super) enum ReadBuild {
     #[error(transparent)]
     Ask(#[from] AskDaemon),
-    #[error("its stream has broken off")]
+    #[error("the build's progress stream was interrupted")]
     Broken,
-    #[error("its reader has panicked")]
+    #[error("the reader of the build's progress panicked")]
     Panicked,
     #[error("cannot use the spool: {0}")]
     Spool(#[from] io::Error),

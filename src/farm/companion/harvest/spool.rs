@@ -206,7 +206,7 @@ impl Spool {
         }
         self.folder.remove(&file(reference, LOG));
         if self.folder.size(&file(reference, LOG)) > 0 {
-            return Err(io::Error::other("its file cannot be removed"));
+            return Err(io::Error::other("the log file cannot be removed"));
         }
         if let Some(state) = self.state_mut(reference) {
             (state.log_bytes, state.cursor) = (0, Cursor::default());
@@ -319,7 +319,9 @@ impl Index {
         if let Ok(Versioned { version }) = bko_base::json::from_slice(&json)
             && version > VERSION
         {
-            return Err(io::Error::other(format!("a later release has written it, in version {version}")));
+            return Err(io::Error::other(format!(
+                "the spool was written by a newer release, in format version {version}"
+            )));
         }
         bko_base::json::from_slice(&json).or_else(|_| {
             let mut key = [0; 32];

@@ -31,7 +31,7 @@ pub enum BaseError {
     #[error("buildkitd.toml: \"{0}\" must be a table")]
     NotATable(&'static str),
     /// The `gc` switch has an unknown value.
-    #[error("gc: \"{0}\" is not known; \"keep\" keeps the garbage collection of buildkitd.toml")]
+    #[error("gc: unknown value \"{0}\"; use \"keep\" to keep the garbage collection settings of buildkitd.toml")]
     Gc(String),
 }
 
@@ -61,8 +61,8 @@ impl Base {
     /// What was changed in the user's configuration, if the user should hear of it.
     pub fn warning(&self) -> Option<&'static str> {
         self.history_raised.then_some(
-            "buildkitd.toml: history.maxEntries is raised to 1: without a history BuildKit does not tell of running \
-             builds, and they would be cut",
+            "buildkitd.toml: history.maxEntries was raised to 1: without a history BuildKit does not report \
+                 running builds, and they would be interrupted",
         )
     }
 

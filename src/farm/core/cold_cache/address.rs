@@ -8,7 +8,11 @@ use bko_base::dns;
 /// It is empty or has another character.
 pub fn name(text: &str) -> Result<String, String> {
     let valid = !text.is_empty() && text.bytes().all(is_plain);
-    if valid { Ok(text.to_owned()) } else { Err("want a name of letters, digits, \"-\", \"_\" and \".\"".to_owned()) }
+    if valid {
+        Ok(text.to_owned())
+    } else {
+        Err("expected a name of letters, digits, \"-\", \"_\" and \".\"".to_owned())
+    }
 }
 
 /// Reads the URL of a server; empty means the default.
@@ -25,7 +29,7 @@ pub fn url(text: &str) -> Result<String, String> {
     if valid || text.is_empty() {
         return Ok(text.to_owned());
     }
-    Err("want a URL such as https://host.example.com, in lower case, without user, password and query".to_owned())
+    Err("expected a URL such as https://host.example.com, in lower case, without user, password and query".to_owned())
 }
 
 fn is_plain(byte: u8) -> bool {

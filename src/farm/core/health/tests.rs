@@ -262,7 +262,7 @@ fn a_daemon_that_cannot_start_says_why_and_what_to_set() {
         "startedAt": "2026-01-01T00:00:00Z", "finishedAt": "2026-01-01T00:00:01Z"}});
     let fault = find(Some(&waiting("CrashLoopBackOff", "", ended)), &EventHints::default()).unwrap();
     assert_eq!((fault.reason, fault.tolerate_for), ("CrashLooping", Some(Duration::ZERO)));
-    assert!(fault.message.starts_with("container buildkitd: ended with exit code 1: [rootlesskit:parent]"));
+    assert!(fault.message.starts_with("container buildkitd: exited with code 1: [rootlesskit:parent]"));
     assert!(fault.message.contains("kernel.apparmor_restrict_unprivileged_userns=0"), "{fault}");
 }
 
@@ -286,5 +286,5 @@ fn a_past_end_is_told_and_is_no_fault() {
     assert_eq!(find(Some(&runs), &EventHints::default()), None);
     let ends = ends(&runs);
     assert_eq!((ends.len(), ends[0].out_of_memory, ends[0].id.as_str()), (1, true, "containerd://a"));
-    assert_eq!(ends[0].to_string(), "ended with exit code 137 (out of memory)");
+    assert_eq!(ends[0].to_string(), "exited with code 137 (out of memory)");
 }

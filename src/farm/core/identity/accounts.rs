@@ -40,12 +40,12 @@ impl TryFrom<RawRule> for Rule {
     fn try_from(raw: RawRule) -> Result<Self, String> {
         let pattern = |field: &str, text: &str| {
             let pattern = Pattern::new(text).ok().filter(|_| dns::is_name(&text.replace('*', "x")));
-            pattern.ok_or_else(|| format!("{field}: want a name, in which * stands for any text, found {text:?}"))
+            pattern.ok_or_else(|| format!("{field}: expected a name, in which * stands for any text, found {text:?}"))
         };
         if repo(&raw.repo, "a", "b").is_none() {
             return Err(format!(
-                "repo: want a repository in lower case such as github.com/acme/shop, in which {{namespace}} and \
-                 {{serviceAccount}} may stand for whole segments of the path, found {:?}",
+                "repo: expected a repository in lower case such as github.com/acme/shop, in which {{namespace}} \
+                     and {{serviceAccount}} may stand for whole segments of the path, found {:?}",
                 raw.repo
             ));
         }
@@ -82,14 +82,15 @@ fn forked<'a>(namespace: &'a str, account: &'a str) -> Option<(&'a str, &'a str,
 pub(super) fn identify(rules: &[Rule], claims: &Claims) -> Result<(Repo, bool, Option<NonZeroU32>), TokenRefusal> {
     let names = claims.need_text("sub")?.strip_prefix("system:serviceaccount:").and_then(|rest| rest.split_once(':'));
     let names = names.filter(|(namespace, account)| dns::is_name(namespace) && dns::is_name(account));
-    let (namespace, account) = names.ok_or_else(|| TokenRefusal::Claim("sub names no service account".to_owned()))?;
-    let refuse = |why: &str| TokenRefusal::Claim(format!("sub names the service account {namespace}/{account}, {why}"));
+    let (namespace, account) = names.ok_or_else(|| TokenRefusal::Claim("sub is not a service account".to_owned()))?;
+    let refuse = |why: &str| TokenRefusal::Claim(format!("sub is the service account {namespace}/{account}, {why}"));
     let found = rules.iter().find_map(|rule| {
         let mut readings =
             forked(namespace, account).filter(|_| rule.forks).into_iter().chain([(namespace, account, None)]);
         Some((rule, readings.find(|it| rule.namespace.matches(it.0) && rule.service_account.matches(it.1))?))
     });
     let (rule, (namespace, account, request)) = found.ok_or_else(|| refuse(TokenRefusal::NO_RULE))?;
-    let repo = repo(&rule.repo, namespace, account).ok_or_else(|| refuse("whose name makes no repository"))?;
+    let repo =
+        repo(&rule.repo, namespace, account).ok_or_else(|| refuse("whose name does not map to a valid repository"))?;
     Ok((repo, rule.untrusted || request.is_some(), request))
 }

@@ -23,7 +23,7 @@ pub enum Pattern {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParsePattern {
     /// A star in another place.
-    #[error("want \"*\", \"host/owner/*\" or \"host/owner/repository\", found {0:?}")]
+    #[error("expected \"*\", \"host/owner/*\" or \"host/owner/repository\", found {0:?}")]
     Star(String),
     /// No repository.
     #[error("{pattern:?}: {source}")]

@@ -81,7 +81,7 @@ impl Config {
             None => file.disable,
             Some("true" | "1" | "yes") => true,
             Some("false" | "0" | "no") => false,
-            Some(other) => return fault(DISABLE, format!("want true or false, found {other:?}")),
+            Some(other) => return fault(DISABLE, format!("expected true or false, found {other:?}")),
         };
         if disable {
             return Ok(None);
@@ -97,7 +97,7 @@ impl Config {
         let (place, patterns): (_, Vec<String>) = match given(sources.repo_allowlist) {
             // For example "$A,$B" with both unset. An empty list would allow everybody.
             Some(text) if words(&text).is_empty() => {
-                return fault(ALLOWLIST, "names no repository; write \"*\" to allow all".to_owned());
+                return fault(ALLOWLIST, "contains no repository; write \"*\" to allow all".to_owned());
             }
             Some(text) => (ALLOWLIST.to_owned(), words(&text)),
             None => (file_place, file.repo_allowlist),
@@ -110,8 +110,8 @@ impl Config {
             (true, true) => Ok(None),
             (true, false) => fault(
                 &place,
-                "repoAllowlist: restricts the identities of providers, of which there is none; add one to providers, \
-                 or remove the list"
+                "repoAllowlist: applies only to identity providers, and none is configured; add one to \
+                     providers, or remove the list"
                     .to_owned(),
             ),
         }
@@ -144,7 +144,7 @@ impl Config {
 pub fn check_providers(items: &[Value]) -> Result<(), Vec<(usize, String)>> {
     let read = |(index, item): (usize, &Value)| {
         if item.get("caFile").is_some() {
-            let what = "caFile: nothing mounts such a file in a cluster; put the authority into oidc.caBundle";
+            let what = "caFile: this file is not mounted in a cluster; put the CA certificate into oidc.caBundle";
             return Err((index, what.to_owned()));
         }
         bko_base::json::from_value::<RawProvider>(item).map_err(|error| (index, error.to_string()))
@@ -166,7 +166,10 @@ fn providers(raw: Vec<RawProvider>) -> Result<Vec<Provider>, (usize, String)> {
     for (index, raw) in raw.into_iter().enumerate() {
         let provider = Provider::try_from(raw).map_err(|what| (index, what))?;
         if let Some(first) = all.iter().position(|other| other.issuer == provider.issuer) {
-            return Err((index, format!("issuer: {:?} is that of providers[{first}] too", provider.issuer.as_str())));
+            return Err((
+                index,
+                format!("issuer: {:?} is already used by providers[{first}]", provider.issuer.as_str()),
+            ));
         }
         all.push(provider);
     }
@@ -184,7 +187,7 @@ fn file(text: &str) -> Result<RawFile, String> {
 }
 
 fn list(text: &str) -> Result<Vec<RawProvider>, String> {
-    yaml::from_str(text).map_err(|error| format!("want a list of providers in JSON or YAML: {error}"))
+    yaml::from_str(text).map_err(|error| format!("expected a list of providers in JSON or YAML: {error}"))
 }
 
 fn trusted_events(names: Vec<String>) -> Result<BTreeSet<String>, ConfigFault> {
@@ -204,9 +207,9 @@ pub fn check_event(name: &str) -> Result<(), String> {
     let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_';
     match name {
         _ if name.is_empty() || name.len() > 64 || !name.bytes().all(plain) => {
-            Err(format!("want the name of an event such as issue_comment, found {name:?}"))
+            Err(format!("expected the name of an event such as issue_comment, found {name:?}"))
         }
-        _ if TRUSTED_EVENTS.contains(&name) => Err(format!("{name} is trusted anyway")),
+        _ if TRUSTED_EVENTS.contains(&name) => Err(format!("{name} is always trusted")),
         "pull_request" | "pull_request_review" | "pull_request_review_comment" => {
             Err(format!("{name} runs the code of a pull request (refs/pull/…), which is never trusted"))
         }
@@ -290,26 +293,25 @@ repoAllowlist: [github.com/acme/*]
             (sources("providers: [{type: forgejo}]"), "--oidc-config \"oidc.yaml\": providers[0].issuer: is missing"),
             (
                 sources(duplicate),
-                "--oidc-config \"oidc.yaml\": providers[1].issuer: \"https://token.actions.githubusercontent.com\" is that \
-                 of providers[0] too",
+                "--oidc-config \"oidc.yaml\": providers[1].issuer: \"https://token.actions.githubusercontent.com\" is already used by providers[0]",
             ),
             (Sources { repo_allowlist: some(" , "), ..sources(FILE) }, ALLOWLIST),
-            (sources("repoAllowlist: [a/b]"), "--oidc-config \"oidc.yaml\": repoAllowlist: restricts"),
+            (sources("repoAllowlist: [a/b]"), "--oidc-config \"oidc.yaml\": repoAllowlist: applies only to"),
             (
                 sources("{providers: [{type: github}], repoAllowlist: ['a*']}"),
-                "--oidc-config \"oidc.yaml\": repoAllowlist: want \"*\"",
+                "--oidc-config \"oidc.yaml\": repoAllowlist: expected \"*\"",
             ),
             (
                 Sources { providers: some("github"), ..Sources::default() },
-                "BUILDKIT_OPERATOR_OIDC_PROVIDERS (--oidc-providers): want a list of providers in JSON or YAML",
+                "BUILDKIT_OPERATOR_OIDC_PROVIDERS (--oidc-providers): expected a list of providers in JSON or YAML",
             ),
             (
                 Sources { disable: some("maybe"), ..Sources::default() },
-                "BUILDKIT_OPERATOR_OIDC_DISABLE (--oidc-disable): want true or false, found \"maybe\"",
+                "BUILDKIT_OPERATOR_OIDC_DISABLE (--oidc-disable): expected true or false, found \"maybe\"",
             ),
             (
                 Sources { trust_events: vec!["push".to_owned()], ..sources(FILE) },
-                "--trust-events: push is trusted anyway",
+                "--trust-events: push is always trusted",
             ),
             (
                 Sources { trust_events: vec!["pull_request".to_owned()], ..sources(FILE) },
@@ -317,7 +319,7 @@ repoAllowlist: [github.com/acme/*]
             ),
             (
                 Sources { trust_events: vec!["Issue-Comment".to_owned()], ..sources(FILE) },
-                "--trust-events: want the name of an event such as issue_comment, found \"Issue-Comment\"",
+                "--trust-events: expected the name of an event such as issue_comment, found \"Issue-Comment\"",
             ),
             (
                 sources(

@@ -32,8 +32,9 @@ pub(super) fn name(written: &str) -> Result<String, String> {
     match meant(&lower) {
         None => Ok(written.to_owned()),
         Some(known) => Err(format!(
-            "type: {written:?} is no known type; did you mean {known:?}? A custom type trusts all its tokens, those \
-             of pull requests too. For one, choose a name that is less alike: the name is no part of any key"
+            "type: {written:?} is not a known type; did you mean {known:?}? A custom type trusts all its \
+                 tokens, including those of pull requests. If you need a custom type, choose a less similar name: \
+                 the name is not part of any project key"
         )),
     }
 }

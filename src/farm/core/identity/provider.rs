@@ -105,7 +105,11 @@ impl TryFrom<RawProvider> for Provider {
             "gitlab" => {
                 (Kind::Gitlab { strict: raw.strict_unprotected_refs }, Some("https://gitlab.com"), Some("project_path"))
             }
-            "" => return Err("type: want github, gitlab, forgejo, gitea, kubernetes, or a name of your own".to_owned()),
+            "" => {
+                return Err(
+                    "type: expected github, gitlab, forgejo, gitea, kubernetes, or a name of your own".to_owned()
+                );
+            }
             _ => (Kind::Custom, None, None),
         };
         if raw.strict_unprotected_refs && name != "gitlab" {
@@ -125,7 +129,7 @@ impl TryFrom<RawProvider> for Provider {
         };
         let host = text("host", raw.host, host)?;
         if host.contains(['/', '@', '?', '#', ' ']) || Repo::normalize(&format!("{host}/x")).is_err() {
-            return Err(format!("host: want a host such as git.example.org, found {host:?}"));
+            return Err(format!("host: expected a host such as git.example.org, found {host:?}"));
         }
         Ok(Self {
             kind,
@@ -154,9 +158,9 @@ fn hosts(issuer: &Issuer) -> String {
     let host = issuer.host();
     let host = host.strip_prefix("token.actions.").unwrap_or(host);
     format!(
-        "`host: {GITHUB}` keeps the keys, caches and repoAllowlist of an existing farm, but a repository of the same \
-         name on {GITHUB} shares its cache; `host: {host}` keeps them apart, but starts every project empty and needs \
-         that host in repoAllowlist"
+        "`host: {GITHUB}` keeps the keys, caches and repoAllowlist of an existing farm, but a repository of the \
+             same name on {GITHUB} shares its cache; `host: {host}` keeps them apart, but starts every project with \
+             an empty cache and needs that host in repoAllowlist"
     )
 }
 
@@ -177,10 +181,11 @@ impl Provider {
             raw.issuer.as_deref().unwrap_or(OWN_CLUSTER).parse().map_err(|error| format!("issuer: {error}"))?;
         // A token for the API server would give the farm all rights of its account. Its audience is the issuer.
         if audience.is_empty() || audience.starts_with(OWN_CLUSTER) || issuer.is(audience) {
-            return Err("audience: type kubernetes needs one that only this farm has, such as its address".to_owned());
+            return Err("audience: type kubernetes needs an audience that is unique to this farm, such as its address"
+                .to_owned());
         }
         if raw.rules.is_empty() {
-            return Err("rules: is missing; want at least one, with namespace, serviceAccount and repo".to_owned());
+            return Err("rules: is missing; add at least one rule, with namespace, serviceAccount and repo".to_owned());
         }
         let rule =
             |(index, raw): (usize, RawRule)| Rule::try_from(raw).map_err(|what| format!("rules[{index}].{what}"));
@@ -208,14 +213,14 @@ impl Provider {
     pub fn warning(&self) -> Option<String> {
         if self.kind == Kind::Custom {
             return Some(format!(
-                "type: {:?} is a custom type, so all its tokens are trusted, those of pull requests too; if its tokens \
-                 are those of github, gitlab or forgejo, name that type",
+                "type: {:?} is a custom type, so all its tokens are trusted, including those of pull requests; \
+                     if the tokens come from github, gitlab or forgejo, use that type",
                 self.name
             ));
         }
         self.host_assumed.then(|| {
             format!(
-                "host: is missing, so the repositories of issuer {:?} are taken for those of {GITHUB}; {}",
+                "host: is missing, so the repositories of issuer {:?} are treated as repositories on {GITHUB}; {}",
                 self.issuer.as_str(),
                 hosts(&self.issuer)
             )
@@ -267,12 +272,12 @@ impl Provider {
         let claim = self.claim(claims, &self.repo_claim);
         let path = claims.need_text(&claim)?;
         let wrong = |why: &str| TokenRefusal::Claim(format!("{claim} {why}"));
-        let no_path = || wrong("is no path of a repository");
+        let no_path = || wrong("is not a repository path");
         if !path.is_ascii() && !self.allow_non_ascii {
-            return Err(wrong("is not ASCII, which its provider must allow by allowNonAscii"));
+            return Err(wrong("is not ASCII; set allowNonAscii on the provider to allow that"));
         }
         if path.chars().any(becomes_ascii) {
-            return Err(wrong("has a letter that would be taken for one of ASCII"));
+            return Err(wrong("has a letter that could be mistaken for an ASCII letter"));
         }
         let plain = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '~' | '+');
         let segment = |s: &str| !s.is_empty() && s != "." && s != ".." && s.chars().all(plain);
@@ -284,7 +289,7 @@ impl Provider {
         // normalisation would change is ambiguous too.
         let ends = path.get(path.len().saturating_sub(4)..).is_some_and(|end| end.eq_ignore_ascii_case(".git"));
         if ends || Repo::normalize(repo.as_str()).as_ref() != Ok(&repo) {
-            return Err(wrong("ends in .git, which is no part of a repository's name"));
+            return Err(wrong("ends in .git, which is not part of a repository's name"));
         }
         Ok(repo)
     }
@@ -340,11 +345,15 @@ fn id(claims: &Claims, name: &str) -> Result<Option<String>, TokenRefusal> {
         None | Some(Value::Null) => return Ok(None),
         Some(Value::String(text)) => text.clone(),
         Some(Value::Number(number)) if number.is_u64() => number.to_string(),
-        Some(_) => return Err(TokenRefusal::Claim(format!("{name} is no id"))),
+        Some(_) => return Err(TokenRefusal::Claim(format!("{name} is not a valid id"))),
     };
     let plain = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_');
     let fits = id.len() <= LONGEST_ID && id.bytes().all(plain);
-    if fits { Ok(Some(id).filter(|id| !id.is_empty())) } else { Err(TokenRefusal::Claim(format!("{name} is no id"))) }
+    if fits {
+        Ok(Some(id).filter(|id| !id.is_empty()))
+    } else {
+        Err(TokenRefusal::Claim(format!("{name} is not a valid id")))
+    }
 }
 
 #[cfg(test)]
@@ -516,7 +525,7 @@ mod tests {
             ("{type: acme, issuer: https://ci.acme.example}", "host: is missing; type \"acme\" needs it"),
             ("{type: acme, issuer: https://a.b, host: a.b}", "repoClaim: is missing; type \"acme\" needs it"),
             ("{type: github, audience: ' '}", "audience: is blank"),
-            ("{type: github, host: a/b}", "host: want a host such as git.example.org, found \"a/b\""),
+            ("{type: github, host: a/b}", "host: expected a host such as git.example.org, found \"a/b\""),
             (
                 "{type: github, issuer: http://a.b}",
                 "issuer: expected an https URL in ASCII with a lower-case host and without user, query or fragment, \
@@ -556,7 +565,9 @@ mod tests {
             let yaml = format!("{{type: github, issuer: {issuer}}}");
             assert_eq!(identity(&yaml, &json!({"repository": "acme/shop"}), &[]).unwrap().0, "github.com/acme/shop");
             let warning = provider(&yaml).unwrap().warning().unwrap();
-            for part in ["`host: github.com` keeps the keys", &format!("`host: {host}`"), "every project empty"] {
+            for part in
+                ["`host: github.com` keeps the keys", &format!("`host: {host}`"), "every project with an empty cache"]
+            {
                 assert!(warning.contains(part), "{warning}");
             }
             assert_eq!(

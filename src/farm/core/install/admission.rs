@@ -15,8 +15,10 @@ pub(super) fn pod_security(rendered: &Rendered, namespace: &str, live: Option<&V
     let level = live.and_then(|live| Live(live).label(ENFORCE));
     match (level_to_be(rendered, namespace), level) {
         (Some(to_be), Some(level)) if to_be != level => check::POD_SECURITY.warn(
-            format!("namespace \"{namespace}\" enforces \"{level}\", and is to enforce \"{to_be}\": daemons need \"privileged\""),
-            format!("let nobody set it back, or run daemons elsewhere with namespaces.builds: they would not start under \"{level}\""),
+            format!("namespace \"{namespace}\" enforces \"{level}\", and will be changed to enforce \"{to_be}\": \
+                 daemons need \"privileged\""),
+            format!("make sure that the label is not changed back, or run daemons in another namespace with \
+                 namespaces.builds: they cannot start under \"{level}\""),
         ),
         (Some(to_be), _) => check::POD_SECURITY.ok(format!("namespace \"{namespace}\" enforces \"{to_be}\"")),
         (None, Some("privileged")) => check::POD_SECURITY.ok(format!("namespace \"{namespace}\" enforces \"privileged\"")),
@@ -25,7 +27,7 @@ pub(super) fn pod_security(rendered: &Rendered, namespace: &str, live: Option<&V
             format!("kubectl label namespace {namespace} {ENFORCE}=privileged --overwrite"),
         ),
         (None, None) => check::POD_SECURITY.warn(
-            format!("namespace \"{namespace}\" has no level of its own: the API server's default counts"),
+            format!("namespace \"{namespace}\" has no Pod Security level, so the API server's default applies"),
             format!("kubectl label namespace {namespace} {ENFORCE}=privileged"),
         ),
     }
@@ -37,11 +39,15 @@ pub(super) fn runtime_class(wanted: &str, classes: &[Value]) -> Finding {
     if names.contains(&wanted) {
         return check::RUNTIME_CLASS.ok(format!("\"{wanted}\""));
     }
-    let there =
-        if names.is_empty() { "there is none at all".to_owned() } else { format!("there are {}", names.join(", ")) };
+    let there = if names.is_empty() {
+        "the cluster has none".to_owned()
+    } else {
+        format!("the cluster has {}", names.join(", "))
+    };
     check::RUNTIME_CLASS.fail(
         format!("forks.sandbox.runtimeClass is \"{wanted}\", which does not exist: {there}"),
-        "install the runtime with its RuntimeClass, or set forks.sandbox.runtimeClass to one that exists or to nothing",
+        "install the runtime with its RuntimeClass, or set forks.sandbox.runtimeClass to an existing class, or \
+             unset it",
     )
 }
 
@@ -52,13 +58,13 @@ pub(super) fn effect(mutation: &Mutation) -> (CheckStatus, &'static str) {
     let companion = path.contains("[companion]");
     let got = mutation.got.as_ref();
     if ends(".appArmorProfile") && got.is_none() {
-        return (CheckStatus::Ok, "Kubernetes 1.29 drops the field, and reads the annotation that says the same");
+        return (CheckStatus::Ok, "Kubernetes 1.29 drops the field, and uses the equivalent annotation");
     }
     if ends(".hostUsers") && got.is_none() {
         return (CheckStatus::Fail, "projects.securityProfile userns needs Kubernetes 1.33: no daemon will be started");
     }
     if companion && path.contains(".securityContext") {
-        return (CheckStatus::Warn, "the companion may not read the daemon's files any more");
+        return (CheckStatus::Warn, "the companion may no longer be able to read the daemon's files");
     }
     if ends(".allowPrivilegeEscalation") {
         return (
@@ -73,7 +79,7 @@ pub(super) fn effect(mutation: &Mutation) -> (CheckStatus, &'static str) {
         );
     }
     if path.contains(".seccompProfile") || path.contains(".appArmorProfile") || path.contains(".seLinuxOptions") {
-        return (CheckStatus::Fail, "a rootless daemon makes user namespaces and mounts, which such profiles forbid");
+        return (CheckStatus::Fail, "a rootless daemon creates user namespaces and mounts, which such profiles forbid");
     }
     if ends(".runAsUser") || ends(".runAsGroup") || path.contains(".fsGroup") {
         return (
@@ -82,7 +88,7 @@ pub(super) fn effect(mutation: &Mutation) -> (CheckStatus, &'static str) {
         );
     }
     if ends(".privileged") || ends(".hostUsers") || ends(".runtimeClassName") {
-        return (CheckStatus::Fail, "the daemon is not confined as its security profile says");
+        return (CheckStatus::Fail, "the daemon is not confined as its security profile requires");
     }
     if ends(".readOnlyRootFilesystem") && got == Some(&Value::Bool(true)) {
         return (CheckStatus::Fail, "the daemon cannot write its temporary files");
@@ -91,28 +97,28 @@ pub(super) fn effect(mutation: &Mutation) -> (CheckStatus, &'static str) {
         return (CheckStatus::Warn, "daemons of the profiles userns and privileged will not start");
     }
     if path.contains(".limits") {
-        return (CheckStatus::Warn, "a limit ends or slows the whole daemon with all its builds");
+        return (CheckStatus::Warn, "reaching a limit kills or throttles the whole daemon with all its builds");
     }
     if path.contains(".requests") {
-        return (CheckStatus::Warn, "the scheduler sees another size than was asked for");
+        return (CheckStatus::Warn, "the scheduler sees different resource requests than were configured");
     }
     let list = path.rsplit('.').next().unwrap_or_default();
     if list.starts_with("containers[") || list.starts_with("initContainers[") {
         return (
             CheckStatus::Warn,
-            "a container beside the daemon may intercept its connections, whose TLS is end to end",
+            "a sidecar container may intercept the daemon's connections, which need end-to-end TLS",
         );
     }
     if ends("image") {
-        return (CheckStatus::Warn, "another image is run than was asked for");
+        return (CheckStatus::Warn, "the pod runs a different image than was configured");
     }
     if path.contains(".env[") && mutation.sent.is_none() {
-        return (CheckStatus::Ok, "the daemon gets a variable more");
+        return (CheckStatus::Ok, "the daemon gets an additional environment variable");
     }
     if path.starts_with(".spec.nodeSelector") || path.starts_with(".spec.affinity") || path.contains(".tolerations") {
-        return (CheckStatus::Warn, "daemons run on other nodes than was asked for");
+        return (CheckStatus::Warn, "daemons run on different nodes than were configured");
     }
-    (CheckStatus::Warn, "the daemon is not as it was asked for")
+    (CheckStatus::Warn, "the daemon's pod differs from its configuration")
 }
 
 #[cfg(test)]
@@ -127,7 +133,7 @@ mod tests {
         let kata = [json!({"metadata": {"name": "kata"}})];
         assert_eq!(runtime_class("kata", &kata).verdict, CheckStatus::Ok);
         let missing = runtime_class("gvisor", &kata);
-        assert!(missing.verdict == CheckStatus::Fail && missing.message.contains("there are kata"), "{missing}");
+        assert!(missing.verdict == CheckStatus::Fail && missing.message.contains("the cluster has kata"), "{missing}");
     }
 
     fn pod(container: Value) -> Value {

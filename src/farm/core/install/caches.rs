@@ -23,16 +23,16 @@ pub fn findings(projects: &[BuildProject], namespace: &str) -> Vec<Finding> {
     let small: Vec<_> = projects.iter().filter_map(not_grown).collect();
     let mut found = Vec::new();
     if let Some((key, _)) = full.first() {
-        let hint = format!("drop what no build uses: {}", prune(key, namespace));
+        let hint = format!("prune the unused cache data: {}", prune(key, namespace));
         let told = full.iter().map(|(_, told)| told.as_str());
         found.push(check::CACHES.warn(list("nearly full", told, full.len()), hint));
     }
     if !small.is_empty() {
-        let hint = "allow expansion in the StorageClass, or ask for what the volume has";
-        found.push(check::CACHES.warn(list("smaller than asked for", small.iter().copied(), small.len()), hint));
+        let hint = "set allowVolumeExpansion in the StorageClass, or set cacheVolumeGi to the volume's current size";
+        found.push(check::CACHES.warn(list("smaller than requested", small.iter().copied(), small.len()), hint));
     }
     if found.is_empty() && !projects.is_empty() {
-        found.push(check::CACHES.ok(format!("every project has room in its cache ({} checked)", projects.len())));
+        found.push(check::CACHES.ok(format!("every project's cache has free space ({} checked)", projects.len())));
     }
     found
 }

@@ -29,23 +29,25 @@ pub fn domain(
     let list = |ips: &BTreeSet<IpAddr>| ips.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let own = domain.ends_with(".localhost") || domain == "localhost";
     if own {
-        return check::DNS.ok(format!("*.{domain} is the own machine"));
+        return check::DNS.ok(format!("*.{domain} resolves to the local machine"));
     }
     if addresses.is_empty() && addresses.unasked {
         return match resolved {
-            Ok(ips) => {
-                check::DNS.ok(format!("*.{domain} leads to {}, which is not known to be the gateway", list(ips)))
-            }
+            Ok(ips) => check::DNS
+                .ok(format!("*.{domain} resolves to {}, which could not be confirmed to be the gateway", list(ips))),
             Err(why) => check::DNS.warn(
                 format!("*.{domain} does not resolve: {why}"),
-                format!("create a record *.{domain}. of the nodes' addresses, or of what forwards to them"),
+                format!(
+                    "create a DNS record *.{domain}. that points to the nodes' addresses, or to a proxy in front of \
+                     them"
+                ),
             ),
         };
     }
     if addresses.is_empty() {
         return check::DNS.warn(
             format!("*.{domain}: the gateway's Service has no address yet"),
-            "run `bko-install cluster check` again when it has one, for the record to create",
+            "run `bko-install cluster check` again when the Service has an address, to see which DNS record to create",
         );
     }
     let wanted = Vec::from_iter(addresses.records(&format!("*.{domain}")).iter().map(ToString::to_string));
@@ -54,18 +56,21 @@ pub fn domain(
         Err(why) => check::DNS.fail(format!("*.{domain} does not resolve: {why}"), create),
         Ok(ips) if expected.is_empty() => {
             let hosts: Vec<&str> = addresses.hosts.iter().map(String::as_str).collect();
-            let message =
-                format!("*.{domain} leads to {}; the gateway's {} does not resolve yet", list(ips), hosts.join(", "));
-            check::DNS.warn(message, "wait until the load balancer's own name is known, and check again")
+            let message = format!(
+                "*.{domain} resolves to {}; the gateway's {} does not resolve yet",
+                list(ips),
+                hosts.join(", ")
+            );
+            check::DNS.warn(message, "wait until the load balancer's host name resolves, and check again")
         }
-        Ok(ips) if ips.is_subset(expected) => check::DNS.ok(format!("*.{domain} leads to {}", list(ips))),
+        Ok(ips) if ips.is_subset(expected) => check::DNS.ok(format!("*.{domain} resolves to {}", list(ips))),
         Ok(ips) if !ips.is_disjoint(expected) => check::DNS.warn(
-            format!("*.{domain} leads to {}, of which only {} is the gateway", list(ips), list(&(ips & expected))),
+            format!("*.{domain} resolves to {}, of which only {} is the gateway", list(ips), list(&(ips & expected))),
             create,
         ),
         Ok(ips) => check::DNS.fail(
-            format!("*.{domain} leads to {}, and the gateway is at {}", list(ips), list(expected)),
-            format!("{create}, unless a proxy of yours is there"),
+            format!("*.{domain} resolves to {}, but the gateway is at {}", list(ips), list(expected)),
+            format!("{create}, unless that address is your own proxy"),
         ),
     }
 }

@@ -9,8 +9,8 @@ use bko_core::plan::{Chart, MappedValues};
 use serde_json::{Map, Value};
 
 /// What is told of an open API that is taken over.
-pub(super) const OPEN: &str = "the routing API stays open, as it was: anybody who reaches it may use it, for any repository; close \
-                    it with --set auth.open=false, after which callers need the token";
+pub(super) const OPEN: &str = "the routing API stays open, as before: anybody who can reach it may use it, for any repository; close it with \
+     --set auth.open=false, after which callers need the token";
 
 /// Names of the Services of a component, other than ours.
 fn services(chart: &Chart, component: &str, ours: &str) -> Vec<Value> {

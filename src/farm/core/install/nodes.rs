@@ -18,8 +18,10 @@ pub(super) fn security_profile(settings: &Settings, observed: &Observed, is_new:
     if settings.security_profile == SecurityProfile::Privileged {
         return settings.sandbox.is_none().then(|| {
             check::SECURITY_PROFILE.warn(
-                "projects.securityProfile is privileged: every build is root on its node, that of a fork too",
-                "give daemons nodes of their own with daemon.scheduling, and forks a forks.sandbox.runtimeClass",
+                "projects.securityProfile is privileged: every build runs as root on its node, including builds \
+                     of forks",
+                "run daemons on dedicated nodes with daemon.scheduling, and sandbox forks with \
+                     forks.sandbox.runtimeClass",
             )
         });
     }
@@ -40,7 +42,9 @@ fn by_kernel(host: &Host, node: &str, is_rootless: bool, is_new: bool) -> Option
     // The kubelet's own user namespaces are root's, which only their number limits.
     let lacking = host.lacking_sysctls.iter().filter(|setting| is_rootless || setting.starts_with("user."));
     let lacking = lacking.map(String::as_str).collect::<Vec<_>>().join(" ");
-    let message = format!("node \"{node}\" lets no ordinary user make user namespaces: daemons cannot start there");
+    let message = format!(
+        "node \"{node}\" does not allow unprivileged users to create user namespaces: daemons cannot start there"
+    );
     (!lacking.is_empty()).then(|| match format!("run on this machine: {}", command(&lacking)) {
         hint if is_new => check::SECURITY_PROFILE.fail(message, hint),
         hint => check::SECURITY_PROFILE.warn(message, hint),
@@ -58,7 +62,7 @@ fn restricted(nodes: &[&Value]) -> Option<Finding> {
             system(node)
         ),
         format!(
-            "unless that is done, run on such nodes: {}",
+            "if you have not done so yet, run on those nodes: {}",
             command("kernel.apparmor_restrict_unprivileged_userns=0")
         ),
     ))
@@ -148,7 +152,7 @@ mod tests {
     fn privileged_needs_no_user_namespaces_but_a_sandbox_for_forks() {
         let nodes = [node("b", "Bottlerocket OS 1.44.0")];
         let mut settings = Settings { security_profile: SecurityProfile::Privileged, ..Settings::default() };
-        assert!(security_profile(&settings, &nodes).unwrap().message.contains("that of a fork too"));
+        assert!(security_profile(&settings, &nodes).unwrap().message.contains("including builds of forks"));
         settings.sandbox = Some(Sandbox { runtime_class: "kata".into(), image: None });
         assert_eq!(security_profile(&settings, &nodes), None);
     }

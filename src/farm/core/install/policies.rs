@@ -11,8 +11,8 @@ const CLOUD: &str = "buildkit-operator.socialgouv.github.io/cloud";
 
 /// Clouds that enforce no policy by default, and how to change that.
 const OFF_AT_FIRST: [(&str, &str); 3] = [
-    ("eks", "switch network policies on in the VPC CNI add-on, or in Auto Mode"),
-    ("gke", "use Dataplane V2, or switch network policy enforcement on"),
+    ("eks", "enable network policies in the VPC CNI add-on, or in Auto Mode"),
+    ("gke", "use Dataplane V2, or enable network policy enforcement"),
     ("oci", "install Calico"),
 ];
 
@@ -23,11 +23,12 @@ pub(super) fn findings(rendered: &Rendered) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    let unseen = "network policies are part of the installation; whether the network enforces them cannot be seen";
+    let unseen =
+        "network policies are part of the installation, but this check cannot verify that the network enforces them";
     let chosen = &policy.body["metadata"]["annotations"][CLOUD];
     let mut findings = vec![match OFF_AT_FIRST.iter().find(|(cloud, _)| chosen == cloud) {
         Some((cloud, how)) => check::NETWORK_POLICIES.warn(
-            format!("{unseen}, and on this cloud it may not: builds of forks then reach the cluster"),
+            format!("{unseen}, and on this cloud it may not: builds of forks could then reach the cluster"),
             format!("unless you have done so, {how}: docs/operate/profiles.md#{cloud}"),
         ),
         None => check::NETWORK_POLICIES.ok(unseen),

@@ -24,7 +24,7 @@ pub(super) fn faults(object: &Object) -> Vec<Fault> {
     }
     let history = amount(&spec["volumeClaimTemplates"][0]["spec"]["resources"]["requests"]["storage"]);
     if object.component == "insight" && history.is_some_and(|size| size < Quantity::new(SMALLEST_HISTORY)) {
-        found.push("the history needs more room; set insight.size to 256Mi or more".to_owned());
+        found.push("the build history needs more disk space; set insight.size to 256Mi or more".to_owned());
     }
     found.into_iter().map(|what| Fault::of(object.source.clone(), format!("{}: {what}", object.id))).collect()
 }

@@ -17,11 +17,11 @@ use crate::defaults::ProjectDefaults;
 pub(super) fn access(rendered: &Rendered) -> Option<Finding> {
     Some(if FarmConfig::rendered(rendered, SERVER_CONFIG_MAP)?.auth.open {
         check::ACCESS.warn(
-            "the routing API is open (auth.open: true): whoever reaches it has builds run, and chooses for which project",
+            "the routing API is open (auth.open: true): anybody who can reach it can run builds, for any project",
             "set auth.open: false, and give clients what `bko-install credentials` prints, or tokens of their CI provider",
         )
     } else {
-        check::ACCESS.ok("the routing API asks for a token")
+        check::ACCESS.ok("the routing API requires a token")
     })
 }
 
@@ -40,11 +40,11 @@ pub(super) fn memory_limits(rendered: &Rendered, projects: &[Value]) -> Option<F
     (!all.is_empty()).then(|| {
         check::MEMORY_LIMITS.warn(
             format!(
-                "{shown} set a memory limit: on cgroup v2 a step that goes beyond it ends the daemon with all its \
-                 builds"
+                "{shown} set a memory limit: on cgroup v2, a step that exceeds the limit kills the daemon with \
+                     all its builds"
             ),
-            "set singleProcessOOMKill: true in the kubelets' configuration (Kubernetes 1.32 or later), \
-             or leave the limit out",
+            "set singleProcessOOMKill: true in the kubelets' configuration (Kubernetes 1.32 or later), or \
+                 remove the limit",
         )
     })
 }

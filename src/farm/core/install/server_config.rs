@@ -34,7 +34,7 @@ fn files(object: &Object) -> Vec<Fault> {
     let own = FILES.iter().filter(|(name, _, _)| object.id.name == *name);
     let read = own.filter_map(|(_, key, parse)| Some((key, parse(object.body["data"][*key].as_str()?).err()?)));
     read.map(|(key, what)| {
-        Fault::of(object.source.clone(), format!("{}: its server would refuse \"{key}\": {what}", object.id))
+        Fault::of(object.source.clone(), format!("{}: the server would reject \"{key}\": {what}", object.id))
     })
     .collect()
 }

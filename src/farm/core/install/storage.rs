@@ -47,8 +47,11 @@ pub(super) fn unbounded(settings: &Settings, observed: &Observed) -> Option<Find
     let is_unbounded = settings.keep_free_percent == 0 && settings.cache_volume_gi > SMALL_GI;
     (is_unbounded && ignores_sizes(observed, settings.storage_class.as_deref().unwrap_or_default())).then(|| {
         check::STORAGE_CLASS.warn(
-            "the class of the caches ignores their sizes: together they can fill a node's disk, and pods are then evicted",
-            format!("set cache.keepFreePct={KEEP_FREE_PERCENT}, so that they are pruned by the disk's free room"),
+            "the caches' StorageClass does not enforce volume sizes: together the caches can fill a node's \
+                 disk, and pods are then evicted",
+            format!(
+                "set cache.keepFreePct={KEEP_FREE_PERCENT}, so that caches are pruned when the disk is low on space"
+            ),
         )
     })
 }
@@ -68,10 +71,10 @@ fn is_default(class: &Value) -> bool {
 
 fn listed(classes: &[Value]) -> String {
     match classes {
-        [] => "there is none at all".to_owned(),
+        [] => "the cluster has none".to_owned(),
         classes => {
             let names: Vec<String> = classes.iter().map(|class| format!("\"{}\"", name(class))).collect();
-            format!("there are {}", names.join(", "))
+            format!("the cluster has {}", names.join(", "))
         }
     }
 }
@@ -80,8 +83,11 @@ fn listed(classes: &[Value]) -> String {
 pub(super) fn missing_driver(driver: &str, live: &[Value]) -> Option<Finding> {
     live.iter().all(|registered| name(registered) != driver).then(|| {
         check::STORAGE_CLASS.warn(
-            format!("the installation's StorageClass needs the CSI driver {driver}, which this cluster lacks"),
-            "install it before the first build, or set storage.class.create=false and cache.storageClass=CLASS",
+            format!(
+                "the installation's StorageClass needs the CSI driver {driver}, which is not installed in this cluster"
+            ),
+            "install the driver before the first build, or set storage.class.create=false and \
+                 cache.storageClass=CLASS",
         )
     })
 }
@@ -91,8 +97,9 @@ pub(super) fn classes(caches: CacheStorage<'_>, classes: &[Value]) -> Vec<Findin
     let wanted = match caches {
         CacheStorage::Ephemeral => {
             return vec![check::STORAGE_CLASS.warn(
-                "caches are on the nodes' own disks (cache.kind: emptyDir): every scale to zero loses them",
-                "choose cache.kind: pvc where caches shall last",
+                "caches are on the nodes' own disks (cache.kind: emptyDir): a cache is lost whenever its daemon \
+                     scales to zero",
+                "set cache.kind: pvc to keep caches",
             )];
         }
         CacheStorage::Claims(wanted) => wanted,
@@ -108,10 +115,10 @@ pub(super) fn classes(caches: CacheStorage<'_>, classes: &[Value]) -> Vec<Findin
             }
         },
         (None, []) => {
-            let hint = "set cache.storageClass to one of them, mark one as default with kubectl annotate storageclass \
-                        NAME storageclass.kubernetes.io/is-default-class=true, or set cache.kind: emptyDir for a try";
+            let hint = "set cache.storageClass to one of them, mark one as default with kubectl annotate storageclass NAME \
+                 storageclass.kubernetes.io/is-default-class=true, or set cache.kind: emptyDir for a trial";
             let message =
-                format!("no StorageClass is the default, and cache.storageClass names none: {}", listed(classes));
+                format!("no StorageClass is the default, and cache.storageClass is not set: {}", listed(classes));
             let hint = if classes.is_empty() { NO_CLASS } else { hint };
             return vec![check::STORAGE_CLASS.fail(message, hint)];
         }
@@ -125,19 +132,22 @@ pub(super) fn classes(caches: CacheStorage<'_>, classes: &[Value]) -> Vec<Findin
     let mut findings = Vec::new();
     if wanted.is_none() && defaults.len() > 1 {
         let names: Vec<String> = defaults.iter().map(|class| format!("\"{}\"", name(class))).collect();
-        let message =
-            format!("several classes are the default: {}; the newest counts, \"{}\"", names.join(", "), name(class));
-        findings.push(check::STORAGE_CLASS.warn(message, "set cache.storageClass, or let one alone be the default"));
+        let message = format!(
+            "several StorageClasses are marked as default: {}; the newest is used, \"{}\"",
+            names.join(", "),
+            name(class)
+        );
+        findings.push(check::STORAGE_CLASS.warn(message, "set cache.storageClass, or mark only one class as default"));
     } else {
         let provisioner = class["provisioner"].as_str().unwrap_or_default();
-        findings.push(check::STORAGE_CLASS.ok(format!("caches are of class \"{}\" ({provisioner})", name(class))));
+        findings.push(check::STORAGE_CLASS.ok(format!("caches use the class \"{}\" ({provisioner})", name(class))));
     }
     findings.push(if class["allowVolumeExpansion"] == Value::Bool(true) {
         check::VOLUME_EXPANSION.ok(format!("claims of class \"{}\" can be enlarged", name(class)))
     } else {
         check::VOLUME_EXPANSION.warn(
-            format!("claims of class \"{}\" cannot be enlarged: a cache keeps its first size", name(class)),
-            "choose a class with allowVolumeExpansion: true, or caches that are large enough from the start",
+            format!("claims of class \"{}\" cannot be enlarged: a cache keeps its initial size", name(class)),
+            "choose a class with allowVolumeExpansion: true, or create caches large enough from the start",
         )
     });
     findings
@@ -151,28 +161,28 @@ pub(super) fn snapshots(caches: CacheStorage<'_>, wanted: &str, classes: Option<
     let lost = "snapshotEverySec and restoreFromSnapshot will not work";
     Some(match classes {
         None => check::SNAPSHOTS.warn(
-            format!("VolumeSnapshots are not served: {lost}"),
-            "install the CSI snapshot controller with its CRDs, if caches shall be made from snapshots",
+            format!("the cluster does not support VolumeSnapshots: {lost}"),
+            "to create caches from snapshots, install the CSI snapshot controller with its CRDs",
         ),
         Some([]) => check::SNAPSHOTS.warn(
             format!("there is no VolumeSnapshotClass: {lost}"),
-            "make one for the driver of the StorageClass, if caches shall be made from snapshots",
+            "to create caches from snapshots, create a VolumeSnapshotClass for the driver of the StorageClass",
         ),
         Some(classes) if !wanted.is_empty() && classes.iter().all(|class| name(class) != wanted) => check::SNAPSHOTS
             .warn(
                 format!("there is no VolumeSnapshotClass \"{wanted}\": no snapshot will become ready"),
-                "make it, or name another in snapshots.class",
+                "create that class, or set snapshots.class to another",
             ),
         Some(classes) => {
             let names: Vec<&str> = classes.iter().map(name).collect();
-            check::SNAPSHOTS.ok(format!("caches can be made from snapshots, of class {}", names.join(", ")))
+            check::SNAPSHOTS.ok(format!("caches can be created from snapshots, with class {}", names.join(", ")))
         }
     })
 }
 
 /// What to do in a cluster without any class.
-const NO_CLASS: &str = "install a storage driver that brings a class, let one be installed with storage.class.create, or set \
-                        cache.kind: emptyDir for a try";
+const NO_CLASS: &str = "install a storage driver that provides a StorageClass, have one installed with storage.class.create, or set \
+     cache.kind: emptyDir for a trial";
 
 #[cfg(test)]
 mod tests {
@@ -194,9 +204,9 @@ mod tests {
             classes(CacheStorage::Claims(None), &[class("slow", false, true, "1"), class("fast", false, true, "2")]);
         assert_eq!(found.len(), 1);
         assert_eq!(found[0].verdict, CheckStatus::Fail);
-        assert!(found[0].message.ends_with("there are \"slow\", \"fast\""), "{}", found[0].message);
+        assert!(found[0].message.ends_with("the cluster has \"slow\", \"fast\""), "{}", found[0].message);
         let none = classes(CacheStorage::Claims(None), &[]);
-        assert!(none[0].message.ends_with("there is none at all"), "{}", none[0].message);
+        assert!(none[0].message.ends_with("the cluster has none"), "{}", none[0].message);
         for wanted in [None, Some("gone")] {
             assert_eq!(classes(CacheStorage::Claims(wanted), &[])[0].hint.as_deref(), Some(NO_CLASS));
         }

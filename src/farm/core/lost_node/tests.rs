@@ -67,7 +67,7 @@ fn a_volume_is_given_up_only_with_a_node_that_is_declared_gone() {
         (vec![node("Unknown", out()), node("Unknown", json!({}))], "NodeLost: node n1"),
         (vec![node("False", json!({"unschedulable": true}))], "NodeLost: node n1"),
         (vec![node("True", json!({"unschedulable": true}))], "NodeCordoned: node n1"),
-        (vec![node("True", out())], "Unschedulable: the cache's volume was made on node n1"),
+        (vec![node("True", out())], "Unschedulable: the cache's volume was created on node n1"),
     ] {
         let verdict = said(stranded.judge(&home, &nodes));
         assert!(verdict.starts_with(begins), "{verdict}");

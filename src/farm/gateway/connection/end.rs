@@ -55,7 +55,7 @@ fn log(client: &Client<'_>, relay: &Relay<'_>, cause: Close, gateway: &Gateway) 
     if cause == Close::Cut {
         gateway.log(move || {
             tracing::warn!(sni = sni.as_deref(), peer.addr = %peer, duration_ms, bytes.up = up, bytes.down = down,
-                "stream cut at the end of the drain");
+                "stream closed because the drain timed out");
         });
     } else if relay.is_proven() {
         gateway.log(move || {

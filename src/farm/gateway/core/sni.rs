@@ -58,7 +58,7 @@ pub enum Reason {
     #[error("the ClientHello is too large")]
     TooLarge,
     /// A ClientHello without a server name.
-    #[error("the ClientHello names no server")]
+    #[error("the ClientHello has no server name (SNI)")]
     NoSni,
 }
 

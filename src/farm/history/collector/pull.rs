@@ -116,7 +116,10 @@ pub(super) async fn follow(
 }
 
 async fn answer<T>(asked: impl Future<Output = Result<T, String>>) -> Result<T, PullError> {
-    timeout(DEADLINE, asked).await.unwrap_or_else(|_| Err("it does not answer".into())).map_err(PullError::Feed)
+    timeout(DEADLINE, asked)
+        .await
+        .unwrap_or_else(|_| Err("the daemon is not responding".into()))
+        .map_err(PullError::Feed)
 }
 
 impl Puller {
@@ -125,7 +128,7 @@ impl Puller {
         loop {
             let turn = if self.is_fork { &collector.forks } else { &collector.trusted }.acquire().await;
             let pulled = timeout(TURN, self.pull()).await;
-            let pulled = pulled.unwrap_or_else(|_| Err(PullError::Feed("it answers too slowly".into())));
+            let pulled = pulled.unwrap_or_else(|_| Err(PullError::Feed("the daemon responds too slowly".into())));
             drop(turn);
             failures = if pulled.is_ok() { 0 } else { failures.saturating_add(1) };
             let now = collector.config.settings.clock.now();
@@ -149,7 +152,7 @@ impl Puller {
             PullError::Store(_) => self.collector.metrics.store_failures.inc(),
         };
         if failures == LOGGED {
-            tracing::warn!(project.key = self.key, %error, "the builds of a daemon do not reach the history");
+            tracing::warn!(project.key = self.key, %error, "cannot collect the build history of a daemon");
         }
     }
 
@@ -160,7 +163,7 @@ impl Puller {
         }
         if self.is_spent() {
             self.lose(&HashSet::new()).await?;
-            return Err(PullError::Feed("this fork has told more than is kept of one".into()));
+            return Err(PullError::Feed("this fork has sent more history than the limit for a fork".into()));
         }
         self.pulls += 1;
         let offers = answer(self.feed.offers()).await?.into_iter().rev();
@@ -259,7 +262,7 @@ impl Puller {
         self.open.entry(reference.clone()).or_default().turn = self.pulls;
         let report = answer(self.feed.report(reference)).await?;
         let Some(report) = report.filter(|report| report.summary.reference == *reference) else {
-            return Err(PullError::Feed("it offers a build that it has no report of".into()));
+            return Err(PullError::Feed("the daemon lists a build that it has no report for".into()));
         };
         let lines = report.summary.log_lines;
         if report.summary.status == Status::Running {

@@ -63,7 +63,9 @@ pub(super) fn unpack(data: &[u8], first: u32) -> Result<Vec<Line>> {
         if rest.is_empty() {
             break;
         }
-        lines.push(line(&mut rest, number).ok_or_else(|| Error::Failed("a piece of a log is cut off".into()))?);
+        lines.push(
+            line(&mut rest, number).ok_or_else(|| Error::Failed("a stored part of the log is truncated".into()))?,
+        );
     }
     Ok(lines)
 }

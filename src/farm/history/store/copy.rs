@@ -22,10 +22,10 @@ pub fn copy(folder: &Path, into: &Path) -> Result<()> {
     let copied = open(&folder.join(FILES[0]))?.execute("VACUUM INTO ?", [target]).map_err(Error::from);
     match copied {
         Err(Error::Full) => {
-            let message = format!("there is no room for its copy in {:?}", into.parent().unwrap_or(into));
-            Err(Error::Failed(hinted(message, "a backup needs as much room there as the history takes").line()))
+            let message = format!("there is not enough disk space for a copy in {:?}", into.parent().unwrap_or(into));
+            Err(Error::Failed(hinted(message, "a backup needs as much free space there as the history uses").line()))
         }
-        Ok(_) if sound(into)? == 0 => Err(Error::Failed(hinted("it has no tables yet", "try again").line())),
+        Ok(_) if sound(into)? == 0 => Err(Error::Failed(hinted("the database has no tables yet", "try again").line())),
         other => other.map(drop),
     }
 }
@@ -35,7 +35,7 @@ pub fn check(file: &Path) -> Result<()> {
     match sound(file)? {
         1..=FORMAT => Ok(()),
         found if found > FORMAT => Err(Error::Newer { path: file.to_owned(), found }),
-        _ => Err(Error::Corrupt("it is another database".into())),
+        _ => Err(Error::Corrupt("the file is not a build history database".into())),
     }
 }
 

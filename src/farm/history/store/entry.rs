@@ -54,7 +54,7 @@ impl Entry {
     pub(super) fn new(Told { key, report, mut origin }: Told, now: i64) -> Result<Self> {
         let Report { mut summary, mut steps } = report;
         if key.is_empty() || summary.reference.len() > LONGEST_REFERENCE {
-            let why = format!("a build of {key:?} wants a key, and a reference of at most {LONGEST_REFERENCE} bytes");
+            let why = format!("a build of {key:?} needs a key, and a reference of at most {LONGEST_REFERENCE} bytes");
             return Err(Error::Invalid(why));
         }
         origin.waited_ms = origin.waited_ms.filter(is_duration);

@@ -48,12 +48,11 @@ impl Error {
             Self::Invalid(what) => Problem::new(Reason::Invalid, what),
             Self::Wrong(problem) => problem.clone(),
             Self::Newer { path, found } => {
-                unavailable(&format!("the history {path:?} has format {found}, which is of a later release"))
-                    .hint("upgrade, or move it away")
+                unavailable(&format!("the history {path:?} has format {found}, which was written by a newer release"))
+                    .hint("upgrade bko-install, or move the file away")
             }
-            Self::Full => {
-                unavailable("the history's disk is full").hint("give it a larger volume, or free some room there")
-            }
+            Self::Full => unavailable("the history's disk is full")
+                .hint("give the history a larger volume, or free up space on its disk"),
             Self::Corrupt(_) | Self::Failed(_) => unavailable(&self.to_string()),
         }
     }

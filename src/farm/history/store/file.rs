@@ -56,7 +56,7 @@ impl Database {
     pub(super) fn open(folder: PathBuf, bounds: Bounds, clock: Clock) -> Result<Self> {
         if bounds.file_bytes < SMALLEST_FILE {
             let size = bounds.file_bytes;
-            return Err(Error::wrong(format!("{size} bytes are too few for the history"), "give it 1 MiB or more"));
+            return Err(Error::wrong(format!("{size} bytes is too small for the history"), "use 1 MiB or more"));
         }
         let (live, connections, full) = (Live::default(), RwLock::default(), AtomicI64::new(sql::UNKNOWN));
         let database = Self { folder, bounds, clock, live, connections, full };
@@ -120,9 +120,13 @@ impl Database {
             sql::value::<bool>(&db, "PRAGMA wal_checkpoint(TRUNCATE)", [])
         })?;
         if is_busy == Some(true) {
-            let held =
-                Problem::new(Reason::Unavailable, "the log is erased, but a reader keeps it in the history's file");
-            return Err(Error::Wrong(held.hint("a backup may be running; erase it again when that has ended")));
+            let held = Problem::new(
+                Reason::Unavailable,
+                "the log was erased, but remains in the history's file while another process reads that file",
+            );
+            return Err(Error::Wrong(
+                held.hint("a backup may be running; erase the log again when the backup has finished"),
+            ));
         }
         Ok(())
     }
@@ -182,7 +186,7 @@ impl Database {
             (generation, Some(Err(Error::Corrupt(why)))) => self.reopen(generation, Some(&why))?,
             (_, Some(done)) => return done,
         }
-        attempt().1.unwrap_or_else(|| Err(Error::Failed("its file is not open".into())))
+        attempt().1.unwrap_or_else(|| Err(Error::Failed("the database file is not open".into())))
     }
 
     fn reopen(&self, generation: u64, damage: Option<&str>) -> Result<()> {
@@ -221,7 +225,7 @@ impl Database {
             return Err(Error::Newer { path, found });
         }
         if found < FORMAT && sql::value::<i64>(&db, "SELECT 1 FROM sqlite_schema", [])?.is_some() {
-            return Err(Error::Corrupt("it is another database".into()));
+            return Err(Error::Corrupt("the file is not a build history database".into()));
         }
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false)?;
         for name in FILES {
@@ -287,7 +291,7 @@ impl Database {
 
     fn put_aside(&self, why: &str) -> Result<()> {
         let aside = self.folder.join(CORRUPT);
-        tracing::error!(folder = ?aside, why, "the history is corrupt, so it is set aside and starts empty");
+        tracing::error!(folder = ?aside, why, "the history is corrupt, so it was moved aside and starts empty");
         self.release();
         DirBuilder::new().mode(0o700).create(&aside)?;
         // The journal goes first, since it must never meet a new file.

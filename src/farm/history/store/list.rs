@@ -19,7 +19,10 @@ pub(super) fn builds(db: &Connection, live: &Live, asked: &Builds) -> Result<Bui
     let mut filter = filter(asked)?;
     if let Some(cursor) = given(&asked.after) {
         let (value, seq) = place(cursor, sort).ok_or_else(|| {
-            Error::wrong(format!("{cursor:?} is no place in the order {sort:?}"), "begin without `after`")
+            Error::wrong(
+                format!("{cursor:?} is not a valid cursor for the sort order {sort:?}"),
+                "start again without `after`",
+            )
         })?;
         filter.and(&format!("({column}, seq) {} (?, ?)", if direction == "ASC" { '>' } else { '<' }), Some(value));
         filter.values.push(seq.into());

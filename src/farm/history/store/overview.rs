@@ -55,13 +55,13 @@ fn need(project: &Project, is_failing: bool, now: i64) -> Option<(u8, Attention)
     let is_late = project.since.is_some_and(|since| now - since.as_millisecond() > STUCK_MINUTES * 60_000);
     let is_starting = matches!(project.phase, Phase::Pending | Phase::Scaling) && project.position.is_none();
     let (gravity, reason, message) = if project.phase == Phase::Failed {
-        (0, "Failed", because("its daemon cannot start".into()))
+        (0, "Failed", because("the project's daemon cannot start".into()))
     } else if is_starting && is_late {
-        (1, "Stuck", because(format!("its daemon has not been ready for more than {STUCK_MINUTES} minutes")))
+        (1, "Stuck", because(format!("the project's daemon has not been ready for more than {STUCK_MINUTES} minutes")))
     } else if projects::is_full(project) {
-        (2, "CacheFull", "the volume of its cache is nearly full".into())
+        (2, "CacheFull", "the project's cache volume is nearly full".into())
     } else if is_failing && !project.fork {
-        (3, "Failing", format!("its last {FAILING} builds have failed"))
+        (3, "Failing", format!("the last {FAILING} builds failed"))
     } else {
         return None;
     };

@@ -57,7 +57,7 @@ pub(super) fn floor(millis: i64, period: i64) -> i64 {
 /// What is searched for, as it is compared.
 pub(super) fn searched(text: &str) -> Result<String> {
     if text.len() > LONGEST_SEARCH {
-        return Err(Error::wrong(format!("the search has more than {LONGEST_SEARCH} bytes"), "shorten it"));
+        return Err(Error::wrong(format!("the search has more than {LONGEST_SEARCH} bytes"), "use a shorter search"));
     }
     Ok(text.to_lowercase())
 }
@@ -67,7 +67,7 @@ pub(super) fn order(sort: &str, known: &[(&str, &'static str)]) -> Result<(&'sta
     let (name, direction) = sort.strip_prefix('-').map_or((sort, "ASC"), |name| (name, "DESC"));
     known.iter().find(|known| known.0 == name).map(|known| (known.1, direction)).ok_or_else(|| {
         let names = Vec::from_iter(known.iter().map(|known| known.0)).join(", ");
-        Error::wrong(format!("cannot sort by {sort:?}"), format!("use one of {names}, with `-` to descend"))
+        Error::wrong(format!("cannot sort by {sort:?}"), format!("use one of {names}, with `-` for descending order"))
     })
 }
 

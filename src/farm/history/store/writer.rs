@@ -113,8 +113,8 @@ impl Writer {
             return Ok(None);
         };
         if row.status == Status::Running {
-            let runs =
-                Problem::new(Reason::Refused, "the build still runs").hint("cancel it, or wait until it has ended");
+            let runs = Problem::new(Reason::Refused, "the build is still running")
+                .hint("cancel the build, or wait until it has finished");
             return Err(Error::Wrong(runs));
         }
         database.wipe(|db| erased::add(db, &row.key, &summary.reference, database.now()))?;

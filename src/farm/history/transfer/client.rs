@@ -41,11 +41,16 @@ impl Insight {
         let request = request.header(header::AUTHORIZATION, format!("Bearer {}", self.token.trim()));
         let request = request.header(header::CONTENT_TYPE, "application/json").body(body)?;
         let answered = async {
-            let mut answer = exchange((self.connect)().await?, request).await.context("insight does not answer")?;
-            let body = answer.body(PIECE).await.map_err(|error| anyhow!("insight's answer breaks off: {error}"))?;
+            let mut answer = exchange((self.connect)().await?, request)
+                .await
+                .context("insight, which stores the build history, is not responding")?;
+            let body = answer
+                .body(PIECE)
+                .await
+                .map_err(|error| anyhow!("the response from insight was interrupted: {error}"))?;
             Ok((answer.response.status(), body))
         };
-        timeout(LONGEST_WORK, answered).await.context("insight does not answer")?
+        timeout(LONGEST_WORK, answered).await.context("insight, which stores the build history, is not responding")?
     }
 
     async fn ask(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Bytes> {
@@ -67,7 +72,7 @@ impl Insight {
             let path = format!("{COPY}?of={}&at={}", wanted.sha256, hasher.digest().size);
             let piece = insight.ask(Method::GET, &path, Vec::new()).await?;
             hasher.update(&piece);
-            ensure!(!piece.is_empty() || hasher.digest() == wanted, "the history has not arrived as it was sent");
+            ensure!(!piece.is_empty() || hasher.digest() == wanted, "the history was corrupted in transfer");
             Ok((!piece.is_empty()).then_some((piece, (insight, wanted, hasher))))
         };
         let pieces = stream::try_unfold((self, wanted, Hasher::default()), next);
@@ -89,7 +94,17 @@ impl Insight {
 }
 
 fn accepted((status, body): (StatusCode, Bytes)) -> Result<Bytes> {
-    ensure!(status != StatusCode::UNAUTHORIZED, hinted("insight refuses the token of its Secret", "delete its pod"));
-    ensure!(status.is_success(), "insight answers {status}: {}", printable::line(&String::from_utf8_lossy(&body), 400));
+    ensure!(
+        status != StatusCode::UNAUTHORIZED,
+        hinted(
+            "insight rejected the token from its Secret",
+            "delete the insight pod, so that it reads the current token"
+        )
+    );
+    ensure!(
+        status.is_success(),
+        "insight returned {status}: {}",
+        printable::line(&String::from_utf8_lossy(&body), 400)
+    );
     Ok(body)
 }

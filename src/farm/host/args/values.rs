@@ -32,7 +32,7 @@ impl FromStr for Buildkit {
             return Ok(Self::Path(s.into()));
         }
         let image = s.parse().map(Self::Image);
-        image.map_err(|error| format!("want auto, a path such as ./buildkitd, or an image: {error}"))
+        image.map_err(|error| format!("expected auto, a path such as ./buildkitd, or an image: {error}"))
     }
 }
 
@@ -48,7 +48,11 @@ impl std::fmt::Display for Buildkit {
 
 /// Bytes of memory; 0 for an empty text.
 pub(super) fn memory(text: &str) -> Result<u64, &'static str> {
-    if matches!(text, "" | "0") { Ok(0) } else { quantity(text).ok_or("want a quantity such as 2Gi, or 0 for never") }
+    if matches!(text, "" | "0") {
+        Ok(0)
+    } else {
+        quantity(text).ok_or("expected a quantity such as 2Gi, or 0 for never")
+    }
 }
 
 /// Where builds connect to.
@@ -108,7 +112,7 @@ impl std::fmt::Display for GatewayListen {
 /// A size too small for one layer is a typo, such as 300 for 300Gi.
 const FEWEST: u64 = 1 << 20;
 
-const WANT: &str = "want a number with Ki, Mi, Gi or Ti, such as 200Gi";
+const WANT: &str = "expected a number with Ki, Mi, Gi or Ti, such as 200Gi";
 
 /// A number of bytes, with or without Ki, Mi, Gi or Ti.
 pub(super) fn bytes(text: &str) -> Result<u64, String> {
@@ -123,8 +127,8 @@ pub(super) fn bytes(text: &str) -> Result<u64, String> {
     };
     let number = digits.parse::<u64>().ok().and_then(|number| number.checked_mul(1 << shift));
     match number {
-        Some(0) => Err("want more than 0 bytes; leave it out for no bound".to_owned()),
-        Some(number) if number < FEWEST => Err(format!("{number} bytes hold no cache; {WANT}")),
+        Some(0) => Err("must be more than 0 bytes; omit the flag for no limit".to_owned()),
+        Some(number) if number < FEWEST => Err(format!("{number} bytes is too small for a cache; {WANT}")),
         number => number.ok_or_else(|| WANT.to_owned()),
     }
 }
@@ -136,7 +140,7 @@ pub(super) fn dataset(text: &str) -> Result<String, String> {
     let has_parts = name.split('/').all(|part| !matches!(part, "" | "." | "..") && is_plain(part));
     match has_parts && name.starts_with(|c: char| c.is_ascii_alphabetic()) {
         true => Ok(name.to_owned()),
-        false => Err("want a dataset as `zfs list` names it, such as tank/bko, and not its mount point".to_owned()),
+        false => Err("expected a dataset name as `zfs list` prints it, such as tank/bko, not a mount point".to_owned()),
     }
 }
 
@@ -185,6 +189,6 @@ mod tests {
             assert_eq!(read(path), Ok(Buildkit::Path(path.into())));
         }
         assert_eq!(read("moby/buildkit:v1").unwrap().to_string(), "docker.io/moby/buildkit:v1");
-        assert!(read("NOT AN IMAGE").unwrap_err().starts_with("want auto, a path"));
+        assert!(read("NOT AN IMAGE").unwrap_err().starts_with("expected auto, a path"));
     }
 }

@@ -56,27 +56,30 @@ pub(super) fn steps<'a>(folder: &'a Path, contents: &'a dyn Contents, conflict: 
         let is_known = FILES.contains(&name) || [PROJECTS, HISTORY].contains(&name);
         ensure!(
             is_known,
-            hinted(format!("the archive holds {name:?}, which this release does not know"), "use the one that made it")
+            hinted(
+                format!("the archive contains {name:?}, which this release does not support"),
+                "restore with the release that created the archive"
+            )
         );
     }
     for name in [FILES[0], FILES[1], PROJECTS] {
         ensure!(
             holds(contents, name),
-            hinted(format!("the archive has no {name}"), "give one that was made with --state-dir")
+            hinted(format!("the archive has no {name}"), "use an archive that was created with --state-dir")
         );
     }
-    let history = if holds(contents, HISTORY) { ", and the history of builds" } else { "" };
+    let history = if holds(contents, HISTORY) { ", and the build history" } else { "" };
     let write = format!("write the authority, credentials and projects{history} into {root:?}");
     let line = match (found, conflict) {
         (Found::State, Conflict::Fail) => bail!(hinted(
-            format!("{root:?} holds the state of a farm"),
-            "choose an empty folder, or give --conflict replace, which moves that state aside"
+            format!("{root:?} already contains the state of a farm"),
+            "choose an empty folder, or pass --conflict replace, which moves that state aside"
         )),
         (Found::State, Conflict::Skip) => {
-            let line = format!("leave {root:?} as it is, since it holds the state of a farm");
+            let line = format!("leave {root:?} unchanged, because it already contains the state of a farm");
             return Ok(vec![Step { line, stage: Stage::Stored, run: Box::pin(async { Ok(()) }) }]);
         }
-        (Found::State, Conflict::Replace) => format!("move the present state to a folder replaced-TIME, and {write}"),
+        (Found::State, Conflict::Replace) => format!("move the current state to a folder replaced-TIME, and {write}"),
         _ => write,
     };
     Ok(vec![Step { line, stage: Stage::Stored, run: Box::pin(run(layout, contents, found)) }])
@@ -90,7 +93,10 @@ async fn run(layout: Layout, contents: &dyn Contents, planned: Found) -> Result<
     let (root, projects) = (layout.root(), projects(contents).await?);
     folder::take(root, rustix::process::geteuid().as_raw())?;
     let _lock = Lock::take(&layout.lock()).context("stop `up` before a restore")?;
-    ensure!(look(&layout)? == planned, hinted(format!("{root:?} has changed meanwhile"), "run it again"));
+    ensure!(
+        look(&layout)? == planned,
+        hinted(format!("{root:?} has changed since the restore was planned"), "run the restore again")
+    );
     if planned == Found::State {
         replace(&layout.restoring(), b"")?;
         set_aside(&layout)?;

@@ -38,7 +38,9 @@ pub(super) async fn prune(
             Err(error) => return Err(ControlRefusal::Failed(error.to_string())),
         }
     }
-    Err(ControlRefusal::Failed("the cache is being copied, or its daemon starts or ends: try again".to_owned()))
+    Err(ControlRefusal::Failed(
+        "the cache is being copied, or its daemon is starting or stopping: try again".to_owned(),
+    ))
 }
 
 impl Control {
@@ -49,7 +51,7 @@ impl Control {
             return Err(ControlRefusal::building(self.core.builds(&self.find(key.as_str())?.1).0));
         }
         let Ok(_cache) = timeout(ENDED, self.core.caches.take(key.as_str())).await else {
-            let why = "the disk is full, and the daemon has not ended yet: try again";
+            let why = "the disk is full, and the daemon has not stopped yet: try again";
             return Err(ControlRefusal::Failed(why.to_owned()));
         };
         self.remove_cache(key).await

@@ -58,7 +58,7 @@ impl Control {
         };
         let ended = timeout(ENDED, ended).await.is_ok();
         if !ended {
-            tracing::warn!(project.key = key, "a daemon that was stopped still runs");
+            tracing::warn!(project.key = key, "a daemon that was stopped is still running");
         }
         ended
     }
@@ -127,12 +127,12 @@ pub(super) async fn remove(
     core.uncut(key.as_str());
     match core.storage.left(&layout.cache(key.as_str())) {
         Some(why) => Err(ControlRefusal::Failed(format!(
-            "the project is removed, but not all of its cache, which is tried again every {} s: {why}",
+            "the project was removed, but part of its cache could not be deleted, which is retried every {} s: {why}",
             storage::AGAIN.as_secs()
         ))),
         None if gone => Ok(StatusCode::OK),
         None => Err(ControlRefusal::Failed(format!(
-            "the project is removed, but not yet its cache: that has taken {within} s and goes on"
+            "the project was removed, but its cache is still being deleted after {within} s; the deletion continues"
         ))),
     }
 }

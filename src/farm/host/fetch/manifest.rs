@@ -23,14 +23,14 @@ pub(super) fn check(manifest: &Manifest) -> Result<(), String> {
         return Err(format!("it has no image for linux/{}", architecture()));
     }
     if manifest.layers.len() > LAYERS_MAX {
-        return Err(format!("it has {} layers, want {LAYERS_MAX} at most", manifest.layers.len()));
+        return Err(format!("it has {} layers, expected {LAYERS_MAX} at most", manifest.layers.len()));
     }
     if manifest.layers.iter().any(|layer| layer.size == 0) {
         return Err("a layer has the size 0".to_owned());
     }
     let total = manifest.layers.iter().map(|layer| layer.size).fold(0, u64::saturating_add);
     if total > TOTAL_MAX {
-        return Err(format!("its layers have {total} bytes, want {TOTAL_MAX} at most"));
+        return Err(format!("its layers have {total} bytes, expected {TOTAL_MAX} at most"));
     }
     Ok(())
 }

@@ -84,7 +84,7 @@ fn add(layer: impl Read, archive: &mut Builder<impl Write>, above: &mut Above) -
 /// A path of a layer, relative to its root.
 fn within(path: &Path) -> io::Result<PathBuf> {
     if path.components().any(|part| part == Component::ParentDir) {
-        return Err(io::Error::other(format!("\"{}\" leads out of the image", path.display())));
+        return Err(io::Error::other(format!("\"{}\" points outside the image", path.display())));
     }
     Ok(path.components().filter(|part| matches!(part, Component::Normal(_))).collect())
 }

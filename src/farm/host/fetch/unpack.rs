@@ -55,7 +55,7 @@ pub(super) fn open(layer: &Path, media_type: &str, image: &str) -> Result<Box<dy
     match media_type.rsplit(['.', '+']).next() {
         Some("gzip") => Ok(Box::new(GzDecoder::new(input).take(LAYER_MAX))),
         Some("tar") => Ok(Box::new(input.take(LAYER_MAX))),
-        _ => Err(FetchError::Unpack(image.to_owned(), format!("its layers are {media_type}, want gzip"))),
+        _ => Err(FetchError::Unpack(image.to_owned(), format!("its layers are {media_type}, expected gzip"))),
     }
 }
 
@@ -84,7 +84,7 @@ fn unpack(input: impl Read, draft: &Path) -> io::Result<()> {
         if !gone && entry.header().entry_type().is_file() {
             if entry.size() > PROGRAM_MAX {
                 return Err(io::Error::other(format!(
-                    "{name} has {} bytes, which no program of BuildKit has",
+                    "{name} has {} bytes, which is not a plausible size for a BuildKit program",
                     entry.size()
                 )));
             }
@@ -161,9 +161,9 @@ mod tests {
 
         let other = [(layers[0].0.clone(), GZIP.to_owned())];
         let error = programs(&other, &bin, "docker.io/library/x").unwrap_err().to_string();
-        assert_eq!(error, "\"docker.io/library/x\" has no buildkit-runc: want an image as moby/buildkit");
+        assert_eq!(error, "\"docker.io/library/x\" has no buildkit-runc: expected an image like moby/buildkit");
         assert_eq!(fs::read_to_string(bin.join("buildkitd")).unwrap(), "new", "what was there stays");
         let zstd = [(layers[0].0.clone(), "application/vnd.oci.image.layer.v1.tar+zstd".to_owned())];
-        assert!(programs(&zstd, &bin, "i").unwrap_err().to_string().contains("want gzip"));
+        assert!(programs(&zstd, &bin, "i").unwrap_err().to_string().contains("expected gzip"));
     }
 }

@@ -51,7 +51,8 @@ impl ThisFarm {
         answer.map_err(|error| Problem::new(Reason::Failed, error))?.map(Some).map_err(|error| match error {
             AskError::Refused(StatusCode::NOT_FOUND, why) => Problem::new(Reason::NotFound, why),
             AskError::Refused(StatusCode::CONFLICT, _) => {
-                Problem::new(Reason::Refused, "builds are in flight there").hint("wait until they have ended")
+                Problem::new(Reason::Refused, "the project has running builds")
+                    .hint("wait until the builds have finished")
             }
             error => Problem::new(Reason::Unavailable, chain(&error)),
         })
@@ -92,19 +93,19 @@ impl Backend for ThisFarm {
         let told = match act {
             Act::Prewarm => {
                 self.farm.touch(&key).await.map_err(|error| Problem::new(Reason::Unavailable, error))?;
-                "Its daemon is wanted now, and stays for one idle period."
+                "The daemon is starting, and stays up for one idle period."
             }
             Act::Stop => match self.control(Method::POST, format!("/projects/{key}/stop")).await? {
-                Some(answer) if answer["ended"] == true => "Its daemon is at zero. The cache is kept.",
-                _ => "Its daemon goes to zero as soon as nothing builds there. The cache is kept.",
+                Some(answer) if answer["ended"] == true => "The daemon is stopped. The cache is kept.",
+                _ => "The daemon scales to zero as soon as its builds have finished. The cache is kept.",
             },
             Act::Prune => match self.control(Method::POST, format!("/projects/{key}/prune")).await? {
-                Some(_) => "Its cache is emptied of all that no build uses.",
-                None => "Its cache is being emptied. That goes on without this page.",
+                Some(_) => "The cache was emptied, except for data that builds are using.",
+                None => "The cache is being emptied. This continues in the background.",
             },
             Act::Remove => match self.control(Method::DELETE, format!("/projects/{key}")).await? {
-                Some(_) => "The project is removed with its cache.",
-                None => "The project is being removed with its cache. That goes on without this page.",
+                Some(_) => "The project and its cache were removed.",
+                None => "The project and its cache are being removed. This continues in the background.",
             },
         };
         Ok(told.to_owned())

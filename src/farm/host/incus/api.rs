@@ -34,7 +34,7 @@ pub enum ApiError {
     #[error("cannot reach Incus on \"{}\"", .0.display())]
     Socket(PathBuf, #[source] io::Error),
     /// The answer to this request is missing, or is none of Incus.
-    #[error("Incus did not answer \"{0}\"")]
+    #[error("Incus did not respond to \"{0}\"")]
     Broken(String, #[source] BoxError),
     /// It refused, or its operation failed.
     #[error("Incus refused \"{request}\": {said}")]
@@ -181,7 +181,7 @@ impl Api {
             Ok::<_, BoxError>(bko_base::json::from_slice(&body)?)
         };
         let answered = timeout(within, answered).await;
-        let answered = answered.unwrap_or_else(|_| Err(format!("it was silent for {} s", within.as_secs()).into()));
+        let answered = answered.unwrap_or_else(|_| Err(format!("no response for {} s", within.as_secs()).into()));
         answered.map_err(|error| ApiError::Broken(name.to_owned(), error))
     }
 }

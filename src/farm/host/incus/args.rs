@@ -27,20 +27,20 @@ pub struct IncusArgs {
     /// IPv4 addresses of instances, such as 10.99.0.0/23; forks get the second half [default: chosen by Incus]
     #[arg(long, value_name = "CIDR")]
     pub incus_subnet: Option<Subnet>,
-    /// Alias or fingerprint of a container image with BuildKit that Incus has [default: made from --buildkit]
+    /// Alias or fingerprint of an Incus container image that contains BuildKit [default: built from --buildkit]
     #[arg(long, value_name = "IMAGE")]
     pub incus_image: Option<String>,
     /// Alias or fingerprint of an image with BuildKit for the virtual machines that untrusted builds run in
     #[arg(long, value_name = "IMAGE")]
     pub incus_vm_image: Option<String>,
-    /// Processors of each daemon with its builds [default: half of this host's, at least 2]
+    /// Number of CPUs for each daemon with its builds [default: half of this host's, at least 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub incus_cpus: Option<u16>,
     /// Memory of each daemon with its builds, such as 8Gi [default: half of this host's]
     #[arg(long, value_name = "QUANTITY", value_parser = memory)]
     pub incus_memory: Option<u64>,
-    /// Let untrusted builds run in containers where there are no virtual machines; a fault of this host's kernel then
-    /// gives them the host
+    /// Let untrusted builds run in containers if virtual machines are not available; a kernel vulnerability then lets
+    /// them take over the host
     #[arg(long)]
     pub allow_shared_kernel_forks: bool,
     /// Let untrusted builds reach private addresses, such as those of your own network
@@ -79,7 +79,7 @@ impl IncusArgs {
 }
 
 fn memory(text: &str) -> Result<u64, &'static str> {
-    quantity(text).filter(|bytes| *bytes >= 128 << 20).ok_or("want a quantity of at least 128Mi, such as 8Gi")
+    quantity(text).filter(|bytes| *bytes >= 128 << 20).ok_or("expected a quantity of at least 128Mi, such as 8Gi")
 }
 
 #[cfg(test)]

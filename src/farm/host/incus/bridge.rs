@@ -70,13 +70,13 @@ impl Wanted {
             if api.find::<Object>(&path).await?.is_none() {
                 api.send(Method::POST, kind, &object).await?;
             } else if ours(api, owner, &path).await?.is_none() {
-                let what = format!("Incus has \"{path}\", which this farm has not made");
+                let what = format!("Incus already has \"{path}\", which this farm did not create");
                 return Err(IncusError::lacks(what, "rename or delete it, or choose another --state-dir"));
             }
         }
         let config = ours(api, owner, &format!("/networks/{name}")).await?.unwrap_or_default();
         let subnet = config.get(ADDRESS).and_then(|address| Subnet::of_bridge(address)).ok_or_else(|| {
-            IncusError::lacks(format!("the bridge \"{name}\" has no IPv4 subnet"), "name one with --incus-subnet")
+            IncusError::lacks(format!("the bridge \"{name}\" has no IPv4 subnet"), "set one with --incus-subnet")
         })?;
         let bridge = Bridge { name, subnet, closes_private };
         bridge.guard(api, owner).await?;

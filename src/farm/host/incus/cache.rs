@@ -55,8 +55,8 @@ pub(crate) async fn fit(cache: &Path, ids: Option<Ids>) -> Result<(), String> {
     fitted.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(|error| {
         let key = cache.file_name().unwrap_or_default().display();
         format!(
-            "the cache \"{}\" cannot be converted for this runtime: {error}; go back to the other --runtime, or give \
-             the cache up with `bko-install rm {key}`",
+            "the cache \"{}\" cannot be converted for this runtime: {error}; go back to the other --runtime, or \
+                 delete the cache with `bko-install rm {key}`",
             cache.display()
         )
     })
@@ -87,7 +87,9 @@ fn read(cache: &Path) -> io::Result<Option<Marker>> {
         file => File::from(file?),
     };
     let marker = serde_json::from_reader::<_, Marker>(file.take(4096)).ok().filter(|marker| marker.version == VERSION);
-    marker.map(Some).ok_or_else(|| io::Error::other(format!("its file \"{MARKER}\" is damaged, or of a later release")))
+    marker
+        .map(Some)
+        .ok_or_else(|| io::Error::other(format!("its file \"{MARKER}\" is damaged, or was written by a newer release")))
 }
 
 #[derive(Clone, Copy)]
@@ -126,7 +128,7 @@ impl Change {
             match name.strip_prefix(from) {
                 None => continue,
                 Some("opaque") if self.is_inwards && rustix::fs::statfs(path)?.f_type == TMPFS => {
-                    return Err(io::Error::other("BuildKit in a container overlooks deleted folders on tmpfs"));
+                    return Err(io::Error::other("BuildKit in a container does not detect deleted folders on tmpfs"));
                 }
                 Some("opaque") => {
                     let value = attribute(path, name)?;
@@ -241,6 +243,6 @@ mod tests {
         convert(cache.path(), None).unwrap();
         assert_eq!(facts(cache.path()), "[1, 0] 5:6 4755 20");
         fs::write(cache.path().join(MARKER), r#"{"version":2,"ids":{"uid":0,"gid":0},"isWhole":true}"#).unwrap();
-        assert!(convert(cache.path(), None).unwrap_err().to_string().contains("of a later release"));
+        assert!(convert(cache.path(), None).unwrap_err().to_string().contains("by a newer release"));
     }
 }

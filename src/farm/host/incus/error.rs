@@ -30,7 +30,7 @@ pub enum IncusError {
     #[error("{0}")]
     Cache(String),
     /// An instance was started, and has no process.
-    #[error("the instance ended at once")]
+    #[error("the instance exited immediately")]
     Ended,
     /// A file of the state folder.
     #[error("\"{}\"", .0.display())]
@@ -52,28 +52,28 @@ impl IncusError {
         let hint = match self {
             Self::Lacks { hint, .. } => hint,
             Self::Fetch(FetchError::Pull { .. }) => {
-                "the download is kept, and the next `up` resumes it; --buildkit-mirror names a registry that has the \
-                 same images, --incus-image an image that Incus has already"
+                "the download is kept, and the next `up` resumes it; use --buildkit-mirror to pull from a \
+                     mirror, or --incus-image for an image that Incus already has"
             }
             Self::Fetch(error) => return error.hint(),
             Self::Api(error) if error.is_absent() => {
-                "install Incus 6.0 or later and start it (Debian: apt-get install incus; systemctl start incus), or \
-                 name its file unix.socket with --incus-socket"
+                "install Incus 6.0 or later and start it (Debian: apt-get install incus; systemctl start \
+                     incus), or pass the path of its unix.socket with --incus-socket"
             }
             Self::Api(error) if error.says("uid/gid") => {
                 "Incus needs ids for unprivileged containers: run `usermod --add-subuids 1000000-1000999999 \
                  --add-subgids 1000000-1000999999 root`, then `systemctl restart incus`"
             }
             Self::Api(error) if error.says("Address already in use") => {
-                "name a subnet that no other network of this host has with --incus-subnet; or if a name server here \
-                 listens on all addresses, bind it to those that it needs"
+                "set --incus-subnet to a subnet that no other network of this host uses; or, if a name server \
+                     here listens on all addresses, bind it only to those that it needs"
             }
             Self::Api(error) if error.says("dnsmasq") => "install dnsmasq (Debian: apt-get install dnsmasq-base)",
             Self::Api(error) if ["nft", "iptables", "ebtables"].iter().any(|tool| error.says(tool)) => {
-                "Incus needs a firewall to keep builds from this host: install nftables (Debian: apt-get install \
-                 nftables), then run `systemctl restart incus`"
+                "Incus needs a firewall to isolate builds from this host: install nftables (Debian: apt-get \
+                     install nftables), then run `systemctl restart incus`"
             }
-            Self::Api(error) if error.says("unused IPv4 subnet") => "name free addresses with --incus-subnet",
+            Self::Api(error) if error.says("unused IPv4 subnet") => "set --incus-subnet to an unused subnet",
             Self::Api(error) if error.says("Missing source path") => {
                 "Incus must see the state folder: choose one with --state-dir that is not private to this service"
             }

@@ -136,7 +136,7 @@ fn toml(host: &str, template: &Template, carry: Carry<'_>) -> io::Result<String>
 
 fn table<'a>(parent: &'a mut Table, name: &str) -> io::Result<&'a mut Table> {
     let table = parent.entry(name).or_insert_with(|| Table::new().into()).as_table_mut();
-    table.ok_or_else(|| io::Error::other(format!("\"{name}\" of --buildkitd-config is no table")))
+    table.ok_or_else(|| io::Error::other(format!("\"{name}\" in --buildkitd-config is not a table")))
 }
 
 fn carry_all(paths: &mut Value, carry: Carry<'_>) -> io::Result<()> {

@@ -39,8 +39,10 @@ impl Server {
         let is_shared = |kind| namespace(&pid.to_string(), kind) == namespace("self", kind);
         let name = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
         if !(name.contains("incus") && is_shared("pid") && is_shared("net")) {
-            let what =
-                format!("the Incus on \"{}\" has other processes or another network than `up`", api.socket().display());
+            let what = format!(
+                "the Incus on \"{}\" runs in a different process or network namespace than `up`",
+                api.socket().display()
+            );
             return Err(IncusError::lacks(what, "run `up` on the host of Incus, and not in a container"));
         }
         Ok(server)
@@ -49,12 +51,12 @@ impl Server {
     fn judge(&self) -> Result<(), IncusError> {
         let version = &self.environment.server_version;
         if let Some(missing) = EXTENSIONS.iter().find(|name| !self.api_extensions.iter().any(|has| has == *name)) {
-            let what = format!("Incus \"{version}\" lacks the API extension \"{missing}\"");
+            let what = format!("Incus \"{version}\" is missing the API extension \"{missing}\"");
             return Err(IncusError::lacks(what, "install Incus 6.0 or later"));
         }
         if self.environment.server_clustered {
             let what = "this Incus is a member of a cluster, whose other members have neither caches nor certificates";
-            return Err(IncusError::lacks(what, "use an Incus that stands alone, or --runtime process"));
+            return Err(IncusError::lacks(what, "use a standalone Incus, or --runtime process"));
         }
         Ok(())
     }
@@ -78,7 +80,7 @@ pub(super) async fn pool(api: &Api, named: Option<&str>) -> Result<String, Incus
 }
 
 fn choose(named: Option<&str>, pools: &[&str]) -> Result<String, IncusError> {
-    let others = format!("name one of its pools with --incus-storage-pool: {}", pools.join(", "));
+    let others = format!("choose one of its pools with --incus-storage-pool: {}", pools.join(", "));
     match (named, pools) {
         (Some(pool), _) if pools.contains(&pool) => Ok(pool.to_owned()),
         (None, [only]) => Ok((*only).to_owned()),
@@ -97,10 +99,10 @@ pub(super) fn limits(cpus: Option<u16>, memory: Option<u64>) -> (u16, u64) {
     let system = rustix::system::sysinfo();
     let all_memory = system.totalram * u64::from(system.mem_unit);
     if cpus > Some(all_cpus) {
-        tracing::warn!("--incus-cpus limits nothing: this host has {all_cpus} processors");
+        tracing::warn!("--incus-cpus has no effect: this host has only {all_cpus} CPUs");
     }
     if memory > Some(all_memory) {
-        tracing::warn!("--incus-memory limits nothing: this host has {} MiB", all_memory >> 20);
+        tracing::warn!("--incus-memory has no effect: this host has only {} MiB", all_memory >> 20);
     }
     (cpus.unwrap_or((all_cpus / 2).max(2).min(all_cpus)), memory.unwrap_or(all_memory / 2))
 }

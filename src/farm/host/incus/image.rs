@@ -34,7 +34,7 @@ async fn all(api: &Api) -> Result<Vec<Image>, IncusError> {
 /// The fingerprint of the image that a flag names.
 pub(super) async fn named(api: &Api, flag: &str, name: &str, kind: &str) -> Result<String, IncusError> {
     let hint =
-        "`incus image list` shows the images of its project \"default\"; name an alias or a fingerprint of those";
+        "`incus image list` shows the images of the project \"default\"; use the alias or fingerprint of one of them";
     pick(&all(api).await?, name, kind).map_err(|why| IncusError::lacks(format!("{flag}: {why}"), hint))
 }
 
@@ -43,7 +43,7 @@ fn pick(images: &[Image], name: &str, kind: &str) -> Result<String, String> {
     let mut by_prefix = images.iter().filter(|image| !name.is_empty() && image.fingerprint.starts_with(name));
     match by_alias.or_else(|| by_prefix.next().filter(|_| by_prefix.next().is_none())) {
         Some(image) if image.kind == kind => Ok(image.fingerprint.clone()),
-        Some(image) => Err(format!("\"{name}\" is the image of a {}, want that of a {kind}", image.kind)),
+        Some(image) => Err(format!("\"{name}\" is an image for a {}, expected an image for a {kind}", image.kind)),
         None => Err(format!("Incus has no image \"{name}\"")),
     }
 }
@@ -85,7 +85,7 @@ pub(super) async fn made(
     for image in earlier {
         api.delete(&format!("/images/{}", image.fingerprint)).await?;
     }
-    let lost = || IncusError::lacks("Incus has lost the image that it has just taken", "run `up` again");
+    let lost = || IncusError::lacks("Incus cannot find the image that it has just imported", "run `up` again");
     wanted.pop().map(|image| image.fingerprint).ok_or_else(lost)
 }
 
@@ -104,6 +104,6 @@ mod tests {
         let pick = |name| pick(&images, name, "container");
         assert_eq!([pick("debian/12"), pick("ab1")], [Ok("ab2".to_owned()), Ok("ab1".to_owned())]);
         assert!(["ab", "", "debian"].into_iter().all(|name| pick(name).unwrap_err().contains("has no image")));
-        assert!(pick("cd").unwrap_err().contains("is the image of a virtual-machine"));
+        assert!(pick("cd").unwrap_err().contains("is an image for a virtual-machine"));
     }
 }

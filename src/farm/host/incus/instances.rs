@@ -96,7 +96,10 @@ impl Instances {
     /// As [`Self::remove_all`], where a failure can only be told.
     pub(super) async fn close(&self) {
         if let Err(error) = self.remove_all().await {
-            tracing::warn!(error = chain(&error), "what this farm has in Incus is left for the next `up` to remove");
+            tracing::warn!(
+                error = chain(&error),
+                "cannot remove this farm's resources from Incus; the next `up` removes them"
+            );
         }
     }
 
@@ -121,14 +124,16 @@ pub async fn leave(layout: &Layout, kept: Option<PathBuf>) -> Result<(), IncusEr
         text => text.map_err(IncusError::file(&file))?,
     };
     let unsure = |why: String| {
-        let hint = format!("start Incus; or if none of this farm's instances runs, remove \"{}\"", file.display());
-        IncusError::lacks(format!("daemons of this state folder may still run under Incus: {why}"), hint)
+        let hint =
+            format!("start Incus; or, if none of this farm's instances is running, remove \"{}\"", file.display());
+        IncusError::lacks(format!("daemons of this state folder may still be running under Incus: {why}"), hint)
     };
     let note = bko_base::json::from_slice::<Note>(&text).ok().filter(|note| note.version == VERSION);
-    let note = note.ok_or_else(|| unsure("its note is damaged, or of a later release".to_owned()))?;
+    let note =
+        note.ok_or_else(|| unsure("the record of them is damaged, or was written by a newer release".to_owned()))?;
     if kept.as_ref() == Some(&note.socket) {
         return Ok(());
     }
-    tracing::warn!("ending the daemons that the last `up` ran under the Incus on \"{}\"", note.socket.display());
+    tracing::warn!("stopping the daemons that the last `up` ran under the Incus on \"{}\"", note.socket.display());
     Instances::new(note.socket, layout)?.remove_all().await.map_err(|error| unsure(chain(&error)))
 }

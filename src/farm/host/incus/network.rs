@@ -53,8 +53,8 @@ impl FromStr for Subnet {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match Self::of_bridge(text).filter(|subnet| subnet.0.prefix_len() <= 28) {
             Some(subnet) if subnet.to_string() == text => Ok(subnet),
-            Some(subnet) => Err(format!("want the first address of the subnet, as in {subnet}")),
-            None => Err("want an IPv4 subnet from /8 to /28, such as 10.99.0.0/23".to_owned()),
+            Some(subnet) => Err(format!("expected the first address of the subnet, as in {subnet}")),
+            None => Err("expected an IPv4 subnet from /8 to /28, such as 10.99.0.0/23".to_owned()),
         }
     }
 }

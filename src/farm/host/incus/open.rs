@@ -91,20 +91,20 @@ impl Incus {
             (None, said, _) => Err(IncusError::lacks(
                 format!(
                     "BuildKit does not run in a container of its image: {}",
-                    said.as_deref().unwrap_or("it is silent")
+                    said.as_deref().unwrap_or("no error output")
                 ),
-                "use an image as moby/buildkit, with buildkitd, runc, /bin/sh, sed and the core utilities",
+                "use an image like moby/buildkit, with buildkitd, runc, /bin/sh, sed and the core utilities",
             )),
         }
     }
 }
 
-const NO_IMAGE: &str = "untrusted builds need a virtual machine, and `up` has no image for one: name it with \
-    `--incus-vm-image`; or `--allow-shared-kernel-forks` lets them run in containers, on this host's kernel";
+const NO_IMAGE: &str = "untrusted builds need a virtual machine, and `up` has no image for one: set `--incus-vm-image`; or \
+     `--allow-shared-kernel-forks` lets them run in containers, on this host's kernel";
 
-const NO_MACHINES: &str = "untrusted builds need a virtual machine, and the Incus of this host runs none: it needs \
-    QEMU, /dev/kvm and the module vhost_vsock, and `up` an `--incus-vm-image`; or `--allow-shared-kernel-forks` lets \
-    them run in containers, on this host's kernel";
+const NO_MACHINES: &str = "untrusted builds need a virtual machine, and Incus on this host cannot run one: it needs QEMU, /dev/kvm and \
+     the module vhost_vsock, and `up` needs `--incus-vm-image`; or `--allow-shared-kernel-forks` lets them run in \
+     containers, on this host's kernel";
 
 async fn container(
     args: &DaemonArgs,
@@ -136,7 +136,7 @@ async fn fork(
         (Some(name), true) => {
             let image = image::named(&instances.api, "--incus-vm-image", name, "virtual-machine").await?;
             if !args.host_port.is_empty() || !args.daemon_env.is_empty() {
-                tracing::warn!("--host-port and --daemon-env do not reach the virtual machines of forks");
+                tracing::warn!("--host-port and --daemon-env do not apply to the virtual machines of forks");
             }
             let (port, host_ports) = (guest::VM_PORT, Vec::new());
             return Ok(Ok(Template { is_vm: true, image, port, host_ports, ..container.clone() }));
@@ -145,7 +145,7 @@ async fn fork(
         (image, false) => {
             if image.is_some() {
                 tracing::warn!(
-                    "--incus-vm-image is not used: Incus runs no virtual machines here, and its log says why"
+                    "--incus-vm-image is not used: Incus cannot run virtual machines here; see its log for the reason"
                 );
             }
             NO_MACHINES
@@ -157,7 +157,7 @@ async fn fork(
         }
         return Ok(Err(missing));
     }
-    tracing::warn!("untrusted builds run in containers: a fault of this host's kernel gives them the host");
+    tracing::warn!("untrusted builds run in containers: a kernel vulnerability lets them take over the host");
     Ok(Ok(container.clone()))
 }
 
@@ -172,7 +172,7 @@ async fn classes(
     let [projects, forks] = [false, true].map(|of_forks| Wanted::new(owner, of_forks, args.incus.incus_subnet));
     if projects.differs(api, owner).await? || forks.differs(api, owner).await? {
         tracing::warn!(
-            "the bridges of this farm are not as they should be, so they are made again, with their daemons"
+            "this farm's bridges differ from their configuration, so they are recreated, with their daemons"
         );
         instances.remove_all().await?;
     }

@@ -33,10 +33,10 @@ pub struct EnterArgs {
     /// The program slirp4netns
     #[arg(long, value_name = "FILE")]
     slirp4netns: PathBuf,
-    /// Where the daemon is reached, on this host
+    /// Address of the daemon on this host
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<SocketAddrV4>,
-    /// Port of this host's loopback address that is reached from within
+    /// Loopback port of this host that is reachable from inside the namespace
     #[arg(long, value_name = "PORT")]
     host_port: Vec<u16>,
     /// Command to execute
@@ -48,7 +48,7 @@ pub struct EnterArgs {
 #[derive(Debug, thiserror::Error)]
 pub enum LaunchError {
     /// The kernel refuses a network namespace.
-    #[error("cannot make a network namespace")]
+    #[error("cannot create a network namespace")]
     Namespace(#[source] io::Error),
     /// The device that slirp4netns needs.
     #[error("cannot open /dev/net/tun")]
@@ -57,10 +57,10 @@ pub enum LaunchError {
     #[error("cannot run \"{}\"", .0.display())]
     Run(PathBuf, #[source] io::Error),
     /// It ended at once.
-    #[error("\"{}\" does not bring up the network", .0.display())]
+    #[error("\"{}\" did not bring up the network", .0.display())]
     NotReady(PathBuf),
     /// A blocking route cannot be added.
-    #[error("cannot close the network to \"{0}\"")]
+    #[error("cannot block network access to \"{0}\"")]
     Route(String, #[source] io::Error),
     /// The address is in use, or does not belong to this host.
     #[error("listen on {0}")]
@@ -128,11 +128,11 @@ fn network(args: &EnterArgs, closed: Closed) -> Result<OwnedFd, LaunchError> {
             netlink::add(route).map_err(|error| LaunchError::Route(format!("{}/{}", route.to, route.length), error))
         })
     });
-    let network = network.recv().map_err(|_| LaunchError::System("make a network", io::ErrorKind::Other.into()))?;
+    let network = network.recv().map_err(|_| LaunchError::System("create a network", io::ErrorKind::Other.into()))?;
     let network = network.map_err(LaunchError::Namespace)?;
     way_out(args, &network)?;
     let _ = go.send(());
-    inside.join().map_err(|_| LaunchError::System("close a network", io::ErrorKind::Other.into()))??;
+    inside.join().map_err(|_| LaunchError::System("block a network", io::ErrorKind::Other.into()))??;
     if !nameservers.is_empty() || !args.host_port.is_empty() {
         relay(args, &nameservers, &network)?;
     }
@@ -141,9 +141,9 @@ fn network(args: &EnterArgs, closed: Closed) -> Result<OwnedFd, LaunchError> {
 
 /// Starts slirp4netns, and returns when it has brought the network up.
 fn way_out(args: &EnterArgs, network: &OwnedFd) -> Result<(), LaunchError> {
-    let pipe = || pipe_with(PipeFlags::CLOEXEC).map_err(|error| LaunchError::System("make a pipe", error.into()));
+    let pipe = || pipe_with(PipeFlags::CLOEXEC).map_err(|error| LaunchError::System("create a pipe", error.into()));
     let inherited = |fd: &OwnedFd| {
-        fcntl_setfd(fd, FdFlags::empty()).map_err(|error| LaunchError::System("hand over a pipe", error.into()))
+        fcntl_setfd(fd, FdFlags::empty()).map_err(|error| LaunchError::System("pass on a pipe", error.into()))
     };
     let ((up, told), (end, alive)) = (pipe()?, pipe()?);
     inherited(&told)?;

@@ -44,7 +44,7 @@ pub(super) fn add(route: Route) -> io::Result<()> {
     match error(answer.get(..length).unwrap_or_default()) {
         Some(0) => Ok(()),
         Some(code) => Err(io::Error::from_raw_os_error(-code)),
-        None => Err(io::Error::other("the kernel's answer is none")),
+        None => Err(io::Error::other("the kernel sent no valid response")),
     }
 }
 

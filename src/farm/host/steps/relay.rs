@@ -47,7 +47,7 @@ pub fn run(args: &RelayArgs) -> io::Result<()> {
     let ports = args.host_port.iter().map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, *port)));
     let streams: Vec<_> = lookups.iter().copied().chain(ports).collect();
     let inside = thread::spawn(move || listen(lookups, streams));
-    let (datagrams, streams) = inside.join().map_err(|_| io::Error::other("no thread"))??;
+    let (datagrams, streams) = inside.join().map_err(|_| io::Error::other("cannot start a thread"))??;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         for (socket, to) in datagrams {

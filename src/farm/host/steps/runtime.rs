@@ -27,7 +27,7 @@ pub struct RunArgs {
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The step's specification cannot be read or written.
-    #[error("cannot take rights from a step in \"{}\"", .0.display())]
+    #[error("cannot drop the privileges of a step in \"{}\"", .0.display())]
     Confine(PathBuf, #[source] io::Error),
     /// runc cannot be started.
     #[error("cannot run \"{}\"", .0.display())]

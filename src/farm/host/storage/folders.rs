@@ -68,7 +68,7 @@ impl Storage {
             for name in names(&folder).into_iter().filter(|name| name.starts_with(UNFINISHED)) {
                 let path = folder.join(name);
                 if let Err(error) = self.discard(&path, &path).await {
-                    tracing::warn!(path = %path.display(), %error, "what is left cannot be removed, trying again later");
+                    tracing::warn!(path = %path.display(), %error, "cannot remove leftover files, trying again later");
                 }
             }
         }
@@ -94,7 +94,7 @@ impl Storage {
             return Ok(());
         }
         let said = String::from_utf8_lossy(&output.stderr);
-        Err(failed(said.lines().last().unwrap_or("it said nothing").to_owned()))
+        Err(failed(said.lines().last().unwrap_or("no error output").to_owned()))
     }
 }
 

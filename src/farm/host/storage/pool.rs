@@ -44,11 +44,16 @@ impl Pool {
         let pool: Self = match std::fs::read(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => bko_base::json::from_slice(&read.map_err(failed)?).map_err(|error| {
-                failed(io::Error::other(format!("{error}; remove it, and name the parent with --zfs-dataset")))
+                failed(io::Error::other(format!(
+                    "{error}; remove the file, and set the parent dataset with --zfs-dataset"
+                )))
             })?,
         };
         if pool.version != VERSION {
-            return Err(failed(io::Error::other(format!("it has version {}; run a newer release", pool.version))));
+            return Err(failed(io::Error::other(format!(
+                "the file has version {}; run a newer release",
+                pool.version
+            ))));
         }
         Ok(Some(Self { caches: caches.to_owned(), ..pool }))
     }

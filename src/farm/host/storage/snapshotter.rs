@@ -26,11 +26,13 @@ pub(super) fn of(cache: &Path) -> Option<&'static str> {
 /// Which one new caches get beside this folder, and why.
 pub(super) fn told(folder: &Path) -> String {
     match has_whiteouts(folder) {
-        Ok(true) => "new caches get the snapshotter overlayfs, since this ZFS can make its whiteouts".to_owned(),
-        Ok(false) => "new caches get the slower snapshotter native, since this ZFS cannot make the whiteouts of \
-                      overlayfs, as OpenZFS 2.2 can"
-            .to_owned(),
-        Err(error) => format!("which snapshotter new caches get cannot be tried now: {error}"),
+        Ok(true) => "new caches use the snapshotter overlayfs, because this ZFS supports its whiteouts".to_owned(),
+        Ok(false) => {
+            "new caches use the slower snapshotter native, because this ZFS does not support the whiteouts of \
+             overlayfs; OpenZFS 2.2 does"
+                .to_owned()
+        }
+        Err(error) => format!("cannot test now which snapshotter new caches should use: {error}"),
     }
 }
 

@@ -159,7 +159,9 @@ impl Zfs {
         let is_mounted = || mounted_at(&point).as_ref() == Some(&dataset.name);
         if !is_mounted() && !names(&point).is_empty() {
             let (point, name) = (point.display(), &dataset.name);
-            return Err(unusable(format!("\"{point}\" holds files, but \"{name}\" belongs there; move them away")));
+            return Err(unusable(format!(
+                "\"{point}\" contains files, but \"{name}\" must be mounted there; move the files away"
+            )));
         }
         if dataset.canmount != CanMount::NoAuto {
             self.program.set("canmount", "noauto", &dataset.name).await?;
@@ -256,14 +258,15 @@ fn refuse_in_use(dataset: &Dataset) -> Result<(), StorageError> {
     if lock.is_ok_and(|lock| flock(lock, FlockOperation::NonBlockingLockExclusive).is_err()) {
         let (name, key) = (&dataset.name, dataset.key());
         return Err(unusable(format!(
-            "another buildkitd uses \"{name}\"; stop it, if it is buildkit-operator's with `incus stop buildkitd-{key}`"
+            "another buildkitd is using \"{name}\"; stop it, with `incus stop buildkitd-{key}` if it belongs to \
+                 buildkit-operator"
         )));
     }
     Ok(())
 }
 
 fn gone(path: &Path) -> StorageError {
-    unusable(format!("the dataset or snapshot of \"{}\" has been destroyed meanwhile", path.display()))
+    unusable(format!("the dataset or snapshot of \"{}\" was destroyed in the meantime", path.display()))
 }
 
 fn unusable(why: impl Into<String>) -> StorageError {

@@ -240,7 +240,7 @@ impl Supervisor {
         }
         running.kept_up = Some(instant());
         if let Err(error) = log::bound(layout, key) {
-            tracing::warn!(project.key = key, %error, "the output of a daemon cannot be bounded");
+            tracing::warn!(project.key = key, %error, "cannot limit the size of a daemon's log");
         }
         self.look_at_cache().await;
     }

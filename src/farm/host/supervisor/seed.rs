@@ -36,12 +36,12 @@ impl Supervisor {
         let _ = fs::remove_file(layout.socket(key));
         let (mut process, client) = self.spawn(record, daemon).await?;
         let pruning = async {
-            timeout(START, serves(&client)).await.map_err(|_| "buildkitd did not serve".to_owned())?;
+            timeout(START, serves(&client)).await.map_err(|_| "buildkitd did not become ready".to_owned())?;
             client.prune_kind("exec.cachemount", PRUNE).await.map_err(|error| chain(&error))
         };
         let pruned = tokio::select! {
             exit = process.ended() => Err(format!("buildkitd {exit}")),
-            () = core.cutting.cancelled() => Err("the farm is ending".to_owned()),
+            () = core.cutting.cancelled() => Err("the farm is shutting down".to_owned()),
             pruned = pruning => pruned,
         };
         process.stop(STOP).await;

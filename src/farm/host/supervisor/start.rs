@@ -91,7 +91,7 @@ impl Supervisor {
         core.clear(key).await;
         let folder = layout.daemon(key);
         let made = files::make_private_folder(&folder.join("runtime"));
-        made.map_err(|error| format!("cannot make \"{}\": {error}", folder.display()))?;
+        made.map_err(|error| format!("cannot create \"{}\": {error}", folder.display()))?;
         self.seed(record, &folder).await?;
         let certificate = core.certificates.daemon(&self.key, record.address).map_err(|error| chain(&error))?;
         let mut daemon = self.configuration(record);
@@ -126,13 +126,13 @@ impl Supervisor {
         }
         let serving = async {
             if timeout(START, serves(&client)).await.is_err() {
-                return Err(format!("buildkitd did not serve within {} s", START.as_secs()));
+                return Err(format!("buildkitd did not become ready within {} s", START.as_secs()));
             }
             power_cut::recover(&client, &layout.cache(key)).await.map_err(|error| chain(&error))
         };
         let why = tokio::select! {
             exit = process.ended() => said(format!("buildkitd {exit}")),
-            () = core.cutting.cancelled() => "the farm is ending".to_owned(),
+            () = core.cutting.cancelled() => "the farm is shutting down".to_owned(),
             serving = serving => match serving {
                 Ok(()) => return Ok(Running::new(core, record, process, client, fingerprint, cache)),
                 Err(why) => said(why),
@@ -186,7 +186,7 @@ impl Supervisor {
         if record.process != Some(running.process.id()) {
             let _ = core.writer.submit(key, Change::Process(Some(running.process.id()))).await;
         }
-        tracing::info!(project.key = key, process.pid = pid, "found a running daemon again");
+        tracing::info!(project.key = key, process.pid = pid, "reattached to a running daemon");
         self.running = Some(running);
         self.state = DaemonState::Ready;
         let gate = record.project.status_or_default().gate;
@@ -208,11 +208,11 @@ impl Supervisor {
         tracing::warn!(
             project.key = self.key.as_str(),
             log = word,
-            "a daemon {exit} and is started again if it is wanted"
+            "a daemon {exit} and is restarted when it is needed"
         );
         let _ = self.core.writer.submit(self.key.as_str(), Change::Process(None)).await;
         let Some(record) = self.core.index.get(self.key.as_str()) else { return };
-        self.state = DaemonState::Starting("waiting for the daemon to be started again".to_owned());
+        self.state = DaemonState::Starting("waiting for the daemon to restart".to_owned());
         self.publish(&record, Some(self.live()), Announced::Away);
         if age < self.core.settings.host_min_uptime {
             let why = format!("buildkitd {exit}: {word}");
@@ -251,7 +251,7 @@ fn running_as(folder: &Path) -> PathBuf {
 fn explained(why: &str, port: u16) -> String {
     let taken = why.to_ascii_lowercase().contains("address already in use") && why.contains(&format!(":{port}"));
     let what =
-        || format!("; another farm or program on this host has port {port}: give this one its own --daemon-port");
+        || format!("; another farm or program on this host uses port {port}: give this farm its own --daemon-port");
     if taken { format!("{why}{}", what()) } else { why.to_owned() }
 }
 
@@ -261,9 +261,8 @@ mod tests {
 
     #[test]
     fn a_port_that_another_farm_has_is_named_with_its_flag() {
-        let why =
-            "buildkitd ended with exit code 1: buildkitd: listen tcp 127.1.2.3:1235: bind: address already in use";
-        assert!(explained(why, 1235).ends_with("give this one its own --daemon-port"));
+        let why = "buildkitd exited with code 1: buildkitd: listen tcp 127.1.2.3:1235: bind: address already in use";
+        assert!(explained(why, 1235).ends_with("give this farm its own --daemon-port"));
         for other in ["buildkitd: no such luck", "listen unix /run/a.sock: bind: address already in use"] {
             assert_eq!(explained(other, 1235), other);
         }

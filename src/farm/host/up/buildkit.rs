@@ -95,7 +95,7 @@ async fn find_programs(
         Buildkit::Auto => match find(None) {
             Err(error @ ProgramsError::Missing(name, _)) => {
                 if name != "buildkitd" {
-                    tracing::warn!("the buildkitd of PATH is not used, that of the stock image is: {error}");
+                    tracing::warn!("using the buildkitd of the stock image instead of the one on PATH: {error}");
                 }
                 fetch::stock().parse().ok()
             }

@@ -22,8 +22,8 @@ use crate::writer::WriteError;
 use bko_farm_route::ConfigError;
 
 /// The hint for running without a separate network.
-const HOST_NETWORK: &str = "accept with --allow-host-network that builds reach what this host does: its loopback \
-    services, daemons of other projects, its cloud's metadata";
+const HOST_NETWORK: &str = "pass --allow-host-network to let builds reach everything that this host can: its loopback services, daemons of \
+     other projects, and its cloud's metadata";
 
 /// Why the farm does not come up.
 #[derive(Debug, thiserror::Error)]
@@ -59,7 +59,7 @@ pub enum UpError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// A parent dataset is named for caches that are no datasets.
-    #[error("--zfs-dataset is for --storage zfs only: leave out one of the two flags")]
+    #[error("--zfs-dataset is for --storage zfs only: remove one of the two flags")]
     DatasetWithoutZfs,
     /// The certificates.
     #[error(transparent)]
@@ -80,34 +80,34 @@ pub enum UpError {
     #[error("--domain: {0}")]
     Domain(#[from] DomainsError),
     /// Other hosts cannot use loopback addresses.
-    #[error("--listen {0}: other hosts reach daemons by name only, so this needs --domain")]
+    #[error("--listen {0} needs --domain, because other hosts can reach daemons only by name")]
     NoDomain(GatewayListen),
     /// One certificate cannot cover the loopback addresses of all daemons.
-    #[error("--daemon-certs: one certificate covers all daemons by a wildcard only, so this needs --domain")]
+    #[error("--daemon-certs needs --domain, because only a wildcard certificate covers all daemons")]
     CertsWithoutDomain,
     /// Plain HTTP beyond loopback would expose tokens.
-    #[error("--api-listen {0}: it has no TLS, so it is for loopback addresses only")]
+    #[error("--api-listen {0}: this listener has no TLS, so only loopback addresses are allowed")]
     PlainApi(ListenAddress),
     /// Plain HTTP beyond loopback would expose sessions and logs.
-    #[error("--dashboard-addr {0}: it has no TLS, so it is for loopback addresses only")]
+    #[error("--dashboard-addr {0}: the dashboard has no TLS, so only loopback addresses are allowed")]
     PlainDashboard(ListenAddress),
     /// Two listeners share an address.
     #[error("--api-listen and --metrics-addr are both {0}: each needs a port of its own")]
     SameAddress(ListenAddress),
     /// Two listeners share a port.
-    #[error("--daemon-port {0} is the port that builds connect to, too")]
+    #[error("--daemon-port {0} must differ from the port that builds connect to")]
     SamePort(u16),
     /// Every daemon listens on the same port, which the gateway must know.
-    #[error("--daemon-port 0: daemons need a port that is known; leave it out for 1235")]
+    #[error("--daemon-port 0: daemons need a fixed port; omit the flag to use 1235")]
     NoPort,
     /// The API is configured both as open and with a token.
-    #[error("--auth-open lets everybody call, with a token or without: leave it out, or the token")]
+    #[error("--auth-open lets anybody call, with or without a token: remove either the flag or the token")]
     OpenWithToken,
     /// A token that no client can send.
-    #[error("the token \"{}\" holds several lines, blanks or characters that no token has", .0.display())]
+    #[error("the token \"{}\" contains several lines, spaces or invalid characters", .0.display())]
     OddToken(PathBuf),
     /// The named program is not buildkitd.
-    #[error("--buildkit: \"{}\" is no buildkitd: asked for its version it says \"{said}\"", file.display())]
+    #[error("--buildkit: \"{}\" is not buildkitd: its version output is \"{said}\"", file.display())]
     NotBuildkitd {
         /// What was named.
         file: PathBuf,
@@ -115,22 +115,24 @@ pub enum UpError {
         said: String,
     },
     /// slirp4netns is missing, so the daemons' network would have no way out.
-    #[error("builds have a network of their own, and that needs the program slirp4netns, which is not on PATH")]
+    #[error("builds run in their own network, which needs the program slirp4netns, but it is not on PATH")]
     NoWayOut,
     /// slirp4netns is installed, but the network cannot be set up.
-    #[error("builds cannot have a network of their own here: {0}")]
+    #[error("cannot give builds their own network on this host: {0}")]
     NoNetwork(String),
     /// Steps would see all processes of this host.
-    #[error("steps cannot have a /proc of their own here: {0}")]
+    #[error("cannot give build steps their own /proc on this host: {0}")]
     NoProcesses(String),
     /// The entitlement to the host's network would have no effect.
-    #[error("--buildkitd-config: the entitlement \"network.host\" has no effect: builds have a network of their own")]
+    #[error("--buildkitd-config: the entitlement \"network.host\" has no effect: builds run in their own network")]
     NoHostNetwork,
     /// `--allow-host-processes` would have no effect.
-    #[error("--allow-host-processes has no effect: steps of root's builds never see this host's processes")]
+    #[error(
+        "--allow-host-processes has no effect: when the farm runs as root, build steps never see this host's processes"
+    )]
     OwnProcesses,
     /// An allowed host port is one of the farm's own.
-    #[error("--host-port {0}: the farm itself has this port, and builds must not reach it")]
+    #[error("--host-port {0}: the farm itself uses this port, and builds must not reach it")]
     HostPort(u16),
     /// The runtime wrapper for steps cannot be written.
     #[error("cannot write the runc wrapper below \"{}\"", .0.display())]
@@ -146,7 +148,7 @@ pub enum UpError {
         source: io::Error,
     },
     /// The token.
-    #[error("cannot read or make the token \"{}\"", .0.display())]
+    #[error("cannot read or create the token \"{}\"", .0.display())]
     Token(PathBuf, #[source] io::Error),
     /// A system call failed.
     #[error("cannot {0}")]
@@ -162,33 +164,33 @@ impl UpError {
             Self::Programs(error) => Some(error.hint()),
             Self::Fetch(error) => error.hint(),
             Self::Incus(error) => error.hint(),
-            Self::NoWayOut => Some(format!("install it (Debian: apt-get install slirp4netns), or {HOST_NETWORK}")),
+            Self::NoWayOut => Some(format!("install slirp4netns (Debian: apt-get install slirp4netns), or {HOST_NETWORK}")),
             Self::NoNetwork(_) => Some(format!(
                 "this needs network namespaces, and /dev/net/tun that this user may open (`modprobe tun`); or \
                  {HOST_NETWORK}"
             )),
             Self::NoProcesses(_) => Some(
-                "within a container, /proc must not be masked (Docker: --security-opt systempaths=unconfined); or accept \
-                 with --allow-host-processes that steps see all processes here, and may end yours"
+                "in a container, /proc must not be masked (Docker: --security-opt systempaths=unconfined); or \
+                     pass --allow-host-processes, which lets build steps see all processes here and kill yours"
                     .to_owned(),
             ),
-            Self::NoHostNetwork => Some(format!("leave it out, or {HOST_NETWORK}")),
-            Self::OwnProcesses => Some("leave it out".to_owned()),
-            Self::HostPort(_) => Some("name the port of another service, such as a registry".to_owned()),
+            Self::NoHostNetwork => Some(format!("remove the entitlement, or {HOST_NETWORK}")),
+            Self::OwnProcesses => Some("remove the flag".to_owned()),
+            Self::HostPort(_) => Some("use the port of another service, such as a registry".to_owned()),
             Self::Store(error) => error.hint(),
             Self::Certificates(error) => error.hint(),
             Self::OddToken(_) => Some(
-                "leave one line with the token alone in it, or remove the file: another one is made then".to_owned(),
+                "keep only the token in the file, on one line; or remove the file, and a new token is created".to_owned(),
             ),
-            Self::NotBuildkitd { .. } => Some("name the file buildkitd, or the folder that has it".to_owned()),
+            Self::NotBuildkitd { .. } => Some("pass the path of buildkitd, or of the folder that contains it".to_owned()),
             Self::Lock(LockError::Io(_, error)) | Self::Token(_, error) if error.kind() == io::ErrorKind::StorageFull => {
-                Some("make room on the disk of the state folder".to_owned())
+                Some("free up space on the disk of the state folder".to_owned())
             }
             Self::Lock(LockError::Held { .. }) => Some(
-                "use that one, or give this one a folder of its own with --state-dir, and its own ports".to_owned(),
+                "use the running farm, or give this one its own folder with --state-dir, and its own ports".to_owned(),
             ),
             Self::Listen { flag, source, .. } if source.kind() == io::ErrorKind::AddrInUse => {
-                Some(format!("another program has that port: choose another with {flag}"))
+                Some(format!("another program is using that port: choose another with {flag}"))
             }
             Self::PlainApi(_) => Some(
                 "other hosts reach the routing API with TLS, as https://api.DOMAIN:PORT: --listen 0.0.0.0 --domain DOMAIN; \
@@ -196,7 +198,8 @@ impl UpError {
                     .to_owned(),
             ),
             Self::PlainDashboard(_) => {
-                Some("leave it out, and reach it from another machine through `ssh -L 8082:127.0.0.1:8082 HOST`".to_owned())
+                Some("remove the flag, and reach the dashboard from another machine through `ssh -L \
+                     8082:127.0.0.1:8082 HOST`".to_owned())
             }
             _ => None,
         }

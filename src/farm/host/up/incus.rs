@@ -24,24 +24,26 @@ pub(super) fn check(args: &UpArgs, uid: u32) -> Result<(), IncusError> {
     }
     let names_buildkit = flags.buildkit != Buildkit::Auto || flags.buildkit_mirror.is_some();
     let refused = [
-        (flags.allow_host_network, "--allow-host-network: an instance has a network of its own; use --host-port"),
-        (flags.allow_host_processes, "--allow-host-processes: an instance has processes of its own; leave it out"),
-        (flags.cgroup.is_some(), "--cgroup: Incus makes the cgroups; use --incus-cpus and --incus-memory"),
+        (flags.allow_host_network, "--allow-host-network: an instance has its own network; use --host-port"),
+        (flags.allow_host_processes, "--allow-host-processes: an instance has its own processes; remove the flag"),
+        (flags.cgroup.is_some(), "--cgroup: Incus creates the cgroups; use --incus-cpus and --incus-memory"),
         (
             matches!(flags.buildkit, Buildkit::Path(_)),
-            "--buildkit with a path: an instance needs a whole image; name one with --buildkit or --incus-image",
+            "--buildkit with a path: an instance needs a whole image; set one with --buildkit or --incus-image",
         ),
         (
             names_buildkit && flags.incus.incus_image.is_some(),
-            "--buildkit or --buildkit-mirror beside --incus-image, which has its own BuildKit; leave one out",
+            "--buildkit or --buildkit-mirror together with --incus-image, which has its own BuildKit; remove \
+                 one of them",
         ),
     ];
     if let Some((_, why)) = refused.iter().find(|(is_given, _)| *is_given) {
-        return Err(IncusError::Flag(format!("--runtime incus does not take {why}")));
+        return Err(IncusError::Flag(format!("--runtime incus does not support {why}")));
     }
     if uid != 0 {
-        let what = "--runtime incus needs root, who alone can copy and remove the caches of containers".to_owned();
-        return Err(IncusError::Lacks { what, hint: "run `up` as root, or leave out --runtime".to_owned() });
+        let what =
+            "--runtime incus needs root, because only root can copy and remove the caches of containers".to_owned();
+        return Err(IncusError::Lacks { what, hint: "run `up` as root, or omit --runtime".to_owned() });
     }
     Ok(())
 }

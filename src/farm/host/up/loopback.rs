@@ -37,7 +37,7 @@ impl Usual {
                 Err(error) => error.to_string(),
             }
         };
-        tracing::warn!("not serving {what} on {address}: {why}. Name an address with {flag}, or pass --sockets-only");
+        tracing::warn!("not serving {what} on {address}: {why}. Set an address with {flag}, or pass --sockets-only");
         None
     }
 }

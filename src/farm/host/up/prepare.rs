@@ -48,7 +48,9 @@ pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<PreparedHost, UpError> 
         if !args.allow_plain_api {
             return Err(UpError::PlainApi(address));
         }
-        tracing::warn!("the routing API at {address} has no TLS, so whoever watches the network can read tokens");
+        tracing::warn!(
+            "the routing API at {address} has no TLS, so anybody who can see the network traffic can read tokens"
+        );
     }
     if let Some(address) = args.dashboard_addr.filter(|address| !address.is_loopback()) {
         return Err(UpError::PlainDashboard(address));
@@ -70,7 +72,7 @@ pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<PreparedHost, UpError> 
     }
     let lock = Lock::take(&layout.lock())?;
     if layout.restoring().exists() {
-        let why = io::Error::other("a restore into it has not ended; run the same `cluster restore` again");
+        let why = io::Error::other("a restore into the folder did not finish; run the same `cluster restore` again");
         return Err(UpError::System("use the state folder", why));
     }
     let (route, token) = route(args, &layout)?;
@@ -85,7 +87,7 @@ pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<PreparedHost, UpError> 
             source,
         })?,
     };
-    let port = gateway.local_addr().map_err(|error| UpError::System("tell an address", error))?.port();
+    let port = gateway.local_addr().map_err(|error| UpError::System("read a listener's address", error))?.port();
     if port == args.daemons.daemon_port {
         return Err(UpError::SamePort(port));
     }

@@ -47,8 +47,8 @@ pub(super) async fn recover(core: &Arc<HostState>) -> Result<HashMap<String, Pro
     }
     if clock::rewind(core).await? > 0 {
         tracing::warn!(
-            "the state has timestamps in the future, so this host's clock was put back, or is wrong now: they \
-             are reset to now"
+            "the state has timestamps in the future, so this host's clock was set back or is wrong: they are \
+                 reset to now"
         );
     }
     Ok(daemons)
@@ -64,7 +64,7 @@ fn processes(core: &HostState, recorded: &Recorded) -> recovery::Found {
         |seen: &procfs::ProcessInfo, noted| procfs::identity(seen.id).is_some_and(|who| owner.has(who, noted));
     let found = recovery::sort(&core.common.layout, recorded, &procfs::all(), is_ours);
     for foreign in &found.foreign {
-        tracing::warn!(process.pid = foreign.pid, "left alone: it only looks like a daemon of this farm");
+        tracing::warn!(process.pid = foreign.pid, "ignoring a process that only looks like a daemon of this farm");
     }
     found
 }
@@ -78,7 +78,7 @@ async fn end(runtime: &Runtime, found: &recovery::Found) {
     };
     let mut orphans: Vec<_> = found.orphans.iter().filter_map(orphan).collect();
     futures::future::join_all(orphans.iter_mut().map(|orphan| {
-        tracing::warn!(process.pid = orphan.id().pid, "ending a daemon that no project knows of");
+        tracing::warn!(process.pid = orphan.id().pid, "stopping a daemon that belongs to no project");
         orphan.stop(Duration::from_secs(10))
     }))
     .await;

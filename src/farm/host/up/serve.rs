@@ -55,9 +55,9 @@ pub(super) async fn serve(
     let PreparedHost { layout, lock, gateway, api, admin, dashboard, route, .. } = prepared;
     let mut signals = Signals::new().map_err(|error| UpError::System("handle signals", error))?;
     let control =
-        control::bind(&layout.control()).map_err(|error| UpError::System("make the control socket", error))?;
+        control::bind(&layout.control()).map_err(|error| UpError::System("create the control socket", error))?;
     let socket =
-        control::bind(&layout.api()).map_err(|error| UpError::System("make the socket of the routing API", error))?;
+        control::bind(&layout.api()).map_err(|error| UpError::System("create the socket of the routing API", error))?;
     let (closing, tasks, readiness) = (CancellationToken::new(), TaskTracker::new(), Readiness::default());
     let mut registry = Registry::default();
     core.counters.register(&mut registry);
@@ -109,15 +109,15 @@ pub(super) async fn serve(
 
     signals.next().await;
     readiness.set("ending", false);
-    tracing::info!("ending when the builds have ended; a second signal ends them");
+    tracing::info!("shutting down when the running builds have finished; a second signal cancels them");
     tell_what_is_waited_for(&core, &info);
     core.draining.cancel();
     let cutting = core.cutting.clone();
     let drain = args.drain;
     tokio::spawn(async move {
         tokio::select! {
-            () = signals.next() => tracing::warn!("ending builds, on a second signal"),
-            () = tokio::time::sleep(drain) => tracing::warn!("ending builds, for their time is up"),
+            () = signals.next() => tracing::warn!("received a second signal, cancelling the running builds"),
+            () = tokio::time::sleep(drain) => tracing::warn!("the shutdown timeout has expired, cancelling the running builds"),
         }
         cutting.cancel();
     });
@@ -131,7 +131,7 @@ pub(super) async fn serve(
     core.runtime.end().await;
     drop(lock);
     tracing::info!("ended");
-    kept.map_err(|error| UpError::System("keep daemons", io::Error::other(error)))
+    kept.map_err(|error| UpError::System("supervise daemons", io::Error::other(error)))
 }
 
 /// Tries again, until the farm ends, to remove what could not be removed.
@@ -160,10 +160,10 @@ async fn api_over_tls(
     let certificate = Certificate::read(files)?;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
     let listener = listener.map_err(|error| UpError::System("listen for the gateway", error))?;
-    let address = listener.local_addr().map_err(|error| UpError::System("tell an address", error))?;
+    let address = listener.local_addr().map_err(|error| UpError::System("read a listener's address", error))?;
     let acceptor = certificate.acceptor().map_err(|error| UpError::System("use TLS", io::Error::other(error)))?;
     let key =
-        SourceKey::random().map_err(|error| UpError::System("draw a key", io::Error::other(error.to_string())))?;
+        SourceKey::random().map_err(|error| UpError::System("generate a key", io::Error::other(error.to_string())))?;
     core.directory.set_source_key(Some(key.clone()));
     tasks.spawn(route::run(Relayed { listener, key }, router.clone(), bounds, Some(acceptor), closing.clone()));
     tokio::spawn(certificate.follow(closing.clone()));
@@ -236,7 +236,8 @@ fn tell_what_is_waited_for(core: &HostState, info: &Info) {
             repo = record.project.spec.repo,
             builds = since.len().max(running),
             since = oldest,
-            "waiting for builds: `bko-install stop {key} --cut-builds{}` ends these, Ctrl-C again ends all",
+            "waiting for builds: `bko-install stop {key} --cut-builds{}` cancels these, and a second Ctrl-C \
+                 cancels all",
             info.state_flag()
         );
     }

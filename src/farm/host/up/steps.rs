@@ -31,8 +31,8 @@ pub(super) fn find(args: &UpArgs, programs: &Programs, base: &Base, user: &User)
     let network = match flags.allow_host_network {
         true => {
             tracing::warn!(
-                "--allow-host-network: builds use this host's network. Any step reaches its loopback services, the \
-                 daemons of other projects, and its cloud's metadata"
+                "--allow-host-network: builds use this host's network. Any step can reach its loopback \
+                     services, the daemons of other projects, and its cloud's metadata"
             );
             None
         }
@@ -44,7 +44,7 @@ pub(super) fn find(args: &UpArgs, programs: &Programs, base: &Base, user: &User)
     };
     if flags.allow_host_processes {
         tracing::warn!(
-            "--allow-host-processes: any step sees all processes of this host, and may end those of this user"
+            "--allow-host-processes: any step sees all processes of this host, and can kill those of this user"
         );
     }
     let program = std::env::current_exe().map_err(|error| UpError::System("find this program", error))?;
@@ -73,8 +73,9 @@ pub(super) fn warn_of_first_isolation(args: &UpArgs, layout: &Layout) {
     let is_isolated = args.daemons.runtime == Kind::Process && !args.daemons.allow_host_network;
     if is_isolated && layout.store().exists() && !Steps::runtime(layout).exists() {
         tracing::warn!(
-            "builds of this state folder have a network of their own from now on, without this host's loopback: \
-             --host-port PORT opens a port of 127.0.0.1 to them, such as a registry's, and --allow-host-network all"
+            "builds of this state folder now run in their own network, without this host's loopback: \
+                 --host-port PORT opens one port of 127.0.0.1 to them, such as a registry's, and \
+                 --allow-host-network opens all"
         );
     }
 }
@@ -113,7 +114,7 @@ async fn run(common: &Common, words: Vec<OsString>) -> Result<(), String> {
     command.env("USER", common.user.as_deref().unwrap_or("user"));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
     let output = timeout(NETWORK_TIMEOUT, command.output()).await;
-    let output = output.map_err(|_| format!("it is not up within {} s", NETWORK_TIMEOUT.as_secs()))?;
+    let output = output.map_err(|_| format!("the network did not come up within {} s", NETWORK_TIMEOUT.as_secs()))?;
     let output = output.map_err(|error| format!("cannot run \"{}\": {error}", Path::new(program).display()))?;
     if output.status.success() {
         return Ok(());

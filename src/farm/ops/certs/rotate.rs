@@ -54,7 +54,7 @@ pub async fn rotate(
         .certificates
         .iter()
         .find(|spec| spec.is_authority())
-        .ok_or_else(|| failed("no authority is declared: certificates are made by others"))?;
+        .ok_or_else(|| failed("no CA is declared: the certificates are managed externally"))?;
     permissions::to_rotate(cluster, &declared, operator_namespace).await.map_err(session::failure)?;
     let stage = advance(cluster, &declared, spec, step, force).await?;
     let ensured = ensure(cluster, &declared, &How::default()).await.map_err(session::failure)?;
@@ -112,8 +112,9 @@ async fn finish(cluster: &Cluster, spec: &CertificateSpec) -> Result<Stage, Fail
 fn authority<'l>(spec: &CertificateSpec, live: &'l LiveSecrets) -> Result<&'l SecretData, Failure> {
     let secret = live.get(&(spec.namespace.clone(), spec.secret.clone()));
     secret.map(|secret| &secret.data).ok_or_else(|| {
-        let error = format!("there is no Secret \"{}\": the authority's key is not held here", spec.secret_path());
-        failed(error).hint(format!("hand the authority over first:\n  {}", certificate::hand_over_command(spec)))
+        let error =
+            format!("Secret \"{}\" does not exist: the CA's key is not stored in this cluster", spec.secret_path());
+        failed(error).hint(format!("import the CA first:\n  {}", certificate::hand_over_command(spec)))
     })
 }
 
@@ -148,8 +149,8 @@ async fn stale_daemons(
 fn check_guards(daemons: &[String], since: Timestamp, now: Timestamp) -> Result<(), Failure> {
     let known = since.saturating_add(PROPAGATION_DELAY).unwrap_or(since);
     if now < known {
-        let error = format!("this stage began at {since}, and nodes show its Secrets from {known} on");
-        return Err(error::refused(error).hint("hand ca.pem out to every client first, then go on"));
+        let error = format!("this stage began at {since}, and its Secrets may not reach all nodes until {known}");
+        return Err(error::refused(error).hint("distribute ca.pem to every client first, then continue"));
     }
     if daemons.is_empty() {
         return Ok(());
@@ -159,15 +160,17 @@ fn check_guards(daemons: &[String], since: Timestamp, now: Timestamp) -> Result<
         if daemons.len() == 1 { "1 daemon was".to_owned() } else { format!("{} daemons were", daemons.len()) },
         daemons.join(", ")
     );
-    Err(error::refused(error)
-        .hint("the controller restarts each when its builds have ended; with --force, builds on them would fail"))
+    Err(error::refused(error).hint(
+        "the controller restarts each daemon when its builds have finished; with --force, builds on those \
+             daemons would fail",
+    ))
 }
 
 fn refused(error: rotate::StepError) -> Failure {
     let failure = Failure::new(Code::Refused, error.clone());
     match error {
-        rotate::StepError::Idle => failure.hint("`bko-install certs rotate` begins one"),
-        rotate::StepError::TooLate => failure.hint("`bko-install certs rotate --continue` goes on"),
+        rotate::StepError::Idle => failure.hint("start a rotation with `bko-install certs rotate`"),
+        rotate::StepError::TooLate => failure.hint("continue the rotation with `bko-install certs rotate --continue`"),
     }
 }
 

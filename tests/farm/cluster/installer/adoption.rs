@@ -244,7 +244,7 @@ async fn adopted(cluster: Arc<Cluster>, wanted: &Release<'_>) -> anyhow::Result<
     for line in [
         &format!("values of Helm release {}/{release}", farm.names.operator),
         "taken      auth.open: true",
-        "warning    the routing API stays open, as it was",
+        "warning    the routing API stays open, as before",
         "taken      maxColdStarts: 5",
         "taken      server.resources.limits.memory: \"300Mi\"",
         "left       gateway.image.tag",
@@ -255,7 +255,7 @@ async fn adopted(cluster: Arc<Cluster>, wanted: &Release<'_>) -> anyhow::Result<
     }
     let init = farm.init(&["--adopt"]).await?.expect(0);
     init.says("buildkit.image, gateway.image.tag, s3.secretKey");
-    init.says("the routing API stays open, as it was");
+    init.says("the routing API stays open, as before");
     for run in [&plan, &init] {
         assert!(!run.out.contains(HUSH) && !run.err.contains(HUSH), "{}{}", run.out, run.err);
     }

@@ -105,7 +105,7 @@ pub(crate) async fn an_authority_is_replaced_stage_by_stage(cluster: Arc<Cluster
     assert!(told["stage"] == "trust" && told["since"].is_string() && told["secrets"].is_array(), "{}", run.out);
     farm.certs(&["rotate", "--overlap=1h"]).await?.expect(0).says("stage 1 of 3");
     farm.changes_nothing().await?;
-    farm.certs(&["rotate", "--continue"]).await?.expect(5).says("nodes show its Secrets from");
+    farm.certs(&["rotate", "--continue"]).await?.expect(5).says("its Secrets may not reach all nodes until");
     // A further namespace that has lost its Secret does not hold the rotation.
     Api::<Secret>::namespaced(farm.client(), lost).delete("buildkit-client-certs", &Default::default()).await?;
     farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("stage 2 of 3");
@@ -115,7 +115,7 @@ pub(crate) async fn an_authority_is_replaced_stage_by_stage(cluster: Arc<Cluster
     let signers = |data: &SecretData| LiveCertificate::read_leaf(data).unwrap().trusted[0].clone();
     assert_ne!(signers(&second), signers(&third), "the new one comes first");
     farm.certs(&["rotate", "--abort"]).await?.expect(5).says("the new authority is already signing");
-    farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("no rotation is under way");
+    farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("no rotation is in progress");
     let last = farm.daemon().await?;
     assert_eq!((trusted(&last), farm.stage().await?.as_str()), (1, ""));
     assert_ne!(signers(&first), signers(&last));
@@ -213,7 +213,7 @@ pub(crate) async fn a_rotation_is_completed_after_a_kill(cluster: Arc<Cluster>) 
             let run = farm.certs(&["issue"]).await?.expect(0);
             assert!(!run.out.contains("written"), "{}", run.out);
         }
-        farm.certs(go_on).await?.expect(0).says("no rotation is under way");
+        farm.certs(go_on).await?.expect(0).says("no rotation is in progress");
         assert_eq!((trusted(&farm.daemon().await?), farm.stage().await?.as_str()), (1, ""));
     }
     farm.changes_nothing().await?;

@@ -18,7 +18,7 @@ pub(crate) async fn a_second_family_is_installed_runs_and_is_removed(cluster: Ar
     let run = async |line: String| Run::of(executable(&farm).args(line.split(' ')).output()).await;
     let values = format!("--image={IMAGE} {} --set=farm.enabled=false --set=toy.enabled=true", farm.sets().join(" "));
 
-    run(format!("cluster init {values} --set=toy.answer=42")).await?.expect(2).says("want one word");
+    run(format!("cluster init {values} --set=toy.answer=42")).await?.expect(2).says("expected one word");
     let check = run(format!("cluster check {values}")).await?.expect(0).out;
     assert!(check.contains("manners: the toy was asked") && !check.contains("storage-class"), "{check}");
     let init = run(format!("cluster init {values} --set=toy.answer=hi")).await?.expect(0).out;

@@ -122,7 +122,7 @@ pub(crate) async fn a_route_fits_its_daemon_at_every_stage_of_a_rotation(cluster
     farm.until_seeds(1).await?;
     let third = server.route(REPO).await?;
     assert_eq!((farm.signer(KEY, &second).await?, farm.signer(KEY, &third).await?), (None, Some(0)));
-    farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("no rotation is under way");
+    farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("no rotation is in progress");
     assert_eq!(signer().await?, 0);
     Ok(())
 }

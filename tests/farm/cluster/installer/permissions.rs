@@ -313,7 +313,7 @@ pub(crate) async fn an_authority_is_replaced_with_the_roles_printed_for_that(
     account.refused(rotate(), ("patch", "secrets", Some(builds.as_str()))).await?;
     account.refused(rotate(), ("list", "pods", Some(builds.as_str()))).await?;
     assert_eq!(farm.secrets().await?, before);
-    account.run(rotate()).await?.expect(0).says("hand ca.pem out");
+    account.run(rotate()).await?.expect(0).says("distribute ca.pem");
     assert_ne!(farm.secrets().await?, before);
     Ok(())
 }

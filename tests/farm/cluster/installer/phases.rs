@@ -131,7 +131,7 @@ pub(crate) async fn the_edge_is_finished_after_a_kill_in_each_phase(cluster: Arc
     dns.set_default_address("192.0.2.9").await?;
     write_certificate_record(&farm, "failed", "too many orders").await?;
     let mut run = Running::start(init())?;
-    run.until("*.apps.example.test leads to 192.0.2.9").await?;
+    run.until("*.apps.example.test resolves to 192.0.2.9").await?;
     // Several looks, which must not be told again.
     tokio::time::sleep(Duration::from_secs(2)).await;
     dns.set_default_address("192.0.2.1").await?;

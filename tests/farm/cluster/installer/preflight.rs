@@ -67,9 +67,9 @@ pub(crate) async fn a_cluster_is_checked_and_then_what_is_installed_too(cluster:
         of(&after, "certificates").iter().all(|(verdict, said)| *verdict == "ok" && said.contains("days")),
         "{after:?}"
     );
-    assert_eq!(of(&after, "dns"), [("ok", "*.buildkit.localhost is the own machine")]);
+    assert_eq!(of(&after, "dns"), [("ok", "*.buildkit.localhost resolves to the local machine")]);
     // Played pods serve nothing.
-    assert!(of(&after, "route")[0].1.contains("gets no answer of the routing API"), "{after:?}");
+    assert!(of(&after, "route")[0].1.contains("gets no response from the routing API"), "{after:?}");
     let nodes = "--set=server.nodeSelector.disk=ssd";
     assert!(of(&farm.findings(&[nodes], 0).await?, "nodes")[0].1.contains("no node has the labels disk=ssd"));
     // What has nothing to write looks at nothing.
@@ -86,7 +86,7 @@ pub(crate) async fn without_a_default_class_nothing_is_written(cluster: Arc<Clus
     classes.patch("standard", &PatchParams::default(), &Patch::Merge(default("false"))).await?;
     let run = farm.init(&[]).await?.expect(1);
     run.says(
-        "storage-class: no StorageClass is the default, and cache.storageClass names none: there are \"standard\"",
+        "storage-class: no StorageClass is the default, and cache.storageClass is not set: the cluster has \"standard\"",
     );
     run.says("nothing was written\n\nhint: set cache.storageClass to one of them");
     let plan = farm.run("plan", &[]).await?.expect(1);
@@ -98,7 +98,10 @@ pub(crate) async fn without_a_default_class_nothing_is_written(cluster: Arc<Clus
     Run::of(init.output()).await?.expect(1).says("no StorageClass is the default");
     farm.init(&["--set=cache.storageClass=gone"]).await?.expect(1).says("\"gone\", which does not exist");
     assert_eq!(texts(&farm.writes().await?), [""; 0]);
-    farm.init(&["--set=cache.kind=emptyDir"]).await?.expect(0).says("every scale to zero loses them");
+    farm.init(&["--set=cache.kind=emptyDir"])
+        .await?
+        .expect(0)
+        .says("a cache is lost whenever its daemon scales to zero");
     classes.patch("standard", &PatchParams::default(), &Patch::Merge(default("true"))).await?;
     Ok(())
 }

@@ -292,7 +292,7 @@ pub(crate) async fn going_back_under_a_build_is_refused_unless_it_may_be_cut(
     for dry in [&["--dry-run"][..], &[]] {
         let run = farm.found("rollback", dry).await?.expect(5);
         run.says(&format!("1 builds run: BuildProject {}/p1", farm.names.builds));
-        run.says("hint: wait until they have ended, or interrupt them with --cut-builds");
+        run.says("hint: wait until the builds have finished, or interrupt them with --cut-builds");
     }
     assert_eq!(farm.writes().await?.len(), before);
     farm.found("rollback", &["--cut-builds"]).await?.expect(0);

@@ -21,7 +21,7 @@ pub(crate) async fn projects_come_back_at_rest_with_their_pins(cluster: Arc<Clus
     let [file, identity] = ["farm.age", "key"].map(|name| folder.path().join(name).display().to_string());
     std::fs::write(&identity, key.expose())?;
     let backup = farm.found("backup", &["--to", &file, "--recipient", &key.recipient().to_string()]).await?.expect(0);
-    assert!((backup.out + &backup.err).contains("the caches of builds"));
+    assert!((backup.out + &backup.err).contains("the build caches"));
     let secrets = farm.secrets().await?;
     projects.delete_collection(&Default::default(), &ListParams::default()).await?;
     let operator = Api::<Secret>::namespaced(farm.client(), &farm.names.operator);

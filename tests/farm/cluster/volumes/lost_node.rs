@@ -59,7 +59,7 @@ pub(crate) async fn a_volume_is_given_up_with_its_node_or_by_hand_and_never_else
         let request = hyper::Request::post(format!("http://{}/route", rig.server.api)).body(body)?;
         let (head, text) = Client::builder(TokioExecutor::new()).build_http().request(request).await?.into_parts();
         let said = format!("{head:?} {:?}", text.collect().await?.to_bytes());
-        ensure!(!said.contains("no answer in time"), "{said}");
+        ensure!(!said.contains("timed out"), "{said}");
         Ok((head.status, said))
     });
     // It is 503 once the grace period is over.
@@ -69,7 +69,7 @@ pub(crate) async fn a_volume_is_given_up_with_its_node_or_by_hand_and_never_else
 
     rig.event("NodeGone", "node gone was deleted").await?;
     is_replaced(&rig, "pgone", &lost).await?;
-    rig.event("VolumeReplaced", "begins empty").await?;
+    rig.event("VolumeReplaced", "with an empty cache").await?;
 
     let claim = rig.claims.get(&claim_name(KEY)).await?;
     ensure!(claim.uid().as_ref() == Some(&kept) && claim.metadata.deletion_timestamp.is_none(), "{claim:?}");

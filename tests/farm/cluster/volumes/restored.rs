@@ -60,7 +60,7 @@ pub(super) async fn only_a_snapshot_that_fits_and_is_found_becomes_a_claim(clust
     };
     let mut said = String::new();
     let (made, _) = tokio::try_join!(caches::restore(&client, &namespace, &handles, |it| said.push_str(it)), driver)?;
-    let is_named = |key| said.contains(&format!("the cache of {key} begins empty"));
+    let is_named = |key| said.contains(&format!("the cache of {key} starts empty"));
     ensure!(["pa", "pb", "pc"].map(is_named) == [false, true, true], "{said}");
     ensure!((handles.len(), made) == (3, 1) && caches::restore(&client, &namespace, &handles, |_| {}).await? == 0);
     let claim = json!(claims.get(&claim_name("pa")).await?.spec);

@@ -118,7 +118,7 @@ impl Job {
     pub(super) async fn ends_with(&self, code: i32, command: Command) -> Result<String> {
         let ended = tokio::process::Command::from(command).output().await?;
         let said = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
-        ensure!(ended.status.code() == Some(code), "{}, want {code}:\n{said}", ended.status);
+        ensure!(ended.status.code() == Some(code), "{}, expected {code}:\n{said}", ended.status);
         let token = self.inputs["token"].trim();
         ensure!(!said.contains("PRIVATE KEY") && (token.is_empty() || !said.contains(token)), "{said}");
         self.is_clean()?;

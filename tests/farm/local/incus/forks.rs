@@ -36,7 +36,7 @@ pub(crate) async fn a_fork_reaches_public_addresses_and_no_private_one(machine: 
     let host_port = format!("--host-port={}", allowed.port);
     let mut farm = incus.farm(&machine.tools, &["--allow-shared-kernel-forks", &host_port])?;
     farm.start().await?;
-    ensure!(farm.said().contains("a fault of this host's kernel"), "{}", farm.said());
+    ensure!(farm.said().contains("a kernel vulnerability"), "{}", farm.said());
     let (project, fork, second) = (farm.route(REPO)?, farm.route_as(REPO, true)?, farm.route_as(OTHER, true)?);
     let [of_project, of_fork, of_second] = [&project, &fork, &second].map(|routed| incus.instance(&farm, &routed.key));
     let (of_project, of_fork, of_second) = (of_project?, of_fork?, of_second?);

@@ -91,13 +91,13 @@ pub(crate) async fn no_parent_is_chosen_below_the_root_dataset(machine: Arc<Mach
     farm.start().await?;
     ensure!(parent_of(&farm)?.starts_with("fresh/bko-") && below(root)? == ["var"], "{:?}", below("fresh")?);
     farm.stop().await?;
-    ensure!(!farm.said().contains("does not boot"), "{}", farm.said());
+    ensure!(!farm.said().contains("will not boot"), "{}", farm.said());
 
     // One that is named is obeyed.
     let (parent, flag) = (format!("{root}/bko"), format!("--zfs-dataset={root}/bko"));
     let mut named = Farm::at(&machine.tools, Who::Root, &[&FLAGS[..], &[&flag]].concat(), var.join("named"))?;
     named.start().await?;
-    ensure!(parent_of(&named)? == parent && named.said().contains("this host does not boot once"), "{}", named.said());
+    ensure!(parent_of(&named)? == parent && named.said().contains("this host will not boot if"), "{}", named.said());
     let (key, _) = build(&named, "named", false).await?;
     snapshot(&mut named, &parent, &key).await?;
     printed(named.run("prune", &["--unused-for=0s"])?)?;

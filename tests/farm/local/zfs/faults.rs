@@ -125,7 +125,7 @@ pub(crate) async fn after_a_reboot_nothing_is_written_into_a_mount_point(machine
     std::fs::write(point.join("stray"), "")?;
     farm.start().await?;
     let refused = farm.route(REPO).unwrap_err().to_string();
-    ensure!(refused.contains("move them away") && property("mounted", &dataset)? == "no", "{refused}");
+    ensure!(refused.contains("move the files away") && property("mounted", &dataset)? == "no", "{refused}");
     farm.stop().await?;
     std::fs::remove_file(point.join("stray"))?;
 
@@ -156,10 +156,10 @@ pub(crate) async fn what_a_host_lacks_is_named(machine: Arc<Machine>) -> anyhow:
     let routed = farm.route(REPO)?;
     farm.complete(&routed)?;
     let other = |who, flags: &[&str]| Farm::new(&machine.tools, who, flags);
-    refuses(&other(Who::Root, &["--storage=zfs"])?, 1, "is not on ZFS; name a parent dataset with --zfs-dataset")?;
+    refuses(&other(Who::Root, &["--storage=zfs"])?, 1, "is not on ZFS; choose a parent dataset with --zfs-dataset")?;
     refuses(&other(Who::Root, &["--zfs-dataset=absent/bko"])?, 1, "there is no pool \"absent\"")?;
-    refuses(&other(Who::Root, &["--zfs-dataset=lacks/bko"])?, 1, "give this farm a parent of its own")?;
-    refuses(&other(Who::Root, &["--zfs-dataset=/lacks/bko"])?, 2, "not its mount point")?;
+    refuses(&other(Who::Root, &["--zfs-dataset=lacks/bko"])?, 1, "give this farm its own parent dataset")?;
+    refuses(&other(Who::Root, &["--zfs-dataset=/lacks/bko"])?, 2, "not a mount point")?;
     refuses(&other(Who::Root, &["--zfs-dataset=lacks/x", "--storage=dir"])?, 2, "for --storage zfs only")?;
     refuses(&other(Who::Ordinary, &["--zfs-dataset=lacks/x"])?, 1, "only root can mount datasets")?;
     // A machine's own program is found wherever `PATH` leads.

@@ -26,7 +26,7 @@ async fn is_spared(farm: &Installation<'_>, route: &Route) -> anyhow::Result<()>
         let server = own_pods(farm, "buildd").await?.pop().context("no server")?;
         let log = farm.node.logs(OPERATOR, &server).await?;
         let lines: Vec<_> = log.lines().filter(|line| line.contains(&route.key)).collect();
-        ensure!(lines.iter().any(|line| line.contains("builds run that are not registered")), "{lines:#?}");
+        ensure!(lines.iter().any(|line| line.contains("unregistered builds are running")), "{lines:#?}");
         Ok(())
     })
     .await

@@ -127,7 +127,7 @@ async fn go_back(user: &User, pages: &[String], data: Option<&Data<'_>>, [first,
     Box::pin(under_load(pages, user.sh(&rollback))).await?;
     eventually("the servers are rolled back", async || {
         let found = user.sh(IMAGES).await?;
-        ensure!(found == first, "want these images:\n{first}\nfound:\n{found}");
+        ensure!(found == first, "expected these images:\n{first}\nfound:\n{found}");
         Ok(())
     })
     .await?;

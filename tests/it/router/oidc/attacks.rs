@@ -192,17 +192,17 @@ impl Field {
             (
                 "repository with a NUL",
                 with(json!({"repository": "acme/shop\u{0}"})),
-                "the token's claim repository is no path of a repository",
+                "the token's claim repository is not a repository path",
             ),
             (
                 "repository that climbs",
                 with(json!({"repository": "acme/../victim"})),
-                "the token's claim repository is no path of a repository",
+                "the token's claim repository is not a repository path",
             ),
             (
                 "repository with a host",
                 with(json!({"repository": "https://evil.example/a"})),
-                "the token's claim repository is no path of a repository",
+                "the token's claim repository is not a repository path",
             ),
         ]
     }

@@ -197,7 +197,7 @@ async fn what_the_allowlist_saw_is_what_becomes_the_key() {
     }
     assert_eq!(
         why(&api.route(&token("team/k\u{131}t")).await),
-        "the token's claim repository is not ASCII, which its provider must allow by allowNonAscii"
+        "the token's claim repository is not ASCII; set allowNonAscii on the provider to allow that"
     );
 }
 

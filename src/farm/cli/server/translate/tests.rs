@@ -47,13 +47,12 @@ fn its_unit_runs_the_farm_that_its_clients_know() {
         "--backend local runs `bko-install up --runtime=incus --incus-image=bko-buildkitd --storage=zfs \
          --zfs-dataset=tank/bko --incus-vm-image=bko-buildkitd-vm --idle-seconds=900 --fork-idle-seconds=900 \
          --adaptive-idle-max-seconds=0 --snapshot-every-seconds=1800 --keep-snapshots=3 --api-listen=:8080 \
-         --allow-plain-api --listen=:1234 --domain=bko.local --daemon-certs=/etc/bko/certs`, with the flags that both \
-         have"
+         --allow-plain-api --listen=:1234 --domain=bko.local --daemon-certs=/etc/bko/certs`, with the flags that both commands share"
     );
     assert_eq!((up.daemons.runtime, up.daemons.storage), (runtime::Kind::Incus, storage::Kind::Zfs));
     let settings = up.settings(up.listen.port());
     assert_eq!((settings.gateway, settings.idle), (Some(("bko.local".to_owned(), 1234)), Duration::from_secs(900)));
-    for said in ["address=/bko.local/", "bko-fork-strict", "--local-mount-path has no effect", "goes to zero"] {
+    for said in ["address=/bko.local/", "bko-fork-strict", "--local-mount-path has no effect", "scales to zero"] {
         assert!(notes.contains(said), "{said} is not in\n{notes}");
     }
     assert!(!notes.contains("certs/client"), "{notes}");

@@ -124,7 +124,7 @@ fn a_spool_of_a_later_release_is_left_alone() {
     folder.replace(INDEX, br#"{"version": 2}"#).unwrap();
     folder.replace("new", b"kept").unwrap();
     let place = Place { cache_dir: cache.path().to_owned(), owner: "p1".to_owned(), bytes: 1 };
-    assert!(Spool::open(place, at(0)).err().unwrap().to_string().contains("later release"));
+    assert!(Spool::open(place, at(0)).err().unwrap().to_string().contains("newer release"));
     assert_eq!(folder.read("new", 9).unwrap(), b"kept");
 }
 

@@ -46,8 +46,8 @@ impl Options {
         let warning = |(name, _): (&str, &str)| Warning {
             rule: Some("SecretInBuildArg".to_owned()),
             message: format!(
-                "the build argument `{}` holds a secret, which BuildKit keeps in its history and may write into the \
-                 image; pass it with `--secret`, and read it with `RUN --mount=type=secret`",
+                "the build argument `{}` contains a secret, which BuildKit keeps in its history and may write \
+                     into the image; pass it with `--secret`, and read it with `RUN --mount=type=secret`",
                 masker.short(name, NAME)
             ),
             line: None,

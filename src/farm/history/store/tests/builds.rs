@@ -177,7 +177,7 @@ async fn a_cursor_gives_each_build_once_in_every_order() {
     let after = it.ask::<BuildList>(Question::Builds(asked("-started"))).await.next;
     it.record([built("p", "newer", NOW - 5000)]).await;
     assert_eq!(it.listed(Builds { after: after.clone(), ..asked("-started") }).await, "d c b a");
-    assert!(it.refusal(Question::Builds(Builds { after, ..asked("hit") })).await.contains("no place"));
+    assert!(it.refusal(Question::Builds(Builds { after, ..asked("hit") })).await.contains("not a valid cursor"));
 }
 
 #[tokio::test]

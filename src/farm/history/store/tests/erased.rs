@@ -53,7 +53,7 @@ async fn an_erased_log_comes_back_neither_from_its_daemon_nor_from_an_earlier_ba
     let (it, log) = (Fixture::new().await, noisy(1, 8));
     it.record([with_status(Status::Running, built("p", "a", NOW - HOUR))]).await;
     it.store.append("p", "a", log[..4].to_vec()).await.unwrap();
-    assert!(it.refusal(Question::Erase(id::of_build("p", "a"))).await.contains("still runs"));
+    assert!(it.refusal(Question::Erase(id::of_build("p", "a"))).await.contains("is still running"));
     it.store.lose("p", "a").await.unwrap();
     let earlier = backup(&it);
     erase(&it, "a").await;

@@ -103,7 +103,7 @@ async fn the_overview_has_the_queue_and_what_needs_a_person() {
     assert_eq!(Vec::from_iter(overview.phases.iter().map(|it| it.count)), [0, 3, 4, 1, 1]);
     let needs = Vec::from_iter(overview.attention.iter().map(|it| format!("{} {}", it.project.key, it.reason)));
     assert_eq!(needs, ["g-broken Failed", "f-stuck Stuck", "e-full CacheFull", "d-fails Failing"]);
-    assert_eq!(overview.attention[0].message, "its daemon cannot start: no such image");
+    assert_eq!(overview.attention[0].message, "the project's daemon cannot start: no such image");
     assert_eq!(overview.recent[0].id, id::of_build("i-mended", "4"));
 }
 

@@ -60,8 +60,9 @@ pub(super) async fn guard(program: &Program, parent: &str, caches: &Path) -> Res
     let above_parent = root_above(program, parent).await?;
     if let Some(root) = &above_parent {
         tracing::warn!(
-            "\"{parent}\" lies below the root dataset \"{root}\", so this host does not boot once \"{}\" is moved or \
-             deleted; run `zfs destroy -r {parent}` before that, or name a parent elsewhere with --zfs-dataset",
+            "\"{parent}\" is below the root dataset \"{root}\", so this host will not boot if \"{}\" is moved \
+                 or deleted; run `zfs destroy -r {parent}` before that, or choose a parent elsewhere with \
+                 --zfs-dataset",
             caches.display()
         );
     }
@@ -81,8 +82,15 @@ pub(super) async fn guard(program: &Program, parent: &str, caches: &Path) -> Res
             continue;
         }
         match program.set("canmount", "off", dataset).await {
-            Ok(()) => tracing::info!(dataset, "set canmount=off on a cache without a folder, which would stop a boot"),
-            Err(error) => tracing::warn!(dataset, error = chain(&error), "a cache without a folder will stop a boot"),
+            Ok(()) => tracing::info!(
+                dataset,
+                "set canmount=off on a cache without a folder, which would prevent this host from booting"
+            ),
+            Err(error) => tracing::warn!(
+                dataset,
+                error = chain(&error),
+                "a cache without a folder will prevent this host from booting"
+            ),
         }
     }
     Ok(())
@@ -111,8 +119,8 @@ async fn outside(program: &Program, parent: &str, root: &str) -> Result<String, 
     };
     let above = safe_home(root, encryption_root.trim()).ok_or_else(|| {
         unusable(format!(
-            "a boot mounts all datasets below the root dataset \"{root}\", and its pool has no other place with the \
-             same encryption; name a parent dataset with --zfs-dataset"
+            "all datasets below the root dataset \"{root}\" are mounted at boot, and its pool has no other \
+                 location with the same encryption; choose a parent dataset with --zfs-dataset"
         ))
     })?;
     Ok(format!("{above}/{leaf}"))

@@ -131,7 +131,7 @@ impl Datasets {
         let mut all = BTreeMap::<String, Dataset>::new();
         for line in listing.lines() {
             let [name, property, value, source] = line.split('\t').collect::<Vec<_>>()[..] else {
-                return Err(format!("zfs printed \"{line}\", which is no name, property, value and source"));
+                return Err(format!("zfs printed \"{line}\", expected a name, property, value and source"));
             };
             let (name, snapshot) = name.split_once('@').map_or((name, None), |(name, rest)| (name, Some(rest)));
             let leaf = name.strip_prefix(parent).and_then(|rest| rest.strip_prefix('/'));

@@ -31,7 +31,7 @@ impl Zfs {
         let before = Pool::read(&caches)?;
         let parent = named.map(str::to_owned).or_else(|| Some(before.as_ref()?.dataset.clone()));
         let parent = parent.or_else(|| beside(&caches)).ok_or_else(|| {
-            unusable(format!("\"{}\" is not on ZFS; name a parent dataset with --zfs-dataset", caches.display()))
+            unusable(format!("\"{}\" is not on ZFS; choose a parent dataset with --zfs-dataset", caches.display()))
         })?;
         let is_known = before.is_some_and(|before| before.dataset == parent);
         let mut zfs = Self::new(parent, layout)?;
@@ -48,7 +48,7 @@ impl Zfs {
         zfs.prepare(GAUGE, None).await?;
         match pool.write() {
             // The farm must come up on a full pool, to be pruned.
-            Err(error) if is_known => tracing::warn!("the size of the pool cannot be noted: {}", chain(&error)),
+            Err(error) if is_known => tracing::warn!("cannot record the size of the pool: {}", chain(&error)),
             written => written?,
         }
         zfs.recover().await;
@@ -102,7 +102,7 @@ impl Zfs {
         let other = all.live(GAUGE).and_then(|gauge| gauge.mountpoint.parent()).filter(|other| *other != self.caches);
         match other.filter(|other| Pool::file(other).exists()) {
             Some(other) => Err(unusable(format!(
-                "\"{}\" has the caches of \"{}\"; give this farm a parent of its own with --zfs-dataset",
+                "\"{}\" contains the caches of \"{}\"; give this farm its own parent dataset with --zfs-dataset",
                 self.parent,
                 other.display()
             ))),
@@ -113,7 +113,7 @@ impl Zfs {
     /// Finishes removals, and mounts the caches. What fails here is tried again when it is needed.
     async fn recover(&self) {
         if let Err(error) = self.tidy(None).await {
-            tracing::warn!(error = chain(&error), "what is left cannot be removed, trying again later");
+            tracing::warn!(error = chain(&error), "cannot remove leftover datasets, trying again later");
         }
         let all = self.known().clone();
         for dataset in all.ours().filter(|dataset| dataset.mark == Mark::Live) {

@@ -74,9 +74,10 @@ fn explained(stderr: &str) -> String {
     let said = stderr.lines().take(3).collect::<Vec<_>>().join(" ");
     let says = |words: &str| said.to_ascii_lowercase().contains(words);
     let cure = if says("out of space") {
-        "; the pool or a quota above the caches is full: add room, or free some with `bko-install prune` or `rm`"
+        "; the pool or a quota above the caches is full: add disk space, or free some with `bko-install prune` \
+             or `rm`"
     } else if says("permission denied") {
-        "; this needs root's full rights over /dev/zfs, which a container usually lacks"
+        "; this needs full root access to /dev/zfs, which a container usually does not have"
     } else if says("/dev/zfs") {
         "; load the kernel's module with `modprobe zfs`"
     } else {
@@ -94,7 +95,7 @@ mod tests {
         let module = "The ZFS modules are not loaded.\nTry running '/sbin/modprobe zfs' as root to load them.\n";
         assert_eq!(explained(module), module.trim().replace('\n', " "));
         assert!(explained("/dev/zfs and /proc/self/mounts are required.").ends_with("`modprobe zfs`"));
-        assert!(explained("Permission denied the ZFS utilities must be run as root.").contains("full rights"));
+        assert!(explained("Permission denied the ZFS utilities must be run as root.").contains("full root access"));
         assert!(explained("cannot create 't/p': out of space").contains("`bko-install prune`"));
     }
 }

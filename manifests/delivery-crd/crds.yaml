@@ -641,14 +641,14 @@ spec:
                           maxLength: 32
                           type: "string"
                           x-kubernetes-validations:
-                            - message: "want a quantity, such as 250m or 512Mi"
+                            - message: "expected a quantity, such as 250m or 512Mi"
                               rule: "isQuantity(self) && !self.startsWith('-')"
                         memory:
                           description: "For example `512Mi`."
                           maxLength: 32
                           type: "string"
                           x-kubernetes-validations:
-                            - message: "want a quantity, such as 250m or 512Mi"
+                            - message: "expected a quantity, such as 250m or 512Mi"
                               rule: "isQuantity(self) && !self.startsWith('-')"
                       type: "object"
                     requests:
@@ -659,14 +659,14 @@ spec:
                           maxLength: 32
                           type: "string"
                           x-kubernetes-validations:
-                            - message: "want a quantity, such as 250m or 512Mi"
+                            - message: "expected a quantity, such as 250m or 512Mi"
                               rule: "isQuantity(self) && !self.startsWith('-')"
                         memory:
                           description: "For example `512Mi`."
                           maxLength: 32
                           type: "string"
                           x-kubernetes-validations:
-                            - message: "want a quantity, such as 250m or 512Mi"
+                            - message: "expected a quantity, such as 250m or 512Mi"
                               rule: "isQuantity(self) && !self.startsWith('-')"
                       type: "object"
                   type: "object"
@@ -946,7 +946,7 @@ spec:
           title: "PackageDeployment"
           type: "object"
           x-kubernetes-validations:
-            - message: "with a schedule the name has at most 52 characters, as that of a CronJob"
+            - message: "with a schedule the name may have at most 52 characters, the limit for a CronJob"
               rule: "!has(self.spec.schedule) || size(self.metadata.name) <= 52"
       served: true
       storage: true
@@ -1160,7 +1160,7 @@ spec:
                   minLength: 1
                   type: "string"
                   x-kubernetes-validations:
-                    - message: "database cannot change: make a new migration"
+                    - message: "database cannot change: create a new migration"
                       rule: "self == oldSelf"
                 envFrom:
                   description: "Sources of the `${VARIABLES}` in the statements."
@@ -1196,7 +1196,7 @@ spec:
                   minimum: 0
                   type: "integer"
                   x-kubernetes-validations:
-                    - message: "order cannot change: make a new migration"
+                    - message: "order cannot change: create a new migration"
                       rule: "self == oldSelf"
                 sql:
                   description: "The statements as one text."
@@ -1212,7 +1212,7 @@ spec:
                   minLength: 1
                   type: "string"
                   x-kubernetes-validations:
-                    - message: "store cannot change: make a new migration"
+                    - message: "store cannot change: create a new migration"
                       rule: "self == oldSelf"
                 timeout:
                   description: "How long a statement may take. Default: `10m`."
@@ -1404,7 +1404,7 @@ spec:
                   minLength: 1
                   type: "string"
                   x-kubernetes-validations:
-                    - message: "database cannot change: make a new migration"
+                    - message: "database cannot change: create a new migration"
                       rule: "self == oldSelf"
                 envFrom:
                   description: "Sources of the `${VARIABLES}` in the statements."
@@ -1440,7 +1440,7 @@ spec:
                   minimum: 0
                   type: "integer"
                   x-kubernetes-validations:
-                    - message: "order cannot change: make a new migration"
+                    - message: "order cannot change: create a new migration"
                       rule: "self == oldSelf"
                 sql:
                   description: "The statements as one text."
@@ -1456,7 +1456,7 @@ spec:
                   minLength: 1
                   type: "string"
                   x-kubernetes-validations:
-                    - message: "store cannot change: make a new migration"
+                    - message: "store cannot change: create a new migration"
                       rule: "self == oldSelf"
                 timeout:
                   description: "How long a statement may take. Default: `10m`."

@@ -235,7 +235,10 @@ pub(crate) async fn await_own_rights(client: &Client, namespace: Option<&str>) {
         }
         if lacking != told {
             let missing = names(&lacking).join(", ");
-            tracing::error!(missing, "the server lacks rights; `bko-install cluster init` restores its roles");
+            tracing::error!(
+                missing,
+                "the server is missing permissions; `bko-install cluster init` restores its roles"
+            );
             told = lacking;
         }
         sleep(WHILE_DENIED).await;

@@ -82,13 +82,13 @@ fn start(host: Host<'_>) -> anyhow::Result<Running> {
 fn endpoints() -> Vec<Endpoint> {
     let get = |path, id, summary| Route::new(Method::GET, path, id, Need::Platform(Right::ViewPlatform), summary);
     vec![
-        get("/api/delivery/packages", "listPackages", "Lists the deployed packages, 500 on a page.")
+        get("/api/delivery/packages", "listPackages", "Lists the deployed packages, 500 per page.")
             .with_query::<PackagesQuery>()
             .gives(packages),
         get("/api/delivery/packages/{namespace}/{name}", "getPackage", "Shows a deployed package.").gives(package),
-        get("/api/delivery/packages/{namespace}/{name}/runs", "listPackageRuns", "Lists a package's last runs.")
+        get("/api/delivery/packages/{namespace}/{name}/runs", "listPackageRuns", "Lists a package's latest runs.")
             .gives(runs),
-        get("/api/delivery/packages/{namespace}/{name}/runs/{run}", "getPackageRun", "Shows one of those runs.")
+        get("/api/delivery/packages/{namespace}/{name}/runs/{run}", "getPackageRun", "Shows one run of a package.")
             .gives(run),
         get("/api/delivery/packages/{namespace}/{name}/runs/{run}/logs", "getPackageRunLogs", "Streams a run's log.")
             .with_query::<PackageLogQuery>()
@@ -96,14 +96,14 @@ fn endpoints() -> Vec<Endpoint> {
         get(
             "/api/delivery/packages/{namespace}/{name}/migrations",
             "listPackageMigrations",
-            "Lists a package's migrations, 500 on a page.",
+            "Lists a package's migrations, 500 per page.",
         )
         .with_query::<MigrationsQuery>()
         .gives(migrations),
         get("/api/delivery/matrix", "getPackageMatrix", "Shows each package in each cell of this cluster.")
             .with_query::<MatrixQuery>()
             .gives(matrix),
-        get("/api/delivery/stores", "listStores", "Lists the stores, and all migrations that need a person.")
+        get("/api/delivery/stores", "listStores", "Lists the stores, and all migrations that need manual action.")
             .gives(stores),
         get("/api/delivery/stores/{namespace}/{name}", "getStore", "Shows a store with its migrations.").gives(store),
     ]
@@ -170,7 +170,7 @@ async fn read_store(client: &Client, namespace: &str, name: &str) -> Outcome<Del
     let stores = ops::cells::stores(client, namespace).await.map_err(unavailable)?;
     let store = stores.iter().find(|store| store.name_any() == name).ok_or_else(|| {
         let missing = format!("namespace {namespace:?} has no Store {name:?}");
-        Problem::new(Reason::NotFound, missing).hint("GET /api/delivery/stores lists them")
+        Problem::new(Reason::NotFound, missing).hint("GET /api/delivery/stores lists the stores")
     })?;
     let filter = Filter { namespace: Some(namespace), store: Some(name), database: None };
     Ok(DeliveryStoreDetail::of(store, &ops::migrations::list(client, filter).await.map_err(unavailable)?))
@@ -180,7 +180,7 @@ async fn read_store(client: &Client, namespace: &str, name: &str) -> Outcome<Del
 fn named_run<'a>(call: &Call, object: &'a PackageDeployment) -> Outcome<&'a Run> {
     let mut runs = object.status.iter().flat_map(|status| &status.history);
     runs.find(|run| run.id == call.parameter("run")).ok_or_else(|| {
-        Problem::new(Reason::NotFound, "the package has no such run").hint("it remembers only its last ten")
+        Problem::new(Reason::NotFound, "the package has no such run").hint("only the last ten runs are kept")
     })
 }
 
@@ -198,12 +198,12 @@ async fn named(call: &Call) -> Outcome<PackageDeployment> {
 /// Operations put names into paths as they are.
 fn check_names(namespace: &str, name: &str) -> Outcome<()> {
     check_namespace(namespace)?;
-    let wrong = || Problem::new(Reason::Invalid, "name: want up to 253 of a-z, 0-9, and inner - and .");
+    let wrong = || Problem::new(Reason::Invalid, "name: expected up to 253 of a-z, 0-9, and inner - and .");
     dns::is_name(name).then_some(()).ok_or_else(wrong)
 }
 
 fn check_namespace(namespace: &str) -> Outcome<()> {
-    let wrong = || Problem::new(Reason::Invalid, "namespace: want up to 63 of a-z, 0-9 and inner -");
+    let wrong = || Problem::new(Reason::Invalid, "namespace: expected up to 63 of a-z, 0-9 and inner -");
     dns::is_label(namespace).then_some(()).ok_or_else(wrong)
 }
 

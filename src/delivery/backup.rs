@@ -39,7 +39,7 @@ async fn save(installation: &Installation) -> Result<Contribution<'_>> {
     let all = namespaces.into_iter().chain(objects).filter(|object| !is_ours(object));
     let not_held = [
         "packages and the databases that they migrate",
-        "the Secrets, accounts and rights that you made for cells outside delivery.cells",
+        "the Secrets, service accounts and permissions that you created for cells outside delivery.cells",
     ];
     Ok(Contribution {
         objects: all.map(|object| Saved { project: None, object }).collect(),

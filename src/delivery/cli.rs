@@ -36,7 +36,7 @@ pub enum Command {
     /// Build, publish, promote and run data packages
     #[command(subcommand)]
     Pkg(pkg::PkgCommand),
-    /// Follow database migrations, and decide where they cannot go on
+    /// Show the status of database migrations, and resolve those that are stuck
     #[command(subcommand)]
     Migrate(migrate::MigrateCommand),
     /// Inspect the cells that packages run in

@@ -56,7 +56,7 @@ impl Shift {
     pub async fn drain(&self) {
         self.leaving.cancelled().await;
         if tokio::time::timeout(DRAIN, self.working.write()).await.is_err() {
-            tracing::warn!("leaving while a migration runs; the next leader asks the database what became of it");
+            tracing::warn!("exiting while a migration is running; the next leader checks its outcome in the database");
         }
         self.drained.cancel();
     }
@@ -162,7 +162,7 @@ impl Controller {
             Ok(again) => again.into(),
             Err(Error::Overtaken) => Next::Retry,
             Err(error) => {
-                tracing::warn!(database = %key, %error, "a pass over migrations failed, trying again");
+                tracing::warn!(database = %key, %error, "reconciling migrations failed, trying again");
                 self.context.monitor.metrics.error("api");
                 Next::Retry
             }

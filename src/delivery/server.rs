@@ -109,7 +109,7 @@ pub fn term<'a>(process: &'a Process, role: Role, start: Controllers<'a>) -> Box
         let context = Arc::new(Context { process: process.clone(), caches: Caches::new(role) });
         let control = async {
             context.caches.filled().await;
-            tracing::info!(?role, "controllers start");
+            tracing::info!(?role, "starting the controllers");
             join_all(start(&context)).await;
         };
         futures::join!(context.caches.follow(&process.client), control);

@@ -85,7 +85,7 @@ fn require(access: Access, namespace: &str) -> Result<(), Problem> {
     match access {
         Access::Granted => Ok(()),
         Access::Denied(message) => Err(Problem::new(ACCESS_DENIED, message)),
-        Access::Pending => Err(Problem::new(ACCESS_PENDING, format!("checking the rights in {namespace:?}"))),
+        Access::Pending => Err(Problem::new(ACCESS_PENDING, format!("checking the permissions in {namespace:?}"))),
     }
 }
 

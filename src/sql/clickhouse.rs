@@ -124,7 +124,10 @@ impl ClickHouse {
                 Ok(text) => {
                     let [epoch, server] = http::rows(&text)?.pop().ok_or_else(unreadable)?;
                     if server != self.facts.server {
-                        return Err(Problem::new("Unreachable", "another host answers; make the load balancer sticky"));
+                        return Err(Problem::new(
+                            "Unreachable",
+                            "a different host responded; enable sticky sessions on the load balancer",
+                        ));
                     }
                     return if epoch == self.epoch.to_string() { Ok(()) } else { Err(lock_lost()) };
                 }
@@ -219,7 +222,10 @@ impl Engine for ClickHouse {
                 answer => return answer.map(drop).map_err(|exception| self.http.explain(&exception)),
             }
         }
-        Err(Problem::new("LedgerUnavailable", "the server keeps no session; make the load balancer sticky"))
+        Err(Problem::new(
+            "LedgerUnavailable",
+            "the server does not keep the session; enable sticky sessions on the load balancer",
+        ))
     }
 
     async fn transact(&mut self, _: &[Query], _: &Entry, _: Duration) -> Result<Outcome, Problem> {

@@ -80,7 +80,9 @@ impl Pass<'_> {
             match step {
                 Step::Rest => return Ok(None),
                 Step::Wait(problem, pause) => return Ok(Some((problem, pause))),
-                _ if self.stop => return Ok(Some((Problem::new("Pending", "it is the next to run"), Duration::ZERO))),
+                _ if self.stop => {
+                    return Ok(Some((Problem::new("Pending", "this migration runs next"), Duration::ZERO)));
+                }
                 Step::Acquire(epoch) => self.acquire(epoch).await?,
                 Step::Fence => {
                     tokio::time::sleep(FENCE).await;
@@ -150,7 +152,10 @@ impl Pass<'_> {
     /// Returns the row that tells the outcome, which is not written yet.
     async fn send(&mut self, query: &Query, row: Entry, timeout: Duration) -> Result<Entry, Problem> {
         let begin = Instant::now();
-        let mut problem = Problem::new("Unreachable", "the server keeps no session; make the load balancer sticky");
+        let mut problem = Problem::new(
+            "Unreachable",
+            "the server does not keep the session; enable sticky sessions on the load balancer",
+        );
         for _ in 0..OFFERS {
             if let Err(error) = self.engine.look().await {
                 problem = error;

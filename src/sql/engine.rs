@@ -104,13 +104,19 @@ pub trait Engine: Send {
 
 /// What an engine answers to a holder whose epoch is over.
 pub fn lock_lost() -> Problem {
-    Problem::new("LockLost", "another holder has taken the lock over, and goes on from the ledger")
+    Problem::new("LockLost", "another controller has taken over the lock, and continues from the ledger")
 }
 
 pub(crate) fn running() -> Problem {
-    Problem::new("StatementRunning", "the server is still running it; it is waited for, not repeated")
+    Problem::new(
+        "StatementRunning",
+        "the server is still running the statement; waiting for it instead of sending it again",
+    )
 }
 
 pub(crate) fn unreadable() -> Problem {
-    Problem::new("LedgerUnavailable", "the ledger or its lock cannot be understood; has a newer release written it?")
+    Problem::new(
+        "LedgerUnavailable",
+        "the ledger or its lock has an unknown format; a newer release may have written it",
+    )
 }

@@ -255,12 +255,13 @@ impl Engine for Postgres {
             self.roll_back().await?;
             let number = (row.statement + index + 1).saturating_sub(queries.len());
             if matches!(code.as_str(), "55P03" | "40P01" | "40001") {
-                let message = format!("statement {number} gave way to another session's lock; it is tried again");
+                let message =
+                    format!("statement {number} could not get a lock that another session holds; it will be retried");
                 return Err(Problem::new("TableBusy", message));
             }
             let advice = match code.as_str() {
                 "25001" | "2D000" | "55P04" => {
-                    format!("; with the comment `{NO_TRANSACTION}`, each statement runs by itself")
+                    format!("; with the comment `{NO_TRANSACTION}`, each statement runs outside a transaction")
                 }
                 _ => String::new(),
             };
@@ -302,7 +303,9 @@ impl Engine for Postgres {
             Err(Rejection { code, message }) if harmless || (code.starts_with("42") && !is_procedure) => {
                 Outcome::Failed(message)
             }
-            Err(Rejection { message, .. }) => Outcome::Doubtful(format!("it may be half done: {message}")),
+            Err(Rejection { message, .. }) => {
+                Outcome::Doubtful(format!("the statement may be partly applied: {message}"))
+            }
         };
         self.check_index(row, outcome).await
     }
@@ -317,10 +320,15 @@ impl Engine for Postgres {
             return Ok(Outcome::Running(running()));
         }
         if row.detail.server != self.facts.server {
-            return Ok(Outcome::Doubtful("another role sent it, so pg_stat_activity may hide that it runs".into()));
+            return Ok(Outcome::Doubtful(
+                "another role sent the statement, so pg_stat_activity may not show that it is running".into(),
+            ));
         }
-        self.check_index(row, Outcome::Untraced("no reply was recorded, and it is not in pg_stat_activity".into()))
-            .await
+        self.check_index(
+            row,
+            Outcome::Untraced("no reply was recorded, and the statement is not in pg_stat_activity".into()),
+        )
+        .await
     }
 
     async fn rows(&mut self, table: &str) -> Result<Option<Vec<serde_json::Value>>, Problem> {

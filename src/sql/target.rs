@@ -69,20 +69,27 @@ impl Target {
 }
 
 pub(crate) fn unreachable() -> Problem {
-    Problem::new("Unreachable", "the server does not answer, or the connection broke; check host, port and sslmode")
+    Problem::new(
+        "Unreachable",
+        "the server is not responding, or the connection was lost; check host, port and sslmode",
+    )
 }
 
 pub(crate) fn login_failed() -> Problem {
-    Problem::new("LoginFailed", "the server refuses the login; check user name, password and the hosts it admits")
+    Problem::new(
+        "LoginFailed",
+        "the server rejected the login; check the user name, the password and which hosts the server allows",
+    )
 }
 
 /// Our own words for an error of the transport, whose text may hold an address or what a stranger sent.
 pub(crate) fn broken(error: &(dyn Error + 'static)) -> Problem {
     if of_tls(error).is_some() {
-        return Problem::new("TlsFailed", "the TLS handshake fails; check the authority, the host name and the port");
+        return Problem::new("TlsFailed", "the TLS handshake failed; check the CA, the host name and the port");
     }
     if causes(error).any(|cause| cause.to_string() == "server does not support TLS") {
-        let message = "the server offers no TLS, and migrations use none only with the setting `sslmode: disable`";
+        let message =
+            "the server does not offer TLS; enable TLS on the server, or set `sslmode: disable` to migrate without it";
         return Problem::new("TlsFailed", message);
     }
     unreachable()

@@ -94,14 +94,14 @@ fn bad_values_are_refused_before_a_cluster_is_asked() {
         ("delivery.cells=[{name: a, namespace: a, deployfrom: []}]", "deployfrom: unknown field"),
         ("delivery.cells=[{name: a, namespace: bko-delivery}]", "could read the Secrets of the installation"),
         (&format!("delivery.cells=[{{name: a, namespace: a, {key}}}]"), "signatures.keys[0]"),
-        ("delivery.signatures.mode=require", "delivery.signatures.mode: nobody is trusted"),
+        ("delivery.signatures.mode=require", "delivery.signatures.mode: no signer is trusted"),
         ("delivery.lineage.url=https://u:canary@l.example", "without user and password"),
         ("delivery.lineage.secret=s", "needs delivery.lineage.url"),
     ] {
         let said = run(2, &["images", "list", "--profile=delivery", "--image=i:1", "--set", value]);
         assert!(said.contains(why) && !said.contains("canary"), "{value}: {said}");
     }
-    assert!(run(2, &["server", "--roles=packages", "--key-file=/dev/null"]).contains("want at least 16 bytes"));
+    assert!(run(2, &["server", "--roles=packages", "--key-file=/dev/null"]).contains("expected at least 16 bytes"));
 }
 
 #[test]

@@ -57,18 +57,19 @@ pub(super) async fn open(
     PackageLogQuery { follow, tail, after }: PackageLogQuery,
 ) -> Outcome<BoxStream<'static, PackageLogItem>> {
     let after = after.map(|time| time.parse::<Timestamp>()).transpose();
-    let after = after.map_err(|_| Problem::new(Reason::Invalid, "after: want a time such as 2030-01-01T00:00:00Z"))?;
+    let after =
+        after.map_err(|_| Problem::new(Reason::Invalid, "after: expected a time such as 2030-01-01T00:00:00Z"))?;
     let (namespace, name, status) = (object.namespace().unwrap_or_default(), object.name_any(), object.status.as_ref());
     if status.and_then(|status| status.namespace.as_deref()).is_some_and(|name| !dns::is_label(name)) {
-        return Err(Problem::new(Reason::Refused, "the package's status names no valid namespace"));
+        return Err(Problem::new(Reason::Refused, "the package's status does not contain a valid namespace"));
     }
     // A run without a UID is a rollout, and only the newest one has pods.
     let job = (!run.uid.is_empty()).then(|| run.id.clone());
     if job.is_none() && status.and_then(|status| status.history.first()).is_some_and(|newest| newest.id != run.id) {
-        let note = "a later revision has replaced its pods, and their logs went with them".into();
+        let note = "a later revision replaced this run's pods, so their logs are gone".into();
         return Ok(stream::iter([PackageLogItem::Note { note }]).boxed());
     }
-    let hint = format!("`bko-install pkg logs {name} -n {namespace}` reads it with your own rights");
+    let hint = format!("`bko-install pkg logs {name} -n {namespace}` reads the log with your own permissions");
     let events = ops::logs::read_stamped(client, Request { namespace, name, run: job, follow, tail }, after).await;
     let events = events.map_err(|failure| Problem::new(Reason::Unavailable, ops::reason(&failure)).hint(hint))?;
     let until_failure = stream::unfold(Some(events), async |events| {

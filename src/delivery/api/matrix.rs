@@ -172,7 +172,7 @@ mod tests {
         assert_eq!(environments, ["dev", "prod"]);
         let columns = Vec::from_iter(columns.iter().map(|column| (&*column.name, column.is_cell)));
         assert_eq!(columns, [("stray", false), ("b", true), ("a", true), ("empty", true)]);
-        let [orders] = &packages[..] else { panic!("want one package") };
+        let [orders] = &packages[..] else { panic!("expected one package") };
         let placed = orders.deployments.iter().map(|one| (one.column, one.variant, one.last_ran.is_some()));
         assert_eq!(
             Vec::from_iter(placed),

@@ -51,21 +51,30 @@ impl MigrationRemedy {
 
 fn advice(state: &str) -> &'static str {
     match state {
-        "ExecutionFailed" => "correct the text; it is tried again within 10 minutes",
-        "OutcomeUnknown" => "check in the database whether the statement took effect, and tell the outcome",
-        "ChecksumMismatch" | "Renamed" => "restore the text, name or order that ran, or accept the present one",
-        "OrderTaken" | "DuplicateOrder" => "take a free order; one package deployed twice in a cell causes this too",
-        "OutOfOrder" => "take a higher order, or allow it to run late",
-        "BaselineRefused" => "the ledger has an unfinished or higher order, so take the request back",
+        "ExecutionFailed" => "fix the migration's SQL; the migration is retried within 10 minutes",
+        "OutcomeUnknown" => "check in the database whether the statement took effect, and record the outcome",
+        "ChecksumMismatch" | "Renamed" => {
+            "restore the SQL, name or order that was applied, or accept the current version"
+        }
+        "OrderTaken" | "DuplicateOrder" => {
+            "give the migration an unused order number; deploying one package twice in a cell also causes this"
+        }
+        "OutOfOrder" => "give the migration a higher order number, or allow it to run out of order",
+        "BaselineRefused" => {
+            "the ledger has an unfinished migration or a higher order number, so withdraw the baseline request"
+        }
         "LedgerMissing" => {
-            "record what the database has; if it is empty, delete all its migrations and create them again"
+            "record which migrations the database already has; if the database is empty, delete all its \
+                 migrations and create them again"
         }
-        survey::OTHER_TOOL => "stop using the other tool, and say which of these migrations the database has",
-        "TableBusy" => "end the long transaction that locks the table",
+        survey::OTHER_TOOL => {
+            "stop using the other tool, and record which of these migrations the database already has"
+        }
+        "TableBusy" => "finish or terminate the long transaction that locks the table",
         "WaitingForHosts" | "MutationStuck" => {
-            "start the host or mend the mutation, or give it up and tell the outcome"
+            "start the host or fix the mutation, or abandon the statement and record the outcome"
         }
-        _ => "mend what the message names, and it goes on by itself",
+        _ => "fix the problem in the message, and the migration continues automatically",
     }
 }
 
@@ -76,9 +85,17 @@ fn decisions(step: &Step) -> Vec<(&'static str, String)> {
         |verb: &str, flag: &str| format!("bko-install migrate {verb} {name}{flag} -n {namespace} --reason WHY");
     let (can_resolve, has_failed) = (request::resolve(step, true).is_ok(), step.state().0 == "ExecutionFailed");
     let all = [
-        (request::accept(step).is_ok(), "to record it as the one that ran, without running it", command("accept", "")),
-        (can_resolve && !has_failed, "if the statement took effect, go on after it", command("resolve", " --applied")),
-        (can_resolve, "if it left nothing behind, run it again now", command("resolve", " --failed")),
+        (
+            request::accept(step).is_ok(),
+            "to record the current version as applied, without running it",
+            command("accept", ""),
+        ),
+        (
+            can_resolve && !has_failed,
+            "if the statement took effect, continue after it",
+            command("resolve", " --applied"),
+        ),
+        (can_resolve, "if the statement changed nothing, run it again now", command("resolve", " --failed")),
     ];
     all.into_iter().filter(|(applies, ..)| *applies).map(|(_, when, command)| (when, command)).collect()
 }
@@ -88,20 +105,26 @@ fn other_commands(step: &Step) -> Vec<(&'static str, String)> {
     let annotate =
         format!("kubectl annotate {} {} -n {namespace}", migrations::resource(step.engine).plural, quote(step.name()));
     let baseline = |what| survey::baseline(what, step);
-    let by_order = ("if the database has the schema up to an order", baseline("ORDER"));
+    let by_order = ("if the database already has the schema up to an order number", baseline("ORDER"));
     match step.state().0 {
         "OutOfOrder" => {
-            vec![("to run it after a higher order", format!("{annotate} {}=true", annotation::ALLOW_OUT_OF_ORDER))]
+            vec![(
+                "to run the migration after one with a higher order number",
+                format!("{annotate} {}=true", annotation::ALLOW_OUT_OF_ORDER),
+            )]
         }
-        "BaselineRefused" => vec![("to take the request back", format!("{annotate} {}-", annotation::REQUEST))],
+        "BaselineRefused" => vec![("to withdraw the request", format!("{annotate} {}-", annotation::REQUEST))],
         "LedgerMissing" => vec![by_order],
         survey::OTHER_TOOL => vec![
-            ("to read the order from that tool's table", baseline("--from TOOL")),
+            ("to read the order number from that tool's table", baseline("--from TOOL")),
             by_order,
             ("if the database has none of these migrations, run them all", baseline("--none")),
         ],
         "Unreachable" | "TlsFailed" | "LoginFailed" | "DatabaseNotFound" | "Standby" | "LookupFailed" => {
-            vec![("to try the connection from your machine", format!("bko-install store check {store} -n {namespace}"))]
+            vec![(
+                "to test the connection from your machine",
+                format!("bko-install store check {store} -n {namespace}"),
+            )]
         }
         _ => Vec::new(),
     }

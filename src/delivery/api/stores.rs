@@ -96,7 +96,7 @@ impl DeliveryStore {
             probe: store.spec.probe.unwrap_or_default(),
             ready: ready.is_some_and(|ready| ready.status == "True"),
             reason: ready.map_or("Pending", |ready| &ready.reason).into(),
-            message: printable(ready.map_or("the controller has not seen this spec yet", |ready| &ready.message)),
+            message: printable(ready.map_or("the controller has not processed this spec yet", |ready| &ready.message)),
             suspended: store.spec.migrations.as_ref().is_some_and(|all| all.suspend == Some(true)),
             migration_count: steps.len(),
             applied_count: steps.iter().filter(|step| step.status.applied).count(),

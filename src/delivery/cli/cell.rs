@@ -10,13 +10,13 @@ use clap::Subcommand;
 /// Inspect the cells that packages run in
 #[derive(Debug, Subcommand)]
 pub enum CellCommand {
-    /// List the cells, and why one is not ready
+    /// List the cells, with the reason for any that is not ready
     List(OutputArgs),
     /// Show a cell, its labels, and who may deploy to it
     Show(Box<inspect::CellArgs>),
     /// List a cell's stores as the controller sees them
     Stores(Box<inspect::CellArgs>),
-    /// Print the Role and binding that open a cell's namespace to the controller
+    /// Print the Role and RoleBinding that give the controller access to a cell's namespace
     Rbac(Box<rbac::RbacArgs>),
 }
 

@@ -29,7 +29,7 @@ pub(super) async fn health(cluster: &Cluster, rendered: &Rendered) -> Result<Vec
             ApiAnswer::Yes(cell) => judge(name, &cell),
             ApiAnswer::No { forbidden: true, .. } => CELLS.unseen(&format!("get cell {name}")),
             ApiAnswer::No { .. } => {
-                CELLS.warn(format!("cell \"{name}\" does not exist"), "`bko-install cluster init` makes it")
+                CELLS.warn(format!("cell \"{name}\" does not exist"), "`bko-install cluster init` creates the cell")
             }
         });
     }
@@ -39,7 +39,7 @@ pub(super) async fn health(cluster: &Cluster, rendered: &Rendered) -> Result<Vec
 pub(super) fn next_steps(rendered: &Rendered) -> NextSteps {
     let cells = cells(rendered);
     let line = if cells.is_empty() {
-        "none; packages need one: --set 'delivery.cells=[{name: c0, namespace: dk-c0}]'".to_owned()
+        "no cells; packages need one: --set 'delivery.cells=[{name: c0, namespace: dk-c0}]'".to_owned()
     } else {
         cells.join(", ")
     };

@@ -21,15 +21,15 @@ use crate::ops::{Code, Failure, cells, usage};
 /// The verbs.
 #[derive(Debug, Subcommand)]
 pub enum MigrateCommand {
-    /// Show what is applied, by whom, and why the rest is not
+    /// Show which migrations are applied and by whom, and why the others are not
     #[command(examples = [
         "migrate status --cell c0  # The migrations of one cell",
-        "migrate status -n dk-c0 --refresh  # Have the ledgers read first",
+        "migrate status -n dk-c0 --refresh  # Read the databases' ledgers first",
     ])]
     Status(ViewArgs),
     /// Print the statements that are left to run; exit with 3 if there are any
     Plan(ViewArgs),
-    /// Record an edited or renamed migration as the one that ran, without running it
+    /// Record an edited or renamed migration as applied, without running it
     Accept {
         /// Name of the migration's object
         #[arg(value_parser = object_name)]
@@ -38,32 +38,32 @@ pub enum MigrateCommand {
         #[command(flatten)]
         args: DecisionArgs,
     },
-    /// Tell the outcome of a statement that the controller cannot find out
+    /// Record the outcome of a statement that the controller cannot determine
     #[command(group = clap::ArgGroup::new("outcome").required(true))]
     Resolve {
         /// Name of the migration's object
         #[arg(value_parser = object_name)]
         name: String,
-        /// The statement took effect: go on after it
+        /// The statement took effect: continue after it
         #[arg(long, group = "outcome")]
         applied: bool,
-        /// The statement left nothing behind: run it again
+        /// The statement changed nothing: run it again
         #[arg(long, group = "outcome")]
         failed: bool,
         /// Where it is, and why
         #[command(flatten)]
         args: DecisionArgs,
     },
-    /// Record all migrations up to an order as applied, for a database that has their schema
+    /// Record all migrations up to an order number as applied, for a database that already has their schema
     #[command(mut_arg("reason", |it| it.required(false).required_unless_present("dry_run").default_value_if("dry_run", "true", "")))]
     Baseline {
-        /// The highest order that the database has
+        /// The highest order number that the database already has
         #[arg(required_unless_present_any = ["from", "none"], conflicts_with_all = ["from", "table", "dry_run"])]
         order: Option<i64>,
         /// The database has none of these migrations: run them all, although another tool's table has rows
         #[arg(long, conflicts_with_all = ["order", "from", "table", "dry_run"])]
         none: bool,
-        /// Another tool's table, which tells the order
+        /// Options for reading the order number from another tool's table
         #[command(flatten)]
         takeover: TakeoverArgs,
         /// Where it is, and why
@@ -78,7 +78,8 @@ pub struct ViewArgs {
     /// Only this namespace [default: all]
     #[arg(long, short, value_parser = dns_label)]
     namespace: Option<String>,
-    /// Have the controller read the ledgers and compare the hosts first; it applies what a ledger lacks
+    /// Make the controller read the ledgers and compare the hosts first; it applies the migrations that are missing
+    /// from a ledger
     #[arg(long)]
     refresh: bool,
     #[command(flatten)]
@@ -91,7 +92,7 @@ pub struct DecisionArgs {
     /// Namespace of the migration [default: the context's]
     #[arg(long, short, value_parser = dns_label)]
     namespace: Option<String>,
-    /// Why; the ledger keeps it with your name
+    /// Reason for the decision; recorded in the ledger with your name
     #[arg(long)]
     reason: String,
     #[command(flatten)]
@@ -101,19 +102,19 @@ pub struct DecisionArgs {
 /// Options of `migrate baseline` that stand for an order.
 #[derive(Debug, Args)]
 pub struct TakeoverArgs {
-    /// Take the order from the table of the tool that has migrated the database so far
+    /// Read the order number from the table of the tool that has migrated the database so far
     #[arg(long, value_name = "TOOL", value_parser = PossibleValuesParser::new(Tool::ALL.map(Tool::name)).try_map(tool))]
     from: Option<Tool>,
-    /// That table, if it has another name than usual
+    /// Name of that tool's table, if it is not the default
     #[arg(long, value_name = "[SCHEMA.]TABLE", requires = "from")]
     table: Option<String>,
-    /// Show what would be taken as applied, and record nothing
+    /// Show what would be recorded as applied, without recording it
     #[arg(long, requires = "from")]
     dry_run: bool,
 }
 
 fn tool(name: String) -> Result<Tool, &'static str> {
-    Tool::ALL.into_iter().find(|tool| tool.name() == name).ok_or("it is no known tool")
+    Tool::ALL.into_iter().find(|tool| tool.name() == name).ok_or("unknown migration tool")
 }
 
 #[derive(Debug, Args)]
@@ -127,7 +128,7 @@ struct Common {
     /// Only migrations of this database
     #[arg(long)]
     database: Option<String>,
-    /// How long to wait for the controller's answer
+    /// How long to wait for the controller to respond
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = humantime::parse_duration)]
     timeout: Duration,
     #[command(flatten)]
@@ -180,7 +181,7 @@ pub(super) fn run(mut command: MigrateCommand, global: &Global) -> Result<(), Fa
         };
         let filter = common.filter(namespace.as_deref());
         let step = migrations::decide(&client, filter, decision, reason, common.timeout).await?;
-        let text = format!("the ledger has your decision; {} is {}", step.name(), step.state().0);
+        let text = format!("your decision is recorded in the ledger; {} is {}", step.name(), step.state().0);
         common.print(&[Row::of(&step)], &printable::printable(&text))
     })
 }
@@ -188,14 +189,17 @@ pub(super) fn run(mut command: MigrateCommand, global: &Global) -> Result<(), Fa
 async fn run_all(client: &Client, args: &DecisionArgs) -> Result<(), Failure> {
     let DecisionArgs { namespace, reason, common } = args;
     let first = migrations::run_all(client, common.filter(namespace.as_deref()), reason, common.timeout).await?;
-    let text =
-        format!("the controller has your decision, and begins with {}, which is {}", first.name(), first.state().0);
+    let text = format!(
+        "the controller has received your decision, and starts with {}, which is {}",
+        first.name(),
+        first.state().0
+    );
     common.print(&[Row::of(&first)], &printable::printable(&text))
 }
 
 async fn take_over(client: &Client, own: &TakeoverArgs, args: &DecisionArgs, global: &Global) -> Result<(), Failure> {
     let DecisionArgs { namespace, reason, common } = args;
-    let tool = own.from.ok_or_else(|| usage("give an order, or --from"))?;
+    let tool = own.from.ok_or_else(|| usage("pass an order number, or --from"))?;
     let (filter, asked) = (common.filter(namespace.as_deref()), Survey { tool, table: own.table.clone() });
     let reason = (!own.dry_run).then_some(reason.as_str());
     let Takeover { taken, left, changed } =
@@ -204,11 +208,13 @@ async fn take_over(client: &Client, own: &TakeoverArgs, args: &DecisionArgs, glo
         taken.iter().map(|step| format!("applied by {}: {}\n", tool.name(), survey::path(step))).collect();
     let count = taken.len();
     text += &match changed {
-        true => format!("the ledger has your decision; {count} are recorded as applied, and {left} are left to run"),
+        true => format!(
+            "your decision is recorded in the ledger; {count} are recorded as applied, and {left} are left to run"
+        ),
         false if own.dry_run => {
             format!("dry run: {count} would be recorded as applied, and {left} would be left to run")
         }
-        false => "the ledger has all of these already".to_owned(),
+        false => "the ledger already has all of these migrations".to_owned(),
     };
     common.print(&taken.iter().map(Row::of).collect::<Vec<_>>(), &printable::printable(&text))
 }

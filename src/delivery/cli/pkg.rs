@@ -31,7 +31,7 @@ pub enum PkgCommand {
     Init(Box<init::InitArgs>),
     /// Create a GitOps tree, with its environments and their stores
     InitTree(Box<init_tree::InitTreeArgs>),
-    /// Check a package's source and report all faults
+    /// Check a package's source and report all errors
     Lint(Box<lint::LintArgs>),
     /// Build a package into an OCI layout, without a network
     Build(Box<build::BuildArgs>),
@@ -56,11 +56,11 @@ pub enum PkgCommand {
         "pkg promote order-totals --from dev --to prod --git  # Pin in prod what dev has, and commit",
     ])]
     Promote(Box<promote::PromoteArgs>),
-    /// Return to an earlier digest; by default the last one that completed
+    /// Roll back to an earlier digest; by default the last one that completed
     Rollback(Box<promote::StepArgs>),
-    /// Print what brings an environment of the tree into its cluster
+    /// Print the manifests that deploy an environment of the GitOps tree to its cluster
     Export(Box<export::ExportArgs>),
-    /// Show what is wanted in each cell, what runs there, and why not
+    /// Show the desired and the running version in each cell, and why they differ
     #[command(examples = [
         "pkg status  # All packages of the cluster",
         "pkg status order-totals --cell c0 --watch  # Follow one in one cell",

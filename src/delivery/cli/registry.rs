@@ -32,7 +32,7 @@ pub struct RegistryArgs {
     /// Folder of Docker's config.json, for logins and credential helpers [default: ~/.docker]
     #[arg(long, env = "DOCKER_CONFIG", value_name = "DIR", help_heading = HEADING)]
     pub docker_config: Option<PathBuf>,
-    /// Certificate authorities to trust beside the system's, in PEM
+    /// CA certificates in PEM to trust in addition to the system's
     #[arg(long, env = "DK_REGISTRY_CA", value_name = "FILE", help_heading = HEADING)]
     registry_ca: Option<PathBuf>,
     /// Talk to this registry without TLS; may be repeated
@@ -41,10 +41,10 @@ pub struct RegistryArgs {
     /// Read from a mirror first; may be repeated
     #[arg(long, value_name = "HOST=MIRROR", value_parser = mirror, help_heading = HEADING)]
     registry_mirror: Vec<(String, String)>,
-    /// Requests to one registry at once
+    /// Maximum number of concurrent requests to one registry
     #[arg(long, value_name = "N", default_value = "8", help_heading = HEADING)]
     registry_concurrency: std::num::NonZeroUsize,
-    /// Requests to one registry a second; 0 is no limit
+    /// Maximum requests per second to one registry; 0 is no limit
     #[arg(long, value_name = "N", default_value_t = 0, help_heading = HEADING)]
     registry_rate: u32,
 }
@@ -89,9 +89,9 @@ impl RegistryArgs {
             token.trim_end_matches('\n'),
         ) {
             (_, "", "") => Ok(Credentials::default()),
-            (_, "", _) => bail!("{TOKEN} is set, but not whose it is: set DK_REGISTRY_USER"),
-            (_, _, "") => bail!("a registry user is named, but {TOKEN} is not set"),
-            (None, ..) => bail!("{TOKEN} is set, but not which registry may get it: set DK_REGISTRY"),
+            (_, "", _) => bail!("{TOKEN} is set without a user: set DK_REGISTRY_USER"),
+            (_, _, "") => bail!("a registry user is set, but {TOKEN} is not"),
+            (None, ..) => bail!("{TOKEN} is set without the registry that it is for: set DK_REGISTRY"),
             (Some(registry), user, token) => {
                 Ok(Credentials::basic(Repository::under(registry, "any")?.host(), user, token))
             }
@@ -100,7 +100,7 @@ impl RegistryArgs {
 }
 
 fn mirror(text: &str) -> Result<(String, String), String> {
-    let (host, mirror) = text.split_once('=').filter(|(host, _)| !host.contains('/')).ok_or("want HOST=MIRROR")?;
+    let (host, mirror) = text.split_once('=').filter(|(host, _)| !host.contains('/')).ok_or("expected HOST=MIRROR")?;
     for registry in [host, mirror] {
         Repository::under(registry, "any").map_err(|error| error.to_string())?;
     }

@@ -42,7 +42,7 @@ pub struct ServerArgs {
     key_file: PathBuf,
     #[command(flatten)]
     controller: ControllerArgs,
-    /// Base URL of an OpenLineage server, unless the configuration names one; $OPENLINEAGE_API_KEY is its token
+    /// Base URL of an OpenLineage server, unless the configuration sets one; $OPENLINEAGE_API_KEY is its token
     #[arg(long, value_name = "URL", env = "OPENLINEAGE_URL", hide_env_values = true)]
     lineage_url: Option<String>,
     #[command(flatten)]

@@ -22,13 +22,13 @@ pub enum StoreCommand {
 pub struct CheckArgs {
     /// Names of Stores [default: all of the namespace]
     names: Vec<String>,
-    /// Their namespace [default: that of the context]
+    /// Namespace of the Stores [default: the context's]
     #[arg(long, short, value_parser = dns_label)]
     namespace: Option<String>,
     /// Use the namespace of this Cell
     #[arg(long, conflicts_with = "namespace", value_parser = cell_name)]
     cell: Option<String>,
-    /// How to check; none reads only the settings [default: login where the connector has it, else tcp]
+    /// How to check; none only validates the settings [default: login if the connector supports it, otherwise tcp]
     #[arg(long, value_parser = ["none", "tcp", "login"])]
     probe: Option<String>,
     #[command(flatten)]

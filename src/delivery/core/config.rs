@@ -134,7 +134,7 @@ impl FromStr for Config {
         check_cells(&config.cells).map_err(|fault| ParseConfig(format!("cells{fault}")))?;
         config.signatures.check().map_err(ParseConfig)?;
         if config.concurrency == 0 || config.registries.concurrency == 0 {
-            return Err(ParseConfig("concurrency: want at least 1".into()));
+            return Err(ParseConfig("concurrency: expected at least 1".into()));
         }
         Ok(config)
     }
@@ -163,17 +163,20 @@ impl CellConfig {
         let origins = self.deploy_from.iter().map(|name| ("deployFrom", name));
         let mut labels = [("name", &self.name), ("namespace", &self.namespace)].into_iter().chain(origins);
         if let Some((field, name)) = labels.find(|(_, name)| !dns::is_label(name)) {
-            return Err(format!("{field}: want a name of at most 63 of a-z, 0-9 and -, found {name:?}"));
+            return Err(format!("{field}: expected a name of at most 63 of a-z, 0-9 and -, found {name:?}"));
         }
         if let Some(name) = self.pull_secrets.iter().find(|name| !dns::is_name(name)) {
-            return Err(format!("pullSecrets: want names of Secrets, found {name:?}"));
+            return Err(format!("pullSecrets: expected names of Secrets, found {name:?}"));
         }
         if self.namespace == "default" || self.namespace.starts_with("kube-") {
-            return Err(format!("namespace: {:?} belongs to Kubernetes; give the cell its own", self.namespace));
+            return Err(format!(
+                "namespace: {:?} belongs to Kubernetes; give the cell its own namespace",
+                self.namespace
+            ));
         }
         match earlier.iter().find(|other| other.name == self.name || other.namespace == self.namespace) {
             Some(other) if other.name == self.name => Err(format!("name: {:?} is given twice", self.name)),
-            Some(other) => Err(format!("namespace: cell {:?} has {:?} already", other.name, self.namespace)),
+            Some(other) => Err(format!("namespace: cell {:?} already uses {:?}", other.name, self.namespace)),
             None => self.signatures.as_ref().map_or(Ok(()), Signatures::check),
         }
     }
@@ -183,13 +186,13 @@ impl Signatures {
     fn check(&self) -> Result<(), String> {
         let trusts = !self.keys.is_empty() || !self.identities.is_empty();
         let fault = if self.keys.iter().any(|key| !key.contains("BEGIN PUBLIC KEY") || key.contains("PRIVATE KEY")) {
-            "keys: want public keys in PEM, found something else (not shown: it may be a private key)"
+            "keys: expected public keys in PEM, found something else (not shown: it may be a private key)"
         } else if self.identities.is_empty() != self.trusted_root.is_empty() {
-            "trustedRoot: identities and trustedRoot need each other"
+            "trustedRoot: identities and trustedRoot must be set together"
         } else if self.mode != SignatureMode::Off && !trusts {
-            "mode: nobody is trusted; give keys or identities"
+            "mode: no signer is trusted; set keys or identities"
         } else if self.mode == SignatureMode::Off && trusts {
-            "mode: off ignores keys and identities; want warn or require"
+            "mode: off ignores keys and identities; use warn or require"
         } else {
             return Ok(());
         };
@@ -205,15 +208,18 @@ mod tests {
     fn a_fault_names_its_field() {
         for (text, fault) in [
             ("cell: []", "cell: unknown field"),
-            ("concurrency: 0", "concurrency: want at least 1"),
-            ("cells: [{name: a}]", "cells[0].namespace: want a name"),
+            ("concurrency: 0", "concurrency: expected at least 1"),
+            ("cells: [{name: a}]", "cells[0].namespace: expected a name"),
             ("cells: [{name: a, namespace: kube-system}]", "belongs to Kubernetes"),
             ("cells: [{name: a, namespace: a}, {name: a, namespace: b}]", "cells[1].name: \"a\" is given twice"),
-            ("cells: [{name: a, namespace: a}, {name: b, namespace: a}]", "cells[1].namespace: cell \"a\" has"),
-            ("cells: [{name: a, namespace: a, signatures: {mode: require}}]", "cells[0].signatures.mode: nobody"),
+            (
+                "cells: [{name: a, namespace: a}, {name: b, namespace: a}]",
+                "cells[1].namespace: cell \"a\" already uses",
+            ),
+            ("cells: [{name: a, namespace: a, signatures: {mode: require}}]", "cells[0].signatures.mode: no signer"),
             ("signatures: {keys: [BEGIN PUBLIC KEY]}", "off ignores keys"),
-            ("signatures: {mode: warn, keys: [BEGIN PRIVATE KEY canary]}", "want public keys"),
-            ("signatures: {mode: warn, identities: [{issuer: a, subject: b}]}", "need each other"),
+            ("signatures: {mode: warn, keys: [BEGIN PRIVATE KEY canary]}", "expected public keys"),
+            ("signatures: {mode: warn, identities: [{issuer: a, subject: b}]}", "must be set together"),
         ] {
             let said = text.parse::<Config>().unwrap_err().to_string();
             assert!(said.contains(fault) && !said.contains("canary"), "{text}: {said}");

@@ -70,7 +70,7 @@ fn url(text: &str) -> Result<bool, String> {
     if text.is_empty() || rest.is_some_and(|rest| !rest.is_empty() && !rest.contains(['@', '?', '#', ' '])) {
         return Ok(true);
     }
-    Err(format!("want {URL}, found something else (not shown: it may hold a password)"))
+    Err(format!("expected {URL}, found something else (not shown: it may contain a password)"))
 }
 
 /// The phase alone would miss an old revision that runs on while a new one waits or fails. For a Job the history

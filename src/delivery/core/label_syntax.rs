@@ -4,9 +4,9 @@ use bko_base::dns;
 
 /// The message for a bad key.
 pub const KEY: &str =
-    "want a key as [DOMAIN/]NAME, where NAME has 1 to 63 letters, digits and inner \"-\", \"_\" or \".\"";
+    "expected a key as [DOMAIN/]NAME, where NAME has 1 to 63 letters, digits and inner \"-\", \"_\" or \".\"";
 /// The message for a bad value.
-pub const VALUE: &str = "want at most 63 letters, digits and inner \"-\", \"_\" or \".\"";
+pub const VALUE: &str = "expected at most 63 letters, digits and inner \"-\", \"_\" or \".\"";
 
 /// Whether a text is the key of a label.
 pub fn is_key(key: &str) -> bool {

@@ -160,7 +160,9 @@ impl Body {
     pub fn state(&self) -> (&str, &str) {
         let ready = condition::find(&self.status.conditions, condition::READY);
         let ready = ready.filter(|_| self.status.observed_generation == self.metadata.generation);
-        ready.map_or((PENDING, "the controller has not looked at it yet"), |ready| (&ready.reason, &ready.message))
+        ready.map_or((PENDING, "the controller has not processed this migration yet"), |ready| {
+            (&ready.reason, &ready.message)
+        })
     }
 
     /// Whether its current text is applied.

@@ -37,7 +37,7 @@ pub fn faults<'a>(files: impl Iterator<Item = (&'a str, usize)>) -> Vec<Fault> {
     }
     if total > LARGEST {
         let size = total.div_ceil(1024);
-        let message = format!("the folder has {size} KiB, and 900 KiB fit a ConfigMap: split the package");
+        let message = format!("the folder has {size} KiB, but only 900 KiB fit in a ConfigMap: split the package");
         faults.push(Fault::of(FOLDER, message));
     }
     faults

@@ -114,7 +114,7 @@ impl Row {
         if differs && matches!(self.state, State::Phase(_)) {
             let digest = text::short(self.wanted.as_deref());
             self.notes
-                .insert(0, format!("the cluster has {} ({digest}), which is not what the tree says", self.version));
+                .insert(0, format!("the cluster has {} ({digest}), which differs from the GitOps tree", self.version));
             (self.state, self.ready, self.wanted) = (State::OutOfSync, false, None);
         }
         self.version = pin.version;
@@ -125,7 +125,7 @@ impl Row {
 /// Why an object is not ready, or runs without a trusted signature.
 fn why_not(object: &PackageDeployment) -> Option<String> {
     let Some(ready) = current(object, condition::READY) else {
-        return Some("the controller has not seen this spec yet".to_owned());
+        return Some("the controller has not processed this spec yet".to_owned());
     };
     let unmet =
         [Some(ready), current(object, condition::VERIFIED)].into_iter().flatten().find(|one| one.status != "True")?;
@@ -140,7 +140,7 @@ fn open_runs(object: &PackageDeployment) -> Vec<String> {
     for run @ Run { id, version, .. } in status.history.iter().filter(|run| run.status == RunStatus::Running) {
         if run.is_of_another(&object.spec.package.version) {
             notes.push(format!(
-                "Job {id:?} of version {version} still runs; `kubectl -n {namespace} delete job {id}` ends it"
+                "Job {id:?} of version {version} is still running; `kubectl -n {namespace} delete job {id}` stops it"
             ));
         }
         notes.extend(history::attempts(run).map(|attempts| format!("Job {id:?}: {attempts}")));

@@ -30,7 +30,7 @@ pub const MAX_CONFIG: u64 = 1 << 20;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// It is an image or another artefact.
-    #[error("not a package: the artifact type is {found:?}, want {ARTIFACT_TYPE:?}")]
+    #[error("not a package: the artifact type is {found:?}, expected {ARTIFACT_TYPE:?}")]
     Foreign {
         /// Its type.
         found: String,
@@ -52,7 +52,7 @@ pub enum Error {
         limit: String,
     },
     /// A layer has an entry that is not allowed.
-    #[error("the package's entry {path:?} is refused: {reason}")]
+    #[error("the package's entry {path:?} is not allowed: {reason}")]
     Entry {
         /// Its path.
         path: String,

@@ -80,11 +80,11 @@ impl Policy {
         let (root, document) = document::parse_mapping(FILE, text).map_err(|fault| Faults(vec![fault]))?;
         let mut faults = Vec::new();
         for key in root.keys().filter(|key| *key != "environments") {
-            faults.push(Fault::at(FILE, document.line(&[key]), format!("{key}: unknown field, want environments")));
+            faults.push(Fault::at(FILE, document.line(&[key]), format!("{key}: unknown field, expected environments")));
         }
         let items = root.get("environments").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
         if items.is_empty() {
-            faults.push(Fault::of(FILE, "environments: want a list, such as [{name: dev, registry: HOST/PREFIX}]"));
+            faults.push(Fault::of(FILE, "environments: expected a list, such as [{name: dev, registry: HOST/PREFIX}]"));
         }
         let mut environments = Vec::new();
         for (index, item) in items.iter().enumerate() {
@@ -153,16 +153,16 @@ impl Environment {
         let has_host =
             self.registry.split('/').next().is_some_and(|host| host == "localhost" || host.contains(['.', ':']));
         let mut faults = broken(&[
-            (dns::is_label(&self.name), "name", "want at most 63 of a-z, 0-9 and -"),
-            (earlier.iter().all(|other| other.name != self.name), "name", "another environment has it"),
-            (is_registry, "registry", "want HOST[/PREFIX], without scheme or credentials"),
-            (has_host || !is_registry, "registry", "want a host with a dot or a port, such as registry:5000"),
+            (dns::is_label(&self.name), "name", "expected at most 63 of a-z, 0-9 and -"),
+            (earlier.iter().all(|other| other.name != self.name), "name", "another environment already has this name"),
+            (is_registry, "registry", "expected HOST[/PREFIX], without scheme or credentials"),
+            (has_host || !is_registry, "registry", "expected a host with a dot or a port, such as registry:5000"),
         ]);
         let neighbours = earlier.iter().filter(|other| other.context.is_some() && other.context == self.context);
         for (index, cell) in self.cells.iter().enumerate() {
             let mut others = neighbours.clone().flat_map(|other| &other.cells).chain(&self.cells[..index]);
             if !dns::is_label(&cell.name) || !dns::is_label(&cell.namespace()) {
-                let what = "want a name and a namespace of at most 63 of a-z, 0-9 and -";
+                let what = "expected a name and a namespace of at most 63 of a-z, 0-9 and -";
                 faults.push(FieldFault::new(&format!("cells[{index}]"), what));
             } else if others.any(|other| other.name == cell.name || other.namespace() == cell.namespace()) {
                 let what = format!("{:?} shares its name or namespace with a cell of the same cluster", cell.name);
@@ -179,16 +179,16 @@ impl Environment {
         let before = self.require_run_in.as_ref();
         let is_earlier = before.is_none_or(|name| earlier.iter().any(|other| other.name == *name));
         broken(&[
-            (trusts || !checks, "signatures.mode", "nobody is trusted; give keys or identities"),
-            (checks || !trusts, "signatures.mode", "off ignores keys and identities; want warn or require"),
+            (trusts || !checks, "signatures.mode", "no signer is trusted; set keys or identities"),
+            (checks || !trusts, "signatures.mode", "off ignores keys and identities; use warn or require"),
             (
                 identities.is_empty() == trusted_root.is_empty(),
                 "signatures",
-                "identities and trustedRoot need each other",
+                "identities and trustedRoot must be set together",
             ),
-            (keys.iter().chain([trusted_root]).all(is_below), "signatures", "want paths of files below gitops/"),
-            (is_earlier, "requireRunIn", "want an environment that is listed before this one"),
-            (self.age() != Duration::MAX, "minAge", "want a duration such as 30m or 24h"),
+            (keys.iter().chain([trusted_root]).all(is_below), "signatures", "expected paths of files below gitops/"),
+            (is_earlier, "requireRunIn", "expected an environment that is listed before this one"),
+            (self.age() != Duration::MAX, "minAge", "expected a duration such as 30m or 24h"),
             (before.is_some() || self.min_age.is_none(), "minAge", "has no effect without requireRunIn"),
             (before.is_some() || self.evidence.is_none(), "evidence", "has no effect without requireRunIn"),
         ])
@@ -202,7 +202,7 @@ fn broken(rules: &[(bool, &str, &str)]) -> Vec<FieldFault> {
 
 fn unknown(what: &str, name: &str, known: Vec<&str>) -> Fault {
     let near = did_you_mean(name, known.iter().copied());
-    Fault::of(FILE, format!("unknown {what} {name:?}, want one of {}{near}", known.join(", ")))
+    Fault::of(FILE, format!("unknown {what} {name:?}, expected one of {}{near}", known.join(", ")))
 }
 
 #[cfg(test)]
@@ -216,13 +216,13 @@ mod tests {
             ("requireRunIn: prod", "listed before"),
             ("minAge: 1h", "no effect"),
             ("evidence: git", "no effect"),
-            ("minAge: soon\n  requireRunIn: dev", "want a duration"),
-            ("cells: [{name: ../x}]", "cells[0]: want a name"),
+            ("minAge: soon\n  requireRunIn: dev", "expected a duration"),
+            ("cells: [{name: ../x}]", "cells[0]: expected a name"),
             ("cells: [{name: a, namespace: dk-c0}]\n  context: one", "same cluster"),
-            ("signatures: {mode: require}", "nobody is trusted"),
+            ("signatures: {mode: require}", "no signer is trusted"),
             ("signatures: {keys: [a]}", "off ignores"),
             ("signatures: {mode: warn, keys: [../a]}", "below gitops/"),
-            ("signatures: {mode: warn, identities: [{issuer: a, subject: b}]}", "need each other"),
+            ("signatures: {mode: warn, identities: [{issuer: a, subject: b}]}", "must be set together"),
         ] {
             let text = format!(
                 "environments:\n- {{name: dev, registry: r.io, context: one}}\n- name: prod\n  registry: r.io\n  {field}"

@@ -29,7 +29,7 @@ impl FromStr for PackageName {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (namespace, name) = text.split_once('/').map_or((None, text), |(namespace, name)| (Some(namespace), name));
         if !dns::is_label(name) || !namespace.is_none_or(dns::is_label) {
-            return Err("want NAME or NAMESPACE/NAME, each at most 63 of a-z, 0-9 and -");
+            return Err("expected NAME or NAMESPACE/NAME, each at most 63 of a-z, 0-9 and -");
         }
         Ok(Self { namespace: namespace.map(str::to_owned), name: name.to_owned() })
     }

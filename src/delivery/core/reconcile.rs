@@ -138,11 +138,12 @@ fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Verdict {
         scheduled::suspend_first(desired.observed, plan);
     }
     if desired.observed.restricted && desired.pulled.image_user.is_none() && desired.pulled.package.image.is_some() {
-        verdict.message += "; the controller could not read the image, and no pod starts if its user is root";
+        verdict.message +=
+            "; the controller could not read the image, and pods will not start if the image's user is root";
     }
     let idle = desired.settings.without_effect(&desired.observed.object.spec);
     if !idle.is_empty() {
-        verdict.message = format!("{}; without effect on this workload: {}", verdict.message, idle.join(", "));
+        verdict.message = format!("{}; no effect on this workload: {}", verdict.message, idle.join(", "));
     }
     plan.conditions.push((condition::WORKLOAD_READY, verdict.clone()));
     verdict

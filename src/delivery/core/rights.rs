@@ -66,8 +66,8 @@ impl Access {
     /// For a namespace that no Cell names.
     pub fn no_cell(namespace: &str) -> Self {
         Self::Denied(format!(
-            "no Cell has the namespace \"{namespace}\": set spec.cell, or make a Cell for it and apply what \
-             `bko-install cell rbac NAME` prints"
+            "no Cell uses the namespace \"{namespace}\": set spec.cell, or create a Cell for the namespace and \
+                 apply the output of `bko-install cell rbac NAME`"
         ))
     }
 
@@ -84,8 +84,8 @@ impl Access {
         let all: usize = CELL.iter().map(|(_, _, verbs)| verbs.len()).sum();
         let what = if missing.len() == all { "do anything".to_owned() } else { missing.join(", ") };
         Self::Denied(format!(
-            "the controller may not {what} in namespace \"{namespace}\": run \
-             `bko-install cell rbac {cell} | kubectl apply -f -`"
+            "the controller is not allowed to {what} in namespace \"{namespace}\": run `bko-install cell rbac \
+                 {cell} | kubectl apply -f -`"
         ))
     }
 }

@@ -23,7 +23,7 @@ impl Controller {
         })?;
         if migrations::engine(&store.spec.connector) != Some(step.engine) {
             let message = format!(
-                "Store {name:?} has the connector {:?}, and this kind is for {:?}",
+                "Store {name:?} has the connector {:?}, but this kind of migration is for {:?}",
                 store.spec.connector, step.engine
             );
             return Err(Problem::new(migrations::WRONG_ENGINE, message));
@@ -75,7 +75,7 @@ fn target(
     cluster: Option<String>,
 ) -> Result<(Target, Vec<String>), settings::Problem> {
     let Some(settings::Target { addresses, login: Some(login) }) = connection.target(StoreProbe::Login)? else {
-        return Err(settings::Problem::invalid("it has no login"));
+        return Err(settings::Problem::invalid("the Store has no login settings"));
     };
     let tls = (login.tls != TlsMode::Disable).then(|| probe::tls::config(&login)).transpose()?;
     let (database, search_path) = (step.place().1.to_owned(), login.search_path());

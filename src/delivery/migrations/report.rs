@@ -69,7 +69,7 @@ impl<'a> Reporter<'a> {
 
     /// Shows the progress until the pass has ended.
     pub(super) async fn follow(&mut self, wanted: &[Migration], progress: &Mutex<Progress>, ended: &CancellationToken) {
-        let running = Problem::new(RUNNING, "the controller is applying it");
+        let running = Problem::new(RUNNING, "the controller is applying this migration");
         while tokio::time::timeout(TICK, ended.cancelled()).await.is_err() {
             let found = lock(progress).clone();
             let standings = plan::standings(wanted, &found.ledger, Some(&running));

@@ -26,8 +26,8 @@ pub(super) async fn answers(steps: &[Step], engines: &mut Engines) -> BTreeMap<S
 }
 
 async fn history(engine: &mut dyn Engine, annotation: &str) -> Result<(Tool, History), String> {
-    let asked: Survey = serde_json::from_str(annotation).map_err(|_| "the annotation names no known tool")?;
-    let missing = || format!("the database has no table {:?}; --table names another", asked.tables()[0]);
+    let asked: Survey = serde_json::from_str(annotation).map_err(|_| "the annotation does not name a known tool")?;
+    let missing = || format!("the database has no table {:?}; choose another with --table", asked.tables()[0]);
     let rows = rows(engine, &asked).await.map_err(|problem| problem.message)?.ok_or_else(missing)?;
     Ok((asked.tool, History::read(asked.tool, &rows)?))
 }

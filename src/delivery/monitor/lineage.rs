@@ -41,7 +41,7 @@ impl Lineage {
     /// The URL, the key or the authorities are not valid.
     pub fn start(url: &str, api_key: Option<&str>, authorities: &[u8]) -> anyhow::Result<Self> {
         let is_http = url.starts_with("http://") || url.starts_with("https://");
-        anyhow::ensure!(is_http && !url.contains(['@', '?']), "want a URL as http[s]://HOST[:PORT][/PATH]");
+        anyhow::ensure!(is_http && !url.contains(['@', '?']), "expected a URL as http[s]://HOST[:PORT][/PATH]");
         let url = format!("{}/api/v1/lineage", url.trim_end_matches('/')).parse().context("read the URL")?;
         let mut headers = HeaderMap::new();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -56,8 +56,10 @@ impl Lineage {
         let lineage = Self { queue, room, events: events.clone(), open: Mutex::default() };
         tokio::spawn(async move {
             while let Some((event, _room)) = queued.recv().await {
-                let sent =
-                    endpoint.send(&event).await.inspect_err(|error| tracing::warn!(%error, "a lineage event is lost"));
+                let sent = endpoint
+                    .send(&event)
+                    .await
+                    .inspect_err(|error| tracing::warn!(%error, "a lineage event was dropped"));
                 count(&events, "result", if sent.is_ok() { "sent" } else { "failed" });
             }
         });
@@ -95,7 +97,7 @@ impl Lineage {
 
     pub(super) async fn flush(&self) {
         if timeout(FLUSH, self.room.acquire_many(QUEUE_BYTES)).await.is_err() {
-            tracing::warn!("queued lineage events are lost at shutdown");
+            tracing::warn!("queued lineage events were dropped at shutdown");
         }
     }
 }
@@ -114,12 +116,12 @@ impl Endpoint {
             let request = self.http.send(Method::POST, &self.url, self.headers.clone(), event.to_vec());
             failure = match timeout(TIMEOUT, request).await.map(|sent| sent.map(|answer| answer.status.as_u16())) {
                 Ok(Ok(200..300)) => return Ok(()),
-                Ok(Ok(code @ (408 | 429 | 500..))) => format!("the server answers {code}"),
+                Ok(Ok(code @ (408 | 429 | 500..))) => format!("the server returned {code}"),
                 Ok(Ok(code)) => {
-                    return Err(format!("the server refuses it with {code}; check the URL and the API key"));
+                    return Err(format!("the server rejected the event with {code}; check the URL and the API key"));
                 }
                 Ok(Err(error)) => bko_base::printable::line(&error.to_string(), 300),
-                Err(_) => "the server does not answer".to_owned(),
+                Err(_) => "the server is not responding".to_owned(),
             };
         }
         Err(failure)

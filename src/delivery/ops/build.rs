@@ -112,7 +112,8 @@ impl Options {
         if let Some(template) = self.image.as_ref().or(image.as_ref()) {
             let filled = manifest::image::fill(template, draft.version(), registry);
             let parsed = filled.and_then(|text| text.parse::<Reference>().map_err(|error| error.to_string()));
-            draft.image = Some(parsed.map_err(|message| usage(format!("cannot name the image: {message}")))?);
+            draft.image =
+                Some(parsed.map_err(|message| usage(format!("cannot determine the image's name: {message}")))?);
         }
         Ok(draft)
     }
@@ -126,7 +127,7 @@ impl Options {
             for path in source.imported() {
                 let changed =
                     git(folder, &["--literal-pathspecs", "status", "--porcelain", "-uall", "--ignored", "--", path])?;
-                ensure!(changed.is_empty(), "--git-stamp packs only what Git has; commit the data set {path}");
+                ensure!(changed.is_empty(), "--git-stamp packs only committed files; commit the data set {path}");
             }
             revision = Some(git(folder, &["rev-parse", "HEAD"])?);
             seconds = git(folder, &["log", "-1", "--no-show-signature", "--format=%ct"])?.parse()?;
@@ -163,7 +164,7 @@ impl Draft {
 /// A name without a host would mean an account on Docker Hub, which anybody may own.
 pub(crate) fn check_registry(registry: &str) -> Result<(), Failure> {
     Repository::under(registry, "any").map(drop).map_err(|_| {
-        usage("--registry or DK_REGISTRY: want HOST[/PREFIX] in lower case, without scheme or credentials")
+        usage("--registry or DK_REGISTRY: expected HOST[/PREFIX] in lower case, without scheme or credentials")
             .hint("a host has a dot or a port, as in registry:5000 or docker.io/ACCOUNT")
     })
 }

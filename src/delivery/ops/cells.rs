@@ -16,7 +16,7 @@ pub async fn list(client: &Client) -> Result<Vec<Cell>, Failure> {
 /// One Cell.
 pub async fn get(client: &Client, name: &str) -> Result<Cell, Failure> {
     let cell = Api::<Cell>::all(client.clone()).get_opt(name).await.map_err(failure)?;
-    cell.ok_or_else(|| failed(format!("there is no Cell {name:?}")).hint("`bko-install cell list` shows the cells"))
+    cell.ok_or_else(|| failed(format!("Cell {name:?} does not exist")).hint("`bko-install cell list` shows the cells"))
 }
 
 /// The Stores of a namespace.
@@ -41,7 +41,7 @@ pub async fn locate(client: &Client, cell: Option<&str>, namespace: Option<&str>
 pub async fn grantable_namespace(client: Client, name: &str, server: &str) -> Result<String, Failure> {
     let cells = Api::<Cell>::all(client).list(&ListParams::default()).await.map_err(|error| plain(&error))?.items;
     let Some(cell) = cells.iter().find(|cell| cell.name_any() == name) else {
-        return Err(failed(format!("there is no Cell \"{name}\"")).hint("create it, or give --namespace"));
+        return Err(failed(format!("Cell \"{name}\" does not exist")).hint("create the Cell, or pass --namespace"));
     };
     let namespace = cell.spec.namespace.as_str();
     let is_ready = |other: &&Cell| other.status.as_ref().is_some_and(|status| status.ready);
@@ -49,18 +49,18 @@ pub async fn grantable_namespace(client: Client, name: &str, server: &str) -> Re
     let why = match holder {
         Some(holder) => format!("is granted to Cell \"{}\"", holder.name_any()),
         None if namespace.starts_with("kube-") || [server, OPERATOR_NAMESPACE].contains(&namespace) => {
-            "holds a control plane".to_owned()
+            "contains a control plane".to_owned()
         }
         None => return Ok(namespace.to_owned()),
     };
-    let error = format!("Cell \"{name}\" names the namespace \"{namespace}\", which {why}");
-    let hint = format!("give the cell a namespace of its own, or insist with --namespace {namespace}");
+    let error = format!("Cell \"{name}\" uses the namespace \"{namespace}\", which {why}");
+    let hint = format!("give the cell its own namespace, or confirm with --namespace {namespace}");
     Err(refused(error).hint(hint))
 }
 
 /// The namespace of the installed server.
 pub async fn server_namespace(client: Client) -> Result<String, Failure> {
-    let hint = "give --server-namespace";
+    let hint = "pass --server-namespace";
     let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("rbac.authorization.k8s.io", "v1", "ClusterRoleBinding"));
     let binding = Api::<DynamicObject>::all_with(client, &kind).get_opt(MANAGER).await;
     let binding = binding.map_err(|error| Failure::from(plain(&error)).hint(hint))?;

@@ -32,7 +32,7 @@ pub(super) fn deployments(client: &Client, namespace: &str) -> Api<PackageDeploy
 pub async fn find(client: &Client, namespace: &str, name: &str) -> Result<Option<PackageDeployment>, Failure> {
     let found = match tokio::time::timeout(READ_TIMEOUT, deployments(client, namespace).get_opt(name)).await {
         Ok(found) => found.map_err(plain),
-        Err(_) => Err(anyhow!("the API server does not answer")),
+        Err(_) => Err(anyhow!("the API server is not responding")),
     };
     Ok(found.with_context(|| format!("cannot read PackageDeployment \"{namespace}/{name}\""))?)
 }
@@ -67,7 +67,7 @@ pub(super) async fn list(
     let listed = match tokio::time::timeout(READ_TIMEOUT, api.list(&params)).await {
         Ok(Err(kube::Error::Api(status))) if status.code == 404 => Err(anyhow!("delivery is not installed")),
         Ok(listed) => listed.map_err(plain),
-        Err(_) => Err(anyhow!("the API server does not answer")),
+        Err(_) => Err(anyhow!("the API server is not responding")),
     };
     Ok(listed.with_context(|| format!("cannot list {}", kind.plural))?.items)
 }

@@ -86,7 +86,8 @@ fn objects(
         }
     }
     if !may_render {
-        faults.extend(changes.drain(..).map(|change| Fault::of(change.path, "is out of date; --render writes it")));
+        faults
+            .extend(changes.drain(..).map(|change| Fault::of(change.path, "is out of date; update it with --render")));
     }
     if !faults.is_empty() {
         return Err(usage(Faults(faults)));
@@ -112,7 +113,7 @@ fn unlisted(environment: &Environment, paths: &[String]) -> Vec<Fault> {
     let names = names
         .into_iter()
         .filter(|name| !name.starts_with('.') && environment.cells.iter().all(|cell| cell.name != *name));
-    names.map(|name| Fault::of(format!("{cells}{name}"), "is left out; environments.yaml has no such cell")).collect()
+    names.map(|name| Fault::of(format!("{cells}{name}"), "is skipped; environments.yaml has no such cell")).collect()
 }
 
 /// The YAML files of a cell that lie where none is read, such as `store/a.yaml` or `apps/a/values.yml`.
@@ -125,5 +126,7 @@ fn strays(cell: &str, paths: &[String]) -> Vec<Fault> {
         )
     };
     let strays = paths.iter().filter(|path| stores::is_read(path) && !is_known(path));
-    strays.map(|path| Fault::of(path, "is left out; a cell has stores/*.yaml and apps/PACKAGE/values.yaml")).collect()
+    strays
+        .map(|path| Fault::of(path, "is skipped; a cell may contain only stores/*.yaml and apps/PACKAGE/values.yaml"))
+        .collect()
 }

@@ -99,9 +99,9 @@ async fn open(logs: Logs) -> Result<Events, Failure> {
     let mut parts: Vec<_> = seen.pods.iter().map(|pod| logs.lines(pod, seen.pods.len() > 1)).collect();
     if parts.is_empty() {
         let hint = match seen.ended {
-            true => "logs go with their Job, and spec.historyLimit says how many Jobs are kept",
-            false if !seen.remarks.is_empty() => "--follow waits for one",
-            false => "`bko-install pkg status` says why, and --follow waits",
+            true => "logs are deleted with their Job, and spec.historyLimit sets how many Jobs are kept",
+            false if !seen.remarks.is_empty() => "pass --follow to wait for a pod",
+            false => "`bko-install pkg status` shows the reason; pass --follow to wait for a pod",
         };
         let name = seen.run.as_ref().unwrap_or(&logs.request.name);
         parts.push(stream::iter([Err(failed(format!("{name:?} has no pod with a log")).hint(hint))]).boxed());

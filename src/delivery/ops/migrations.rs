@@ -119,7 +119,7 @@ pub async fn take_over(
         notify(Notice::Warning(format!("{tool} has also applied {version}, for which there is no file")));
     }
     let left = taken.split_off(taken.partition_point(|step| Some(step.order()) <= found.order)).len();
-    let top = taken.last_mut().ok_or_else(|| failed("the migrations have changed meanwhile; try again"))?;
+    let top = taken.last_mut().ok_or_else(|| failed("the migrations changed during the request; try again"))?;
     let reason = reason.filter(|_| !top.status.applied);
     if let Some(reason) = reason {
         *top = ask::decide(client, top, request::baseline(top), reason, timeout).await?;
@@ -140,7 +140,7 @@ fn only<'a>(steps: &'a [Step], namespace: &str) -> Result<&'a Step, Failure> {
     match steps {
         [step] => Ok(step),
         [] => Err(failed(format!("namespace {namespace:?} has no such migration"))
-            .hint("`bko-install migrate status` lists them")),
+            .hint("`bko-install migrate status` lists the migrations")),
         _ => Err(usage(format!("several migrations match: {}", names.join(", "))).hint("pass --store and --database")),
     }
 }

@@ -54,7 +54,7 @@ pub async fn inspect(client: &Client, reference: &Reference) -> Result<(Package,
 /// Unpacks the layout that `obtain` opens, or downloads into the scratch folder that it is given.
 pub fn unpack(folder: &Path, obtain: impl FnOnce(&Path) -> Result<Layout, Failure>) -> Result<Package, Failure> {
     if !layout::is_vacant(folder) {
-        return Err(usage(format!("{folder:?} is not an empty folder")).hint("name a new folder"));
+        return Err(usage(format!("{folder:?} is not an empty folder")).hint("choose a new folder"));
     }
     let existed = folder.exists();
     fs::create_dir_all(folder).with_context(|| format!("cannot create {folder:?}"))?;
@@ -87,9 +87,8 @@ impl<'a> Location<'a> {
             // What stands before an `@` may be a password.
             let text = text.rsplit_once('@').map_or(text.to_owned(), |(_, rest)| format!("…@{rest}"));
             let error = format!("{text:?} is neither an OCI layout nor a reference");
-            return Err(
-                usage(error).hint("name HOST/NAMESPACE/NAME:VERSION, or the --layout of `bko-install pkg build`")
-            );
+            return Err(usage(error)
+                .hint("pass HOST/NAMESPACE/NAME:VERSION, or the --layout folder of `bko-install pkg build`"));
         }
         Ok(match package::tag(text).parse::<Reference>().map_err(usage)? {
             Reference { repository, tag: None, digest: None } => Self::Repository(repository),

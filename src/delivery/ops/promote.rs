@@ -143,7 +143,9 @@ impl Session<'_> {
                 Attempt::Lost(said) if lost == ATTEMPTS || idle == IDLE_ATTEMPTS => {
                     return Err(failed(format!("gave up after {lost} retries: {said}")));
                 }
-                Attempt::Lost(_) => (self.notify)(Notice::Progress("somebody else wrote first; trying again".into())),
+                Attempt::Lost(_) => {
+                    (self.notify)(Notice::Progress("a concurrent change was written first; trying again".into()))
+                }
             }
             (chosen, lost) = (Some(choice), lost + 1);
             // The clock's last digits spread the competitors.
@@ -242,8 +244,8 @@ fn overtaken(tree: &Tree<'_>, site: &Site) -> Failure {
     let last = tree.commit.and_then(|(git, commit)| git.changes(commit, &site.place.values(), 1).ok()?.pop());
     let who = last.map_or("another promotion".to_owned(), |last| format!("{} (commit {:.12})", last.author, last.id));
     let pin = site.pin.as_ref().map_or("nothing".to_owned(), Pin::to_string);
-    refused(format!("{who} was first: {} in {} is now {pin}", site.place.package, site.place))
-        .hint("run the command again if yours should replace it")
+    refused(format!("{who} changed the package first: {} in {} is now {pin}", site.place.package, site.place))
+        .hint("run the command again to replace that promotion with yours")
 }
 
 fn git_failure(error: git::Error) -> Failure {

@@ -66,7 +66,10 @@ impl Push<'_> {
         check_registry(self.prefix)?;
         if layout::is_layout(self.folder) {
             if self.options.is_set() || self.context.is_some() {
-                let error = format!("{:?} is a layout, which options cannot change", self.folder);
+                let error = format!(
+                    "{:?} is an OCI layout that is already built, so build options cannot change it",
+                    self.folder
+                );
                 return Err(usage(error).hint("push the source folder instead"));
             }
             return Ok(Prepared::Ready(Box::new(Layout::open(self.folder)?)));
@@ -74,7 +77,7 @@ impl Push<'_> {
         let draft = self.options.draft(self.folder, Some(self.prefix), notify)?;
         if draft.lacks_image() {
             let hint = "pass --image REFERENCE, or set spec.image in dk.yaml";
-            return Err(usage("the package names no image, so it could never run").hint(hint));
+            return Err(usage("the package has no image, so it could never run").hint(hint));
         }
         let target = self.target(draft.metadata())?;
         self.check_image(draft.image.as_ref(), &target)?;
@@ -154,8 +157,11 @@ impl Push<'_> {
         let folder = self.folder.canonicalize()?;
         let context = self.context.and_then(|context| context.canonicalize().ok());
         if folder.join(IGNORE).exists() || !context.is_some_and(|context| context.starts_with(folder)) {
-            let error = format!("{target} is taken by {}, and its image may come from other files", existing.digest);
-            return Err(refused(error).hint("raise the version, or push without --build"));
+            let error = format!(
+                "{target} already exists as {}, and its image may have been built from other files",
+                existing.digest
+            );
+            return Err(refused(error).hint("increase the version, or push without --build"));
         }
         let text = "the image is not built again: this version was published from the same files";
         notify(Notice::Progress(text.to_owned()));

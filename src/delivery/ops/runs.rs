@@ -65,7 +65,7 @@ pub async fn wait(
     };
     let outcome = tokio::time::timeout(timeout, ended).await;
     outcome.unwrap_or_else(|_| {
-        let error = format!("the run has not ended within {}: {said}", humantime::format_duration(timeout));
-        Err(not_ready(error).hint("the request stands; `bko-install pkg status --watch` follows it"))
+        let error = format!("the run has not finished within {}: {said}", humantime::format_duration(timeout));
+        Err(not_ready(error).hint("the request is still active; follow it with `bko-install pkg status --watch`"))
     })
 }

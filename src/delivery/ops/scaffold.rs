@@ -37,7 +37,7 @@ pub struct NewTree<'a> {
 /// Creates a package in `folder`.
 pub fn package(folder: &Path, scaffold: &Scaffold, notify: Notify<'_>) -> Result<(), Failure> {
     if folder.join(ROOT).symlink_metadata().is_ok() {
-        return Err(refused(format!("{:?} exists already", folder.join(ROOT))));
+        return Err(refused(format!("{:?} already exists", folder.join(ROOT))));
     }
     for (path, content) in scaffold.files() {
         let path = folder.join(path);
@@ -57,8 +57,8 @@ pub fn tree(root: &Path, new: &NewTree<'_>, notify: Notify<'_>) -> Result<Option
         return Err(usage(format!("--env {name} is given twice")));
     }
     if root.join(policy::FILE).symlink_metadata().is_ok() {
-        let error = format!("{:?} exists already", root.join(policy::FILE));
-        return Err(refused(error).hint("edit it to add an environment"));
+        let error = format!("{:?} already exists", root.join(policy::FILE));
+        return Err(refused(error).hint("edit that file to add an environment"));
     }
     let described = new.environments_file();
     let policy = Policy::parse(&described).map_err(usage)?;
@@ -114,7 +114,7 @@ fn read_package(folder: &Path) -> Result<Source, Failure> {
     if source.report.faults.is_empty() {
         return Ok(source);
     }
-    Err(usage(Faults(source.report.faults)).hint(format!("mend the package {folder:?}, or leave out --package")))
+    Err(usage(Faults(source.report.faults)).hint(format!("fix the package {folder:?}, or omit --package")))
 }
 
 /// The package's Stores as files of a cell, by their names there.

@@ -63,7 +63,7 @@ pub async fn verify(client: &Client, named: &Reference, trust: &Trust) -> Result
             // A mistyped repository has no signatures either.
             client.resolve(&pinned).await.map_err(registry_failure)?;
             Err(refused(format!("{pinned} is not signed"))
-                .hint("`bko-install pkg sign` signs it, and `pkg copy` takes signatures along"))
+                .hint("sign the package with `bko-install pkg sign`; `pkg copy` also copies signatures"))
         }
         Err(why) => Err(refused(format!("{pinned} has no trusted signature: {why}"))
             .hint("`bko-install pkg inspect` shows who claims to have signed it")),

@@ -86,11 +86,9 @@ async fn of_cell(
             ),
         ),
         context => match read(context).await {
-            Ok(live) => (
-                live,
-                State::OutOfSync,
-                format!("the cluster does not have it: run {export}, or wait for Flux or Argo CD"),
-            ),
+            Ok(live) => {
+                (live, State::OutOfSync, format!("not in the cluster yet: run {export}, or wait for Flux or Argo CD"))
+            }
             Err(failure) => {
                 unread.push(format!("cannot read {}/{}: {}", environment.name, cell.name, reason(&failure)));
                 (Vec::new(), State::Unknown, "the cluster cannot be read".to_owned())
@@ -123,7 +121,7 @@ pub async fn of_cluster(client: &Client, namespace: Option<&str>, filter: Filter
         let object = match parse(&raw) {
             Ok(object) => object,
             Err(error) => {
-                rows.push(malformed(&raw, &format!("it is malformed: {error}")));
+                rows.push(malformed(&raw, &format!("the object is malformed: {error}")));
                 continue;
             }
         };
@@ -147,8 +145,9 @@ pub async fn of_cluster(client: &Client, namespace: Option<&str>, filter: Filter
 pub async fn of_objects(client: &Client, namespace: Option<&str>) -> Result<Vec<Row>, Failure> {
     let all = list(client, ApiResource::erase::<PackageDeployment>(&()), namespace, ListParams::default()).await?;
     // The error would quote a value.
-    let row =
-        |raw| parse(raw).map_or_else(|_| malformed(raw, "it is malformed"), |it| Row::of(&it, Default::default()));
+    let row = |raw| {
+        parse(raw).map_or_else(|_| malformed(raw, "the object is malformed"), |it| Row::of(&it, Default::default()))
+    };
     Ok(all.iter().map(row).collect())
 }
 

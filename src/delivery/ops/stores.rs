@@ -26,7 +26,7 @@ pub async fn check(
     }
     let known: Vec<_> = stores.iter().map(|store| store.name_any()).collect();
     if let Some(name) = names.iter().find(|name| !known.contains(name)) {
-        let hint = format!("it has {}", known.join(", "));
+        let hint = format!("the namespace has {}", known.join(", "));
         return Err(failed(format!("namespace {namespace:?} has no Store {name:?}")).hint(hint));
     }
     stores.retain(|store| names.is_empty() || names.contains(&store.name_any()));
@@ -51,7 +51,7 @@ async fn connection(client: &Client, store: &Store) -> Result<Connection, Proble
     let Some(name) = secret_name(store) else { return Connection::new(store, None) };
     // The Store's author chooses the name, and it becomes part of a URL that is read with the user's rights.
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte)) {
-        return Err(Problem::invalid("secretRef is no name of a Secret"));
+        return Err(Problem::invalid("secretRef is not a valid Secret name"));
     }
     let secret = read_secret(client, &store.namespace().unwrap_or_default(), name).await;
     let secret = secret

@@ -23,7 +23,7 @@ pub(super) struct Tree<'a> {
 
 impl Tree<'_> {
     pub(super) fn policy(&self) -> Result<Policy, Failure> {
-        let hint = "`bko-install pkg init-tree` creates a tree; --dir names the folder that holds gitops/";
+        let hint = "`bko-install pkg init-tree` creates a tree; set --dir to the folder that contains gitops/";
         let text = self.read(policy::FILE)?.ok_or_else(|| self.lacks(policy::FILE).hint(hint))?;
         Policy::parse(&text).map_err(usage)
     }
@@ -47,7 +47,7 @@ impl Tree<'_> {
         let texts = read.iter().map(|path| self.needed(path)).collect::<Result<Vec<_>, _>>()?;
         let mut found = stores::read(read.into_iter().zip(texts.iter().map(String::as_str)), cell).map_err(usage)?;
         let visible = others.into_iter().filter(|path| !path.contains("/."));
-        found.warnings.extend(visible.map(|path| Fault::of(path, "is left out; only *.yaml and *.yml are read")));
+        found.warnings.extend(visible.map(|path| Fault::of(path, "is skipped; only *.yaml and *.yml are read")));
         Ok(found)
     }
 

@@ -86,7 +86,7 @@ impl Layout {
         all.sort_by_key(Result::is_ok);
         let layout = all.pop().with_context(|| format!("the layout {folder:?} is empty"))??;
         if all.iter().flatten().any(|other| other.envelope != layout.envelope) {
-            bail!("the layout {folder:?} holds several packages, want one");
+            bail!("the layout {folder:?} contains several packages, expected one");
         }
         for blob in layout.envelope.blobs() {
             ensure!(layer::verify(blob, &mut layout.file(blob)?)?, "{:?} does not match its digest", layout.path(blob));

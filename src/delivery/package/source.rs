@@ -47,7 +47,7 @@ impl Source {
     pub fn read(root: &Path) -> Self {
         let mut source = Self { root: root.to_owned(), ..Self::default() };
         if root.is_file() {
-            source.fault(&root.to_string_lossy(), &format!("is a file; name the folder that holds {ROOT}"));
+            source.fault(&root.to_string_lossy(), &format!("is a file; pass the folder that contains {ROOT}"));
             return source;
         }
         if let Err(error) = root.join(ROOT).symlink_metadata() {
@@ -100,7 +100,7 @@ impl Source {
                 continue;
             }
             if name.starts_with(".env") {
-                let message = format!("left out, because it may hold secrets; list it in {IGNORE}");
+                let message = format!("skipped, because it may contain secrets; list it in {IGNORE}");
                 self.report.warnings.push(Fault::of(&path, message));
             }
             if !source::is_excluded(&name)
@@ -119,8 +119,8 @@ impl Source {
         if metadata.is_dir() {
             return Ok(self.walk(&format!("{path}/"), ignored)?);
         }
-        anyhow::ensure!(!metadata.is_symlink(), "a package cannot hold a symbolic link");
-        anyhow::ensure!(metadata.is_file(), "a package holds only files and folders");
+        anyhow::ensure!(!metadata.is_symlink(), "a package cannot contain a symbolic link");
+        anyhow::ensure!(metadata.is_file(), "a package can contain only files and folders");
         let executable = metadata.permissions().mode() & 0o100 != 0;
         let entry = Entry { path: path.to_owned(), size: metadata.len(), executable };
         if source::is_store(path) {

@@ -109,7 +109,8 @@ fn refusal(write: &Write, error: &Error) -> Option<Verdict> {
     let quoted = |why| format!("{what}: {}", printable::line(why, LONGEST_REFUSAL));
     match Failure::from(error) {
         Failure::NameTaken => {
-            let why = "one exists that belongs to something else; remove it, or rename this object";
+            let why = "an object of that name already exists and has another owner; remove it, or rename this \
+                 PackageDeployment";
             Some(Verdict::waiting("NameTaken", quoted(why)))
         }
         Failure::Invalid(why) => Some(Verdict::stalled(reason::VALIDATION_FAILED, quoted(why))),

@@ -64,7 +64,7 @@ async fn secret(kube: &kube::Client, namespace: &str, name: &str) -> Result<(Str
     }
     let found = Api::<Secret>::namespaced(kube.clone(), namespace).get_opt(name).await;
     let found = found.map_err(|error| unreadable(&what, &error))?.ok_or_else(|| unusable("does not exist"))?;
-    Ok((whole, decode(found).ok_or_else(|| unusable("is no valid kubernetes.io/dockerconfigjson"))?))
+    Ok((whole, decode(found).ok_or_else(|| unusable("is not a valid kubernetes.io/dockerconfigjson"))?))
 }
 
 fn decode(secret: Secret) -> Option<Credentials> {

@@ -231,8 +231,8 @@ fn identify(request: &Request, package: &Package) -> Result<(), Failure> {
         return Ok(());
     }
     let message = format!(
-        "\"{}:{}\" holds another package, {:?} in version {:?}: \
-         find out who set the tag, and set spec.package.digest to what should run",
+        "\"{}:{}\" contains a different package, {:?} in version {:?}: find out who set the tag, and set \
+             spec.package.digest to the digest that should run",
         request.repository,
         request.tag,
         &path[1..],
@@ -270,7 +270,7 @@ fn explained(error: Error, tried: &[String], skipped: &[String]) -> Failure {
     let advice = match tried {
         _ if matches!(error, Error::Tls { .. }) => "see the values registries.caBundle and registries.http".to_owned(),
         _ if !is_denial(&error) => return error.into(),
-        [] => "no pull secret has a login for it: name one in spec.imagePullSecrets".to_owned(),
+        [] => "no pull secret has credentials for this registry: add one to spec.imagePullSecrets".to_owned(),
         _ => format!("tried the pull secrets {}", tried.join(", ")),
     };
     let message = [&[error.to_string(), advice], skipped].concat().join("; ");

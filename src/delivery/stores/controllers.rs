@@ -65,7 +65,7 @@ impl Controllers {
                 Ok(next) => next,
                 Err(Error::Overtaken) => Next::Retry,
                 Err(error) => {
-                    tracing::warn!(object.kind = kind, object.name = %key, %error, "a pass failed and is repeated");
+                    tracing::warn!(object.kind = kind, object.name = %key, %error, "reconcile failed, trying again");
                     Next::Retry
                 }
             });

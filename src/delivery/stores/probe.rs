@@ -57,7 +57,7 @@ async fn connect(host: &str, port: u16) -> Result<TcpStream, Problem> {
     dial(host, port, None).await.map_err(|error| match error {
         HttpError::Resolve { .. } => unreachable("the host name does not resolve"),
         HttpError::Connect { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused => {
-            unreachable("the host refuses the connection; check the port")
+            unreachable("the host refused the connection; check the port")
         }
         _ => silent(),
     })
@@ -79,15 +79,18 @@ async fn postgres(host: &str, port: u16, login: &Login) -> Result<(), Problem> {
     let connected = config.connect_raw(tokio::io::join(read.take(ANSWER_LIMIT), write), tls).await;
     let (client, connection) = connected.map_err(|error| match error.code().map(|code| code.code()) {
         Some("28P01") => wrong_password(),
-        Some("28000") => login_failed("the server does not admit this user; check the role and pg_hba.conf"),
+        Some("28000") => login_failed("the server does not allow this user to connect; check the role and pg_hba.conf"),
         Some("3D000") => no_database(),
-        Some("42501") => login_failed("the user lacks CONNECT on the database"),
+        Some("42501") => login_failed("the user does not have CONNECT on the database"),
         Some("53300") => login_failed("the server has too many connections"),
         Some("57P03") => login_failed("the server is starting or stopping"),
-        Some(_) if error.as_db_error().is_some_and(|it| it.message().contains("unsupported startup parameter")) => login_failed(
-            "a pooler refuses the settings \"schema\" and \"options\"; remove them, and run ALTER ROLE <user> SET search_path = <schema>",
-        ),
-        Some(_) => login_failed("the server refuses the login; see its log"),
+        Some(_) if error.as_db_error().is_some_and(|it| it.message().contains("unsupported startup parameter")) => {
+            login_failed(
+                "a connection pooler rejected the settings \"schema\" and \"options\"; remove them, and run ALTER \
+                 ROLE <user> SET search_path = <schema>",
+            )
+        }
+        Some(_) => login_failed("the server rejected the login; see its log"),
         None => {
             tls_failed(&error).unwrap_or_else(|| login_failed("the server does not speak PostgreSQL with this sslmode"))
         }
@@ -101,7 +104,7 @@ async fn postgres(host: &str, port: u16, login: &Login) -> Result<(), Problem> {
 async fn clickhouse(host: &str, port: u16, login: &Login) -> Result<(), Problem> {
     let failed = |error: reqwest::Error| {
         tls_failed(&error)
-            .unwrap_or_else(|| unreachable("the HTTP interface does not answer; check host, http_port and sslmode"))
+            .unwrap_or_else(|| unreachable("the HTTP interface is not responding; check host, http_port and sslmode"))
     };
     let client = http_client::builder(tls::config(login)?, Proxy::Never).build().map_err(failed)?;
     let scheme = if login.tls == TlsMode::Disable { "http" } else { "https" };
@@ -113,21 +116,21 @@ async fn clickhouse(host: &str, port: u16, login: &Login) -> Result<(), Problem>
     match body.strip_prefix(b"Code: ").and_then(|rest| rest.split(|byte| !byte.is_ascii_digit()).next()) {
         Some(b"192" | b"193" | b"194" | b"516") => Err(wrong_password()),
         Some(b"81") => Err(no_database()),
-        Some(_) => Err(login_failed("the server refuses the login; see its log")),
+        Some(_) => Err(login_failed("the server rejected the login; see its log")),
         None if response.status().is_success() && body == b"1\n" => Ok(()),
-        None => Err(login_failed("the server does not answer as ClickHouse does; check http_port")),
+        None => Err(login_failed("the server does not respond like ClickHouse; check http_port")),
     }
 }
 
 fn tls_failed(error: &(dyn Error + 'static)) -> Option<Problem> {
     let message = match of_tls(error) {
         _ if causes(error).any(|cause| cause.to_string() == "server does not support TLS") => {
-            "the server offers no TLS; switch it on there, or write the setting `sslmode: disable`"
+            "the server does not offer TLS; enable TLS on the server, or set `sslmode: disable`"
         }
         Some(rustls::Error::InvalidCertificate(_)) => {
             "the certificate is not trusted for this host; check the setting \"ca\""
         }
-        Some(_) => "the TLS handshake fails; check port and sslmode",
+        Some(_) => "the TLS handshake failed; check port and sslmode",
         None => return None,
     };
     Some(Problem::new("TlsFailed", message))
@@ -138,7 +141,7 @@ fn unreachable(message: &str) -> Problem {
 }
 
 fn silent() -> Problem {
-    unreachable("the host does not answer; check routes and network policies")
+    unreachable("the host is not responding; check routes and network policies")
 }
 
 fn login_failed(message: &str) -> Problem {
@@ -146,7 +149,7 @@ fn login_failed(message: &str) -> Problem {
 }
 
 fn wrong_password() -> Problem {
-    login_failed("the server refuses the user name or password")
+    login_failed("the server rejected the user name or password")
 }
 
 fn no_database() -> Problem {

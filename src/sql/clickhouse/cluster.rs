@@ -55,7 +55,7 @@ impl ClickHouse {
         for probe in 0..PROBES * target.addresses.len() {
             let [server, ..] = identify(&Http::new(target, &target.addresses[probe / PROBES])?).await?;
             if server != self.facts.server {
-                let message = "several hosts answer, and the database does not replicate its tables; set `cluster`";
+                let message = "several hosts respond, and the database does not replicate its tables; set `cluster`";
                 return Err(Problem::new("ClusterRequired", message));
             }
         }
@@ -66,8 +66,8 @@ impl ClickHouse {
     pub(super) async fn demand_one_shard(&self) -> Result<(), Problem> {
         let sql = "SELECT DISTINCT shard_num FROM system.clusters WHERE cluster = currentDatabase()";
         if self.http.select::<1>(sql).await?.len() > 1 {
-            let message = "this Replicated database has several shards, and each would get a ledger of its own; \
-                           use one shard, or an Atomic database with `cluster`";
+            let message = "this Replicated database has several shards, and each would get its own ledger; use one shard, or \
+                 an Atomic database with `cluster`";
             return Err(Problem::new("ServerUnsupported", message));
         }
         Ok(())

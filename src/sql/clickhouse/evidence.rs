@@ -46,7 +46,7 @@ impl ClickHouse {
         if (clean || row.detail.repeatable) && !INTERRUPTED.contains(code) {
             return Ok(Outcome::Failed(note));
         }
-        Ok(Outcome::Doubtful(format!("it may be half done{}: {note}", self.differences().await)))
+        Ok(Outcome::Doubtful(format!("the statement may be partly applied{}: {note}", self.differences().await)))
     }
 
     pub(super) async fn investigate(&self, row: &Entry) -> Result<Outcome, Problem> {
@@ -80,11 +80,13 @@ impl ClickHouse {
                 None => "system.query_log has its start but no end",
             },
             // That proves nothing: the log loses rows in a crash and under load.
-            Some([]) => "system.query_log does not have it",
+            Some([]) => "system.query_log does not have the statement",
             None => "system.query_log cannot be read",
         };
         let hosts = self.differences().await;
-        Ok(Outcome::Untraced(format!("no reply was recorded, it is not in system.processes, and {found}{hosts}")))
+        Ok(Outcome::Untraced(format!(
+            "no reply was recorded, the statement is not in system.processes, and {found}{hosts}"
+        )))
     }
 
     /// Asking prolongs the session. So only a holder asks, and it has waited for the session to end before.
@@ -113,8 +115,10 @@ impl ClickHouse {
         let host = servers.iter().find(|(_, found)| found.as_ref().is_some_and(|it| it.contains(&row.detail.server)));
         let note = format!("no reply was recorded from {}{}", row.detail.server, self.differences().await);
         Ok(match host.and_then(|(host, _)| processes.get(host)?.as_ref()) {
-            Some(_) => Outcome::Untraced(format!("{note}; it is not in system.processes there")),
-            None => Outcome::Doubtful(format!("{note}; that host cannot be asked, and may still run it")),
+            Some(_) => Outcome::Untraced(format!("{note}; the statement is not in system.processes there")),
+            None => Outcome::Doubtful(format!(
+                "{note}; that host cannot be reached, and may still be running the statement"
+            )),
         })
     }
 
@@ -135,8 +139,8 @@ impl ClickHouse {
         let ended = rows(&self.maybe_in_keeper(&children(&format!("{queue}/{task}/finished"))).await?)?;
         let code = |host: &String| ended.iter().find(|[name, _]| name == host)?[1].lines().next()?.parse::<i32>().ok();
         let tell = |host: &String| match code(host) {
-            None => format!("{host} has not run it"),
-            Some(0) => format!("{host} has it"),
+            None => format!("{host} has not run the statement"),
+            Some(0) => format!("{host} has applied the statement"),
             Some(code) => format!("{host} failed with code {code}"),
         };
         let told = hosts.iter().map(tell).collect::<Vec<_>>().join(", ").replace("%2E", ".").replace("%2D", "-");
@@ -152,8 +156,8 @@ impl ClickHouse {
     /// How the hosts differ, as clauses to append to a note.
     async fn differences(&self) -> String {
         let tell = |host: crate::Host| match host.lacks.len() {
-            _ if !host.reachable => format!("; {} does not answer", host.name),
-            0 => format!("; {} has all that the others have", host.name),
+            _ if !host.reachable => format!("; {} is not responding", host.name),
+            0 => format!("; {} is in sync with the other hosts", host.name),
             count => format!("; {} lacks {}", host.name, host.lacks[..count.min(5)].join(", ")),
         };
         self.compare_hosts().await.unwrap_or_default().into_iter().map(tell).collect()

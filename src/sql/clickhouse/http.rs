@@ -84,7 +84,7 @@ impl Http {
         let mut response = request.send().await.map_err(failed)?;
         let bytes = read_bounded(&mut response, ANSWER_LIMIT).await.map_err(failed)?;
         if bytes.len() > ANSWER_LIMIT {
-            return Err(Problem::new("LedgerUnavailable", "the server answers with more than 64 MiB"));
+            return Err(Problem::new("LedgerUnavailable", "the server's response is larger than 64 MiB"));
         }
         let text = String::from_utf8_lossy(&bytes);
         let header = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
@@ -119,7 +119,7 @@ impl Http {
                 let named = message.split_once(" grant ").and_then(|(_, rest)| rest.split(". (").next());
                 let right = named.unwrap_or(&usual);
                 let advice = format!("run: GRANT {right} TO <user>, whose profile needs readonly=0 and allow_ddl=1");
-                Problem::new("PermissionDenied", format!("the user lacks a right; {advice}"))
+                Problem::new("PermissionDenied", format!("the user is missing a privilege; {advice}"))
             }
             242 => Problem::new("Standby", format!("the ledger at {} is read-only; waiting for Keeper", self.url)),
             _ => Problem::new("LedgerUnavailable", format!("the ledger cannot be used: {message}")),

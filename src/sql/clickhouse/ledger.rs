@@ -101,7 +101,7 @@ impl ClickHouse {
         let synced = self.http.run(&sql, &[("receive_timeout", &(PATIENCE.as_secs() + 5).to_string())]).await;
         // Old servers report success when they give up.
         if begin.elapsed() >= PATIENCE {
-            let message = "this replica lacks rows of the ledger; start the replica that has them";
+            let message = "this replica is missing rows of the ledger; start the replica that has them";
             return Err(Problem::new("LedgerUnavailable", message));
         }
         synced.map(drop)

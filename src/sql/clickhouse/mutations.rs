@@ -21,10 +21,13 @@ impl Mutation {
         let id = &self.id;
         match self.error {
             _ if self.done => Outcome::Done,
-            None => Outcome::Running(Problem::new("MutationRunning", format!("mutation {id} has not ended"))),
+            None => Outcome::Running(Problem::new("MutationRunning", format!("mutation {id} has not finished"))),
             Some(code) => Outcome::Running(Problem::new(
                 "MutationStuck",
-                format!("mutation {id} fails with code {code}; mend what system.mutations tells, or KILL MUTATION"),
+                format!(
+                    "mutation {id} is failing with code {code}; fix the error that system.mutations shows, or run \
+                     KILL MUTATION"
+                ),
             )),
         }
     }
@@ -48,7 +51,9 @@ impl ClickHouse {
         let id = &row.detail.task;
         Ok(match self.mutations(row).await?.iter().find(|it| it.id == *id) {
             Some(it) => it.outcome(),
-            None => Outcome::Doubtful(format!("mutation {id} has left system.mutations, and may be half done")),
+            None => {
+                Outcome::Doubtful(format!("mutation {id} is no longer in system.mutations, and may be partly applied"))
+            }
         })
     }
 
@@ -66,12 +71,15 @@ impl ClickHouse {
         for (host, tables) in hosts {
             let mut tables = tables.iter().flatten().filter_map(|it| it.split_once('\t'));
             if tables.any(|(database, table)| self.is_subject(row, database, table)) {
-                let message = format!("a mutation of its table has not ended on {host}");
+                let message = format!("a mutation of the statement's table has not finished on {host}");
                 return Ok(Outcome::Running(Problem::new("MutationRunning", message)));
             }
         }
         if let Some(Mutation { id, .. }) = here.pop().filter(|it| it.recent) {
-            *note += &format!("; mutation {id} of its table has ended, see in system.mutations whether that is it");
+            *note += &format!(
+                "; mutation {id} of the statement's table has finished, check in system.mutations whether it \
+                 belongs to this statement"
+            );
         }
         Ok(outcome)
     }

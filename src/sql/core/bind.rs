@@ -168,15 +168,15 @@ fn query(
 
 fn fill(hole: &Hole, variables: &BTreeMap<String, String>) -> Result<String, Problem> {
     let Some(name) = &hole.name else { return Ok("${".to_owned()) };
-    let advice = "set it in envFrom; if it is text, write $${, or the comment `-- bko:no-variables`";
+    let advice = "set it in envFrom; if it is literal text, write $${, or the comment `-- bko:no-variables`";
     let missing = || Problem::new("VariableMissing", format!("variable {name} is not set; {advice}"));
     let value = variables.get(name).ok_or_else(missing)?;
     let fault = match hole.within {
-        _ if value.contains('\0') => "holds a NUL",
+        _ if value.contains('\0') => "contains a NUL",
         Kind::Literal => return Ok(value.replace('\'', "''")),
         Kind::EscapedLiteral => return Ok(value.replace('\\', "\\\\").replace('\'', "''")),
         _ if value.chars().all(|c| c.is_ascii_alphanumeric() || "_.:/-".contains(c)) => return Ok(value.clone()),
-        _ => "may hold only A-Z a-z 0-9 _ . : / - here; put it into a '…' literal, outside any $$…$$",
+        _ => "may contain only A-Z a-z 0-9 _ . : / - here; put it into a '…' literal, outside any $$…$$",
     };
     Err(Problem::new("VariableUnsafe", format!("variable {name} {fault}")))
 }

@@ -83,8 +83,8 @@ impl<'a> Folder<'a> {
                 Some(layout) if first.get_or_insert((layout, path)).0 == layout => own.push(path),
                 Some(_) => {
                     let other = first.map_or("", |(_, path)| path);
-                    let advice = format!("name all files alike; {AFTER_RENAMING}");
-                    folder.fault(path, format!("it is named for another tool than {other}; {advice}"));
+                    let advice = format!("use one naming scheme for all files; {AFTER_RENAMING}");
+                    folder.fault(path, format!("this file is named for a different tool than {other}; {advice}"));
                 }
                 None => others.push(path),
             }

@@ -116,14 +116,16 @@ pub(crate) fn control(dialect: Dialect, words: &[&str]) -> Option<Result<Control
     let refused = |instead| Some(Err(("TransactionControl", instead)));
     if outline.begins("ABORT|PREPARE TRANSACTION|COMMIT PREPARED") || (outline.begins("ROLLBACK") && !outline.has("TO"))
     {
-        return refused("a migration commits or fails; remove this statement, or raise an error in its place");
+        return refused("a migration either commits or fails; remove this statement, or raise an error instead");
     }
     let begins = outline.begins("BEGIN|START TRANSACTION");
     match dialect {
         _ if !begins && !outline.begins("COMMIT|END") => None,
-        Dialect::ClickHouse => refused("remove this statement; each statement of ClickHouse runs by itself"),
+        Dialect::ClickHouse => {
+            refused("remove this statement; ClickHouse runs each statement separately, without transactions")
+        }
         Dialect::Postgres if begins => Some(postgres::isolation(&outline).map(Control::Begin)),
-        Dialect::Postgres if outline.has("AND CHAIN") => refused("write COMMIT and BEGIN in place of AND CHAIN"),
+        Dialect::Postgres if outline.has("AND CHAIN") => refused("write COMMIT and BEGIN instead of AND CHAIN"),
         Dialect::Postgres => Some(Ok(Control::Commit)),
     }
 }

@@ -113,15 +113,17 @@ impl Entry {
     /// Why a person may not tell this outcome of its statement.
     pub fn objection(&self, applied: bool) -> Option<&'static str> {
         match self.state {
-            State::Partial | State::Applied => Some("its outcome is known; it may be decided already"),
+            State::Partial | State::Applied => {
+                Some("the statement's outcome is already known; it may already have been resolved")
+            }
             State::Submitted if applied => None,
             // To call it failed would send it a second time.
             State::Started | State::Submitted => {
-                Some("the server still holds this statement; kill it there first, or wait")
+                Some("the server is still running this statement; kill it there first, or wait")
             }
             State::Failed if applied && self.detail.end.saturating_sub(self.statement) > 1 => Some(
-                "its transaction was rolled back, and --applied would skip every statement of it; correct the text, \
-                 or remove what the database already has",
+                "the migration's transaction was rolled back, and --applied would skip all of its statements; \
+                     fix the SQL, or remove what the database already has",
             ),
             State::Failed | State::Unknown => None,
         }

@@ -8,8 +8,8 @@ use crate::{Dialect, Problem, bind, undo};
 /// The comment with which a file runs outside a transaction.
 pub const NO_TRANSACTION: &str = "-- bko:no-transaction";
 const REASON: &str = "MarkerUnsupported";
-const LIQUIBASE: &str = "Liquibase's comments are not honoured, so every change set would run, whatever its context, \
-                         dbms or precondition; keep only what should run here, and remove those comments";
+const LIQUIBASE: &str = "Liquibase's comments are not supported, so every change set would run, whatever its context, dbms or \
+     precondition; keep only what should run here, and remove those comments";
 
 /// What the comments of a file say.
 #[derive(Default)]
@@ -53,11 +53,11 @@ fn unsupported(words: &[&str]) -> Option<&'static str> {
     match words {
         // Atlas and MyBatis.
         ["atlas:delimiter", ..] | ["@delimiter", _] => {
-            Some("statements end with a semicolon here; write those, and remove this comment")
+            Some("statements must end with a semicolon; add the semicolons, and remove this comment")
         }
         // Atlas and Graphile Migrate.
         ["atlas:import" | "!include", _] | ["!", "include", _] => {
-            Some("no other file is included; write its statements here, and remove this comment")
+            Some("including another file is not supported; copy its statements here, and remove this comment")
         }
         [first, ..] if first.starts_with("flyway:shouldexecute") => {
             Some("a migration runs in every environment; remove this comment, or list the file in .dkignore")
@@ -86,10 +86,7 @@ impl Marks {
                 && !std::mem::replace(&mut marks.has_up, true)
                 && let Some(line) = first_code
             {
-                marks.refuse(
-                    line,
-                    "this stands above the Up marker, where no tool runs it; move it below, or remove it",
-                );
+                marks.refuse(line, "this is above the Up marker, where no tool runs it; move it below, or remove it");
             }
             is_archive |= words == "atlas:txtar";
             if is_archive && comment.trim_end().ends_with(".sql --") && words != "migration.sql" {
@@ -116,7 +113,7 @@ impl Marks {
             ["bko:variables"] => self.variables = Some(true),
             ["bko:no-variables"] => self.variables = Some(false),
             [word] if word.starts_with("bko:") => {
-                self.refuse(token.line, "want bko:no-transaction, bko:variables or bko:no-variables");
+                self.refuse(token.line, "expected bko:no-transaction, bko:variables or bko:no-variables");
             }
             ["+goose", "envsub", switch @ ("on" | "off")] => {
                 self.substituted.last_mut().into_iter().for_each(|part| part.end = part.end.min(token.range.start));
@@ -143,7 +140,7 @@ impl Marks {
         });
         if let Some(at) = found {
             let line = text[..at].split('\n').count();
-            self.refuse(line, "under ENVSUB, only the form ${NAME} is filled in; write that, without a default");
+            self.refuse(line, "under ENVSUB, only the form ${NAME} is substituted; write that, without a default");
         }
     }
 

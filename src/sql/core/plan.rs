@@ -166,7 +166,7 @@ pub fn standings(wanted: &[Migration], ledger: &Ledger, cause: Option<&Problem>)
     for (index, migration) in sorted.iter().enumerate() {
         let Err(problem) = standing(&sorted, index, ledger, lower.as_ref().or(cause)) else { continue };
         lower.get_or_insert_with(|| {
-            let message = format!("waits for order {} ({}): {}", migration.order, migration.object, problem.reason);
+            let message = format!("waiting for order {} ({}): {}", migration.order, migration.object, problem.reason);
             Problem::new("WaitingForLower", message)
         });
         standings[places[index]] = Err(problem);
@@ -190,6 +190,6 @@ fn standing(wanted: &[&Migration], index: usize, ledger: &Ledger, cause: Option<
         (_, Some(entry)) if entry.in_flight() => {
             Problem::new("StatementRunning", format!("{} was sent by {:?}", rules::place(entry), entry.by))
         }
-        _ => Problem::new("Pending", "it is the next to run"),
+        _ => Problem::new("Pending", "this migration runs next"),
     })
 }

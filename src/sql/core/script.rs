@@ -162,7 +162,10 @@ impl Script {
             if !faults.is_empty() {
                 return Err(within(summary(&faults)));
             } else if found.len() != 1 {
-                return Err(within(Problem::new("Unsplittable", format!("want one statement, got {}", found.len()))));
+                return Err(within(Problem::new(
+                    "Unsplittable",
+                    format!("expected one statement, got {}", found.len()),
+                )));
             }
             pieces.extend(found);
         }
@@ -173,7 +176,7 @@ impl Script {
         }
         let refusals = match undo::forward_part(dialect, &whole, false) {
             Ok(part) if part.len() == whole.len() => Vec::new(),
-            _ => vec![Problem::new(undo::REASON, "statements holds a Down marker; remove it and what follows it")],
+            _ => vec![Problem::new(undo::REASON, "statements contains a Down marker; remove it and what follows it")],
         };
         Ok(Self { refusals, ..Self::new(dialect, &whole, statements) })
     }
@@ -246,7 +249,7 @@ impl Script {
 /// The first of several faults, and how many follow.
 fn summary(faults: &[Problem]) -> Problem {
     match faults {
-        [] => Problem::new("Unsplittable", "the text cannot be read"),
+        [] => Problem::new("Unsplittable", "the SQL cannot be parsed"),
         [only] => only.clone(),
         [first, more @ ..] => {
             Problem::new(first.reason, format!("{first} (and {} more; `pkg lint` lists all)", more.len()))

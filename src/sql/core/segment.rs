@@ -37,7 +37,7 @@ pub(crate) fn arrange(pieces: Vec<Piece>, in_transaction: bool, faults: &mut Vec
             }
         }
     }
-    let unended = |line| Problem::at("TransactionControl", line, "this transaction does not end; add COMMIT");
+    let unended = |line| Problem::at("TransactionControl", line, "this transaction is never committed; add COMMIT");
     faults.extend(walk.open.map(unended));
     statements
 }
@@ -81,17 +81,20 @@ impl Walk {
         let kept = self.keeper.take_if(|_| is_alone || statement.begins);
         self.keeper = self.keeper.or((statement.form.traits.session == Session::Keeps).then_some(line));
         if let Some(begin) = self.open.filter(|_| is_alone) {
-            let message = format!("this statement fits into no transaction; move it out of that of line {begin}");
+            let message = format!(
+                "this statement cannot run in a transaction; move it out of the transaction that begins at line \
+                 {begin}"
+            );
             return Some(Problem::at("TransactionControl", line, &message));
         }
         let message = match (self.setter.take_if(|_| is_alone), kept) {
             (Some(setter), _) => format!(
-                "this statement ends the transaction, and with it the setting of line {setter}; write SET without \
-                 LOCAL there, or move this and what follows into a migration of their own"
+                "this statement ends the transaction, which resets the setting of line {setter}; write SET \
+                     without LOCAL there, or move this statement and the following ones into a separate migration"
             ),
             (None, Some(keeper)) => format!(
-                "this statement may run in another session than line {keeper}, whose temporary table or setting is \
-                 then gone; write an ordinary table or a plain SET there"
+                "this statement may run in a different session than line {keeper}, whose temporary table or \
+                     setting is then gone; use an ordinary table or a plain SET there"
             ),
             (None, None) => return None,
         };

@@ -81,7 +81,7 @@ fn piece(dialect: Dialect, text: &str, tokens: &[Token], filled: &[Range<usize>]
 }
 
 fn client_command(backslash: &Token) -> Problem {
-    let instead = "only psql knows backslash commands; remove it, or write SQL, with ${NAME} for variables";
+    let instead = "backslash commands work only in psql; remove this one, or write SQL, with ${NAME} for variables";
     backslash.problem("ClientCommand", instead)
 }
 
@@ -99,7 +99,9 @@ fn length(text: &str, tokens: &[Token]) -> (usize, Option<Problem>) {
             ";" if may_end => return (index, fault),
             "(" => open.push(token),
             ")" if open.is_empty() => {
-                fault = fault.or_else(|| Some(token.problem("Unsplittable", "this parenthesis closes nothing")));
+                fault = fault.or_else(|| {
+                    Some(token.problem("Unsplittable", "this closing parenthesis has no matching opening one"))
+                });
             }
             ")" => drop(open.pop()),
             "\\" => fault = fault.or_else(|| Some(client_command(token))),
@@ -109,6 +111,9 @@ fn length(text: &str, tokens: &[Token]) -> (usize, Option<Problem>) {
         }
         previous = word;
     }
-    let unclosed = open.pop().or(body).map(|token| token.problem("Unsplittable", "what opens here is never closed"));
+    let unclosed = open
+        .pop()
+        .or(body)
+        .map(|token| token.problem("Unsplittable", "the parenthesis or block that opens here is never closed"));
     (tokens.len(), fault.or(unclosed))
 }

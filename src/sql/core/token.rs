@@ -88,7 +88,7 @@ pub(crate) fn leading(dialect: Dialect, text: &str) -> (Vec<Token>, Option<Probl
     lexemes.sort_by_key(|lexeme| lexeme.span.start);
     let problem = outcome.err().map(|_| {
         let (line, column) = lexemes.last().map_or((1, 1), |last| (last.span.end.line, last.span.end.column));
-        let message = "the quote or comment that begins here does not end";
+        let message = "the quote or comment that begins here is never closed";
         Problem::at_column("Unsplittable", line as usize, column as usize, message)
     });
     let (mut characters, mut place, mut tokens) = (text.char_indices(), (1, 1), Vec::new());

@@ -93,10 +93,10 @@ impl Wire {
             let code = error.code().code().to_owned();
             if error.parsed_severity() == Some(Severity::Fatal) {
                 // Its text may quote a variable's value, so only the known cause is put into words.
-                let cause = if code == "25P04" { "its transaction_timeout has passed" } else { "see its log" };
+                let cause = if code == "25P04" { "its transaction_timeout has expired" } else { "see its log" };
                 return Err(Problem::new(
                     "SessionEnded",
-                    format!("the server has ended the session (SQLSTATE {code}): {cause}"),
+                    format!("the server terminated the session (SQLSTATE {code}): {cause}"),
                 ));
             }
             // The detail is left out: it quotes rows.
@@ -120,10 +120,10 @@ async fn drive<T>(
     };
     answer.map_err(|_| {
         *connection = Fuse::terminated();
-        Problem::new("Unreachable", format!("the server has not answered within {} s", limit.as_secs()))
+        Problem::new("Unreachable", format!("the server has not responded within {} s", limit.as_secs()))
     })
 }
 
 pub(super) fn denied(right: &str) -> Problem {
-    Problem::new("PermissionDenied", format!("the user lacks a right; run: GRANT {right} TO <user>"))
+    Problem::new("PermissionDenied", format!("the user is missing a privilege; run: GRANT {right} TO <user>"))
 }

@@ -53,7 +53,9 @@ async fn stays_closed(cluster: &Cluster, delivery: &Delivery, name: &str, why: &
 async fn a_cell_alone_opens_no_namespace(cluster: Arc<Cluster>) -> Result<()> {
     let delivery = Delivery::shared(&cluster).await?;
     stays_closed(&cluster, &delivery, "kube-system", "bko-install cell rbac kube-system").await?;
-    for (cell, code, why) in [("kube-system", 5, "holds a control plane"), ("nowhere", 1, "there is no Cell")] {
+    for (cell, code, why) in
+        [("kube-system", 5, "contains a control plane"), ("nowhere", 1, "Cell \"nowhere\" does not exist")]
+    {
         let run = delivery.bko(&["cell", "rbac", cell]).await?;
         ensure!(run.code == code && run.out.is_empty() && run.err.contains(why), "{run:?}");
     }
@@ -93,7 +95,8 @@ async fn each_missing_rule_is_named(cluster: Arc<Cluster>) -> Result<()> {
         delivery.put("", &role).await?;
         delivery.put("", &binding).await?;
         let missing: Vec<String> = verbs.iter().map(|verb| format!("{verb} {resource}")).collect();
-        stays_closed(&cluster, &delivery, &name, &format!("may not {} in namespace", missing.join(", "))).await?;
+        stays_closed(&cluster, &delivery, &name, &format!("is not allowed to {} in namespace", missing.join(", ")))
+            .await?;
         delivery.remove("Cell", "", &name).await?;
     }
     Ok(())
@@ -136,13 +139,13 @@ async fn a_server_needs_its_roles_and_the_lease(cluster: Arc<Cluster>) -> Result
 
     let account = delivery.account(NAMESPACE).await?;
     first.spawn(&account, &[]).await?;
-    logs(&first, "controllers start role=Packages").await?;
-    logs(&first, "controllers start role=Migrations").await?;
+    logs(&first, "starting the controllers role=Packages").await?;
+    logs(&first, "starting the controllers role=Migrations").await?;
     second.spawn(&account, &[]).await?;
     second.ready().await?;
     delivery.cell("led").await?;
     told(&delivery, ["Cell", "", "led"], "True", "").await?;
-    ensure!(!second.log()?.contains("controllers start"));
+    ensure!(!second.log()?.contains("starting the controllers"));
     ensure!(first.stop(Signal::TERM).await?.success());
     logs(&second, "watching a cell").await?;
     // There are two leases, and this one may change hands later.

@@ -34,8 +34,8 @@ async fn a_bad_spec_is_refused_with_its_reason(cluster: Arc<Cluster>) -> Result<
         resource("PackageDeployment", name, yaml::from_str(&spec).unwrap())
     };
     for (rest, why) in [
-        ("resources: {limits: {cpu: a lot}}", "want a quantity"),
-        ("resources: {requests: {memory: -1Gi}}", "want a quantity"),
+        ("resources: {limits: {cpu: a lot}}", "expected a quantity"),
+        ("resources: {requests: {memory: -1Gi}}", "expected a quantity"),
         ("timeout: tomorrow", "spec.timeout"),
         ("mode: sometimes", "spec.mode"),
         ("nonRetryableExitCodes: [0]", "spec.nonRetryableExitCodes[0]"),

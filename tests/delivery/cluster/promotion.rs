@@ -79,7 +79,7 @@ async fn the_cluster_is_target_and_evidence(cluster: Arc<Cluster>) -> Result<()>
         }
         Fault::None
     });
-    pkg(&tree, "promote sales/gated 2.0.0 --to dev --apply").fails(5, &["was first", &one]);
+    pkg(&tree, "promote sales/gated 2.0.0 --to dev --apply").fails(5, &["changed the package first", &one]);
     assert_eq!(health(&[ready(&one).await?])?, ["Healthy"]);
 
     // A server reads the same without a command line, on any of its threads.
@@ -89,7 +89,7 @@ async fn the_cluster_is_target_and_evidence(cluster: Arc<Cluster>) -> Result<()>
     assert_eq!(read, [("gated-dev", Some(&one), true)]);
 
     pkg(&tree, "promote sales/gated 2.0.0 --to prod --apply").fails(5, &["has not run successfully in dev"]);
-    pkg(&tree, "promote sales/gated 1.0.0 --to prod --kubeconfig /nowhere").fails(5, &["not proven"]);
+    pkg(&tree, "promote sales/gated 1.0.0 --to prod --kubeconfig /nowhere").fails(5, &["cannot verify a run"]);
     pkg(&patient, "promote gated --from dev --to prod --apply").fails(5, &["gate \"age\""]);
     for changed in [true, false] {
         assert_eq!(pkg(&tree, "promote gated --from dev --to prod --apply -o json").ok().json()["changed"], changed);

@@ -85,7 +85,7 @@ async fn each_link_of_the_chain_of_credentials_serves(cluster: Arc<Cluster>) -> 
         assert!(Arc::ptr_eq(&resolver.resolve(&request).await.unwrap().package, &cached.package));
     }
     for (names, reason, words) in [
-        (&[][..], reason::PULL_FAILED, "name one in spec.imagePullSecrets"),
+        (&[][..], reason::PULL_FAILED, "add one to spec.imagePullSecrets"),
         (&["bad"], reason::PULL_FAILED, "tried the pull secrets chain-tenant/bad"),
         (&["good", "gone"], reason::PULL_SECRET_NOT_FOUND, "\"chain-tenant/gone\" does not exist"),
         (&["opaque"], reason::PULL_SECRET_NOT_FOUND, "dockerconfigjson"),

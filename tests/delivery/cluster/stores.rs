@@ -112,7 +112,8 @@ async fn tables_fit_80_and_120_columns(_: Arc<Cluster>) -> Result<()> {
         {"metadata": {"name": "analytics-eu-central-canary", "generation": 2}, "status": status("True", "Old", ""),
          "spec": {"namespace": "dk-analytics-eu-central-canary"}},
     ]))?;
-    let why = "setting \"password\" needs ${P}, but Secret \"warehouse\" does not exist; create it beside the Store";
+    let why =
+        "setting \"password\" needs ${P}, but Secret \"warehouse\" does not exist; create it in the Store's namespace";
     let mut store = warehouse();
     store["status"] = status("False", "SecretNotFound", why);
     let (cells, stores) = (cells.map(CellView::from), [StoreView::from(&serde_json::from_value::<Store>(store)?)]);

@@ -128,7 +128,7 @@ impl Cube {
         let answer = Box::pin(eventually("Cube answers", ask)).await?;
         // A sum comes as text, and a maximum as a number.
         let (got, error) = (answer["data"][0]["sales.revenue"].to_string(), &answer["error"]);
-        ensure!(got.trim_matches('"') == revenue, "want a revenue of {revenue}, got {got} (error: {error})");
+        ensure!(got.trim_matches('"') == revenue, "expected a revenue of {revenue}, got {got} (error: {error})");
         Ok(())
     }
 }

@@ -165,7 +165,7 @@ impl World {
         let (out, err) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
         ensure!(
             output.status.code() == Some(code),
-            "`{script}` ended with {}, want {code}:\n{out}{err}",
+            "`{script}` ended with {}, expected {code}:\n{out}{err}",
             output.status
         );
         Ok(Run { code, out, err })

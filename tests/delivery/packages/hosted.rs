@@ -62,7 +62,7 @@ async fn gitlab_takes_a_package_with_standard_types() {
     assert_eq!(pkg(desk, &format!("build {folder} --layout out --standard-types")).ok().stdout.trim(), pushed.digest);
     assert!(!std::fs::read_to_string(desk.join("out/index.json")).unwrap().contains("artifactType"));
     assert_eq!(pkg(desk, &format!("push out --registry {host}")).ok().stdout.trim(), reference);
-    pkg(desk, &format!("push out --registry {host} --standard-types")).fails(2, &["is a layout"]);
+    pkg(desk, &format!("push out --registry {host} --standard-types")).fails(2, &["is an OCI layout"]);
     assert!(pkg(desk, &format!("inspect {reference}")).ok().stdout.contains("dataset/orders.yaml"));
     pkg(desk, &format!("pull {reference} pulled")).ok();
     assert_eq!(std::fs::read_to_string(desk.join("pulled/README.md")).unwrap(), "content");
@@ -225,7 +225,7 @@ fn a_key_comes_from_a_variable_or_from_a_file_that_windows_saved() {
             pkg(desk.path(), &format!("{verb} {reference} --key saved")).ok();
         }
     }
-    pkg(desk.path(), &format!("sign {reference} --key k8s://ci/key")).fails(2, &["want a file or env://NAME"]);
+    pkg(desk.path(), &format!("sign {reference} --key k8s://ci/key")).fails(2, &["expected a file or env://NAME"]);
 }
 
 #[test]

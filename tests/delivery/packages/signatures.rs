@@ -221,11 +221,11 @@ async fn a_recorded_keyless_bundle_of_the_public_instance_is_verified() {
 fn mistakes_are_named_and_no_key_is_printed() {
     let desk = Desk::new(Kind::Referrers);
     let Pushed { reference, repository, digest } = desk.push("mistakes", "1.0.0");
-    desk.pkg(&format!("sign {reference} --key a.pub")).fails(2, &["a.pub", "name the private key"]);
+    desk.pkg(&format!("sign {reference} --key a.pub")).fails(2, &["a.pub", "pass the private key"]);
     desk.pkg(&format!("verify {reference} --key a.key")).fails(2, &["a.key", "PUBLIC KEY"]);
     desk.pkg(&format!("verify {reference}")).fails(2, &["--key"]);
     desk.pkg(&format!("verify {reference} --certificate-identity a@b")).fails(2, &["--trusted-root"]);
-    desk.pkg(&format!("sign {repository} --key a.key")).fails(2, &["names no version"]);
+    desk.pkg(&format!("sign {repository} --key a.key")).fails(2, &["does not include a version"]);
     desk.pkg(&format!("verify {repository}-typo@{digest} --key a.pub")).fails(1, &["-typo"]);
     assert!(desk.pkg(&format!("sign {repository}:1.0.0 --key a.key")).ok().stderr.contains("a tag can move"));
     desk.pkg(&format!("verify {repository}:1.0.0 --key b.pub")).fails(5, &["not trusted: key sha256:", &digest]);

@@ -24,7 +24,7 @@ pub fn list(args: OutputArgs, global: &Global) -> Result<(), Failure> {
     let cells = block_on(async { cells::list(&connect(global).await?).await })?;
     let cells: Vec<_> = cells.into_iter().map(CellView::from).collect();
     match cells.is_empty() {
-        true => print(args, &cells, "there is no Cell; add one to the value delivery.cells"),
+        true => print(args, &cells, "no Cells found; add one to the value delivery.cells"),
         false => print(args, &cells, &CellView::table(&cells, false, width())),
     }
 }

@@ -16,7 +16,7 @@ use crate::ops::{Failure, cells};
 pub struct RbacArgs {
     /// Name of the Cell
     name: String,
-    /// The cell's namespace [default: the one that the Cell names]
+    /// The cell's namespace [default: the one in the Cell's spec]
     #[arg(long, short, value_parser = dns_label)]
     namespace: Option<String>,
     /// Namespace of the delivery server; with both flags no cluster is needed [default: the installed server's]
@@ -37,7 +37,8 @@ pub fn run(args: RbacArgs, global: &Global) -> Result<(), Failure> {
         Some(given) => given,
         None => block_on(async { cells::grantable_namespace(connect(global).await?, &name, &server).await })?,
     };
-    let note = format!("cell \"{name}\": this lets its packages run pods and read Secrets in \"{namespace}\"");
+    let note =
+        format!("cell \"{name}\": these objects let the cell's packages run pods and read Secrets in \"{namespace}\"");
     report::message(global, &note);
     let objects = rights::grant(&name, &namespace, &server);
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});

@@ -19,7 +19,7 @@ pub struct BuildArgs {
     /// Folder for the OCI layout; replaces an earlier build there
     #[arg(long, value_name = "DIR")]
     layout: PathBuf,
-    /// What ${REGISTRY} stands for in the image's name
+    /// Value of ${REGISTRY} in the image's name
     #[arg(long, env = "DK_REGISTRY", value_name = "HOST[/PREFIX]")]
     registry: Option<String>,
     #[command(flatten)]
@@ -37,16 +37,16 @@ pub(super) struct SourceArgs {
     /// Image to run, instead of the one in dk.yaml
     #[arg(long, value_name = "REFERENCE")]
     image: Option<String>,
-    /// Record the commit and its time, as Git has them for HEAD
+    /// Record the commit and commit time of Git's HEAD
     #[arg(long, conflicts_with = "revision")]
     git_stamp: bool,
-    /// Record this commit, where there is no Git
+    /// Commit to record, if Git is not available
     #[arg(long, value_name = "COMMIT")]
     revision: Option<String>,
     /// Record this time [default: the commit's with --git-stamp, else 0]
     #[arg(long, env = "SOURCE_DATE_EPOCH", value_name = "SECONDS")]
     source_date_epoch: Option<u32>,
-    /// Use only the media types of an image, for a registry that refuses others, as GitLab's does
+    /// Use only image media types, for a registry that rejects others, such as GitLab's
     #[arg(long)]
     standard_types: bool,
 }

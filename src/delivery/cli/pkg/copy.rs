@@ -13,7 +13,7 @@ use crate::ops::{Failure, registry_failure};
 pub struct CopyArgs {
     /// What to copy: REPOSITORY:VERSION or REPOSITORY@DIGEST
     source: String,
-    /// Where to: a repository, which gets the source's tag, or REPOSITORY:TAG
+    /// Destination: a repository, which gets the source's tag, or REPOSITORY:TAG
     target: String,
     #[command(flatten)]
     output: OutputArgs,

@@ -11,7 +11,7 @@ pub(super) struct Deployed {
     /// Name of the PackageDeployment
     #[arg(value_parser = object_name)]
     pub(super) name: String,
-    /// Its namespace [default: the context's]
+    /// Namespace of the PackageDeployment [default: the context's]
     #[arg(long, short, value_parser = dns_label)]
     pub(super) namespace: Option<String>,
     /// Use the namespace of this Cell

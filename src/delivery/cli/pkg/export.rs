@@ -24,16 +24,16 @@ pub struct ExportArgs {
     /// Only this cell
     #[arg(long, requires = "env")]
     cell: Option<String>,
-    /// The folder that holds gitops/
+    /// The folder that contains gitops/
     #[arg(long, default_value = ".")]
     dir: PathBuf,
     /// Render each values.yaml that has changed, instead of failing
     #[arg(long, requires = "env")]
     render: bool,
-    /// Where that folder is within the repository, for flux and argocd [default: .]
+    /// Path of that folder in the repository, for flux and argocd [default: .]
     #[arg(long)]
     path: Option<String>,
-    /// Source of Flux that has the tree [default: GitRepository/flux-system]
+    /// Flux source that contains the tree [default: GitRepository/flux-system]
     #[arg(long, value_name = "KIND/[NAMESPACE/]NAME")]
     flux_source: Option<FluxSource>,
     /// Namespace of Flux's objects [default: flux-system]
@@ -57,9 +57,9 @@ pub struct ExportArgs {
 enum Format {
     /// The Stores, DataSets and PackageDeployments themselves
     Plain,
-    /// A Kustomization of Flux for each cell
+    /// A Flux Kustomization for each cell
     Flux,
-    /// An Application of Argo CD for each cell
+    /// An Argo CD Application for each cell
     Argocd,
     /// The health script for Argo CD, as a merge patch of its ConfigMap argocd-cm
     ArgocdHealth,
@@ -74,7 +74,7 @@ pub fn run(args: &ExportArgs, global: &Global) -> Result<(), Failure> {
         Format::Flux => Applier::Flux(args.flux()?),
         Format::Argocd => Applier::Argocd(args.argo()),
     };
-    let environment = args.env.as_deref().ok_or_else(|| usage("name the environment with --env"))?;
+    let environment = args.env.as_deref().ok_or_else(|| usage("choose the environment with --env"))?;
     let documents = documents(&args.dir, environment, args.cell.as_deref(), &applier, args.render, &notifier(global))?;
     if args.format == Format::Argocd {
         report::message(global, "Argo CD also needs the health script, once: see --format argocd-health");
@@ -99,11 +99,11 @@ impl ExportArgs {
             return Err(usage(format!("{flag} has no effect with this --format")));
         }
         if self.path.as_ref().is_some_and(|path| path.split('/').any(|step| step == "..")) {
-            return Err(usage("--path leads out of the repository"));
+            return Err(usage("--path points outside the repository"));
         }
         let url = self.repo.as_deref().and_then(|repo| url::Url::parse(repo).ok());
         if url.is_some_and(|url| url.password().is_some() || (url.scheme() != "ssh" && !url.username().is_empty())) {
-            return Err(usage("--repo holds credentials").hint("leave them out: Argo CD keeps its own"));
+            return Err(usage("--repo contains credentials").hint("remove the credentials: Argo CD uses its own"));
         }
         Ok(())
     }

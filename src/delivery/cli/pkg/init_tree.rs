@@ -16,7 +16,7 @@ use crate::ops::scaffold::{self, NewTree, scalar};
 /// Options of `pkg init-tree`.
 #[derive(Debug, Args)]
 pub struct InitTreeArgs {
-    /// Folder that gets gitops/; files that exist are kept
+    /// Folder in which to create gitops/; existing files are kept
     #[arg(value_name = "DIR", default_value = ".")]
     folder: PathBuf,
     /// Registry from which the environments pull packages
@@ -31,7 +31,7 @@ pub struct InitTreeArgs {
     /// The kubeconfig context of the first environment's cluster
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
-    /// A package whose store/*.yaml each cell gets
+    /// A package whose store/*.yaml files are copied to each cell
     #[arg(long, value_name = "FOLDER")]
     package: Option<PathBuf>,
 }
@@ -54,7 +54,10 @@ impl InitTreeArgs {
         let context = self.context.as_deref().map(|name| format!(" --context {}", scalar(name))).unwrap_or_default();
         let mut lines = Vec::new();
         if self.context.is_some() && self.environments.len() > 1 {
-            lines.push(format!("only {first} has the context; give the others theirs in {}", policy::FILE));
+            lines.push(format!(
+                "the context is set only for {first}; set the other environments' contexts in {}",
+                policy::FILE
+            ));
         }
         let stores = self.folder.join(cell_folder(first, &self.cell)).join("stores");
         lines.extend([

@@ -19,7 +19,7 @@ pub struct LintArgs {
     /// Folder with dk.yaml, or that file
     #[arg(value_name = "DIR", default_value = ".", value_parser = PathBufValueParser::new().map(folder_of))]
     folder: PathBuf,
-    /// Treat warnings as faults
+    /// Treat warnings as errors
     #[arg(long)]
     strict: bool,
     /// Print the JSON Schema of the manifests, for editors
@@ -48,7 +48,7 @@ pub(super) fn run(args: LintArgs, global: &Global) -> Result<(), Failure> {
     if args.output.output == Output::Text {
         found.notes.iter().for_each(|note| report::message(global, &format!("note: {note}")));
         build::accept(&found, &notifier(global))?;
-        report::message(global, &format!("{}: no faults", found.linted.contents.transform.metadata.name));
+        report::message(global, &format!("{}: no errors", found.linted.contents.transform.metadata.name));
         return Ok(());
     }
     let mut findings = Vec::new();

@@ -21,10 +21,10 @@ pub struct LogsArgs {
     /// The run, by the name of its Job [default: the newest]
     #[arg(long, value_name = "JOB", value_parser = object_name)]
     run: Option<String>,
-    /// Wait for new lines and new pods, until the run has ended
+    /// Follow new lines and new pods until the run has finished
     #[arg(long, short)]
     follow: bool,
-    /// Begin with the last lines of each pod
+    /// Show only this many of the latest lines of each pod
     #[arg(long, value_name = "LINES")]
     tail: Option<u32>,
     #[command(flatten)]

@@ -31,10 +31,10 @@ pub struct PromoteArgs {
 
 #[derive(Debug, Args)]
 struct Origin {
-    /// Take exactly the digest that this environment has
+    /// Promote exactly the digest that this environment has
     #[arg(long, value_name = "ENV", conflicts_with_all = ["package_version", "digest"])]
     from: Option<String>,
-    /// The cell to take it from [default: the only cell, else c0]
+    /// The cell to promote from [default: the only cell, else c0]
     #[arg(long, value_name = "CELL", requires = "from", conflicts_with_all = ["package_version", "digest"])]
     from_cell: Option<String>,
 }
@@ -53,7 +53,7 @@ pub struct StepArgs {
     /// The environment to change
     #[arg(long, value_name = "ENV")]
     to: String,
-    /// Its cell [default: the only cell, else c0]
+    /// The cell of that environment [default: the only cell, else c0]
     #[arg(long)]
     cell: Option<String>,
     /// Also tag the digest and its image, so that a registry's garbage collection keeps them
@@ -64,7 +64,7 @@ pub struct StepArgs {
     dry_run: bool,
     #[command(flatten)]
     output: OutputArgs,
-    /// The folder that holds gitops/; without --git, --pr or --apply its files are edited
+    /// The folder that contains gitops/; without --git, --pr or --apply its files are edited in place
     #[arg(long, default_value = ".", help_heading = TARGET)]
     dir: PathBuf,
     /// Commit and push to the branch
@@ -73,7 +73,7 @@ pub struct StepArgs {
     /// Open or refresh a pull request, with $GITHUB_TOKEN, $GITLAB_TOKEN or $GITEA_TOKEN
     #[arg(long, group = "target", help_heading = TARGET)]
     pr: bool,
-    /// Write the PackageDeployment to the environment's cluster, and no file
+    /// Write the PackageDeployment directly to the environment's cluster, without changing files
     #[arg(long, group = "target", help_heading = TARGET)]
     apply: bool,
     /// The Git remote
@@ -91,7 +91,7 @@ pub struct StepArgs {
 #[derive(Debug, Args)]
 #[group(requires = "pr", conflicts_with_all = ["git", "apply"])]
 struct ForgeArgs {
-    /// github, gitlab, gitea or forgejo [default: that of a public forge's remote]
+    /// github, gitlab, gitea or forgejo [default: detected from the remote, for public forges]
     #[arg(long, value_name = "KIND", help_heading = TARGET)]
     forge: Option<Kind>,
     /// The root of the forge's API [default: $GITHUB_BASE_URL, else from the remote]
@@ -152,15 +152,15 @@ fn what_follows(done: &Report, args: &StepArgs) -> Vec<String> {
         let folder = if args.dir.as_os_str() == "." { String::new() } else { format!(" --dir {:?}", args.dir) };
         let when = if args.git { "" } else { " once it is pushed" };
         lines.push(format!(
-            "Flux or Argo CD brings this into the cluster{when}; without them, run \
-                 `bko-install pkg export --env {}{folder} | kubectl apply -f -`",
+            "Flux or Argo CD applies this to the cluster{when}; without them, run `bko-install pkg export --env \
+                 {}{folder} | kubectl apply -f -`",
             args.to
         ));
     }
     if let Some(previous) = done.promotion.previous.as_ref().filter(|_| done.promotion.rollback) {
         lines.push(format!(
-            "once the cluster has the rollback, a Job of {} is not tried again; \
-                 a first attempt that is running goes on, and `pkg status` names it",
+            "once the rollback reaches the cluster, a Job of {} is not retried; a first attempt that is already \
+                 running continues, and `pkg status` shows it",
             previous.version
         ));
     }
@@ -191,12 +191,13 @@ fn print(done: &Report, args: &StepArgs, global: &Global) -> Result<(), Failure>
 impl ForgeArgs {
     fn connect(&self, git: &Git) -> Result<Forge, Failure> {
         let remote = git.remote_url().and_then(|url| Address::of_remote(&url));
-        let missing = |what, flag| usage(format!("the remote's URL does not tell {what}")).hint(format!("pass {flag}"));
+        let missing =
+            |what, flag| usage(format!("cannot determine {what} from the remote's URL")).hint(format!("pass {flag}"));
         let kind = self.forge.or_else(|| remote.as_ref()?.kind()).or(variable("GITHUB_BASE_URL").map(|_| Kind::GitHub));
         let kind = kind.ok_or_else(|| missing("the kind of forge", "--forge github, gitlab or gitea"))?;
         let github = |name| variable(name).filter(|_| kind == Kind::GitHub);
         let api = self.forge_url.clone().or(github("GITHUB_BASE_URL")).or_else(|| Some(remote.as_ref()?.api(kind)));
-        let api = api.ok_or_else(|| missing("where the forge is", "--forge-url"))?;
+        let api = api.ok_or_else(|| missing("the forge's address", "--forge-url"))?;
         let named = github("GITHUB_OWNER").zip(github("GITHUB_REPO")).map(|(owner, name)| format!("{owner}/{name}"));
         let repository = self.forge_repo.clone().or(named).or(remote.map(|remote| remote.repository));
         let repository = repository.ok_or_else(|| missing("the repository", "--forge-repo"))?;
@@ -215,5 +216,5 @@ fn variable(name: &str) -> Option<String> {
 
 fn git_name(text: &str) -> Result<String, &'static str> {
     let is_name = !text.is_empty() && !text.starts_with('-') && !text.contains([':', '*', ' ']);
-    is_name.then(|| text.to_owned()).ok_or("want a name as Git knows it, not a URL or a pattern")
+    is_name.then(|| text.to_owned()).ok_or("expected a Git name, not a URL or a pattern")
 }

@@ -35,7 +35,7 @@ pub(super) fn run(args: PullArgs, _: &Global) -> Result<(), Failure> {
 fn obtain(args: &PullArgs, scratch: &Path) -> Result<Layout, Failure> {
     match Location::parse(&args.package)? {
         Location::Layout(folder) => Ok(Layout::open(folder)?),
-        Location::Repository(repository) => Err(usage(format!("{repository} names no version"))
+        Location::Repository(repository) => Err(usage(format!("{repository} does not include a version"))
             .hint(format!("`bko-install pkg inspect {repository}` lists the versions"))),
         Location::Reference(reference) => block_on(async {
             layout::prepare(scratch)?;

@@ -31,7 +31,7 @@ pub struct PushArgs {
     /// Argument of the Dockerfile
     #[arg(long, value_name = "NAME=VALUE", requires = "build")]
     build_arg: Vec<String>,
-    /// Further options for `bko-install build`
+    /// Additional options for `bko-install build`
     #[arg(last = true, value_name = "BUILD OPTIONS", requires = "build")]
     build_options: Vec<OsString>,
     #[command(flatten)]
@@ -94,7 +94,7 @@ async fn build_image(
     if !status.success() {
         let known =
             [Code::Usage, Code::NotReady, Code::Interrupted].into_iter().find(|code| *code as u8 == os::code(status));
-        let failure = failed("the image's build failed; no package is pushed");
+        let failure = failed("the image build failed, so no package was pushed");
         let hint = matches!(known, Some(Code::Usage | Code::NotReady)).then(|| {
             format!("without a farm, build and push {image} with any tool, then run `pkg push` without --build")
         });

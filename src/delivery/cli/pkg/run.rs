@@ -19,10 +19,10 @@ use crate::ops::{Code, Failure, cells, runs};
 pub struct RunArgs {
     #[command(flatten)]
     deployed: Deployed,
-    /// Wait until the run has ended, and fail if it has failed
+    /// Wait until the run has finished, and fail if the run fails
     #[arg(long)]
     wait: bool,
-    /// How long to wait; the run goes on afterwards
+    /// How long to wait; the run continues after a timeout
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration, requires = "wait")]
     timeout: Duration,
     #[command(flatten)]
@@ -43,7 +43,7 @@ pub(super) fn run(args: RunArgs, global: &Global) -> Result<(), Failure> {
         let Deployed { name, namespace, cell } = &args.deployed;
         let namespace = &cells::locate(&client, cell.as_deref(), namespace.as_deref()).await?;
         let request = &runs::start(&client, namespace, name).await?;
-        let (mut run, mut text) = (None, format!("a run of {namespace}/{name} is requested"));
+        let (mut run, mut text) = (None, format!("requested a run of {namespace}/{name}"));
         if args.wait {
             let ended = runs::wait(&client, namespace, name, request, args.timeout, &notifier(global)).await?;
             text = printable(&history::tell(run.insert(ended)).1);

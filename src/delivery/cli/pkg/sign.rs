@@ -60,8 +60,8 @@ fn key(file: &Path) -> Result<SigningKey, Failure> {
     SigningKey::from_pem(&read("--key", file)?, password.as_encoded_bytes()).map_err(|error| {
         let hint = match error {
             KeyError::Password => "set COSIGN_PASSWORD to the key's password",
-            KeyError::Format => "name the private key; `openssl pkey -in FILE` converts other formats to PKCS#8",
-            KeyError::Encryption | KeyError::Algorithm => "`cosign generate-key-pair` makes a suitable key",
+            KeyError::Format => "pass the private key; `openssl pkey -in FILE` converts other formats to PKCS#8",
+            KeyError::Encryption | KeyError::Algorithm => "`cosign generate-key-pair` creates a suitable key",
         };
         usage(format!("cannot use --key {file:?}: {error}")).hint(hint)
     })
@@ -72,7 +72,7 @@ pub(super) fn read(flag: &str, file: &Path) -> Result<String, Failure> {
     // A key in the place of its file's name must not reach the log.
     if file.to_string_lossy().contains("-----") {
         return Err(usage(format!("{flag} takes the name of a file, not its content"))
-            .hint("for a variable that holds it, write env://NAME without a $"));
+            .hint("to read it from an environment variable, write env://NAME without a $"));
     }
     let bytes = match variable(file) {
         Some(name) => std::env::var_os(name)
@@ -80,7 +80,7 @@ pub(super) fn read(flag: &str, file: &Path) -> Result<String, Failure> {
             .map(|value| value.into_encoded_bytes())
             .ok_or_else(|| "the variable is not set, or is empty".to_owned()),
         None => bko_runtime::file::read(file).map_err(|error| match file.to_string_lossy().contains("://") {
-            true => "want a file or env://NAME; cosign can use a KMS or a Secret".to_owned(),
+            true => "expected a file or env://NAME; for a KMS or a Secret, use cosign".to_owned(),
             false => error.to_string(),
         }),
     };
@@ -98,7 +98,7 @@ fn variable(file: &Path) -> Option<&str> {
 pub(super) fn reference(text: &str) -> Result<Reference, Failure> {
     let named = registry::reference(text)?;
     if named.tag.is_none() && named.digest.is_none() {
-        return Err(usage(format!("{text:?} names no version")).hint("add @DIGEST or :VERSION"));
+        return Err(usage(format!("{text:?} does not include a version")).hint("add @DIGEST or :VERSION"));
     }
     Ok(named)
 }

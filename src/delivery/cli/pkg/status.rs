@@ -38,7 +38,7 @@ pub struct StatusArgs {
     /// Only this namespace [default: all]
     #[arg(long, short, value_parser = dns_label, conflicts_with = "dir")]
     namespace: Option<String>,
-    /// Look every two seconds: redraw on a terminal, else print what changes
+    /// Refresh every two seconds: redraw on a terminal, otherwise print changes
     #[arg(long, short)]
     watch: bool,
     #[command(flatten)]

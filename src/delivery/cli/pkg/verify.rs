@@ -16,7 +16,7 @@ use crate::ops::{Failure, signatures, usage};
 pub struct VerifyArgs {
     /// What to verify: REPOSITORY@DIGEST, or REPOSITORY:VERSION
     reference: String,
-    /// A trusted public key in PEM, or env://NAME for a variable that holds one; may be repeated
+    /// A trusted public key in PEM, or env://NAME for a variable that contains one; may be repeated
     #[arg(long, value_name = "FILE", required_unless_present = "certificate_identity")]
     key: Vec<PathBuf>,
     /// The exact email address or URI of a trusted keyless signer

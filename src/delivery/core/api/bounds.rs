@@ -43,7 +43,7 @@ fn within(path: &str, value: &Value, schema: &Value, faults: &mut Vec<(String, S
         }
         Value::String(text) => {
             let wanted = schema["pattern"].as_str().and_then(|pattern| wanted(pattern, text));
-            faults.extend(wanted.map(|wanted| (path.to_owned(), format!("want {wanted}"))));
+            faults.extend(wanted.map(|wanted| (path.to_owned(), format!("expected {wanted}"))));
             (text.chars().count() as f64, "minLength", "maxLength")
         }
         Value::Number(number) => (number.as_f64().unwrap_or_default(), "minimum", "maximum"),

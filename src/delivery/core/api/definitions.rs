@@ -24,7 +24,7 @@ pub fn installed() -> Vec<Value> {
 fn migrations() -> Vec<Value> {
     let with_rules = |mut definition: Definition| {
         for field in ["store", "database", "order"] {
-            let message = format!("{field} cannot change: make a new migration");
+            let message = format!("{field} cannot change: create a new migration");
             definition.rule(&format!("spec.{field}"), "self == oldSelf", &message);
         }
         definition.one_of("spec", &["sql", "statements"]);
@@ -39,14 +39,14 @@ fn package_deployment() -> Value {
     definition.rule(
         "",
         "!has(self.spec.schedule) || size(self.metadata.name) <= 52",
-        "with a schedule the name has at most 52 characters, as that of a CronJob",
+        "with a schedule the name may have at most 52 characters, the limit for a CronJob",
     );
     for probe in ["spec.livenessProbe", "spec.readinessProbe"] {
         definition.one_of(probe, &["httpGet", "exec", "tcpSocket"]);
     }
     for field in ["requests.cpu", "requests.memory", "limits.cpu", "limits.memory"] {
         let rule = "isQuantity(self) && !self.startsWith('-')";
-        definition.rule(&format!("spec.resources.{field}"), rule, "want a quantity, such as 250m or 512Mi");
+        definition.rule(&format!("spec.resources.{field}"), rule, "expected a quantity, such as 250m or 512Mi");
     }
     definition.0
 }

@@ -48,7 +48,7 @@ impl Contents {
             }
         }
         if transforms != 1 {
-            return Err(Fault::of(ROOT, format!("want one Transform, found {transforms}")));
+            return Err(Fault::of(ROOT, format!("expected one Transform, found {transforms}")));
         }
         let spec = &contents.transform.spec;
         if contents.datasets.len().max(spec.inputs.len() + spec.outputs.len()) > MAX_DATASETS {
@@ -60,7 +60,7 @@ impl Contents {
     /// Adds a document that must be of a kind.
     pub(super) fn add(&mut self, kind: &str, mut value: Value) -> Result<(), String> {
         if value["kind"] != kind {
-            return Err(format!("kind: want {kind}"));
+            return Err(format!("kind: expected {kind}"));
         }
         normalize(&mut value);
         let added = match kind {

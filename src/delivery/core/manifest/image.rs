@@ -16,14 +16,16 @@ pub fn fill(template: &str, version: &str, registry: Option<&str>) -> Result<Str
             "REGISTRY" => image += registry.ok_or("${REGISTRY} needs --registry or DK_REGISTRY")?.trim_end_matches('/'),
             _ => {
                 let suggestion = did_you_mean(&name.to_uppercase(), ["VERSION", "REGISTRY"].into_iter());
-                return Err(format!("unknown variable ${{{name}}}, want ${{VERSION}} or ${{REGISTRY}}{suggestion}"));
+                return Err(format!(
+                    "unknown variable ${{{name}}}, expected ${{VERSION}} or ${{REGISTRY}}{suggestion}"
+                ));
             }
         }
         image += rest;
     }
     let (name, digest) = image.split_once('@').map_or((image.as_str(), None), |(name, digest)| (name, Some(digest)));
     if !is_name(name) || !digest.is_none_or(is_digest) {
-        return Err("want an image such as registry.example.com/team/name:1.0.0".to_owned());
+        return Err("expected an image such as registry.example.com/team/name:1.0.0".to_owned());
     }
     Ok(image)
 }

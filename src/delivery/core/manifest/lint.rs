@@ -100,13 +100,13 @@ impl Parsed {
         let (documents, faults) = bko_base::document::parse(path, &text);
         faults.into_iter().next().map_or(Ok(()), Err)?;
         if path == ROOT && documents.len() != 1 {
-            return Err(Fault::of(ROOT, format!("want one Transform, found {} documents", documents.len())));
+            return Err(Fault::of(ROOT, format!("expected one Transform, found {} documents", documents.len())));
         }
         let mut spelt = spelling::documents(&text);
         for mut parsed in documents {
             let mut value = parsed.value.take();
             if let Some(found) = value["kind"].as_str().filter(|found| *found != kind) {
-                let message = format!("kind: want {kind} in this file{}", home(found));
+                let message = format!("kind: expected {kind} in this file{}", home(found));
                 return Err(Fault::at(path, parsed.line(&["kind"]), message));
             }
             let document = Document::new(path, kind, parsed);
@@ -118,7 +118,7 @@ impl Parsed {
                 // This file reaches no cluster, but its copies in the cells do.
                 let faults = resource::spec_faults(kind, &value).into_iter();
                 for (field, message) in faults.filter(|(field, _)| document.is_sound(field)) {
-                    document.warn(&field, &format!("{message}; a cell would refuse this Store"));
+                    document.warn(&field, &format!("{message}; a cell would reject this Store"));
                 }
             } else if kind == "DataSet" && value["spec"].get("dev").is_some() {
                 document.warn("spec.dev", "the field has no effect; bko-install loads no sample data");
@@ -148,10 +148,10 @@ impl Parsed {
 /// Where a manifest belongs that is in the wrong file.
 fn home(kind: &str) -> &'static str {
     match kind {
-        "DataSet" => "; a DataSet is no package: it belongs in dataset/ of a Transform, or in stores/ of a cell",
+        "DataSet" => "; a DataSet is not a package: it belongs in dataset/ of a Transform, or in stores/ of a cell",
         "Connector" => "; a Connector belongs in connector/ of a Transform",
         "Store" => "; a Store belongs in store/ of a Transform, or in stores/ of a cell",
-        "Transform" => "; a Transform belongs in the dk.yaml of a folder of its own",
+        "Transform" => "; a Transform belongs in the dk.yaml of its own folder",
         _ => "",
     }
 }

@@ -52,7 +52,7 @@ impl Migration {
                 [store, database, file] if dns::is_name(store) && is_plain(database) => {
                     folders.entry((store, database)).or_default().push(file);
                 }
-                _ => report.faults.push(Fault::of(path, "want migrations/<store>/<database>/<order>[_name].sql")),
+                _ => report.faults.push(Fault::of(path, "expected migrations/<store>/<database>/<order>[_name].sql")),
             }
         }
         let mut all = Vec::new();

@@ -18,7 +18,7 @@ const CELL_STORES: &str = "datakit.infoblox.dev/cell-stores";
 
 pub(super) fn check(parsed: &Parsed) {
     for (dataset, document) in parsed.contents.datasets.iter().zip(parsed.documents("DataSet")) {
-        document.require(!dataset.spec.store.is_empty(), "spec.store", "want the name of a Store");
+        document.require(!dataset.spec.store.is_empty(), "spec.store", "expected the name of a Store");
         document.doubt("spec.store", defined_store(parsed, &dataset.spec.store));
     }
     let Some(root) = parsed.root() else { return };
@@ -35,7 +35,7 @@ pub(super) fn check(parsed: &Parsed) {
                 root.require(
                     capable,
                     &at,
-                    &format!("the connector of store {store:?} lacks the capability for {list}"),
+                    &format!("the connector of store {store:?} does not have the capability for {list}"),
                 );
                 let variable = store_variable(store);
                 let first = *variables.entry(variable.clone()).or_insert(store);
@@ -66,10 +66,10 @@ fn listed<'a>(parsed: &'a Parsed, annotation: &str) -> impl Iterator<Item = &'a 
 
 fn check_reference(parsed: &Parsed, reference: &DataSetRef, at: &str, root: &Document) {
     let (name, version) = (format!("{at}.dataset"), format!("{at}.version"));
-    root.require(reference.dataset.is_some() == reference.tags.is_empty(), &name, "want either dataset or tags");
+    root.require(reference.dataset.is_some() == reference.tags.is_empty(), &name, "expected either dataset or tags");
     root.require(reference.cell.as_deref().is_none_or(dns::is_label), &format!("{at}.cell"), rules::LABEL);
     let is_range = reference.version.as_deref().is_none_or(|range| transform::range(range).is_some());
-    root.require(is_range, &version, "want a version or a range such as ^1.2.0");
+    root.require(is_range, &version, "expected a version or a range such as ^1.2.0");
     if reference.schema.is_some() {
         root.warn(&format!("{at}.schema"), rules::UNCHECKED);
     }
@@ -78,8 +78,8 @@ fn check_reference(parsed: &Parsed, reference: &DataSetRef, at: &str, root: &Doc
     }
     let packaged: Vec<_> = parsed.contents.datasets.iter().map(|dataset| dataset.metadata.name.as_str()).collect();
     match reference.dataset.as_deref() {
-        Some(wanted) if packaged.contains(&wanted) => root.fault(&version, "the data set has another version"),
-        Some("") => root.fault(&name, "want the name of a data set"),
+        Some(wanted) if packaged.contains(&wanted) => root.fault(&version, "the data set has a different version"),
+        Some("") => root.fault(&name, "expected the name of a data set"),
         Some(wanted) => root.doubt(&name, defined(parsed, wanted, packaged, "dataset/", CELL_DATASETS)),
         None if reference.tags.is_empty() => {}
         None => root.warn(&format!("{at}.tags"), "no data set in dataset/ matches, so the cell must have one"),
@@ -137,7 +137,7 @@ pub(super) fn migrations(parsed: &Parsed, mut all: Vec<Migration>, faults: &mut 
             connector(parsed, store).map(|connector| &connector.r#type).or(connector_name(parsed, store)).cloned();
     }
     for pair in all.windows(2).filter(|pair| pair[0].position() == pair[1].position()) {
-        let message = format!("{} has the same order; renumber one; {AFTER_RENAMING}", pair[0].path);
+        let message = format!("{} has the same order number; renumber one; {AFTER_RENAMING}", pair[0].path);
         faults.push(Fault::of(&pair[1].path, message));
     }
     all

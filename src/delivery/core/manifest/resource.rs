@@ -11,7 +11,7 @@ use super::{contents, schema, workload};
 use crate::api::{bounds, label};
 use crate::label_syntax::{KEY, VALUE, is_annotation_key, is_key, is_value};
 
-pub(super) const RESPELT: &str = "as a number this value changes its spelling; put it in quotes";
+pub(super) const RESPELT: &str = "YAML reads this value as a number, which changes its spelling; put it in quotes";
 
 static STORE: LazyLock<Value> = LazyLock::new(|| in_cluster("Store"));
 static DATA_SET: LazyLock<Value> = LazyLock::new(|| in_cluster("DataSet"));
@@ -63,7 +63,7 @@ fn check_metadata(metadata: &Value, fault: &dyn Fn(&str, &str)) {
     }
     let prefix = metadata["generateName"].as_str().unwrap_or_default();
     if !prefix.is_empty() && !dns::is_name(prefix.trim_end_matches('-')) {
-        fault("generateName", "it has no effect beside a name; remove it");
+        fault("generateName", "has no effect when name is set; remove it");
     }
     let entries = |list: &str| metadata[list].as_object().into_iter().flatten();
     for (key, value) in entries("labels") {
@@ -85,7 +85,7 @@ fn check_metadata(metadata: &Value, fault: &dyn Fn(&str, &str)) {
     if let Some(index) = finalizers.iter().position(|name| !is_key(name)) {
         fault(&format!("finalizers[{index}]"), KEY);
     } else if finalizers.contains(&"orphan") && finalizers.contains(&"foregroundDeletion") {
-        fault("finalizers", "want orphan or foregroundDeletion, not both");
+        fault("finalizers", "expected orphan or foregroundDeletion, not both");
     }
 }
 
@@ -115,13 +115,13 @@ pub(super) fn spec_faults(kind: &str, object: &Value) -> Vec<(String, String)> {
     };
     if kind == "DataSet" {
         let places = count(spec, &["table", "prefix", "topic"]);
-        require(places == 1, "spec.table", "want exactly one of table, prefix and topic");
-        require(count(spec, &["schema", "schemaRef"]) < 2, "spec.schemaRef", "want schema or schemaRef, not both");
+        require(places == 1, "spec.table", "expected exactly one of table, prefix and topic");
+        require(count(spec, &["schema", "schemaRef"]) < 2, "spec.schemaRef", "expected schema or schemaRef, not both");
     }
     for (index, source) in spec["migrations"]["envFrom"].as_array().into_iter().flatten().enumerate() {
         let (field, given) =
             (format!("spec.migrations.envFrom[{index}]"), count(source, &["secretRef", "configMapRef"]));
-        require(given == 1, &field, "want exactly one of secretRef and configMapRef");
+        require(given == 1, &field, "expected exactly one of secretRef and configMapRef");
     }
     faults
 }

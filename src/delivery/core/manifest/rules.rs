@@ -11,8 +11,8 @@ use super::{ConnectorSpec, Files, Metadata, Transform, TransformSpec, TriggerPol
 use crate::api::{DataSetSpec, Mode};
 use crate::label_syntax::is_plain;
 
-pub(super) const LABEL: &str = "want 1 to 63 of a-z, 0-9 and inner \"-\"";
-pub(super) const UNCHECKED: &str = "the field is only a note; nothing is checked against it";
+pub(super) const LABEL: &str = "expected 1 to 63 of a-z, 0-9 and inner \"-\"";
+pub(super) const UNCHECKED: &str = "the field is only informational; nothing is checked against it";
 
 /// Checks a version, which becomes a tag and the value of a label.
 ///
@@ -46,7 +46,10 @@ pub(super) fn check(parsed: &Parsed, files: &Files, is_zone: &dyn Fn(&str) -> bo
     for (manifest, document) in parsed.stores.iter().zip(parsed.documents("Store")) {
         metadata(&manifest.metadata, document, &mut names);
         for (key, _) in manifest.spec.secrets.iter().filter(|(_, value)| !value.contains("${")) {
-            document.warn(&format!("spec.secrets.{key}"), "the secret is written out; use ${KEY} of a Secret");
+            document.warn(
+                &format!("spec.secrets.{key}"),
+                "the secret is written in plain text; use ${KEY} to read it from a Secret",
+            );
         }
     }
 }
@@ -72,9 +75,9 @@ fn transform(Transform { metadata, spec, .. }: &Transform, root: &Document) {
     root.require(
         spec.timeout.as_deref().is_none_or(is_timeout),
         "spec.timeout",
-        "want a duration such as 90s or 1h30m",
+        "expected a duration such as 90s or 1h30m",
     );
-    root.require(spec.replicas.is_none_or(|replicas| replicas >= 0), "spec.replicas", "want 0 or more");
+    root.require(spec.replicas.is_none_or(|replicas| replicas >= 0), "spec.replicas", "expected 0 or more");
     root.require(spec.service_account_name.as_deref().is_none_or(dns::is_name), "spec.serviceAccountName", NAME);
     let needs = spec.resources.clone().unwrap_or_default();
     for (name, quantity) in
@@ -86,7 +89,11 @@ fn transform(Transform { metadata, spec, .. }: &Transform, root: &Document) {
         root.doubt(&field, workload::limit(name, &quantity.0));
     }
     let emitter = spec.lineage.as_ref().and_then(|lineage| lineage.emitter.as_deref());
-    root.require(matches!(emitter, None | Some("openlineage" | "marquez")), "spec.lineage.emitter", "want openlineage");
+    root.require(
+        matches!(emitter, None | Some("openlineage" | "marquez")),
+        "spec.lineage.emitter",
+        "expected openlineage",
+    );
 }
 
 /// Refuses the fields that the mode has no use for.
@@ -119,17 +126,22 @@ fn trigger(spec: &TransformSpec, root: &Document, is_zone: &dyn Fn(&str) -> bool
     match trigger.policy {
         _ if !root.is_sound(policy) => {}
         TriggerPolicy::Schedule => root.require(trigger.schedule.is_some(), field, "policy schedule needs this field"),
-        TriggerPolicy::Manual => root.require(trigger.schedule.is_none(), field, "policy manual has no schedule"),
+        TriggerPolicy::Manual => {
+            root.require(trigger.schedule.is_none(), field, "policy manual does not allow a schedule")
+        }
         TriggerPolicy::Composite
             if trigger.policies.contains(&TriggerPolicy::Schedule) || spec.schedule().is_some() =>
         {
             root.require(trigger.schedule.is_some(), field, "policy schedule needs this field");
             if trigger.policies.contains(&TriggerPolicy::OnChange) {
-                root.warn("spec.trigger.policies", "nothing triggers on-change yet; the package runs on its schedule");
+                root.warn(
+                    "spec.trigger.policies",
+                    "the on-change trigger is not implemented yet; the package runs on its schedule",
+                );
             }
         }
         TriggerPolicy::OnChange | TriggerPolicy::Composite => {
-            root.warn(policy, "nothing triggers this policy yet; the package runs as with policy manual");
+            root.warn(policy, "this policy is not implemented yet; the package runs as with policy manual");
         }
     }
     if trigger.policy != TriggerPolicy::Composite && !trigger.policies.is_empty() && root.is_sound(policy) {
@@ -146,23 +158,23 @@ fn environment(spec: &TransformSpec, root: &Document) {
     for (index, variable) in spec.env.iter().enumerate() {
         let (name, field) = (&variable.name, format!("spec.env[{index}].name"));
         let plain = !name.is_empty() && is_plain(name);
-        root.require(plain, &field, "want letters, digits, \"_\", \"-\" and \".\"");
+        root.require(plain, &field, "expected letters, digits, \"_\", \"-\" and \".\"");
         root.require(!name.starts_with("DK_STORE_"), &field, "the controller sets the variables DK_STORE_*");
         root.require(names.insert(name), &field, &format!("{name} is set twice"));
         let single = variable.value.is_none() || variable.value_from.is_none();
-        root.require(single, &format!("spec.env[{index}].valueFrom"), "want value or valueFrom, not both");
+        root.require(single, &format!("spec.env[{index}].valueFrom"), "expected value or valueFrom, not both");
     }
 }
 
 fn dataset(spec: &DataSetSpec, document: &Document) {
     let places = [&spec.table, &spec.prefix, &spec.topic].into_iter().flatten().count();
-    document.require(places <= 1, "spec.table", "want exactly one of table, prefix and topic");
+    document.require(places <= 1, "spec.table", "expected exactly one of table, prefix and topic");
     // A source such as an API has no place within its store.
     if places == 0 && document.is_sound("spec.table") {
-        document.warn("spec", "there is no table, prefix or topic, so the data set stands for its whole store");
+        document.warn("spec", "no table, prefix or topic is set, so the data set covers its whole store");
     }
     let single = spec.schema.is_empty() || spec.schema_ref.is_none();
-    document.require(single, "spec.schemaRef", "want schema or schemaRef, not both");
+    document.require(single, "spec.schemaRef", "expected schema or schemaRef, not both");
     if spec.schema_ref.is_some() {
         document.warn("spec.schemaRef", UNCHECKED);
     }
@@ -174,7 +186,7 @@ fn dataset(spec: &DataSetSpec, document: &Document) {
             "the column is listed twice",
         );
         let qualified = column.from.as_ref().is_none_or(|from| from.contains('.'));
-        document.require(qualified, &format!("spec.schema[{index}].from"), "want <data set>.<column>");
+        document.require(qualified, &format!("spec.schema[{index}].from"), "expected <data set>.<column>");
     }
 }
 
@@ -185,8 +197,10 @@ fn connector(spec: &ConnectorSpec, document: &Document) {
         image_name(plugin.destination.as_deref(), "spec.plugin.destination", document);
     }
     if !spec.connection_schema.is_empty() {
-        document
-            .warn("spec.connectionSchema", "the field is only a note; stores get neither checks nor defaults from it");
+        document.warn(
+            "spec.connectionSchema",
+            "the field is only informational; stores get neither checks nor defaults from it",
+        );
     }
     if !spec.tools.is_empty() {
         document.warn("spec.tools", "bko-install does not run tools");

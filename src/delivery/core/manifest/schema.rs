@@ -116,18 +116,18 @@ fn mismatch(value: &Value, schema: &Value) -> Option<String> {
     let (choices, text) = (choices(schema), value.as_str().unwrap_or_default());
     if !choices.is_empty() && !choices.contains(&text) {
         let suggestion = if choices.len() > 1 { did_you_mean(text, choices.iter().copied()) } else { String::new() };
-        return Some(format!("want {}{suggestion}", choices.join(" or ")));
+        return Some(format!("expected {}{suggestion}", choices.join(" or ")));
     }
     let (fits, wanted) = match *strings(&schema["type"]).first()? {
         "string" if value.is_number() || value.is_boolean() => (false, "a string in quotes"),
         "string" => (value.is_string(), "a string"),
-        "integer" => (value.as_i64().is_some_and(|number| i32::try_from(number).is_ok()), "a whole number of 32 bits"),
+        "integer" => (value.as_i64().is_some_and(|number| i32::try_from(number).is_ok()), "a 32-bit integer"),
         "boolean" => (value.is_boolean(), "true or false"),
         "array" => (value.is_array(), "a list"),
         "object" => (value.is_object(), "a mapping"),
         _ => return None,
     };
-    (!fits).then(|| format!("want {wanted}, found {}", kind_of(value)))
+    (!fits).then(|| format!("expected {wanted}, found {}", kind_of(value)))
 }
 
 fn placeholder(schema: &Value) -> Value {

@@ -2,8 +2,8 @@
 
 use bko_base::quantity::Quantity;
 
-pub(crate) const NAME: &str = "want a name of a-z, 0-9 and inner \"-\" or \".\"";
-pub(crate) const ZONE: &str = "want an IANA time zone such as Europe/Paris";
+pub(crate) const NAME: &str = "expected a name of a-z, 0-9 and inner \"-\" or \".\"";
+pub(crate) const ZONE: &str = "expected an IANA time zone such as Europe/Paris";
 /// A container's runtime takes about this much before the program starts.
 const LEAST_BYTES: Quantity = Quantity::new(6 << 20);
 
@@ -14,11 +14,14 @@ pub fn is_zone(name: &str) -> bool {
 
 /// Checks an amount of `cpu`, or of a resource that is counted in bytes.
 pub(crate) fn quantity(resource: &str, text: &str) -> Result<(), String> {
-    let amount = Quantity::parse(text).ok_or("want a quantity such as 500m or 2Gi")?;
+    let amount = Quantity::parse(text).ok_or("expected a quantity such as 500m or 2Gi")?;
     // Kubernetes takes these too: millions of cores, or a fraction of a byte. It prints 1.2Gi in thousandths itself.
     let (is_slip, wanted) = match resource {
-        "cpu" => (text.ends_with(['i', 'k', 'M', 'G']), "want cores such as 2 or 500m"),
-        _ => (text.ends_with(['m', 'u', 'n']) && amount < LEAST_BYTES, "want bytes such as 256Mi; m means thousandths"),
+        "cpu" => (text.ends_with(['i', 'k', 'M', 'G']), "expected cores such as 2 or 500m"),
+        _ => (
+            text.ends_with(['m', 'u', 'n']) && amount < LEAST_BYTES,
+            "expected bytes such as 256Mi; m means thousandths",
+        ),
     };
     if is_slip { Err(wanted.to_owned()) } else { Ok(()) }
 }
@@ -28,7 +31,7 @@ pub(crate) fn limit(resource: &str, text: &str) -> Result<(), String> {
     match Quantity::parse(text) {
         Some(bytes) if resource != "cpu" && bytes > Quantity::ZERO && bytes < LEAST_BYTES => {
             let bytes = bytes.rounded();
-            Err(format!("a limit of {bytes} bytes is too small for a pod; want a size such as 512Mi"))
+            Err(format!("a limit of {bytes} bytes is too small for a pod; use a size such as 512Mi"))
         }
         _ => Ok(()),
     }

@@ -88,11 +88,11 @@ fn check_with(
         Err(problems) => return report.faults.extend(problems.iter().map(located)),
     };
     if migration.engine.is_none() {
-        let message = "its engine is not known; define the store in store/ for a full check";
+        let message = "the store's engine is not known; define the store in store/ for a full check";
         report.warnings.extend(is_first.then(|| Fault::of(path, message)));
     } else {
-        let message = "this statement cannot be repeated, so a lost connection may need `migrate resolve`; \
-                       use IF [NOT] EXISTS or OR REPLACE where it has such a form";
+        let message = "this statement cannot be safely repeated, so a lost connection may need `migrate resolve`; use IF \
+             [NOT] EXISTS or OR REPLACE if the statement supports it";
         let once = script.statements.iter().filter(|it| !it.form.transactional && !it.form.repeatable);
         report.warnings.extend(once.map(|statement| Fault::at(path, statement.line, message)));
     }
@@ -108,25 +108,27 @@ fn remark(migration: &Migration, is_chosen: bool, script: &Script, report: &mut 
             Remark::Variable(name) if named.insert(name) => (
                 &mut report.notes,
                 format!(
-                    "needs the variable {name} from the Store's migrations.envFrom; if it is text, write `-- bko:no-variables`"
+                    "needs the variable {name} from the Store's migrations.envFrom; if it is literal text, \
+                         write `-- bko:no-variables`"
                 ),
             ),
             Remark::KeptEscape if named.insert("") => (
                 &mut report.notes,
-                "$${ stays as it is while no variable is filled in; to send it as ${, write `-- bko:variables`"
+                "$${ is sent unchanged while no variable is substituted; to send it as ${, write `-- bko:variables`"
                     .to_owned(),
             ),
             Remark::Optional(name) if named.insert(name) => (
                 &mut report.warnings,
                 format!(
-                    "${{{name}}} stays as it is, unless the Store has migrations.envFrom; \
-                     `-- bko:variables` or `-- bko:no-variables` decides it"
+                    "${{{name}}} is sent unchanged, unless the Store has migrations.envFrom; write `-- \
+                         bko:variables` or `-- bko:no-variables` to choose"
                 ),
             ),
             Remark::Unfilled(name) if !is_chosen && named.insert(name) => (
                 &mut report.notes,
                 format!(
-                    "${{{name}}} stays as it is, as the file's own tool leaves it; to fill it in, write `-- bko:variables`"
+                    "${{{name}}} is sent unchanged, as the file's original tool does; to substitute it, write \
+                         `-- bko:variables`"
                 ),
             ),
             Remark::Escape if !is_chosen => (
@@ -137,13 +139,15 @@ fn remark(migration: &Migration, is_chosen: bool, script: &Script, report: &mut 
             Remark::Misnamed(name) if has_placeholders && !is_chosen => (
                 &mut report.faults,
                 format!(
-                    "the placeholder ${{{name}}} would not be filled in; write its value, or a name of letters, digits and _"
+                    "the placeholder ${{{name}}} would not be substituted; write its value, or a name of \
+                         letters, digits and _"
                 ),
             ),
             Remark::NewValue(value) => (
                 &mut report.warnings,
                 format!(
-                    "an enum's new value {value} cannot be used before its COMMIT; write one, or `{NO_TRANSACTION}`"
+                    "an enum's new value {value} cannot be used before its COMMIT; add a COMMIT, or \
+                         `{NO_TRANSACTION}`"
                 ),
             ),
             _ => continue,

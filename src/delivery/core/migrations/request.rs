@@ -81,7 +81,11 @@ pub fn answer(
             entry.is_some()
         }
     };
-    if waits { None } else { with(Some("what it decides is no longer open; it may be decided already".to_owned())) }
+    if waits {
+        None
+    } else {
+        with(Some("the migration no longer needs this decision; it may already have been resolved".to_owned()))
+    }
 }
 
 /// Accepts the present text and name.
@@ -93,12 +97,19 @@ pub fn accept(step: &Step) -> Result<Verb, String> {
 /// Tells the outcome of the statement that the status shows.
 pub fn resolve(step: &Step, applied: bool) -> Result<Verb, String> {
     require(step, &RESOLVABLE)?;
-    Ok(Verb::Resolve { query_id: step.status.query_id.clone().ok_or("it has sent no statement")?, applied })
+    Ok(Verb::Resolve {
+        query_id: step.status.query_id.clone().ok_or("the migration has not sent a statement")?,
+        applied,
+    })
 }
 
 /// Records this migration and all lower ones as applied.
 pub fn baseline(step: &Step) -> Result<Verb, String> {
-    if step.status.applied { Err("the ledger has it as applied already".to_owned()) } else { Ok(Verb::Baseline) }
+    if step.status.applied {
+        Err("the ledger already records the migration as applied".to_owned())
+    } else {
+        Ok(Verb::Baseline)
+    }
 }
 
 /// Lets all migrations run, although another tool's table has rows.
@@ -111,7 +122,7 @@ fn require(step: &Step, states: &[&str]) -> Result<(), String> {
     if states.contains(&state) {
         Ok(())
     } else {
-        Err(format!("it is {state}, and this verb is for {}", states.join(", ")))
+        Err(format!("the migration is {state}, and this command applies only to {}", states.join(", ")))
     }
 }
 

@@ -152,7 +152,13 @@ pub fn unread(step: &Step, problem: &Problem, now: Timestamp) -> MigrationStatus
     if step.is_settled() {
         status
     } else if step.is_ready() {
-        conclude(step, status, APPLIED, &format!("it was applied; the ledger cannot be read now: {problem}"), now)
+        conclude(
+            step,
+            status,
+            APPLIED,
+            &format!("the migration was applied; the ledger cannot be read now: {problem}"),
+            now,
+        )
     } else {
         conclude(step, status, problem.reason, &problem.message, now)
     }
@@ -180,7 +186,10 @@ pub fn behind(step: &Step, ledger: &Ledger) -> Option<Event> {
     ledger.get(step.order().unsigned_abs()).is_none_or(|row| row.state != State::Applied).then(|| Event {
         warning: true,
         reason: "LedgerBehind".to_owned(),
-        message: format!("it was applied, but the ledger (highest order {highest}) does not say so; the database is taken to be restored"),
+        message: format!(
+            "the migration was applied, but the ledger (highest order {highest}) does not record it; assuming that \
+             the database was restored from a backup"
+        ),
     })
 }
 

@@ -80,7 +80,7 @@ pub fn held_back(traces: &[Trace], steps: &[Step]) -> Option<Problem> {
     };
     let tables: Vec<_> = traces.iter().map(|trace| format!("{:?}", trace.table.qualified())).collect();
     let message = format!(
-        "{advice}; if the rows of {} are not of these migrations, run them all: {}",
+        "{advice}; if the rows of {} do not belong to these migrations, run them all: {}",
         tables.join(", "),
         baseline("--none", first)
     );
@@ -111,8 +111,8 @@ fn by_order(Trace { table, keeper, rows }: &Trace, first: &Step) -> String {
         _ => "has applied migrations".to_owned(),
     };
     format!(
-        "the table {:?} of {} {found}, so nothing runs; if the database has these migrations under any name, record \
-         the last one that it has: {}",
+        "the table {:?} of {} {found}, so no migration runs; if the database already has these migrations under \
+             any name, record the last one that it has: {}",
         table.qualified(),
         keeper.name,
         baseline("ORDER", first)
@@ -122,7 +122,10 @@ fn by_order(Trace { table, keeper, rows }: &Trace, first: &Step) -> String {
 /// What holds the migrations back that a tool has applied already.
 pub fn obstacle(tool: Tool, first: &Step) -> Problem {
     let (name, command) = (tool.name(), baseline(&format!("--from {}", tool.name()), first));
-    Problem::new(OTHER_TOOL, format!("{name} has migrated this database, so nothing runs; take it over: {command}"))
+    Problem::new(
+        OTHER_TOOL,
+        format!("{name} has migrated this database, so no migration runs; to take over from that tool: {command}"),
+    )
 }
 
 /// The command that records a baseline of this migration's database.

@@ -93,7 +93,7 @@ impl<'a> Row<'a> {
         let (at, by) = (self.applied_at.as_deref().unwrap_or("-"), self.by.unwrap_or("-"));
         let cells = [self.namespace, &database, &order, self.name, self.state, at, by].map(str::to_owned).into();
         let mut notes = Vec::from_iter((self.state != crate::api::condition::APPLIED).then(|| self.message.to_owned()));
-        notes.extend(self.command.iter().map(|command| format!("to decide: {command}")));
+        notes.extend(self.command.iter().map(|command| format!("to resolve: {command}")));
         notes.extend((!self.ahead.is_empty()).then(|| format!("the ledger also has the orders {:?}", self.ahead)));
         notes.extend(self.hosts.iter().map(|(host, state)| format!("host {host}: {state}")));
         Line { cells, notes }
@@ -131,8 +131,8 @@ pub fn plan(rows: &[Row<'_>]) -> String {
 /// What a host of a cluster lacks.
 pub fn host(is_reachable: bool, lacks: &[String]) -> String {
     match lacks {
-        _ if !is_reachable => "does not answer".to_owned(),
-        [] => "has all that the others have".to_owned(),
+        _ if !is_reachable => "is not responding".to_owned(),
+        [] => "is in sync with the other hosts".to_owned(),
         _ => printable::line(&format!("lacks {}", lacks.join(", ")), 500),
     }
 }
@@ -151,11 +151,11 @@ pub fn promotion(package: &Package, live: Option<&[Step]>) -> Vec<String> {
         };
         let fate = match here.clone().find(|step| step.order() == order && step.status.applied) {
             Some(step) if has_text(step) == Some(true) => continue,
-            Some(_) => "will hold the package back: its order was applied with another text",
-            None if here.clone().any(|step| step.status.ahead.contains(&order)) => "is in the ledger already",
+            Some(_) => "will block the package: its order number was applied with different SQL",
+            None if here.clone().any(|step| step.status.ahead.contains(&order)) => "is already in the ledger",
             None if here.clone().next().is_none() => "will be applied, unless the ledger has it",
             None if here.any(|step| step.order() > order && step.status.applied) => {
-                "will hold the package back: a higher order is applied"
+                "will block the package: a higher order number is already applied"
             }
             None => "will be applied",
         };

@@ -30,7 +30,10 @@ impl Source {
             Self::Secret(name) => ("SecretNotFound", "Secret", name),
             Self::ConfigMap(name) => ("ConfigMapNotFound", "ConfigMap", name),
         };
-        Problem::new(reason, format!("envFrom names {kind} {name:?}, which does not exist; create it beside the Store"))
+        Problem::new(
+            reason,
+            format!("envFrom refers to {kind} {name:?}, which does not exist; create it in the Store's namespace"),
+        )
     }
 }
 
@@ -129,8 +132,8 @@ impl Inputs {
             return Some(undo::file_problem());
         }
         if all.has_lost_ledger {
-            let message = "the database has no ledger, although migrations were applied; if it has their schema, run \
-                           `migrate baseline`; if it is new, delete these objects and create them again";
+            let message = "the database has no ledger, although migrations were applied; if the database has their schema, \
+                 run `migrate baseline`; if it is new, delete these objects and create them again";
             return Some(Problem::new("LedgerMissing", message));
         }
         if self.other_tool.is_some() {
@@ -138,25 +141,25 @@ impl Inputs {
         }
         // A package's objects come and go one by one, and a gap must not let a higher one run.
         if let Some(lower) = step.annotation(annotation::AFTER).filter(|lower| !all.names.contains(lower)) {
-            return Some(Problem::new(WAITING_FOR_LOWER, format!("waits for {lower:?}, which does not exist")));
+            return Some(Problem::new(WAITING_FOR_LOWER, format!("waiting for {lower:?}, which does not exist")));
         }
         if let Some(own) = validate::given(&step.spec.cluster)
             && let Some(shared) = cluster(&self.steps, defaults)
             && own != shared
         {
-            let message = format!("spec.cluster is {own:?}, and this database has the cluster {shared:?}");
+            let message = format!("spec.cluster is {own:?}, but this database uses the cluster {shared:?}");
             return Some(Problem::new(reason::VALIDATION_FAILED, message));
         }
         if defaults.suspend == Some(true) {
             return Some(Problem::new(
                 "Suspended",
-                format!("Store {store:?} has spec.migrations.suspend; remove it to go on"),
+                format!("Store {store:?} has spec.migrations.suspend set; remove the field to continue"),
             ));
         }
         (store != turn).then(|| {
             Problem::new(
                 WAITING_FOR_LOWER,
-                format!("waits for a lower order of Store {turn:?}, which reaches the same database"),
+                format!("waiting for an earlier migration of Store {turn:?}, which uses the same database"),
             )
         })
     }

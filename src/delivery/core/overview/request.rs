@@ -36,9 +36,9 @@ pub fn progress<'a>(object: &'a PackageDeployment, request: &str) -> Progress<'a
     };
     match runs.rfind(|run| run.request.as_deref() == Some(request)) {
         Some(run) if run.status != RunStatus::Running => Progress::Ended(run),
-        Some(run) => waiting(format!("waiting for Job {:?} to end", run.id)),
+        Some(run) => waiting(format!("waiting for Job {:?} to finish", run.id)),
         None if asked.is_none_or(|asked| asked != request) => {
-            Progress::Refused("the request was replaced before it was served".to_owned())
+            Progress::Refused("the request was replaced by another before its run started".to_owned())
         }
         None => obstacle(object).map_or_else(|| waiting("waiting for the controller".to_owned()), Progress::Refused),
     }

@@ -74,16 +74,19 @@ impl Envelope {
         }
         let config_type = if is_standard { STANDARD_CONFIG } else { CONFIG_TYPE };
         if config.media_type != config_type || !(1..=2).contains(&layers.len()) {
-            return Err(Error::malformed(part, &format!("want a config of type {config_type} and one or two layers")));
+            return Err(Error::malformed(
+                part,
+                &format!("expected a config of type {config_type} and one or two layers"),
+            ));
         }
         if !layers.iter().chain([&config]).all(|blob| is_digest(&blob.digest)) {
-            return Err(Error::malformed(part, &"want sha256 digests"));
+            return Err(Error::malformed(part, &"expected sha256 digests"));
         }
         within("config", config.size, MAX_CONFIG)?;
         for (blob, kind) in layers.iter().zip([&layer::MANIFESTS, &layer::CONTENT]) {
             let layer_type = if is_standard { STANDARD_LAYER } else { kind.media_type };
             if blob.media_type != layer_type {
-                return Err(Error::malformed(kind.name, &format!("want the type {layer_type}")));
+                return Err(Error::malformed(kind.name, &format!("expected the type {layer_type}")));
             }
             within(kind.name, blob.size, kind.packed)?;
         }

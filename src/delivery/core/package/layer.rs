@@ -162,7 +162,7 @@ pub(super) fn read(kind: &Kind, packed: &mut dyn Read, visit: &mut Visit<'_>) ->
             visit(&entry, &mut content)?;
             io::copy(&mut content, &mut io::sink()).map_err(malformed)?;
             if content.size != entry.size {
-                return Err(Error::entry(&entry.path, "it is cut short"));
+                return Err(Error::entry(&entry.path, "it is truncated"));
             }
             files.push(File { path: entry.path, size: entry.size, sha256: content.hex() });
         } else {

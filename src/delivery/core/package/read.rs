@@ -86,7 +86,7 @@ impl Unpacker {
         let mut listed = self.config.files.iter().filter(|file| source::is_manifest(&file.path) == is_first);
         let differing = listed.find(|file| found.remove(&file.path) != Some(*file));
         match differing.or_else(|| found.into_values().next()) {
-            Some(file) => Err(Error::entry(&file.path, "the config and the layer disagree about it")),
+            Some(file) => Err(Error::entry(&file.path, "its entries in the config and the layer do not match")),
             None => Ok(()),
         }
     }

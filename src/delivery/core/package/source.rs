@@ -86,7 +86,7 @@ pub fn check_path(path: &str) -> Result<(), &'static str> {
     }
     path.split('/').try_for_each(|step| match step {
         ".." => Err("the path has \"..\""),
-        "" | "." => Err("the path has an empty step or \".\""),
+        "" | "." => Err("the path has an empty segment or \".\""),
         // Git would run the commands that such a folder configures.
         _ if step.eq_ignore_ascii_case(".git") => Err("the path has \".git\""),
         _ => Ok(()),

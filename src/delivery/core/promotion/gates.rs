@@ -62,7 +62,7 @@ impl Inventory<'_> {
     pub fn judge(&self, package: &Package, cell: &policy::Cell) -> Finding {
         let namespace = cell.namespace();
         let refuse =
-            |gap| Refusal { gate: "stores", reason: format!("{gap}; add it to the cell's stores/ or its cluster") };
+            |gap| Refusal { gate: "stores", reason: format!("{gap}; add it to the cell's stores/ or to its cluster") };
         lookup(package, &namespace, &namespace, self).map_err(|problem| refuse(problem.message))?;
         match package.migrations.iter().find(|migration| self.store(&namespace, &migration.store).is_none()) {
             Some(migration) => Err(refuse(format!("{} needs the store {:?}", migration.path, migration.store))),

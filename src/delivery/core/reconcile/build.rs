@@ -121,7 +121,8 @@ impl Desired<'_> {
     /// The pod, or why its image cannot run here.
     pub fn pod(&self) -> Result<PodSpec, Verdict> {
         let Some(image) = self.pulled.package.pinned_image().and_then(|image| image.parse().ok()) else {
-            let message = "the package pins no image by digest: push a new version with `bko-install pkg push`";
+            let message =
+                "the package does not pin its image by digest: push a new version with `bko-install pkg push`";
             return Err(Verdict::stalled("ImageNotPinned", message));
         };
         let non_root = self.observed.restricted;

@@ -129,7 +129,7 @@ pub fn tell(run: &Run) -> (&'static str, String) {
         (RunStatus::Succeeded, None) => ("JobCompleted", "has succeeded".to_owned()),
         (RunStatus::Succeeded, Some(records)) => ("JobCompleted", format!("has succeeded (records: {records})")),
         (RunStatus::Failed, _) => ("JobFailed", format!("has failed: {}", run.message.as_deref().unwrap_or_default())),
-        (RunStatus::Aborted, _) => ("JobAborted", "was removed before its end was seen".to_owned()),
+        (RunStatus::Aborted, _) => ("JobAborted", "was deleted before its result was recorded".to_owned()),
     };
     (reason, format!("Job {:?} of version {} {how}", run.id, run.version))
 }

@@ -68,7 +68,7 @@ fn objects(desired: &Desired<'_>) -> Result<Vec<Step>, Verdict> {
     for (at, file) in files.iter().enumerate() {
         let next = files.get(at + 1).filter(|next| (&next.store, &next.database) == (&file.store, &file.database));
         if let Some(twin) = next.filter(|next| next.order == file.order) {
-            let message = format!("{:?} and {:?} have the same order: renumber one", file.path, twin.path);
+            let message = format!("{:?} and {:?} have the same order number: renumber one", file.path, twin.path);
             return Err(Verdict::stalled("DuplicateOrder", message));
         }
         let mut step = object(desired, file, next.is_none())?;
@@ -90,7 +90,7 @@ fn object(desired: &Desired<'_>, file: &manifest::Migration, is_last: bool) -> R
     let engine = migrations::engine(connector).filter(|engine| written_for.is_none_or(|meant| meant == *engine));
     let engine = engine.ok_or_else(|| {
         let meant = file.engine.as_deref().unwrap_or("postgres or clickhouse");
-        let message = format!("{path:?} is for {meant}, and Store {store:?} has the connector {connector:?}");
+        let message = format!("{path:?} is for {meant}, but Store {store:?} has the connector {connector:?}");
         Verdict::stalled(migrations::WRONG_ENGINE, message)
     })?;
     let sql = lint::decoded(desired.pulled.package.sql.get(path).map_or(&[], Vec::as_slice))
@@ -178,7 +178,7 @@ fn ahead(desired: &Desired<'_>, own: &[&Step], witnesses: &[&Step]) -> Result<Ve
     }
     let orders: Vec<_> =
         orders.iter().take(10).map(|((store, database), order)| format!("{store}/{database}/{order}")).collect();
-    let found = format!("the ledger has migrations that this version lacks: {}", orders.join(", "));
+    let found = format!("the ledger has migrations that are missing from this version: {}", orders.join(", "));
     match own.len() {
         0 if orders.is_empty() => Ok(Verdict::ready("NoMigrations", "the package has no migrations")),
         count if orders.is_empty() => {

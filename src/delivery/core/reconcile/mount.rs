@@ -32,7 +32,7 @@ pub fn wanted(cube: &Deployment) -> Result<Option<String>, String> {
     let path = given.trim_end_matches('/');
     let is_name = |part: &str| !["", ".", ".."].contains(&part) && part.trim() == part && !part.contains(':');
     if !path.strip_prefix('/').is_some_and(|below| below.split('/').all(is_name)) {
-        return Err(format!("{PATH} is {given:?}: want the absolute path of a folder, such as /cube/conf/model"));
+        return Err(format!("{PATH} is {given:?}: expected the absolute path of a folder, such as /cube/conf/model"));
     }
     let pods = cube.spec.iter().flat_map(|spec| &spec.template.spec);
     for container in pods.flat_map(|pod| &pod.containers) {

@@ -23,7 +23,8 @@ const UNSTARTED: Duration = Duration::from_secs(45);
 /// What keeps a Job from running.
 pub fn of_job(observed: &Observed, job: &Job) -> Option<String> {
     let is_refused = podless_since(observed, job).is_some_and(|since| is_over(since, PODLESS, observed.now));
-    let refused = || is_refused.then(|| "none was made within a minute, and the Job's Events say why".to_owned());
+    let refused =
+        || is_refused.then(|| "no pod was created within a minute; see the Job's Events for the reason".to_owned());
     of_pods(&observed.live.pods_of(job), observed.now).or_else(refused)
 }
 
@@ -36,7 +37,7 @@ pub fn of_pods(pods: &[&Pod], now: Timestamp) -> Option<String> {
     let late = pods.iter().copied().filter(is_late).min_by_key(|pod| name(&pod.metadata))?;
     let state = pod::trouble([late]).map(|trouble| format!(" ({})", trouble.describe())).unwrap_or_default();
     let (pod, seconds) = (name(&late.metadata), UNSTARTED.as_secs());
-    Some(format!("its node has not started pod {pod:?} within {seconds} s{state}, and the pod's Events say why"))
+    Some(format!("the node has not started pod {pod:?} within {seconds} s{state}; see the pod's Events for the reason"))
 }
 
 /// Plans a pass for the moment at which a wait becomes too long. No object changes then.

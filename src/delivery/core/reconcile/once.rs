@@ -130,7 +130,7 @@ fn make_way(desired: &Desired<'_>, plan: &mut Plan) -> Result<(), Verdict> {
         if policy == ConcurrencyPolicy::Replace || is_stuck(desired, other, plan) {
             plan.delete(Kind::Job, &other.metadata);
         }
-        let message = format!("waiting for Job {:?} to end (concurrencyPolicy {policy:?})", name(&other.metadata));
+        let message = format!("waiting for Job {:?} to finish (concurrencyPolicy {policy:?})", name(&other.metadata));
         way = Err(Verdict::waiting(WAITING_FOR_RUN, message));
     }
     way
@@ -163,9 +163,9 @@ fn running(desired: &Desired<'_>, run: &Run) -> Verdict {
         return Verdict::waiting(POD_NOT_STARTING, format!("waiting for the pod of Job {id:?}: {why}"));
     }
     let message = match history::attempts(run) {
-        Some(attempts) => format!("Job {id:?} retries: {attempts}"),
+        Some(attempts) => format!("Job {id:?} is retrying: {attempts}"),
         None if obstacle::podless_since(desired.observed, job).is_some() => {
-            format!("Job {id:?} has no pod yet: its Events say why")
+            format!("Job {id:?} has no pod yet: see its Events for the reason")
         }
         None => format!("Job {id:?} has started"),
     };

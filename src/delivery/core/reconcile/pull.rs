@@ -125,7 +125,9 @@ fn record(observed: &Observed, pulled: &Pulled, plan: &mut Plan) {
     let (object, digest) = (&observed.object, &pulled.package.digest);
     let tag = package::tag(&object.spec.package.version);
     let resolved = match &pulled.tag_moved {
-        Some(other) => Verdict::ready(TAG_MOVED, format!("tag {tag:?} now names {other}; the pinned {digest} runs")),
+        Some(other) => {
+            Verdict::ready(TAG_MOVED, format!("tag {tag:?} now points to {other}; the pinned {digest} keeps running"))
+        }
         None => Verdict::ready(reason::PACKAGE_READY, format!("the package is {digest}")),
     };
     let verified = match &pulled.signer {

@@ -55,7 +55,7 @@ fn follow(desired: &Desired<'_>, cube: &Deployment, revision: &str, plan: &mut P
     let follower = format!("Deployment {:?}", name(&cube.metadata));
     // Two objects of one name from two namespaces would restart the follower by turns.
     if desired.observed.live.namesakes.iter().any(|map| announced(cube) == Some(name(map))) {
-        let message = format!("{follower} follows another PackageDeployment of this name: rename one");
+        let message = format!("{follower} already uses another PackageDeployment of this name: rename one of the two");
         return Some(Verdict::stalled("NameTaken", message));
     }
     let path = match mount::wanted(cube) {

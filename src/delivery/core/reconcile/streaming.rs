@@ -29,7 +29,7 @@ pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdi
     let spec = deployment::spec(desired.pod_marks(), desired.pod()?, service(desired));
     let mut metadata = desired.revised(&json(&spec));
     annotate(&mut metadata, REPLICAS, &desired.settings.replicas.to_string());
-    let written = progressing(desired, "the change is not observed yet");
+    let written = progressing(desired, "the change has not been observed yet");
     let Some(live) = desired.observed.live.deployments.iter().find(|live| desired.is_here(&live.metadata)) else {
         plan.writes
             .push(Write::Create(Object::Deployment(Deployment { metadata, spec: Some(spec), status: None }.into())));
@@ -46,7 +46,7 @@ pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdi
     }
     if let Some(why) = annotated(&live.metadata, ROLLED_BACK) {
         let version = annotated(&live.metadata, VERSION).unwrap_or_default();
-        return Ok(Verdict::stalled("RolledBack", format!("{why}; it was rolled back to version {version}")));
+        return Ok(Verdict::stalled("RolledBack", format!("{why}; rolled back to version {version}")));
     }
     let verdict = judge(desired, live, plan);
     if plan.writes.is_empty() && !covers(&json(&live.spec), &json(&next.spec)) {

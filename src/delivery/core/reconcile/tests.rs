@@ -286,7 +286,7 @@ fn what_the_crd_and_lint_would_have_refused_is_a_condition_and_one_warning() {
         (json!({"schedule": {"suspend": true}}), good(), "needs a cron"),
         (json!({}), package(json!({"timeout": "0s"})), "dk.yaml: spec.timeout"),
         (json!({}), package(json!({"resources": {"memory": "2 GB"}})), "memory \"2 GB\""),
-        (json!({}), Package { image: None, ..good() }, "pins no image"),
+        (json!({}), Package { image: None, ..good() }, "does not pin its image"),
         (json!({"mode": "semantic"}), Package { semantic: clash, ..good() }, "would both be the key"),
     ] {
         let plan = decide(&observed(spec, package));

@@ -25,7 +25,10 @@ pub fn target(object: &PackageDeployment, cell: Option<&Cell>) -> Result<String,
         (Some(_), Some(cell)) if cell.spec.is_open_to(own) => Ok(cell.spec.namespace.clone()),
         (Some(cell), Some(_)) => Err(Verdict::stalled(
             "CellNotOpen",
-            format!("Cell {cell:?} is not open to namespace {own:?}: add the namespace to the Cell's spec.deployFrom"),
+            format!(
+                "Cell {cell:?} does not accept deployments from namespace {own:?}: add the namespace to the Cell's \
+                 spec.deployFrom"
+            ),
         )),
         (Some(cell), None) => Err(Verdict::waiting(
             "CellNotFound",

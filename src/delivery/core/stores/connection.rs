@@ -157,7 +157,7 @@ fn database(dialect: Dialect, settings: &mut Settings) -> Result<String, Problem
 /// Replaces `sslmode` with the parameters that the dialect's drivers read.
 fn spell_tls(dialect: Dialect, settings: &mut Settings) -> Result<TlsMode, Problem> {
     if let Some(own) = ["secure", "skip_verify", "ssl-mode"].iter().find(|name| settings.contains_key(**name)) {
-        return Err(Problem::invalid(format!("setting {own:?} follows from \"sslmode\"; set that instead")));
+        return Err(Problem::invalid(format!("setting {own:?} is derived from \"sslmode\"; set that instead")));
     }
     let text = settings.remove("sslmode").unwrap_or_else(|| "verify-full".to_owned());
     let tls = TlsMode::parse(&text)?;

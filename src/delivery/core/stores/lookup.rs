@@ -70,7 +70,7 @@ pub fn lookup(package: &Package, origin: &str, namespace: &str, catalog: &dyn Ca
             let home = home(reference, origin, namespace, catalog).map_err(|problem| problem.after(&start))?;
             let found = data_sets(package, reference, &home, catalog);
             if found.is_empty() {
-                let gap = format!("neither the package nor namespace {home:?} has it");
+                let gap = format!("not found in the package or in namespace {home:?}");
                 return Err(Problem::new(
                     "DataSetNotFound",
                     format!("{start} → data set {}: {gap}", wanted(reference)),
@@ -85,7 +85,8 @@ pub fn lookup(package: &Package, origin: &str, namespace: &str, catalog: &dyn Ca
                 links.push(Link { direction, name, data_set, store, chain });
             }
             if links.len() > LINKS || bytes > BYTES {
-                let most = format!("{start}: a package may use {LINKS} data sets of {} MiB in all", BYTES >> 20);
+                let most =
+                    format!("{start}: a package may use at most {LINKS} data sets, with {} MiB in total", BYTES >> 20);
                 return Err(Problem::new("TooManyDataSets", most));
             }
         }
@@ -103,8 +104,10 @@ fn home(reference: &DataSetRef, origin: &str, namespace: &str, catalog: &dyn Cat
     // The credentials reach whoever chose the package, and whoever reads Secrets where it runs.
     match [origin, namespace].into_iter().find(|reader| !cell.spec.is_open_to(reader)) {
         Some(reader) if cell.spec.namespace != namespace => {
-            let message =
-                format!("cell {name:?} is not open to namespace {reader:?}; add that to the Cell's deployFrom");
+            let message = format!(
+                "cell {name:?} does not allow access from namespace {reader:?}; add the namespace to the Cell's \
+                     deployFrom"
+            );
             Err(Problem::new("CellNotOpen", message))
         }
         _ => Ok(cell.spec.namespace.clone()),
@@ -145,7 +148,7 @@ fn refuse_clash(links: &[Link]) -> Result<(), Problem> {
         let suffix = store_variable(&store.name_any());
         let this = format!("{}/{}", store.namespace().unwrap_or_default(), store.name_any());
         if let Some(other) = taken.insert(suffix.clone(), this.clone()).filter(|other| *other != this) {
-            let message = format!("stores {other:?} and {this:?} both give DK_STORE_DSN_{suffix}; rename one");
+            let message = format!("stores {other:?} and {this:?} would both set DK_STORE_DSN_{suffix}; rename one");
             return Err(Problem::new("StoreNameClash", message));
         }
     }

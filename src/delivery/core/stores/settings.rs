@@ -79,15 +79,16 @@ impl Filler<'_> {
     fn value(&self, setting: &str, key: &str) -> Result<String, Problem> {
         let needs = format!("setting {setting:?} needs ${{{key}}}, but Secret {:?}", self.name);
         let secret = self.secret.ok_or_else(|| {
-            Problem::new("SecretNotFound", format!("{needs} does not exist; create it beside the Store"))
+            Problem::new("SecretNotFound", format!("{needs} does not exist; create it in the Store's namespace"))
         })?;
         let value =
             secret.get(key).ok_or_else(|| Problem::new("SecretKeyMissing", format!("{needs} has no such key")))?;
-        String::from_utf8(value.0.clone()).map_err(|_| Problem::invalid(format!("{needs} holds no UTF-8 text there")))
+        String::from_utf8(value.0.clone())
+            .map_err(|_| Problem::invalid(format!("{needs} does not contain UTF-8 text under that key")))
     }
 
     fn spend(&mut self, bytes: usize) -> Result<(), Problem> {
-        let advice = "for \"ca\", take the bundle of the database's region in place of a global one";
+        let advice = "for \"ca\", use the bundle of the database's region instead of a global one";
         let too_large = || Problem::invalid(format!("the settings exceed {} KiB; {advice}", LIMIT >> 10));
         self.room = self.room.checked_sub(bytes).ok_or_else(too_large)?;
         Ok(())

@@ -82,7 +82,10 @@ pub fn data_set(data_set: &DataSet, store_exists: bool, now: Timestamp) -> DataS
 /// The status of a cell. `denied` says which rights the controller lacks in its namespace.
 pub fn cell(cell: &Cell, denied: Option<String>, stores: usize, packages: usize, now: Timestamp) -> CellStatus {
     let verdict = match denied {
-        None => Verdict::holds("NamespaceReady", format!("the controller has its rights in {:?}", cell.spec.namespace)),
+        None => Verdict::holds(
+            "NamespaceReady",
+            format!("the controller has the permissions that it needs in {:?}", cell.spec.namespace),
+        ),
         Some(message) => Verdict { ready: false, reason: ACCESS_DENIED, message },
     };
     let (mut conditions, generation) = (cell.status.clone().unwrap_or_default().conditions, cell.metadata.generation);

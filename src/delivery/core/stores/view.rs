@@ -29,7 +29,7 @@ impl State {
             None => Self {
                 ready: false,
                 reason: "Pending".into(),
-                message: "the controller has not seen this spec yet".into(),
+                message: "the controller has not processed this spec yet".into(),
             },
         }
     }

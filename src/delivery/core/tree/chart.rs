@@ -54,12 +54,12 @@ fn named(name: &str, value: Value) -> Result<Value, SpecFault> {
 fn variable(field: &str, mut variable: Value) -> Result<Value, SpecFault> {
     // A later message would quote these.
     if variable["name"].as_str().is_none_or(|name| name.contains('=')) {
-        return Err(SpecFault::at(field, "want {name: NAME, value: VALUE}, or NAME: VALUE in place of a list"));
+        return Err(SpecFault::at(field, "expected {name: NAME, value: VALUE}, or NAME: VALUE instead of a list"));
     }
     if variable["valueFrom"].is_string() {
         return Err(SpecFault::at(
             &format!("{field}.valueFrom"),
-            "want a mapping such as {secretKeyRef: {name: NAME, key: KEY}}",
+            "expected a mapping such as {secretKeyRef: {name: NAME, key: KEY}}",
         ));
     }
     if let Some(value) = variable.get_mut("value").filter(|value| !value.is_null()) {
@@ -73,8 +73,8 @@ fn text(field: &str, value: Value) -> Result<Value, SpecFault> {
     match value {
         Value::String(_) => Ok(value),
         Value::Number(_) | Value::Bool(_) => Ok(value.to_string().into()),
-        Value::Null => Err(SpecFault::at(field, "want a value; write \"\" for an empty one")),
-        Value::Array(_) | Value::Object(_) => Err(SpecFault::at(field, "want a single value")),
+        Value::Null => Err(SpecFault::at(field, "expected a value; write \"\" for an empty one")),
+        Value::Array(_) | Value::Object(_) => Err(SpecFault::at(field, "expected a single value")),
     }
 }
 
@@ -98,6 +98,6 @@ mod tests {
         for short in ["[A=secret]", "[{name: A=secret}]", "[{name: A, valueFrom: secret}]"] {
             assert!(!full("env", short).unwrap_err().replace("secretKeyRef", "").contains("secret"), "{short}");
         }
-        assert!(full("nodeSelector", "{a: null}").unwrap_err().starts_with("nodeSelector.a: want a value"));
+        assert!(full("nodeSelector", "{a: null}").unwrap_err().starts_with("nodeSelector.a: expected a value"));
     }
 }

@@ -63,7 +63,11 @@ fn workload_faults(spec: &PackageDeploymentSpec) -> Vec<SpecFault> {
         require(is_name, &format!("imagePullSecrets[{index}].name"), workload::NAME);
     }
     let successes = spec.liveness_probe.as_ref().and_then(|probe| probe.success_threshold);
-    require(successes.is_none_or(|count| count == 1), "livenessProbe.successThreshold", "want 1, or remove the field");
+    require(
+        successes.is_none_or(|count| count == 1),
+        "livenessProbe.successThreshold",
+        "set it to 1, or remove the field",
+    );
     faults
 }
 

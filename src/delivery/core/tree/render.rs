@@ -43,7 +43,7 @@ pub fn again(environment: &Environment, place: &Place, files: &Files) -> Result<
     let path = place.values();
     let refuse = |message| Err(Faults(vec![Fault::of(&path, message)]));
     match values::pin(&path, files.values.as_deref().unwrap_or_default()).map_err(|fault| Faults(vec![fault]))? {
-        _ if !dns::is_label(&place.package) => refuse("the name of its folder is not that of a package"),
+        _ if !dns::is_label(&place.package) => refuse("the folder's name is not a valid package name"),
         None if files.rendered.is_some() => refuse("has no appVersion; to remove the package, delete its folder"),
         None => Ok(None),
         Some(Pin { digest: None, .. }) if environment.require_digest => {
@@ -151,7 +151,7 @@ fn spec(
             (_, Some(decided)) if *decided == value => {}
             (_, Some(decided)) => faults.push(at(&key, format!("{key}: the promotion sets {decided}; remove the key"))),
             _ if chart::is_foreign(&key, &value) => {
-                warnings.push(at(&key, format!("{key:?} holds no list or mapping and is not rendered")));
+                warnings.push(at(&key, format!("{key:?} is not a list or mapping, and is not rendered")));
             }
             _ if check::fields().any(|field| field == key) => {
                 let mut alone = fixed.clone();
@@ -167,8 +167,10 @@ fn spec(
             }
             _ => {
                 let near = did_you_mean(&key, check::fields());
-                warnings
-                    .push(at(&key, format!("{key:?} is no field of a PackageDeployment and is not rendered{near}")));
+                warnings.push(at(
+                    &key,
+                    format!("{key:?} is not a field of a PackageDeployment, and is not rendered{near}"),
+                ));
             }
         }
     }

@@ -41,7 +41,7 @@ pub fn read<'a>(files: impl IntoIterator<Item = (&'a str, &'a str)>, cell: &Cell
     for (path, text) in files {
         let (documents, malformed) = document::parse(path, text);
         if documents.is_empty() && malformed.is_empty() {
-            warnings.push(Fault::of(path, "the file holds no object"));
+            warnings.push(Fault::of(path, "the file contains no object"));
         }
         faults.extend(malformed);
         let mut spelt = spelling::documents(text);
@@ -79,27 +79,26 @@ impl Reader {
         let letters = kind.replace([' ', '-', '_'], "");
         let meant = KINDS.into_iter().find(|known| letters.trim_end_matches('s').eq_ignore_ascii_case(known));
         if is_ours || meant.is_some() {
-            document.require(version == API_VERSION, &field("apiVersion"), &format!("want {API_VERSION}"));
+            document.require(version == API_VERSION, &field("apiVersion"), &format!("expected {API_VERSION}"));
             document.require(
                 bounds::is_kind(&kind),
                 &field("kind"),
-                &format!("want {}", meant.unwrap_or("Store or DataSet")),
+                &format!("expected {}", meant.unwrap_or("Store or DataSet")),
             );
         }
         if version != API_VERSION || !KINDS.contains(&kind.as_str()) {
             let what =
                 if kind.is_empty() { "a document without a kind".to_owned() } else { printable::line(&kind, 80) };
-            return document
-                .warn(&field("kind"), &format!("{what} is left out; only Stores and DataSets are exported"));
+            return document.warn(&field("kind"), &format!("{what} is skipped; only Stores and DataSets are exported"));
         }
         if forget_cluster(&mut object) {
             let message =
-                "uid, ownerReferences and other fields of one cluster are left out; remove them for Flux or Argo CD";
+                "uid, ownerReferences and other cluster-specific fields are skipped; remove them for Flux or Argo CD";
             document.warn(&field("metadata"), message);
         }
         resource::check(&kind, &mut object, spelt, within, document);
         let (namespace, given) = (self.namespace.as_str(), &object["metadata"]["namespace"]);
-        let message = format!("want the cell's namespace {namespace:?} or none");
+        let message = format!("expected the cell's namespace {namespace:?} or none");
         document.require(given.is_null() || given == namespace, &field("metadata.namespace"), &message);
         let name = format!("{kind} {}", object["metadata"]["name"]);
         if let Some(other) = self.places.insert(name.clone(), document.file.clone()) {

@@ -27,7 +27,7 @@ pub fn pin(path: &str, text: &str) -> Result<Option<Pin>, Fault> {
             Value::Number(_) => Layout::of(text).and_then(|layout| layout.entry(key)?.literal.clone()),
             _ => None,
         };
-        let found = found.ok_or_else(|| Fault::at(path, document.line(&[key]), format!("{key}: want a string")))?;
+        let found = found.ok_or_else(|| Fault::at(path, document.line(&[key]), format!("{key}: expected a string")))?;
         Ok(Some(found).filter(|text| !text.is_empty()))
     };
     let digest = scalar(DIGEST)?;

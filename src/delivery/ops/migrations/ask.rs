@@ -29,7 +29,8 @@ pub(super) async fn decide(
     timeout: Duration,
 ) -> Result<Step, Failure> {
     let refused = |why| refused(format!("{}: {why}", step.name()));
-    let (verb, by) = (verb.map_err(refused)?, user(client).await.context("cannot ask the API server for your name")?);
+    let (verb, by) =
+        (verb.map_err(refused)?, user(client).await.context("cannot get your user name from the API server")?);
     let text = json!({"verb": verb, "by": by, "reason": reason, "at": Timestamp::now().to_string()}).to_string();
     request::parse(&text).map_err(|why| usage(format!("--reason: {why}")))?;
     annotate(client, step, annotation::REQUEST, &text).await?;
@@ -39,10 +40,14 @@ pub(super) async fn decide(
         Some(None) => Ok(live),
         Some(Some(why)) => {
             let (kind, name, namespace) = (migrations::resource(step.engine).plural, step.name(), step.namespace());
-            Err(refused(why)
-                .hint(format!("`kubectl annotate {kind} {name} -n {namespace} {}-` withdraws it", annotation::REQUEST)))
+            Err(refused(why).hint(format!(
+                "`kubectl annotate {kind} {name} -n {namespace} {}-` withdraws the request",
+                annotation::REQUEST
+            )))
         }
-        None => Err(refused("somebody has replaced the request; `migrate status` shows what holds".to_owned())),
+        None => {
+            Err(refused("somebody else replaced your request; `migrate status` shows the current state".to_owned()))
+        }
     }
 }
 
@@ -56,7 +61,9 @@ pub(super) async fn survey(
     let text = json!({"tool": asked.tool, "table": asked.table, "at": Timestamp::now().to_string()}).to_string();
     annotate(client, step, annotation::SURVEY, &text).await?;
     let live = wait(client, step, timeout, |live| survey::open(live) != Some(&text)).await?;
-    Ok(survey::answer_to(&live, &text).cloned().context("somebody has asked the same meanwhile; try again")?)
+    Ok(survey::answer_to(&live, &text)
+        .cloned()
+        .context("somebody else made the same request at the same time; try again")?)
 }
 
 /// Has each database read. Its last object gets its status last.
@@ -76,7 +83,7 @@ async fn user(client: &Client) -> anyhow::Result<String> {
     let request = http::Request::post("/apis/authentication.k8s.io/v1/selfsubjectreviews");
     let request = request.header("content-type", "application/json").body(b"{}".to_vec())?;
     let review: Value = client.request(request).await.map_err(plain)?;
-    Ok(review["status"]["userInfo"]["username"].as_str().context("the answer has none")?.to_owned())
+    Ok(review["status"]["userInfo"]["username"].as_str().context("the response contains no user name")?.to_owned())
 }
 
 fn api(client: &Client, step: &Step) -> Api<DynamicObject> {
@@ -95,7 +102,7 @@ async fn wait(
     timeout: Duration,
     is_over: impl Fn(&Step) -> bool,
 ) -> Result<Step, Failure> {
-    let mut said = "the API server does not answer".to_owned();
+    let mut said = "the API server is not responding".to_owned();
     let answered = async {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -109,7 +116,7 @@ async fn wait(
     };
     let outcome = tokio::time::timeout(timeout, answered).await;
     outcome.unwrap_or_else(|_| {
-        let error = format!("no answer for {} within {}: {said}", step.name(), humantime::format_duration(timeout));
-        Err(not_ready(error).hint("the request stands; `bko-install migrate status` follows it"))
+        let error = format!("no response for {} within {}: {said}", step.name(), humantime::format_duration(timeout));
+        Err(not_ready(error).hint("the request is still pending; follow it with `bko-install migrate status`"))
     })
 }

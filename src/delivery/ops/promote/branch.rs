@@ -7,7 +7,7 @@ use super::Session;
 /// What is taken without `--branch`, if it exists.
 const MAIN: &str = "main";
 /// How to mend a branch that does not exist.
-pub(super) const HINT: &str = "--branch names the branch that the clusters follow";
+pub(super) const HINT: &str = "set --branch to the branch that the clusters follow";
 
 impl Session<'_> {
     /// Its name. It is settled by the first [`tip`](Self::tip).

@@ -54,8 +54,8 @@ impl Session<'_> {
         let (recorded, inherited) = match self.request.origin {
             Origin::History => (Some(self.earlier(tree, site, version.as_deref(), digest.as_ref()).await?), None),
             Origin::Environment(..) if version.is_some() || digest.is_some() => {
-                let error = "both the reference and --from say what to promote";
-                return Err(usage(error).hint("leave --from out, or name the package as NAMESPACE/NAME"));
+                let error = "both the reference and --from specify what to promote";
+                return Err(usage(error).hint("remove --from, or pass the package as NAMESPACE/NAME"));
             }
             Origin::Environment(from, from_cell) => {
                 let source = self.site(tree, policy, from, from_cell).await?;
@@ -100,8 +100,8 @@ impl Session<'_> {
             (wanted, Some(present)) if wanted.as_ref().map_or(is_exact, |wanted| wanted != present) => {
                 let (place, name) = (&site.place, &site.place.package);
                 let wanted = wanted.map_or(name.clone(), |wanted| format!("{wanted}/{name}"));
-                let error = format!("{place} has {present}/{name}, which is another package than {wanted}");
-                Err(refused(error).hint("remove that one first, or choose another cell"))
+                let error = format!("{place} already has {present}/{name}, which is a different package than {wanted}");
+                Err(refused(error).hint("remove that package first, or choose another cell"))
             }
             (wanted, present) => Ok(wanted.or(present.clone())),
         }
@@ -114,7 +114,7 @@ impl Session<'_> {
         version: Option<&str>,
         absent: Absent<'_>,
     ) -> Result<Digest, Failure> {
-        let version = version.ok_or_else(|| usage("say what to promote: a version, --digest or --from"))?;
+        let version = version.ok_or_else(|| usage("specify what to promote: a version, --digest or --from"))?;
         if site.environment.require_digest {
             let reason = format!("{} has requireDigest, so a version is not enough", site.environment.name);
             return Err(closed(reason).hint("promote with --from or --digest"));
@@ -122,7 +122,7 @@ impl Session<'_> {
         let digest = self.tagged(repository, version).await?.ok_or_else(|| absent(version))?;
         match site.pin.as_ref().filter(|pin| pin.version == version).and_then(|pin| pin.digest.as_deref()) {
             Some(pinned) if pinned != digest.as_str() => {
-                Err(closed(moved(version, &digest, pinned)).hint("pass --digest if the new content is wanted"))
+                Err(closed(moved(version, &digest, pinned)).hint("pass --digest to promote the new content"))
             }
             _ => Ok(digest),
         }
@@ -135,7 +135,7 @@ impl Session<'_> {
         };
         let moved = moved(version, &other, digest.as_str());
         if self.request.origin == Origin::Registry {
-            return Err(closed(moved).hint("another push has taken this version: push yours under a new one"));
+            return Err(closed(moved).hint("another push already used this version: push yours under a new version"));
         }
         self.warn(moved);
         Ok(())
@@ -168,8 +168,10 @@ impl Session<'_> {
             (version, digest) => past.named(version, digest),
         };
         let pin = found.ok_or_else(|| {
-            refused(format!("the history of {} in {place} has no such version to go back to", place.package))
-                .hint("name a version that has been there, fetch all of a shallow clone, or use `pkg promote`")
+            refused(format!("the history of {} in {place} has no such version to roll back to", place.package)).hint(
+                "choose a version that was deployed there, fetch the full history of a shallow clone, or use \
+                     `pkg promote`",
+            )
         })?;
         if !past.has_completed(&pin) {
             self.warn(format!("no completed run of {} in {place} is known", pin.version));
@@ -201,7 +203,11 @@ impl Session<'_> {
 fn expect(package: &Package, namespace: Option<&str>, name: &str, version: Option<&str>) -> Result<(), Failure> {
     let digest = &package.digest;
     if package.name() != name || version.is_some_and(|version| version != package.version()) {
-        return Err(closed(format!("{digest} is {} {}, not what was asked for", package.name(), package.version())));
+        return Err(closed(format!(
+            "{digest} is {} {}, not the requested package and version",
+            package.name(),
+            package.version()
+        )));
     }
     match package.namespace().zip(namespace) {
         Some((own, wanted)) if own != wanted => Err(closed(format!("{digest} is {own}/{name}, not {wanted}/{name}"))),
@@ -215,7 +221,9 @@ fn taken(policy: &Policy, source: &Site, target: &Site) -> Result<Pin, Failure> 
         return Err(usage(format!("{from} does not come before {to}")).hint("check --from and --to"));
     }
     let pin = source.pin.clone().filter(|pin| pin.digest.is_some());
-    pin.ok_or_else(|| closed(format!("{from} pins no digest of {}", from.package)).hint("promote it there first"))
+    pin.ok_or_else(|| {
+        closed(format!("{from} does not pin a digest of {}", from.package)).hint("promote the package there first")
+    })
 }
 
 fn moved(version: &str, tagged: &Digest, expected: &str) -> String {
@@ -225,10 +233,10 @@ fn moved(version: &str, tagged: &Digest, expected: &str) -> String {
 /// `bare` is the package's name, if no namespace is known.
 fn absent(repository: &Repository, what: &str, bare: Option<&String>) -> Failure {
     let check = bare.map_or("check the namespace".to_owned(), |name| {
-        format!("if dk.yaml has a metadata.namespace, name the package as NAMESPACE/{name}")
+        format!("if dk.yaml has a metadata.namespace, pass the package as NAMESPACE/{name}")
     });
     closed(format!("{repository} has no {what}")).hint(format!(
-        "{check}; `pkg inspect {repository}` lists its versions, and `pkg push` or `pkg copy` brings it there"
+        "{check}; `pkg inspect {repository}` lists its versions, and `pkg push` or `pkg copy` uploads a missing one"
     ))
 }
 

@@ -41,7 +41,7 @@ impl Session<'_> {
             return Ok(findings.into_iter().flatten().collect());
         }
         let (place, pin) = (&site.place, &choice.promotion.pin);
-        Err(refused(format!("{} {pin} may not go to {place}\n  {}", place.package, refusals.join("\n  "))))
+        Err(refused(format!("{} {pin} cannot be promoted to {place}\n  {}", place.package, refusals.join("\n  "))))
     }
 
     async fn signature(&self, tree: &Tree<'_>, signatures: &Signatures, choice: &Choice) -> Result<Finding, Failure> {
@@ -60,15 +60,17 @@ impl Session<'_> {
                 Ok(Ok("signature: **not verified**, and the environment only warns".to_owned()))
             }
             Err(error @ VerifyError::Lookup(_)) => Err(error.into()),
-            Err(error) => Ok(Err(Refusal { gate: "signature", reason: format!("{error}; `pkg sign` signs it") })),
+            Err(error) => {
+                Ok(Err(Refusal { gate: "signature", reason: format!("{error}; sign the package with `pkg sign`") }))
+            }
         }
     }
 
     /// Any cell of the earlier environment may give the proof.
     async fn run(&self, tree: &Tree<'_>, environment: &Environment, before: &Environment, digest: &str) -> Finding {
         let unproven = |why: String| {
-            let needs = "it needs access to that cluster, or `evidence: git` and a clone that can fetch";
-            Refusal { gate: "run", reason: format!("a run in {} is not proven ({why}); {needs}", before.name) }
+            let needs = "the check needs access to that cluster, or `evidence: git` and a clone that can fetch";
+            Refusal { gate: "run", reason: format!("cannot verify a run in {} ({why}); {needs}", before.name) }
         };
         let merged = match tree.commit {
             _ if environment.evidence != Some(Evidence::Git) => None,
@@ -76,7 +78,7 @@ impl Session<'_> {
             // In a stale clone a digest goes on ageing after it was taken back.
             None => Some(self.tip().await.map_err(|error| match error.is_missing_branch() {
                 true => {
-                    let reason = format!("a run in {} is not proven ({error}); {}", before.name, branch::HINT);
+                    let reason = format!("cannot verify a run in {} ({error}); {}", before.name, branch::HINT);
                     Refusal { gate: "run", reason }
                 }
                 false => unproven(error.to_string()),

@@ -66,10 +66,10 @@ impl Session<'_> {
         let commits = self.git.ahead(base, &head)?;
         if let Some(foreign) = commits.iter().find(|commit| !plan.promotion.is_like(&commit.subject)) {
             let error = format!(
-                "{} has a commit of {} that a refresh would lose: {}",
+                "{} has a commit by {} that would be lost if the pull request were updated: {}",
                 request.url, foreign.author, foreign.subject
             );
-            return Err(refused(error).hint("merge or close that request first"));
+            return Err(refused(error).hint("merge or close that pull request first"));
         }
         // Anybody who can push a branch can give a commit our subject. What else it changes must not get our name.
         let is_stale =
@@ -82,7 +82,7 @@ impl Session<'_> {
                 return self.lost_refresh(base, plan, &request, said).await;
             }
             if let Some(last) = commits.first() {
-                self.warn(format!("this replaces {:?} of {} in {}", last.subject, last.author, request.url));
+                self.warn(format!("this replaces {:?} by {} in {}", last.subject, last.author, request.url));
             }
             head = commit;
         }
@@ -128,7 +128,7 @@ impl Session<'_> {
 
     async fn discard(&self, branch: &str) {
         if let Err(error) = self.git.delete(branch).await {
-            self.warn(format!("the branch {branch} is left over: {error}"));
+            self.warn(format!("cannot delete the branch {branch}: {error}"));
         }
     }
 }
@@ -141,8 +141,8 @@ fn second(promotion: &Promotion, first: &PullRequest) -> Result<Attempt, Failure
 }
 
 fn was_first(author: &str, what: &str, request: &PullRequest) -> Failure {
-    refused(format!("{author} was first: {what:?} in {}", request.url))
-        .hint("run the command again if yours should replace it")
+    refused(format!("{author} proposed a promotion first: {what:?} in {}", request.url))
+        .hint("run the command again to replace that promotion with yours")
 }
 
 fn description(plan: &Plan<'_>) -> Description {
@@ -158,7 +158,7 @@ fn proposed(plan: &Plan<'_>, request: PullRequest, commit: String, changed: bool
 fn failure(error: Error) -> Failure {
     let hint = match &error {
         Error::Refused { hint, .. } => hint.clone(),
-        _ => Some("check --forge and --forge-url; SSL_CERT_FILE names a private certificate authority".to_owned()),
+        _ => Some("check --forge and --forge-url; for a private CA, set SSL_CERT_FILE".to_owned()),
     };
     Failure { hint, ..error.into() }
 }

@@ -87,7 +87,7 @@ impl FromStr for Named {
         let reference = text
             .replace('+', "_")
             .parse::<Reference>()
-            .map_err(|error| format!("want NAME, NAMESPACE/NAME or a reference; {error}"))?;
+            .map_err(|error| format!("expected NAME, NAMESPACE/NAME or a reference; {error}"))?;
         let last = reference.repository.path().rsplit('/').next().unwrap_or_default();
         Ok(Self { name: last.parse::<PackageName>()?.name, namespace: None, reference: Some(reference) })
     }
@@ -110,8 +110,8 @@ impl Named {
                 }
             }
         }
-        let error = format!("{repository} is in no registry of {}; {} has {}", policy::FILE, to.name, to.registry);
-        Err(usage(error).hint("bring it there with `pkg copy`, or name it as NAMESPACE/NAME VERSION"))
+        let error = format!("{repository} is not in any registry of {}; {} has {}", policy::FILE, to.name, to.registry);
+        Err(usage(error).hint("copy the package there with `pkg copy`, or pass it as NAMESPACE/NAME VERSION"))
     }
 
     /// The version and the digest, of the reference or of the other arguments.
@@ -133,7 +133,7 @@ fn agreed<T: PartialEq + std::fmt::Display>(
 ) -> Result<Option<T>, Failure> {
     match (own, given) {
         (Some(own), Some(given)) if own != given => {
-            Err(usage(format!("{what} is {given}, but the reference has {own}")).hint(format!("leave {what} out")))
+            Err(usage(format!("{what} is {given}, but the reference has {own}")).hint(format!("omit {what}")))
         }
         (own, given) => Ok(own.or(given)),
     }

@@ -8,5 +8,5 @@ pub(crate) fn config(login: &Login) -> Result<ClientConfig, Problem> {
         return Err(Problem::invalid("sslmode verify-ca needs setting \"ca\""));
     }
     bko_sql::tls::config(login.ca.as_deref(), login.tls == TlsMode::VerifyFull)
-        .map_err(|_| Problem::invalid("setting \"ca\" holds no PEM certificate"))
+        .map_err(|_| Problem::invalid("setting \"ca\" does not contain a PEM certificate"))
 }

@@ -25,11 +25,13 @@ pub(super) fn is_undo(name: &str) -> bool {
 pub(super) fn unsupported(name: &str) -> Option<&'static str> {
     if name.starts_with("R__") {
         Some(
-            "no migration runs a second time; make this one the next V<version>__name.sql, and a new one for each change",
+            "repeatable migrations are not supported; make this one the next V<version>__name.sql, and add a \
+                 new one for each change",
         )
     } else if after('B', name).is_some() {
         Some(
-            "a baseline migration is not run; list it in .dkignore, or name it V… and remove the files that it stands for",
+            "a baseline migration is not run; list it in .dkignore, or name it V… and remove the files that it \
+                 replaces",
         )
     } else if name.ends_with(".sql") && ["before", "after"].iter().any(|start| name.starts_with(start)) {
         Some("callbacks are not run; move these statements into a migration, or list the file in .dkignore")
@@ -51,8 +53,8 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, paths: &[&'a str], read: &Read<'_
         let follows = |order: &u64| is_twin || folder.files.last().is_none_or(|last| last.order < *order);
         let Some(order) = order(version).filter(follows) else {
             let forms = "12345.123.123.123456, 20260301.123456.12 or 20260301120000.123";
-            let advice = format!("write it no longer than {forms}; {AFTER_RENAMING}");
-            folder.fault(path, format!("its version does not fit into an order; {advice}"));
+            let advice = format!("shorten the version to at most {forms}; {AFTER_RENAMING}");
+            folder.fault(path, format!("the file's version cannot be converted to an order number; {advice}"));
             continue;
         };
         let settings = read(&format!("{path}.conf")).unwrap_or_default();

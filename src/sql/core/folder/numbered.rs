@@ -18,8 +18,8 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, names: &[&'a str], is_atlas: bool
             Ok(number) => all.push((number.unsigned_abs(), name)),
             Err(_) if digits(name).is_empty() => all.push((NO_NUMBER, name)),
             Err(_) => {
-                let advice = format!("shorten all orders alike; {AFTER_RENAMING}");
-                folder.fault(name, format!("the order is larger than {}; {advice}", i64::MAX));
+                let advice = format!("shorten all order numbers in the same way; {AFTER_RENAMING}");
+                folder.fault(name, format!("the order number is larger than {}; {advice}", i64::MAX));
             }
         }
     }
@@ -33,7 +33,7 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, names: &[&'a str], is_atlas: bool
     // A plain file after the last one is for us.
     let count = folder.files.iter().rposition(|file| is_foreign(file.path)).unwrap_or(0);
     let plain = folder.files[..count].iter().skip_while(|file| !is_foreign(file.path));
-    let message = "it runs, though golang-migrate leaves it out; end its name in .up.sql, or list it in .dkignore";
+    let message = "this file runs, although golang-migrate skips it; end its name in .up.sql, or list it in .dkignore";
     folder.warnings.extend(plain.filter(|file| !is_foreign(file.path)).map(|file| (file.path, message.to_owned())));
 }
 
@@ -47,8 +47,12 @@ fn add_twins<'a>(folder: &mut Folder<'a>, order: u64, twins: &[&'a str], is_atla
         let is_in_series = is_series && is_forward(path);
         if !is_in_series && is_undo(path) {
             if is_forward(path) {
-                let advice = format!("if it is none, take that word from its name; {AFTER_RENAMING}");
-                folder.fault(path, format!("it is named as an undo, but sql-migrate would run it; {advice}"));
+                let advice =
+                    format!("if it is not an undo migration, remove that word from its name; {AFTER_RENAMING}");
+                folder.fault(
+                    path,
+                    format!("this file is named like an undo migration, but sql-migrate would run it; {advice}"),
+                );
             }
             continue;
         }
@@ -78,7 +82,10 @@ fn widen_orders(folder: &mut Folder<'_>, read: &Read<'_>) {
             (false, false) => Some(file.order),
         };
         let Some(order) = order else {
-            folder.fault(file.path, format!("no order is left for it; shorten all numbers alike; {AFTER_RENAMING}"));
+            folder.fault(
+                file.path,
+                format!("no order number is left for this file; shorten all numbers in the same way; {AFTER_RENAMING}"),
+            );
             continue;
         };
         file.order = order;
@@ -94,19 +101,23 @@ fn check_order(folder: &mut Folder<'_>, is_atlas: bool, read: &Read<'_>) {
             && !sql_migrate::is_marked(file.path, read)
         {
             let advice = format!("write the date without separators; {AFTER_RENAMING}");
-            let message = format!("its order is {}, the year alone; {advice}", digits(file.path));
+            let message =
+                format!("this file's order number is {}, which is only the year; {advice}", digits(file.path));
             folder.warnings.push((file.path, message));
         }
     }
     for pair in folder.files.windows(2).filter(|pair| pair[0].order < pair[1].order && pair[0].path > pair[1].path) {
         let (first, next) = (pair[0].path, pair[1].path);
-        let advice = format!("give all orders the same number of digits; {AFTER_RENAMING}");
+        let advice = format!("give all order numbers the same number of digits; {AFTER_RENAMING}");
         if is_atlas || read(first).is_some_and(|text| text.contains("migrate:up")) {
-            folder
-                .faults
-                .push((first, format!("it would run before {next}, and its tool runs it after that; {advice}")));
+            folder.faults.push((
+                first,
+                format!("this file would run before {next}, but its original tool runs it afterwards; {advice}"),
+            ));
         } else if is_date(digits(first)) && is_date(digits(next)) {
-            folder.warnings.push((first, format!("its date has fewer digits, so it runs before {next}; {advice}")));
+            folder
+                .warnings
+                .push((first, format!("this file's date has fewer digits, so it runs before {next}; {advice}")));
         }
     }
 }

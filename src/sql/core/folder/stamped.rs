@@ -16,7 +16,7 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, paths: &[&'a str], layout: Layout
         let order = last.map_or(base, |(order, _)| base.max(order + 1));
         if let Some((_, other)) = last.filter(|_| order >= base + TIES) {
             let advice = format!("begin both names with {WIDTH} digits; {AFTER_RENAMING}");
-            folder.fault(path, format!("no order keeps it after {other}; {advice}"));
+            folder.fault(path, format!("no order number is available that keeps this file after {other}; {advice}"));
             continue;
         }
         let settings = path.strip_suffix("up.sql").and_then(|own| read(&format!("{own}metadata.toml")));

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use super::{AFTER_RENAMING, Layout, Read, flyway, name};
 
 /// For a folder in which every file belongs beside migrations.
-pub(super) const NO_MIGRATION: &str = "this database's folder has files and no migration, so nothing would run; write \
-                                       the migrations as SQL, or list the folder in .dkignore";
-const IN_CODE: &str = "a migration in code cannot run here; write it as SQL, or leave an empty .sql file in its place";
+pub(super) const NO_MIGRATION: &str = "this database's folder has files but no migration, so nothing would run; write the migrations as SQL, or list \
+     the folder in .dkignore";
+const IN_CODE: &str =
+    "a migration written in code cannot run here; write it as SQL, or leave an empty .sql file in its place";
 const NAMES: &str = "<order>[_name].sql, V<version>__name.sql, <time>_name/migration.sql or <time>_name/up.sql";
 
 /// The languages in which a file such as `embed.go` may lie beside migrations.
@@ -93,16 +94,19 @@ impl Stranger {
         match self {
             Self::Code => IN_CODE.to_owned(),
             Self::Unsupported(advice) => format!("{advice}; {AFTER_RENAMING}"),
-            Self::Misnamed => format!("want {NAMES}; list the file in .dkignore, or rename it; {AFTER_RENAMING}"),
-            Self::Other => format!("want {NAMES}; if it is no migration, list it in .dkignore"),
+            Self::Misnamed => format!("expected {NAMES}; list the file in .dkignore, or rename it; {AFTER_RENAMING}"),
+            Self::Other => format!("expected {NAMES}; if the file is not a migration, list it in .dkignore"),
         }
     }
 
     fn of_folder(self, count: usize) -> String {
         match self {
-            Self::Other => format!("these {count} files are no migrations; list the folder in .dkignore"),
+            Self::Other => format!("these {count} files are not migrations; list the folder in .dkignore"),
             Self::Code => {
-                format!("it has {count} files of code; if none is a migration, list the folder in .dkignore; {IN_CODE}")
+                format!(
+                    "the folder has {count} files of code; if none is a migration, list the folder in .dkignore; \
+                     {IN_CODE}"
+                )
             }
             _ => format!("for each of its {count} files: {}", self.of_file()),
         }

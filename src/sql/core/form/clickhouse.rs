@@ -9,11 +9,14 @@ fn sets(outline: &Outline) -> bool {
 
 pub(super) fn refuse(outline: &Outline, words: &[&str]) -> Result<(), Refusal> {
     if sets(outline) && setting::pairs(words).is_none() {
-        let instead = "want SET name = value, with a number or a plain literal; write anything else as SETTINGS";
+        let instead = "expected SET name = value, with a number or a plain literal; write anything else as SETTINGS";
         return Err(("SessionState", instead));
     }
     if outline.begins("USE|CREATE TEMPORARY") {
-        return Err(("SessionState", "a migration may resume in a new session; write full names and ordinary tables"));
+        return Err((
+            "SessionState",
+            "a migration may resume in a new session; use fully qualified names and ordinary tables",
+        ));
     }
     if outline.begins("INSERT") && outline.has("FORMAT|FROM INFILE") && !outline.has("VALUES|SELECT") {
         return Err(("InlineData", "data in another format cannot be split; write INSERT … VALUES"));

@@ -9,13 +9,22 @@ const TEMPORARY: &str = "CREATE TEMP TABLE|CREATE TEMPORARY TABLE|CREATE LOCAL T
 
 pub(super) fn refuse(outline: &Outline, words: &[&str]) -> Result<(), Refusal> {
     if outline.begins("COPY") && words.iter().any(|word| ["STDIN", "STDOUT"].contains(&&*word.to_ascii_uppercase())) {
-        return Err(("InlineData", "COPY has no STDIN or STDOUT here; write INSERT … VALUES (pg_dump --inserts)"));
+        return Err((
+            "InlineData",
+            "COPY cannot use STDIN or STDOUT in a migration; write INSERT … VALUES (pg_dump --inserts)",
+        ));
     }
     if outline.begins("PREPARE|LISTEN|DISCARD") {
-        return Err(("SessionState", "this changes the session, which a pooler shares with others; remove it"));
+        return Err((
+            "SessionState",
+            "this statement changes the session, which a connection pooler shares with other clients; remove it",
+        ));
     }
     if outline.begins("SET SESSION CHARACTERISTICS") {
-        return Err(("SessionState", "this does not reach the migration's transaction; write SET TRANSACTION"));
+        return Err((
+            "SessionState",
+            "this statement does not affect the migration's transaction; write SET TRANSACTION",
+        ));
     }
     let value = words.last().map(|word| bare(word).to_ascii_uppercase()).unwrap_or_default();
     let sets_other = |names: &str, values: &[&str]| {
@@ -23,10 +32,16 @@ pub(super) fn refuse(outline: &Outline, words: &[&str]) -> Result<(), Refusal> {
         names.any(|name| outline.begins(&format!("SET {name}|SET SESSION {name}"))) && !values.contains(&value.as_str())
     };
     if sets_other("CLIENT_ENCODING|NAMES", &["UTF8", "UTF-8", "UNICODE", "SQL_ASCII", "DEFAULT"]) {
-        return Err(("SessionState", "a migration is sent as UTF-8; save the file so, and remove this statement"));
+        return Err((
+            "SessionState",
+            "a migration is sent as UTF-8; save the file as UTF-8, and remove this statement",
+        ));
     }
     if sets_other("STANDARD_CONFORMING_STRINGS", &["ON", "TRUE", "DEFAULT"]) {
-        return Err(("SessionState", "literals are read as the standard has them; remove this, and write E'…'"));
+        return Err((
+            "SessionState",
+            "string literals always follow the SQL standard; remove this statement, and write E'…' for escapes",
+        ));
     }
     Ok(())
 }

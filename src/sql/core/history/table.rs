@@ -18,7 +18,7 @@ impl Row<'_> {
     /// Empty for NULL.
     fn text(&self, column: &str) -> Result<String, Unfit> {
         match self.0.get(column) {
-            None => Err(Unfit::Foreign(format!("the table has no column {column}, so it is another tool's"))),
+            None => Err(Unfit::Foreign(format!("the table has no column {column}, so it belongs to another tool"))),
             Some(Value::Null) => Ok(String::new()),
             Some(Value::String(text)) => Ok(text.clone()),
             Some(other) => Ok(other.to_string()),
@@ -62,7 +62,7 @@ impl History {
             _ => tool.version_of(&text),
         };
         let dirty = |cure: &str| {
-            Err(Unfit::Dirty(format!("the database is dirty: {text} has failed; mend it, then run `{cure}`")))
+            Err(Unfit::Dirty(format!("the database is dirty: {text} has failed; fix the database, then run `{cure}`")))
         };
         match tool {
             // Its first row stands for no file.
@@ -71,7 +71,7 @@ impl History {
             Tool::GolangMigrate if row.is("dirty")? => return dirty("migrate force VERSION"),
             Tool::GolangMigrate => self.floor = version,
             Tool::Dbmate if row.text("dirty").is_ok() => {
-                return Err(Unfit::Foreign("the table is golang-migrate's".to_owned()));
+                return Err(Unfit::Foreign("the table belongs to golang-migrate".to_owned()));
             }
             Tool::Dbmate => self.set(version, row.is("applied").unwrap_or(true)),
             Tool::Flyway if !row.is("success")? => return dirty("flyway repair"),

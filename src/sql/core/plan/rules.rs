@@ -18,7 +18,8 @@ pub(super) fn twin<'a>(wanted: &[&'a Migration], index: usize) -> Option<&'a Mig
 pub(super) fn valid<'a>(wanted: &[&'a Migration], index: usize, ledger: &Ledger) -> Result<&'a Script, Problem> {
     let migration @ Migration { order, object, .. } = wanted[index];
     if let Some(other) = twin(wanted, index) {
-        let message = format!("{object} and {} both have order {order}; give one of them another", other.object);
+        let message =
+            format!("{object} and {} both have order {order}; give one of them a different order number", other.object);
         return Err(Problem::new("DuplicateOrder", message));
     }
     let script = migration.script.as_ref().map_err(Clone::clone)?;
@@ -47,11 +48,22 @@ fn conflict<'a>(
     };
     let (reason, found) = match (own.is_some() && *name == migration.name, same_text) {
         (true, true) => return None,
-        (true, false) => ("ChecksumMismatch", format!("it was edited after it ran as {checksum}; restore the text")),
-        (false, true) => ("Renamed", format!("this text ran as {name:?} with order {order}; restore name and order")),
-        (false, false) => ("OrderTaken", format!("order {order} ran as {name:?} with another text; take a free order")),
+        (true, false) => (
+            "ChecksumMismatch",
+            format!("the migration was edited after it ran as {checksum}; restore the original SQL"),
+        ),
+        (false, true) => {
+            ("Renamed", format!("this SQL already ran as {name:?} with order {order}; restore that name and order"))
+        }
+        (false, false) => (
+            "OrderTaken",
+            format!("order {order} already ran as {name:?} with different SQL; use an unused order number"),
+        ),
     };
-    Some((entry, Problem::new(reason, format!("{found}, or run `migrate accept` to record it without running it"))))
+    Some((
+        entry,
+        Problem::new(reason, format!("{found}, or run `migrate accept` to record the migration without running it")),
+    ))
 }
 
 fn orphan(wanted: &[&Migration], entry: &Entry) -> bool {
@@ -65,7 +77,9 @@ fn unfinished(entry: &Entry) -> bool {
 /// Its statements, if they may run once the lower wanted ones have.
 pub(super) fn runnable<'a>(wanted: &[&Migration], it: &'a Migration, ledger: &Ledger) -> Result<&'a Bound, Problem> {
     if let Some(highest) = ledger.highest().filter(|highest| *highest > it.order && !it.allow_out_of_order) {
-        let message = format!("order {highest} has run already; take a higher order, or annotate allow-out-of-order");
+        let message = format!(
+            "order {highest} has already run; use a higher order number, or add the annotation allow-out-of-order"
+        );
         return Err(Problem::new("OutOfOrder", message));
     }
     let abandoned = |entry: &&Entry| entry.order < it.order && unfinished(entry) && orphan(wanted, entry);

@@ -68,8 +68,8 @@ pub fn takes_back(file: &str, other: &str) -> bool {
 
 /// The refusal of a file for which [`is_file`] holds.
 pub fn file_problem() -> Problem {
-    let message = "its name says that this file is an undo, and no undo ever runs; delete it, or give it the order and \
-                   title of the migration that it takes back; if it is meant to run, take that word from the end of \
-                   its name, and run `migrate accept` where it is applied";
+    let message = "this file is named like an undo migration, and undo migrations never run; delete it, or give it the order \
+         and title of the migration that it reverts; if it is meant to run, remove that word from the end of its \
+         name, and run `migrate accept` where it is applied";
     Problem::new(REASON, message)
 }

@@ -80,12 +80,14 @@ pub(crate) fn forward_part(dialect: Dialect, text: &str, is_forward: bool) -> Re
     // The tools read lines and know no quotes, and dbmate takes any words after its marker.
     match line_with(text, 0, |line| instruction(line) == Some(Marker::Down) || line.contains("migrate:down")) {
         Some(line) => {
-            Err(Problem::at(REASON, line, "this Down marker stands inside a quote or comment, or has words after it"))
+            Err(Problem::at(REASON, line, "this Down marker is inside a quote or comment, or has text after it"))
         }
         None => match line_with(text, 0, is_misspelt_down) {
-            Some(line) => {
-                Err(Problem::at(REASON, line, "this is no Down marker, but looks like one; spell it as its tool does"))
-            }
+            Some(line) => Err(Problem::at(
+                REASON,
+                line,
+                "this looks like a Down marker, but is not one; spell it as its tool does",
+            )),
             None => Ok(text),
         },
     }
@@ -148,10 +150,10 @@ fn above<'a>(text: &'a str, down: &Token, is_up: impl Fn(&str) -> bool) -> Resul
     // Joined to the first section, a second one would share its transaction, or take it away.
     let advice = match line_with(forward, 0, &is_up) {
         Some(_) => {
-            "move this further Up section, with its marker, into a file of its own with the next order; if another \
-             tool has applied it, take over with `migrate baseline ORDER` and that file's order"
+            "move this additional Up section, with its marker, into a separate file with the next order number; \
+                 if another tool has applied it, take over with `migrate baseline ORDER` and that file's order"
         }
-        None => "move this Up section above it",
+        None => "move this Up section above the Down marker",
     };
     Err(Problem::at(REASON, line, &format!("nothing below a Down marker runs; {advice}")))
 }

@@ -49,7 +49,7 @@ pub(super) async fn the_status_tells_of_each_host(cluster: Arc<Cluster>) -> Resu
     site.add_with(CLICKHOUSE, "a", json!({"store": "pair", "cluster": "two"})).await?;
     site.is(CLICKHOUSE, "a", "Applied", "").await?;
     let status = site.migrate(0, "status --refresh").await?;
-    for words in ["19001: has all that the others have", "19002: does not answer"] {
+    for words in ["19001: is in sync with the other hosts", "19002: is not responding"] {
         assert!(status.contains(&format!("host {ADDRESS}:{words}")), "{status}");
     }
     Ok(())

@@ -69,7 +69,7 @@ pub(super) async fn nothing_runs_until_a_person_decides(cluster: Arc<Cluster>) -
     let reasons =
         "SELECT detail -> 'consent' ->> 'reason' FROM _bko_migrations WHERE detail -> 'decision' ->> 'verb' IS NULL";
     assert_eq!(site.postgres.sql(&databases[2], reasons).await?.trim(), "checked");
-    assert!(baseline(5, "--none", "renamed").await?.contains("this verb is for OtherTool"));
+    assert!(baseline(5, "--none", "renamed").await?.contains("this command applies only to OtherTool"));
     Ok(())
 }
 

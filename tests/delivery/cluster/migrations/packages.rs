@@ -104,7 +104,7 @@ pub(super) async fn no_undo_runs_whoever_published_it(cluster: Arc<Cluster>) -> 
     let mut object = crate::fixture::resource(POSTGRES, "renumbered", spec);
     object["metadata"]["annotations"] = json!({annotation::FILE: "migrations/warehouse/mundo/3_row.down.sql"});
     site.put(site.name, &object).await?;
-    site.is(POSTGRES, "renumbered", "Undo", "no undo ever runs").await?;
+    site.is(POSTGRES, "renumbered", "Undo", "undo migrations never run").await?;
     site.until_condition(POSTGRES, site.name, "renumbered", "Stalled", "Undo").await?;
     assert_eq!(site.sql("table parcels").await?, "7");
     Ok(())

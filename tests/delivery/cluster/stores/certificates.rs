@@ -70,7 +70,7 @@ pub(super) async fn a_probe_agrees_with_psql(cluster: Arc<Cluster>) -> Result<()
 
     let pooler = postgres.pooler("sales", "secret").await?.to_string();
     for (settings, words) in [
-        (json!({"port": pooler}), "the server offers no TLS"),
+        (json!({"port": pooler}), "the server does not offer TLS"),
         (json!({"port": pooler, "sslmode": "disable"}), "Connected"),
         (json!({"port": pooler, "sslmode": "disable", "schema": "s"}), "ALTER ROLE <user> SET search_path"),
     ] {

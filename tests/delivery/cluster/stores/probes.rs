@@ -63,10 +63,10 @@ pub(super) async fn the_guide_works_and_postgres_is_probed(cluster: Arc<Cluster>
         (json!({"host": "localhost"}), "certificate is not trusted"),
         (json!({"ca": null}), "certificate is not trusted"),
         (json!({"ca": foreign}), "certificate is not trusted"),
-        (json!({"ca": "canary"}), "no PEM certificate"),
+        (json!({"ca": "canary"}), "does not contain a PEM certificate"),
         (json!({"username": "canary"}), "user name or password"),
         (json!({"database": "canary"}), "database does not exist"),
-        (json!({"port": "1"}), "refuses the connection"),
+        (json!({"port": "1"}), "refused the connection"),
         (json!({"host": "canary.invalid"}), "does not resolve"),
     ];
     check(&delivery, cell, "postgres", &base, &cases).await?;
@@ -117,7 +117,7 @@ pub(super) async fn clickhouse_is_probed(cluster: Arc<Cluster>) -> Result<()> {
         (json!({"password": "canary"}), "user name or password"),
         (json!({"database": "canary"}), "database does not exist"),
         (json!({"http_port": "1"}), "Unreachable"),
-        (json!({"http_port": "6443", "sslmode": "require", "ca": null}), "does not answer as ClickHouse does"),
+        (json!({"http_port": "6443", "sslmode": "require", "ca": null}), "does not respond like ClickHouse"),
     ];
     check(&delivery, cell, "clickhouse", &base, &cases).await?;
     for (probe, port, reason) in

@@ -82,7 +82,7 @@ pub(super) async fn the_old_mode_goes_when_the_new_is_ready(cluster: Arc<Cluster
     tenant.serve("2.0.0").await?;
     tenant.has(0, "CronJob", "a").await?;
     let told = tenant.until_condition(KIND, tenant.name, "a", "Ready", "DeploymentRunning").await?;
-    assert!(told.ends_with("without effect on this workload: backoffLimit"), "{told}");
+    assert!(told.ends_with("no effect on this workload: backoffLimit"), "{told}");
 
     tenant.apply(tenant.name, CUBE).await?;
     for version in ["3.0.0", "4.0.0"] {

@@ -55,7 +55,7 @@ async fn the_other_host_takes_over(like: &Database, second: &ClickHouse, on_both
     kill(&one, &texts, ("made", 0, Moment::BeforeReply)).await?;
     one.sql("SYSTEM FLUSH LOGS").await?;
     if !on_both {
-        let hosts = "192.168.64.2:9001 has all that the others have; 192.168.64.2:9002 lacks made, t";
+        let hosts = "192.168.64.2:9001 is in sync with the other hosts; 192.168.64.2:9002 lacks made, t";
         two.expect(&wanted, "OutcomeUnknown", hosts).await?;
         two.resolve(&mut wanted[1], true).await?;
     }
@@ -106,7 +106,7 @@ pub(crate) async fn a_mutation_is_waited_for(database: Database) -> Result<()> {
 
 pub(crate) async fn a_stuck_mutation_is_named(database: Database) -> Result<()> {
     let wanted = database.wanted(&["INSERT INTO t VALUES ('x'); ALTER TABLE t DELETE WHERE toUInt8(v) = 1"]);
-    database.expect(&wanted, "MutationStuck", "mutation_2.txt fails with code 6").await?;
+    database.expect(&wanted, "MutationStuck", "mutation_2.txt is failing with code 6").await?;
     database.sql(&format!("KILL MUTATION WHERE database = '{}'", database.target.database)).await?;
     database.expect(&wanted, "OutcomeUnknown", "mutation_2.txt has left").await
 }
@@ -126,7 +126,7 @@ pub(crate) async fn a_live_mutation_is_not_sent_again(first: Database) -> Result
         database.expect(&wanted, "MutationRunning", "mutation_2.txt").await?;
         wanted[0].decision = None;
         database.sql("SYSTEM START MERGES t").await?;
-        database.expect(&wanted, "OutcomeUnknown", "mutation_2.txt of its table has ended").await?;
+        database.expect(&wanted, "OutcomeUnknown", "mutation_2.txt of the statement's table has finished").await?;
         ensure!(database.sql("SELECT v FROM t").await? == "1!");
         Ok(())
     };

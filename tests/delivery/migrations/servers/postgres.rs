@@ -80,7 +80,7 @@ pub(crate) async fn an_index_build_outlives_its_client(database: Database) -> Re
     };
     behind_a_select(&database, async {
         gone.await?;
-        database.expect(&wanted, "StatementRunning", "not repeated").await
+        database.expect(&wanted, "StatementRunning", "instead of sending it again").await
     })
     .await?;
     database.apply(&wanted).await

@@ -165,15 +165,15 @@ impl Database {
                 return Ok(found);
             }
             let lasting = rests || found.reason == "ExecutionFailed";
-            ensure!(!lasting, "want {reasons}, got {found:?}");
-            ensure!(Instant::now() < deadline, Late(format!("want {reasons}, got {found:?}")));
+            ensure!(!lasting, "expected {reasons}, got {found:?}");
+            ensure!(Instant::now() < deadline, Late(format!("expected {reasons}, got {found:?}")));
             tokio::time::sleep(bko_sql_core::plan::POLL).await;
         }
     }
 
     pub(crate) async fn expect(&self, wanted: &[Migration], reason: &str, part: &str) -> Result<()> {
         let found = self.until(wanted, reason).await?;
-        ensure!(found.message.contains(part), "want {part:?} in {found:?}");
+        ensure!(found.message.contains(part), "expected {part:?} in {found:?}");
         Ok(())
     }
 

@@ -50,34 +50,34 @@ fn files_run_in_their_tool_s_order_and_keep_their_orders_as_the_history_grows() 
 fn what_cannot_run_as_its_tool_runs_it_is_named() {
     for (paths, path, words) in [
         (&["20260301120000000000_a.sql"][..], "20260301120000000000_a.sql", "larger than 9223372036854775807"),
-        (&["V1__a.sql", "R__view.sql"], "R__view.sql", "no migration runs a second time"),
+        (&["V1__a.sql", "R__view.sql"], "R__view.sql", "repeatable migrations are not supported"),
         (&["V1__a.sql", "B1__all.sql"], "B1__all.sql", "baseline"),
         (&["V1__a.sql", "afterMigrate.sql"], "afterMigrate.sql", "callbacks"),
-        (&["V1.20260301120000__a.sql"], "V1.20260301120000__a.sql", "does not fit"),
+        (&["V1.20260301120000__a.sql"], "V1.20260301120000__a.sql", "cannot be converted to an order"),
         (&["1_a.sql", "2_b.go", "embed.go"], "2_b.go", "in code"),
         (&["m20240101_000001_create_parcels.rs", "lib.rs"], "m20240101_000001_create_parcels.rs", "in code"),
         (&["1_a.sql", "be51c07d9a42_add_weight.py", "env.py"], "be51c07d9a42_add_weight.py", "in code"),
         (&["1_a.sql", "abcdefabcdef_add_weight.py"], "abcdefabcdef_add_weight.py", "in code"),
         (&["1_a.sql", "alembic_weight.py", "__init__.py"], "alembic_weight.py", "in code"),
         (&["1_a.sql", "Version20240101120000.php"], "Version20240101120000.php", "in code"),
-        (&["embed.go", "README.md"], "embed.go", "files and no migration"),
-        (&["atlas.sum"], "atlas.sum", "files and no migration"),
-        (&["U1__a.sql"], "U1__a.sql", "files and no migration"),
-        (&["0000_a.sql", "meta/0000_snapshot.json", "meta/_journal.json"], "meta/", "these 2 files are no migrations"),
+        (&["embed.go", "README.md"], "embed.go", "files but no migration"),
+        (&["atlas.sum"], "atlas.sum", "files but no migration"),
+        (&["U1__a.sql"], "U1__a.sql", "files but no migration"),
+        (&["0000_a.sql", "meta/0000_snapshot.json", "meta/_journal.json"], "meta/", "these 2 files are not migrations"),
         (&["env.py", "versions/a.py", "versions/b.py"], "versions/", "2 files of code"),
-        (&["1_a.sql", "V2__b.sql"], "V2__b.sql", "another tool than 1_a.sql"),
+        (&["1_a.sql", "V2__b.sql"], "V2__b.sql", "a different tool than 1_a.sql"),
         (&["1_a.sql", "schema.sql", "README"], "schema.sql", ".dkignore"),
         (&["1_a/down.sql"], "1_a/down.sql", "rename"),
-        (&["9_dbmate.sql", "10_dbmate.sql"], "9_dbmate.sql", "its tool runs it after"),
-        (&["9_a.sql", "10_a.sql", "atlas.sum"], "9_a.sql", "its tool runs it after"),
+        (&["9_dbmate.sql", "10_dbmate.sql"], "9_dbmate.sql", "its original tool runs it afterwards"),
+        (&["9_a.sql", "10_a.sql", "atlas.sum"], "9_a.sql", "its original tool runs it afterwards"),
     ] {
         let faults = read(paths).faults;
         assert!(matches!(&faults[..], [(found, said)] if *found == path && said.contains(words)), "{faults:?}");
     }
     for (paths, words) in [
         (&["20260301120000_a.sql", "20260315_b.sql"][..], "runs before 20260301120000_a.sql"),
-        (&["1_a.sql", "2026_03_01_120000_b.sql"], "its order is 2026"),
-        (&["1_a.up.sql", "2_b.sql", "3_c.up.sql", "4_d.sql"], "golang-migrate leaves it out"),
+        (&["1_a.sql", "2026_03_01_120000_b.sql"], "order number is 2026"),
+        (&["1_a.up.sql", "2_b.sql", "3_c.up.sql", "4_d.sql"], "golang-migrate skips it"),
     ] {
         let warnings = read(paths).warnings;
         assert!(matches!(&warnings[..], [(found, said)] if *found == paths[1] && said.contains(words)), "{warnings:?}");

@@ -138,7 +138,7 @@ impl World {
         let (before, epoch) = (ran(), self.database().lock.epoch);
         let report = self.pass("north", wanted).await?;
         let found: Vec<_> = report.standings.iter().filter_map(|it| Some(it.as_ref().err()?.reason)).collect();
-        ensure!(found.join(" ") == reasons && ran() - before == statements, "want {reasons:?}, got {found:?}");
+        ensure!(found.join(" ") == reasons && ran() - before == statements, "expected {reasons:?}, got {found:?}");
         let writes = self.database().writes;
         self.pass("north", wanted).await?;
         self.check(&[])?;

@@ -37,18 +37,23 @@ fn bad_text_is_refused_with_place_and_remedy() {
         (Postgres, "DO $x$ a;\n", "Unsplittable", "line 1, column 4"),
         (ClickHouse, "SELECT (1; SELECT 2", "Unsplittable", "line 1, column 8"),
         (Postgres, "SELECT 1 --\r;COMMIT", "Unsplittable", "carriage return"),
-        (Postgres, "SELECT 1; rollback", "TransactionControl", "column 11: a migration commits"),
+        (Postgres, "SELECT 1; rollback", "TransactionControl", "column 11: a migration either commits"),
         (Postgres, "\\i other.sql", "ClientCommand", "psql"),
         (Postgres, "COPY t (a) FROM stdin;\n1\n\\.", "InlineData", "INSERT"),
         (Postgres, "COPY t (a) FROM stdin;\nO'Brien\n\\.", "InlineData", "INSERT"),
         (ClickHouse, "INSERT INTO t FORMAT CSV 1;2", "InlineData", "VALUES"),
-        (Postgres, "SELECT 1;\nBEGIN; SELECT 2", "TransactionControl", "line 2: this transaction does not end"),
-        (Postgres, "BEGIN;\nVACUUM; COMMIT", "TransactionControl", "line 2: this statement fits into no"),
+        (Postgres, "SELECT 1;\nBEGIN; SELECT 2", "TransactionControl", "line 2: this transaction is never committed"),
+        (
+            Postgres,
+            "BEGIN;\nVACUUM; COMMIT",
+            "TransactionControl",
+            "line 2: this statement cannot run in a transaction",
+        ),
         (Postgres, "SET TRANSACTION READ ONLY", "TransactionControl", "only its isolation level"),
-        (ClickHouse, "BEGIN TRANSACTION; COMMIT", "TransactionControl", "runs by itself"),
+        (ClickHouse, "BEGIN TRANSACTION; COMMIT", "TransactionControl", "runs each statement separately"),
         (Postgres, "SET client_encoding = 'LATIN1'", "SessionState", "UTF-8"),
         (Postgres, "SET standard_conforming_strings = off", "SessionState", "E'"),
-        (Postgres, "CREATE TEMP TABLE t ();\nVACUUM", "SessionState", "line 2: this statement may run in another"),
+        (Postgres, "CREATE TEMP TABLE t ();\nVACUUM", "SessionState", "line 2: this statement may run in a different"),
         (Postgres, "SET LOCAL search_path=a;\nCREATE INDEX CONCURRENTLY i ON t (v)", "SessionState", "line 2"),
         (Postgres, "SET /* as */ LOCAL ROLE a;\nVACUUM; CREATE TABLE t ()", "SessionState", "setting of line 1"),
         (Postgres, "SELECT pg_catalog.set_config('role', 'a', true); VACUUM", "SessionState", "setting of line 1"),
@@ -57,14 +62,14 @@ fn bad_text_is_refused_with_place_and_remedy() {
         (ClickHouse, "SET ROLE a", "SessionState", "SETTINGS"),
         (ClickHouse, "SET max_threads = 1, database = 'other'", "SessionState", "SETTINGS"),
         (ClickHouse, "SET log_comment = '${SECRET}'", "SessionState", "SETTINGS"),
-        (ClickHouse, "USE other", "SessionState", "full names"),
+        (ClickHouse, "USE other", "SessionState", "fully qualified names"),
         (Postgres, &" ".repeat(SIZE_LIMIT + 1), "TooLarge", "900 KiB"),
     ] {
         let problem = Script::parse(dialect, text).unwrap_err();
         assert!(problem.reason == reason && problem.message.contains(part), "{text:.80}: {problem:?}");
     }
     let problem = Script::from_statements(Postgres, &["SELECT 1".into(), "SELECT 1; SELECT 2".into()]).unwrap_err();
-    assert_eq!(problem.message, "statements[1]: want one statement, got 2");
+    assert_eq!(problem.message, "statements[1]: expected one statement, got 2");
 }
 
 #[test]

@@ -75,13 +75,17 @@ fn what_may_be_an_undo_is_refused_with_its_line() {
         ("-- migrate:up\nSELECT 1;\n-- migrate:down drops t\nDROP TABLE t;", "Undo", "line 3: this Down marker"),
         ("-- +goose Up\nSELECT $$\n-- +goose Down\n$$; DROP TABLE t;", "Undo", "line 3: this Down marker"),
         ("-- migrate:down\nDROP TABLE t;\n-- migrate:up\nSELECT 1;", "Undo", "line 3: nothing below"),
-        ("-- +goose Down\nDROP TABLE t;\n-- +goose Up\nSELECT 1;", "Undo", "move this Up section above it"),
+        (
+            "-- +goose Down\nDROP TABLE t;\n-- +goose Up\nSELECT 1;",
+            "Undo",
+            "move this Up section above the Down marker",
+        ),
         (
             "-- migrate:up\nSELECT 1;\n-- migrate:down\n-- migrate:up transaction:false\nVACUUM;",
             "Undo",
-            "a file of its own",
+            "a separate file",
         ),
-        ("DROP TABLE t;\n-- +goose Up\nSELECT 1;", "MarkerUnsupported", "line 1: this stands above the Up marker"),
+        ("DROP TABLE t;\n-- +goose Up\nSELECT 1;", "MarkerUnsupported", "line 1: this is above the Up marker"),
     ] {
         let problem = Script::parse(Postgres, text).unwrap().bind(&[].into()).err().unwrap();
         assert!(problem.reason == reason && problem.message.contains(part), "{text}: {problem:?}");

@@ -105,7 +105,7 @@ fn cloudquery_runs_the_plugin_of_its_connector() {
     let source = Source::batch("a", "1.0.0", "");
     shell(source.path(), "sed -i s/generic-go/cloudquery/ dk.yaml");
     pkg(source.path(), "lint").fails(0, &["warning", "has a plugin"]);
-    pkg(source.path(), "push --registry 127.0.0.1:1").fails(2, &["names no image", "--image"]);
+    pkg(source.path(), "push --registry 127.0.0.1:1").fails(2, &["has no image", "--image"]);
     let plugin = format!("registry.test:5000/source@sha256:{:064}", 0);
     let spec = json!({"type": "postgres", "plugin": {"source": plugin, "destination": "registry.test/other:1"}});
     source.write("connector/a.yaml", format!("{HEAD}kind: Connector\nmetadata: {{name: postgres}}\nspec: {spec}"));

@@ -46,7 +46,7 @@ fn fields_without_effect_and_what_a_cell_may_have_are_warnings() {
         "nothing in dataset/ defines \"ordres\"; did you mean \"orders\"?",
         "nothing in store/ defines \"web\"",
         "dataset/api.yaml:4: spec.dev: the field has no effect",
-        "stands for its whole store",
+        "covers its whole store",
         "pass --image",
     ];
     pkg(source.path(), "lint").fails(0, &warnings);
@@ -102,6 +102,6 @@ fn a_store_that_a_long_history_lacks_is_named_once() {
     for order in 1..=3 {
         source.write(&format!("migrations/depot/shop/{order}.sql"), "SELECT 1");
     }
-    let said = pkg(source.path(), "lint").fails(2, &["1.sql: nothing in store/", "1.sql: its engine"]).stderr;
+    let said = pkg(source.path(), "lint").fails(2, &["1.sql: nothing in store/", "1.sql: the store's engine"]).stderr;
     assert!(!said.contains("2.sql"), "{said}");
 }

@@ -25,9 +25,10 @@ fn every_file_may_have_a_byte_order_mark_or_be_utf_16() {
 fn slips_are_named() {
     let source = Source::new("a", "1.0.0");
     for (folder, path) in [("", "dk.yaml"), ("store", "../dk.yaml")] {
-        pkg(&source.path().join(folder), &format!("lint --strict {path}")).fails(0, &["a: no faults"]);
+        pkg(&source.path().join(folder), &format!("lint --strict {path}")).fails(0, &["a: no errors"]);
     }
-    let said = pkg(source.path(), "lint dataset/orders.yaml").fails(2, &["name the folder that holds dk.yaml"]).stderr;
+    let said =
+        pkg(source.path(), "lint dataset/orders.yaml").fails(2, &["pass the folder that contains dk.yaml"]).stderr;
     assert!(!said.contains("pkg init"), "{said}");
 
     let head = format!("{HEAD}kind: Transform\nmetadata:\n  name: a\n  version: 1.0.0\n");

@@ -64,7 +64,7 @@ fn each_bad_entry_is_refused_for_its_own_reason() {
         (entry(GNULongName, "a", &vec![b'a'; 1 << 20]), "too long"),
         (vec![0; 2 << 20], "too long"),
         ([vec![0; 1024], file("hidden")].concat(), "data follows"),
-        (file("a")[..512].to_vec(), "cut short"),
+        (file("a")[..512].to_vec(), "is truncated"),
     ] {
         let error = read(&entries).map(drop).expect_err(reason);
         assert!(error.contains(reason), "{reason}: {error}");

@@ -39,7 +39,7 @@ fn the_units_of_cpu_and_memory_cannot_be_swapped() {
     let source = Source::new("a", "1.0.0");
     let spec = "spec: {runtime: dbt, image: a, resources: {cpu: 500Mi, memory: 256m}}";
     source.write("dk.yaml", format!("{HEAD}kind: Transform\nmetadata: {{name: a, version: 1.0.0}}\n{spec}\n"));
-    pkg(source.path(), "lint").fails(2, &["want cores such as", "want bytes such as"]);
+    pkg(source.path(), "lint").fails(2, &["expected cores such as", "expected bytes such as"]);
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn an_undo_is_left_out_or_refused_and_never_renumbered() {
     pkg(source.path(), "lint").fails(0, &[]);
     source.write("migrations/depot/post/2_a.down.sql", "DROP TABLE a");
     source.write("migrations/depot/post/3_b.sql", "CREATE TABLE b ();\n-- Down\nDROP TABLE b;");
-    let wanted = ["2_a.down.sql: its name says that this file is an undo", "3_b.sql:2: column 1"];
+    let wanted = ["2_a.down.sql: this file is named like an undo", "3_b.sql:2: column 1"];
     for verb in ["lint", "build --layout out"] {
         let said = pkg(source.path(), verb).fails(2, &wanted).stderr;
         assert!(!said.contains("renumber") && !said.contains("1_a."), "{said}");
@@ -118,7 +118,7 @@ fn new_packages_and_the_example_have_no_faults() {
         pkg(folder.path(), &format!("init {name} {flags}")).ok();
         pkg(folder.path(), &format!("lint --strict {name}")).ok();
     }
-    pkg(folder.path(), "init 0").fails(5, &["exists already"]);
+    pkg(folder.path(), "init 0").fails(5, &["already exists"]);
     pkg(folder.path(), "init My_Package").fails(2, &["--name"]);
     pkg(folder.path(), "lint").fails(2, &["dk.yaml", "pkg init"]);
     assert_eq!(
@@ -164,7 +164,7 @@ fn a_field_that_looks_like_a_check_and_is_none_is_told() {
         source.path(),
         "sed -i 's/dataset: orders/&, schema: s/; s/table: orders/&, schemaRef: s/' dk.yaml dataset/*",
     );
-    let fields = ["dk.yaml:9: spec.inputs[0].schema", "spec.connectionSchema", "spec.schemaRef", "only a note"];
+    let fields = ["dk.yaml:9: spec.inputs[0].schema", "spec.connectionSchema", "spec.schemaRef", "only informational"];
     pkg(source.path(), "lint").fails(0, &fields);
     pkg(source.path(), "lint --strict").fails(2, &fields);
 }

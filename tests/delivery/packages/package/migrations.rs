@@ -21,7 +21,7 @@ fn variables_are_named_and_a_package_can_switch_them_off() {
     let root = "apiVersion: datakit.infoblox.dev/v1alpha1\nkind: Transform\nmetadata: {name: a, version: 1.0.0}\n\
                 spec: {runtime: dbt, image: r.example/a:1, migrations: {variables: false}}\n";
     source.write("dk.yaml", root);
-    assert_eq!(pkg(source.path(), "lint --strict").ok().stderr, "a: no faults\n");
+    assert_eq!(pkg(source.path(), "lint --strict").ok().stderr, "a: no errors\n");
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn folders_of_other_tools_pass_or_get_one_line_each() {
     }
     source.write("migrations/depot/noted/1_a.up.sql", "SELECT 1;\n-- Rollback\n-- DROP TABLE a;\nSELECT 2;");
     source.write("migrations/depot/noted/1_a.down.sql", "DROP TABLE a;");
-    assert_eq!(pkg(source.path(), "lint --strict").ok().stderr, "a: no faults\n");
+    assert_eq!(pkg(source.path(), "lint --strict").ok().stderr, "a: no errors\n");
 
     source.write("migrations/depot/code/m20240101_000001_parcels.rs", "pub struct Migration;");
     source.write("migrations/depot/drizzle/0000_a.sql", "SELECT 1;--> statement-breakpoint\nSELECT 2;");

@@ -100,7 +100,7 @@ fn inspect_shows_versions_and_signers_and_fetches_no_content() {
 async fn the_image_of_a_published_version_is_not_built_again() {
     let (registry, source) = (Registry::shared(Kind::Referrers), Source::batch("once", "1.0.0", "${REGISTRY}/once:1"));
     let push = |flags| pkg(source.path(), &format!("push --registry {} --build {flags}", registry.prefix()));
-    push("-- --no-such-option").fails(2, &["--no-such-option", "no package is pushed"]);
+    push("-- --no-such-option").fails(2, &["--no-such-option", "no package was pushed"]);
     push("--image ${REGISTRY}/sales/once:${VERSION}").fails(2, &["would both be"]);
     image(registry, &format!("{}/once:1", registry.prefix()), "once").await;
     let pushed = source.push(bko(), &registry.prefix(), &[]);

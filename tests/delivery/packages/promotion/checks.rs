@@ -10,17 +10,20 @@ fn values_meet_the_rules_of_dk_yaml_and_of_kubernetes() {
         tree.pkg("export --env dev --render")
     };
     for (values, said) in [
-        ("schedule:\n  cron: 0 2 * * *\n  timezone: CEST", "5: schedule.timezone: want an IANA time zone"),
-        ("schedule: {timezone: europe/paris}", "3: schedule.timezone: want an IANA time zone"),
-        ("resources:\n  limits:\n    memory: 512m", "5: resources.limits.memory: want bytes"),
-        ("resources: {requests: {cpu: 500Mi}}", "3: resources.requests.cpu: want cores"),
+        ("schedule:\n  cron: 0 2 * * *\n  timezone: CEST", "5: schedule.timezone: expected an IANA time zone"),
+        ("schedule: {timezone: europe/paris}", "3: schedule.timezone: expected an IANA time zone"),
+        ("resources:\n  limits:\n    memory: 512m", "5: resources.limits.memory: expected bytes"),
+        ("resources: {requests: {cpu: 500Mi}}", "3: resources.requests.cpu: expected cores"),
         ("resources: {requests: {memory: 1Gi}, limits: {memory: 1G}}", "3: resources.requests.memory: 1Gi is above"),
         ("resources: {requests: {cpu: 1}, limits: {cpu: 900m}}", "3: resources.requests.cpu: 1 is above"),
-        ("serviceAccountName: My_Account", "3: serviceAccountName: want a name"),
-        ("imagePullSecrets:\n- name: a\n- name: B", "5: imagePullSecrets[1].name: want a name"),
-        ("livenessProbe: {tcpSocket: {port: 1}, successThreshold: 2}", "3: livenessProbe.successThreshold: want 1"),
-        ("timeout: 1h 30m", "3: timeout: want the units"),
-        ("livenessProbe: {httpGet: {port: 1, scheme: http}}", "3: livenessProbe.httpGet.scheme: want HTTP or HTTPS"),
+        ("serviceAccountName: My_Account", "3: serviceAccountName: expected a name"),
+        ("imagePullSecrets:\n- name: a\n- name: B", "5: imagePullSecrets[1].name: expected a name"),
+        ("livenessProbe: {tcpSocket: {port: 1}, successThreshold: 2}", "3: livenessProbe.successThreshold: expected 1"),
+        ("timeout: 1h 30m", "3: timeout: expected the units"),
+        (
+            "livenessProbe: {httpGet: {port: 1, scheme: http}}",
+            "3: livenessProbe.httpGet.scheme: expected HTTP or HTTPS",
+        ),
     ] {
         let stderr = export(values).fails(2, &[&format!("values.yaml:{said}")]).stderr;
         assert_eq!(stderr.lines().count(), 1, "{stderr}");

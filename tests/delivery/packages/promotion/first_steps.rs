@@ -37,15 +37,15 @@ fn the_reference_that_push_prints_is_promoted_and_rolled_back_to() {
         tree.sh("git add .; git commit -qm promote");
     }
     assert_eq!(tree.pkg(&format!("promote {second} 2.0.0 --to prod")).ok().stderr, "");
-    tree.pkg(&format!("rollback {first} --to prod")).fails(0, &["a Job of 2.0.0 is not tried again", "pkg status"]);
+    tree.pkg(&format!("rollback {first} --to prod")).fails(0, &["a Job of 2.0.0 is not retried", "pkg status"]);
     assert!(tree.read(PROD).contains(&DIGESTS[0]));
     assert!(tree.read(&PROD.replace("values", "packagedeployment")).contains("namespace: \"sales\""));
 
     tree.pkg(&format!("promote {first} 2.0.0 --to dev")).fails(2, &["VERSION is 2.0.0", "has 1.0.0"]);
     tree.pkg(&format!("promote {first} --digest {} --to dev", DIGESTS[1])).fails(2, &["--digest", &DIGESTS[0]]);
     tree.pkg(&format!("promote {first} --from dev --to prod")).fails(2, &["--from"]);
-    tree.pkg(&format!("promote {registry}-other/sales/totals:1.0.0 --to dev")).fails(2, &["in no registry"]);
-    tree.pkg(&format!("promote {registry}/totals:1.0.0 --to prod")).fails(5, &["another package than totals"]);
+    tree.pkg(&format!("promote {registry}-other/sales/totals:1.0.0 --to dev")).fails(2, &["not in any registry"]);
+    tree.pkg(&format!("promote {registry}/totals:1.0.0 --to prod")).fails(5, &["a different package than totals"]);
 
     let built = Source::new("built", "1.0.0+7").push(bko(), &registry, &["--standard-types"]);
     assert!(tree.pkg(&format!("promote {} --to dev", built.reference)).ok().stdout.contains("1.0.0+7"));
@@ -120,7 +120,8 @@ fn a_shallow_clone_refreshes_a_request_and_still_spares_a_foreign_commit() {
     let branch = tree.sh("git ls-remote -q --heads | grep -o 'promote/.*'");
     tree.sh(&format!("git fetch -q; git switch -q {branch}; git commit -q --allow-empty -m 'More memory'"));
     tree.sh("git push -q; git switch -q main");
-    propose(&shallow(1), "", "sales/totals 3.0.0").fails(5, &["would lose: More memory"]);
+    propose(&shallow(1), "", "sales/totals 3.0.0")
+        .fails(5, &["would be lost if the pull request were updated: More memory"]);
 }
 
 /// See <https://github.com/actions/actions-sync/issues/164>.

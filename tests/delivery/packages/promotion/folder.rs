@@ -32,17 +32,21 @@ fn bad_input_is_named_and_writes_nothing() {
         ("promote totals 1.0.0 --to dev --dir ..", 2, &["has no gitops/environments.yaml"]),
         ("promote ../totals 1.0.0 --to dev", 2, &["NAMESPACE/NAME"]),
         ("promote linked 1.0.0 --to dev", 1, &["is a link"]),
-        ("promote totals --to dev", 2, &["say what to promote"]),
+        ("promote totals --to dev", 2, &["specify what to promote"]),
         ("promote totals --from prod --to dev", 2, &["does not come before"]),
         ("promote totals 2.0.0 --to dev --forge gitea", 2, &["--pr"]),
         ("promote totals 2.0.0 --to dev --apply", 2, &["dev has no context"]),
-        ("promote hr/totals 1.0.0 --to dev", 5, &["another package"]),
+        ("promote hr/totals 1.0.0 --to dev", 5, &["a different package"]),
         ("promote totals 9.0.0 --to dev", 5, &["gate \"digest\"", "has no 9.0.0"]),
         (&format!("promote totals 2.0.0 --digest {} --to dev", DIGESTS[2]), 5, &["is totals 3.0.0"]),
         ("promote sales/totals 1.0.0 --to prod", 5, &["requireDigest"]),
-        ("promote totals --from dev --to prod", 5, &["gate \"run\"", "not proven", "gate \"stores\"", "warehouse"]),
+        (
+            "promote totals --from dev --to prod",
+            5,
+            &["gate \"run\"", "cannot verify a run", "gate \"stores\"", "warehouse"],
+        ),
         ("export --env dev --revision main", 2, &["no effect"]),
-        (&format!("export --env dev --format argocd --repo https://{CANARY}@h/r"), 2, &["holds credentials"]),
+        (&format!("export --env dev --format argocd --repo https://{CANARY}@h/r"), 2, &["contains credentials"]),
     ];
     for (line, code, words) in cases {
         tree.pkg(line).fails(*code, words);
@@ -145,7 +149,7 @@ fn a_registry_without_a_host_is_not_taken_for_docker_hub() {
     tree.pkg("init new --mode semantic").ok();
     for registry in ["harbor/data", &format!("https://ada:{CANARY}@r.io")] {
         for verb in ["push", "build --layout out"] {
-            tree.pkg(&format!("{verb} new --registry {registry}")).fails(2, &["DK_REGISTRY: want HOST"]);
+            tree.pkg(&format!("{verb} new --registry {registry}")).fails(2, &["DK_REGISTRY: expected HOST"]);
         }
         tree.policy(registry, "");
         tree.pkg("promote sales/totals 1.0.0 --to dev").fails(2, &["environments.yaml:2", "registry: want"]);

@@ -30,11 +30,11 @@ fn one_request_stays_open(forge: &str, variable: &str, right: &str) {
 
     let bob = tree.cloned_by("bob");
     tree.overtaken_by(&bob, "pre-commit", &line("1.0.0"));
-    promote(CANARY, "2.0.0").fails(5, &["octocat was first", "dev/c0: 1.0.0"]);
+    promote(CANARY, "2.0.0").fails(5, &["octocat proposed a promotion first", "dev/c0: 1.0.0"]);
     assert_eq!((branches(), &state()[forge][2]["open"]), (2, &json!(false)));
 
     tree.overtaken_by(&bob, "pre-commit", &line("3.0.0"));
-    promote(CANARY, "2.0.0").fails(5, &["bob was first", "3.0.0"]);
+    promote(CANARY, "2.0.0").fails(5, &["bob proposed a promotion first", "3.0.0"]);
 
     assert_eq!(promote(CANARY, "2.0.0").fails(0, &["replaces", "bob"]).json()["pullRequest"]["number"], 2);
     let request = &state()[forge][1];
@@ -53,5 +53,5 @@ fn one_request_stays_open(forge: &str, variable: &str, right: &str) {
     assert_eq!(bob.sh(&format!("git fetch -q; git ls-tree --name-only origin/{branch}")), "gitops");
 
     bob.sh(&format!("git switch -q {branch}; git commit -q --allow-empty -m 'More memory'; git push -q"));
-    promote(CANARY, "3.0.0").fails(5, &["a commit of bob", "More memory"]);
+    promote(CANARY, "3.0.0").fails(5, &["a commit by bob", "More memory"]);
 }

@@ -44,7 +44,8 @@ fn a_lost_race_is_repeated_unless_it_was_about_the_same_package() {
     tree.overtaken_by(&bob, "pre-push", "promote sales/other 1.0.0 --to dev --git");
     tree.pkg("promote sales/totals 1.0.0 --to dev --git").fails(0, &["trying again"]);
     tree.overtaken_by(&bob, "pre-commit", "promote totals 2.0.0 --to dev --git");
-    tree.pkg("promote totals 3.0.0 --to dev --git").fails(5, &["bob (commit", "was first", &DIGESTS[1]]);
+    tree.pkg("promote totals 3.0.0 --to dev --git")
+        .fails(5, &["bob (commit", "changed the package first", &DIGESTS[1]]);
     tree.overtaken_by(&bob, "pre-commit", "promote totals 3.0.0 --to dev --git");
     assert!(tree.pkg("promote totals 3.0.0 --to dev --git").ok().stdout.contains("unchanged"));
     assert_eq!(tree.sh("git log --format=%an origin/main"), "bob\nbob\nada\nbob\nada");
@@ -63,7 +64,7 @@ fn git_is_evidence_only_of_what_was_merged_long_enough_ago() {
     tree.serve("evidence");
     let ago = |hours| format!("GIT_COMMITTER_DATE=\"$(date -R -d '{hours} hours ago')\"");
     let onwards = "promote totals --from dev --to prod --git";
-    tree.pkg(onwards).fails(5, &["dev/c0 pins no digest"]);
+    tree.pkg(onwards).fails(5, &["dev/c0 does not pin a digest"]);
     for (version, hours) in [("1.0.0", 9), ("2.0.0", 6)] {
         tree.sh(&format!("{} bko-install pkg promote sales/totals {version} --to dev --git", ago(hours)));
         tree.pkg(onwards).ok();
@@ -99,7 +100,7 @@ fn a_stale_clone_is_no_evidence() {
 
     for change in [format!("set-url origin http://{CANARY}@127.0.0.1:1/gone.git"), "rename origin upstream".into()] {
         tree.sh(&format!("git remote {change}"));
-        tree.pkg(onwards).fails(5, &["gate \"run\"", "not proven", "git fetch failed"]);
+        tree.pkg(onwards).fails(5, &["gate \"run\"", "cannot verify a run", "git fetch failed"]);
     }
     tree.sh("git remote remove upstream");
     tree.pkg(onwards).ok();

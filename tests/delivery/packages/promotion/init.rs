@@ -18,7 +18,7 @@ fn a_new_tree_takes_the_promotion_that_it_suggests() {
     tree.write(kept, "# Mine.\n");
     let flags = format!("--env dev --env prod --cell east --context 'kind #1' --package {}", source.path().display());
     let script = format!("DK_REGISTRY={}/ bko-install pkg init-tree {flags}", registry());
-    let said = tree.script(&script).fails(0, &[&format!("kept ./{kept}"), "only dev has the context"]).stderr;
+    let said = tree.script(&script).fails(0, &[&format!("kept ./{kept}"), "the context is set only for dev"]).stderr;
     assert_eq!(tree.read(kept), "# Mine.\n");
     let policy = Policy::parse(&tree.read(FILE)).unwrap();
     let read: Vec<_> = policy.environments.iter().map(|it| (&*it.name, it.context.as_deref())).collect();
@@ -27,7 +27,7 @@ fn a_new_tree_takes_the_promotion_that_it_suggests() {
     tree.sh(said.lines().find(|line| line.contains("pkg promote")).unwrap());
     let printed = tree.pkg("export --env dev").ok().stdout;
     assert!(printed.contains(&DIGESTS[0]) && printed.matches("namespace: \"dk-east\"").count() == 3, "{printed}");
-    tree.script(&script).fails(5, &["environments.yaml\" exists already"]);
+    tree.script(&script).fails(5, &["environments.yaml\" already exists"]);
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn bad_options_write_nothing_and_the_defaults_give_one_empty_cell() {
     let tree = Tree::empty("ada");
     for (flags, said) in [
         ("", "--registry"),
-        ("--registry https://r.example.com", "want HOST[/PREFIX]"),
+        ("--registry https://r.example.com", "expected HOST[/PREFIX]"),
         ("--registry r.example.com --env Dev", "a-z"),
         ("--registry r.example.com --env a --env a", "--env a is given twice"),
         ("--registry r.example.com --package none", "none/dk.yaml"),

@@ -46,7 +46,7 @@ fn lint_and_export_agree_on_a_connection() {
         .fails(2, &[":9: spec.connection.v"]);
     export(&tree, &format!("# v: 2.0\n{}", store("a", "{v: &n 5}"))).ok();
     for nested in ["[b]", "{b: c}"] {
-        both(&format!("a: {nested}"), 2, &[".yaml:4: spec.connection.a: want a string"]);
+        both(&format!("a: {nested}"), 2, &[".yaml:4: spec.connection.a: expected a string"]);
     }
 }
 
@@ -56,32 +56,35 @@ fn what_the_cluster_would_refuse_is_a_fault() {
     let store = |metadata: &str, spec: &str| object("Store", metadata, &format!("connector: postgres, {spec}"));
     let (good, dataset) = (store("name: a", ""), |spec| object("DataSet", "name: a", spec));
     for (text, said) in [
-        (good.replace("Store", "store"), "2: kind: want Store"),
-        (good.replace("Store", "Stroe"), "2: kind: want Store or DataSet"),
-        (good.replace("Store", "Dataset"), "2: kind: want DataSet"),
-        (good.replace("v1alpha1", "v1"), "1: apiVersion: want datakit.infoblox.dev/v1alpha1"),
+        (good.replace("Store", "store"), "2: kind: expected Store"),
+        (good.replace("Store", "Stroe"), "2: kind: expected Store or DataSet"),
+        (good.replace("Store", "Dataset"), "2: kind: expected DataSet"),
+        (good.replace("v1alpha1", "v1"), "1: apiVersion: expected datakit.infoblox.dev/v1alpha1"),
         (good.replace("datakit.infoblox.dev", "data.infoblox.com"), "1: apiVersion: want"),
         (good.replace("apiVersion", "apiversion"), "1: apiVersion: want"),
         (format!("{good}specs: {{}}\n"), "5: specs: unknown field"),
         (format!("{good}---\n{good}"), "8: metadata.name: Store \"a\" is also defined"),
-        (format!("{HEAD}kind: Store\nmetadata: a\n"), "3: metadata: want a mapping"),
-        (store("name: My_Store", ""), "3: metadata.name: want a name"),
-        (store("name: a, namespace: other", ""), "3: metadata.namespace: want the cell's"),
+        (format!("{HEAD}kind: Store\nmetadata: a\n"), "3: metadata: expected a mapping"),
+        (store("name: My_Store", ""), "3: metadata.name: expected a name"),
+        (store("name: a, namespace: other", ""), "3: metadata.namespace: expected the cell's"),
         (store("name: a, version: 1.0.0", ""), "3: metadata.version: only a package"),
         (store("name: a, lables: {}", ""), "3: metadata.lables: unknown field; did you mean \"labels\"?"),
-        (store("name: a, labels: {tier: 1}", ""), "3: metadata.labels.tier: want a string in quotes"),
-        (store("name: a, labels: {team: a b}", ""), "3: metadata.labels.team: want at most 63"),
-        (store("name: a, annotations: {a/b/c: d}", ""), "3: metadata.annotations.a/b/c: want a key"),
-        (store("name: a, finalizers: [a.b/c, 'keep me']", ""), "3: metadata.finalizers[1]: want a key"),
-        (store("name: a, finalizers: [orphan, foregroundDeletion]", ""), "3: metadata.finalizers: want orphan or"),
-        (store("name: a, generateName: My_", ""), "3: metadata.generateName: it has no effect"),
-        (store("name: a", "migrations: {timeout: 1d}"), "4: spec.migrations.timeout: want the units"),
-        (store("name: a", "migrations: {envFrom: [{prefix: A}]}"), "4: spec.migrations.envFrom[0]: want exactly one"),
-        (store("name: a", "secrets: {password: 987654321}"), "4: spec.secrets.password: want a string in quotes"),
+        (store("name: a, labels: {tier: 1}", ""), "3: metadata.labels.tier: expected a string in quotes"),
+        (store("name: a, labels: {team: a b}", ""), "3: metadata.labels.team: expected at most 63"),
+        (store("name: a, annotations: {a/b/c: d}", ""), "3: metadata.annotations.a/b/c: expected a key"),
+        (store("name: a, finalizers: [a.b/c, 'keep me']", ""), "3: metadata.finalizers[1]: expected a key"),
+        (store("name: a, finalizers: [orphan, foregroundDeletion]", ""), "3: metadata.finalizers: expected orphan or"),
+        (store("name: a, generateName: My_", ""), "3: metadata.generateName: has no effect"),
+        (store("name: a", "migrations: {timeout: 1d}"), "4: spec.migrations.timeout: expected the units"),
+        (
+            store("name: a", "migrations: {envFrom: [{prefix: A}]}"),
+            "4: spec.migrations.envFrom[0]: expected exactly one",
+        ),
+        (store("name: a", "secrets: {password: 987654321}"), "4: spec.secrets.password: expected a string in quotes"),
         (object("Store", "name: a", "connector: ''"), "4: spec.connector: minLength is 1"),
-        (dataset("store: a"), "4: spec.table: want exactly one"),
-        (dataset("store: a, table: t, topic: t"), "4: spec.table: want exactly one"),
-        (dataset("store: a, table: t, schema: [], schemaRef: r"), "4: spec.schemaRef: want schema or schemaRef"),
+        (dataset("store: a"), "4: spec.table: expected exactly one"),
+        (dataset("store: a, table: t, topic: t"), "4: spec.table: expected exactly one"),
+        (dataset("store: a, table: t, schema: [], schemaRef: r"), "4: spec.schemaRef: expected schema or schemaRef"),
         (dataset("store: a, table: t, dev: {}"), "4: spec.dev: unknown field"),
     ] {
         let stderr = export(&tree, &text).fails(2, &[&format!("stores/a.yaml:{said}")]).stderr;
@@ -111,13 +114,13 @@ items:
     }
     tree.write(&format!("{CELL}-old/stores/a.yaml"), "");
     let warnings = [
-        "c0-old: is left out; environments.yaml has no such cell",
+        "c0-old: is skipped; environments.yaml has no such cell",
         "a.yaml:6: items[0].metadata: uid",
-        "a.yaml:11: items[1].kind: Secret is left out",
-        "b.json: is left out",
-        "c.yaml: the file holds no object",
-        "d.yaml: is left out",
-        "values.yml: is left out",
+        "a.yaml:11: items[1].kind: Secret is skipped",
+        "b.json: is skipped",
+        "c.yaml: the file contains no object",
+        "d.yaml: is skipped",
+        "values.yml: is skipped",
     ];
     let exported = export(&tree, list).fails(0, &warnings);
     assert_eq!(exported.stderr.lines().count(), warnings.len(), "{}", exported.stderr);

@@ -59,7 +59,8 @@ pub(crate) fn spec_faults(spec: &PackageDeploymentSpec) -> Vec<SpecFault> {
     }
     let mut names = BTreeSet::new();
     for entry in &spec.env {
-        let fault = if names.insert(&entry.name) { variable(entry) } else { Some("it is set twice".to_owned()) };
+        let fault =
+            if names.insert(&entry.name) { variable(entry) } else { Some("the variable is set twice".to_owned()) };
         faults.extend(fault.map(|fault| SpecFault::at("env", &format!("variable {:?}: {fault}", entry.name))));
     }
     faults
@@ -73,16 +74,16 @@ fn annotation(key: &str, value: &str) -> Option<String> {
             format!("a controller sets the annotation {key:?}; choose another key")
         }
         ("controller.kubernetes.io", "pod-deletion-cost") if !is_int32(value) => {
-            format!("value {value:?} of {key:?}: want a whole number of 32 bits")
+            format!("value {value:?} of {key:?}: expected a 32-bit integer")
         }
         (APP_ARMOR, name) if name != CONTAINER => format!("key {key:?}: the container is called {CONTAINER:?}"),
         (APP_ARMOR, _) if !is_profile => {
-            format!("value {value:?} of {key:?}: want runtime/default, unconfined or localhost/NAME")
+            format!("value {value:?} of {key:?}: expected runtime/default, unconfined or localhost/NAME")
         }
         ("seccomp.security.alpha.kubernetes.io", "pod")
         | ("container.seccomp.security.alpha.kubernetes.io", _)
         | ("scheduler.alpha.kubernetes.io", "tolerations") => {
-            format!("key {key:?}: Kubernetes checks this annotation, and no longer follows it; remove it")
+            format!("key {key:?}: Kubernetes validates this annotation, but no longer applies it; remove it")
         }
         _ => return None,
     })
@@ -93,12 +94,12 @@ fn toleration(toleration: &Toleration) -> Option<String> {
     let [key, operator, value, effect] = [key, operator, value, effect].map(|text| text.as_deref().unwrap_or_default());
     Some(match operator {
         _ if !key.is_empty() && !is_key(key) => format!("key {key:?}: {KEY}"),
-        "" | "Equal" if key.is_empty() => "want a key, or the operator Exists for all taints".to_owned(),
+        "" | "Equal" if key.is_empty() => "expected a key, or the operator Exists for all taints".to_owned(),
         "" | "Equal" if !is_value(value) => format!("value {value:?}: {VALUE}"),
         "Exists" if !value.is_empty() => "the operator Exists takes no value".to_owned(),
-        _ if !["", "Equal", "Exists"].contains(&operator) => format!("operator {operator:?}: want Equal or Exists"),
+        _ if !["", "Equal", "Exists"].contains(&operator) => format!("operator {operator:?}: expected Equal or Exists"),
         _ if !["", "NoSchedule", "PreferNoSchedule", "NoExecute"].contains(&effect) => {
-            format!("effect {effect:?}: want NoSchedule, PreferNoSchedule or NoExecute")
+            format!("effect {effect:?}: expected NoSchedule, PreferNoSchedule or NoExecute")
         }
         _ if toleration_seconds.is_some() && effect != "NoExecute" => {
             "tolerationSeconds needs the effect NoExecute".to_owned()
@@ -110,10 +111,10 @@ fn toleration(toleration: &Toleration) -> Option<String> {
 fn variable(EnvVar { name, value, value_from }: &EnvVar) -> Option<String> {
     let fault = match value_from {
         _ if !is_data_key(name) || name.starts_with(|c: char| c.is_ascii_digit()) => {
-            "want a name of letters, digits, \"_\", \"-\" and \".\" that begins with no digit"
+            "expected a name of letters, digits, \"_\", \"-\" and \".\" that does not begin with a digit"
         }
         _ if name.starts_with("DK_STORE_") => "the controller sets the variables DK_STORE_*",
-        Some(_) if value.as_ref().is_some_and(|value| !value.is_empty()) => "want value or valueFrom, not both",
+        Some(_) if value.as_ref().is_some_and(|value| !value.is_empty()) => "expected value or valueFrom, not both",
         Some(from) => return source(from),
         None => return None,
     };
@@ -146,7 +147,8 @@ fn source(from: &EnvVarSource) -> Option<String> {
             let paths = FIELD_PATHS.join(", ");
             (!is_valid).then(|| {
                 format!(
-                    "fieldRef: want a fieldPath of v1: {paths}, metadata.labels['KEY'] or metadata.annotations['KEY']"
+                    "fieldRef: expected a fieldPath of v1: {paths}, metadata.labels['KEY'] or \
+                         metadata.annotations['KEY']"
                 )
             })
         }
@@ -165,12 +167,12 @@ fn resource(selector: &ResourceFieldSelector) -> Option<String> {
         }
         _ => {
             return Some(
-                "resourceFieldRef: want limits. or requests. with cpu, memory or ephemeral-storage".to_owned(),
+                "resourceFieldRef: expected limits. or requests. with cpu, memory or ephemeral-storage".to_owned(),
             );
         }
     };
     let odd = selector.divisor.as_ref().filter(|divisor| divisor.0 != "0" && !divisors.contains(&divisor.0.as_str()));
-    odd.map(|odd| format!("resourceFieldRef: divisor {:?}: want one of {}", odd.0, divisors.join(", ")))
+    odd.map(|odd| format!("resourceFieldRef: divisor {:?}: expected one of {}", odd.0, divisors.join(", ")))
 }
 
 fn is_below(key: &str, domain: &str) -> bool {

@@ -88,7 +88,7 @@ fn a_model_is_evidence_only_when_its_followers_run_with_it() {
 
 #[test]
 fn a_folder_that_cannot_hold_the_model_is_refused() {
-    let (malformed, taken) = ("want the absolute path", "mounts the volume \"conf\" at \"/cube/conf\"");
+    let (malformed, taken) = ("expected the absolute path", "mounts the volume \"conf\" at \"/cube/conf\"");
     let bad = ["", "/", "model", "true", "/a/../b", "/a//b", "/model "].map(|path| (path, malformed));
     for (path, words) in bad.into_iter().chain([("/cube/conf", taken), ("/cube", taken)]) {
         let plan = pass(&mut followed(Some(path)));

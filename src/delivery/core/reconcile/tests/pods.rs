@@ -45,7 +45,7 @@ fn a_long_wait_is_an_obstacle_and_makes_way() {
     for (status, seconds, words) in [
         (Some(waiting("ContainerCreating")), 45, "ContainerCreating"),
         (Some(placed_late), 345, "ContainerCreating"),
-        (None, 60, "none was made"),
+        (None, 60, "no pod was created"),
     ] {
         let mut seen = started();
         report(&mut seen, json!({}));

@@ -1,4 +1,4 @@
-description: The token of the routing API, and the one that our own pods know one another by, made once and kept
+description: The routing API's token, and the token that the farm's own pods authenticate with; created once and kept
 family: farm
 needs: [namespaces]
 values:
@@ -10,39 +10,39 @@ values:
     type: string
     format: name
     default: buildkit-operator-token
-    description: Secret of the operator namespace whose key "token" callers must present; made when it is missing
+    description: Secret in the operator namespace whose key "token" callers must present; created if it is missing
   auth.internalTokenSecret:
     type: string
     format: name
     default: buildkit-operator-internal
-    description: Secret of the operator namespace whose key "token" our own pods present to one another; made when it is missing
+    description: Secret in the operator namespace whose key "token" the farm's own pods present to each other; created if it is missing
   auth.generate:
     type: bool
     default: true
-    description: Whether these two Secrets are made when they are missing; if not, they are yours to make
+    description: Whether these two Secrets are created if they are missing; if not, you must create them
   auth.adminTokenSecret:
     type: string
     format: name
     optional: true
     default: ""
-    description: Secret of the operator namespace whose key "token" lets its holder act for any repository; yours to make
+    description: Secret in the operator namespace whose key "token" lets its holder act for any repository; you must create it
   identity.dataPath:
     type: enum
     choices: [shared, project]
     default: shared
-    description: "Client certificates that a daemon accepts: shared, all of the farm's authority; project, only those that /route has made for this daemon"
+    description: "Client certificates that a daemon accepts: shared, all that the farm's CA signed; project, only those that /route issued for this daemon"
   identity.certificateLifetime:
     type: duration
     min: 10
     max: 86400
     default: 1h
-    description: How long a client certificate from /route opens new connections
+    description: How long a client certificate from /route is valid for new connections
   identity.seedSecret:
     type: string
     format: name
     optional: true
     default: ""
-    description: Secret of the operator namespace from whose key "seed" each daemon's client authority is derived; made when it is missing, unless auth.generate is false. Empty means the key of the farm's authority
+    description: Secret in the operator namespace from whose key "seed" each daemon's client CA is derived; created if it is missing, unless auth.generate is false. Empty means the key of the farm's CA
 generated:
   - namespace: "{{ namespaces.operator }}"
     secret: "{{ auth.tokenSecret }}"

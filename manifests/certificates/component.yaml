@@ -6,18 +6,18 @@ values:
     type: enum
     choices: [self, cert-manager, provided]
     default: self
-    description: "Who makes the certificates: self, the installer and the running server; cert-manager, which must be there; provided, you"
+    description: "Who issues the certificates: self, the installer and the running server; cert-manager, which must be installed; provided, you"
   certs.layout:
     type: enum
     choices: [pem, tls]
     default: pem
-    description: "Names of the keys in certificates' Secrets that you provide: pem, ca.pem, cert.pem and key.pem; tls, ca.crt, tls.crt and tls.key, as cert-manager makes them"
+    description: "Key names in the certificate Secrets that you provide: pem for ca.pem, cert.pem and key.pem; tls for ca.crt, tls.crt and tls.key, as cert-manager writes them"
   certs.issuerRef.name:
     type: string
     format: name
     optional: true
     default: ""
-    description: Issuer of cert-manager that signs them; empty means an authority of their own, made by cert-manager. It must be the same for all, and put its own certificate into ca.crt
+    description: cert-manager issuer that signs the certificates; empty means a dedicated CA, created by cert-manager. The issuer must be the same for all certificates, and put its own certificate into ca.crt
   certs.issuerRef.kind:
     type: enum
     choices: [ClusterIssuer, Issuer]
@@ -52,4 +52,4 @@ values:
     items: string
     format: label
     default: []
-    description: Existing namespaces that each get a client certificate of their own in a Secret of that name, and may reach the daemons
+    description: Existing namespaces that each get their own client certificate in a Secret of that name, and may reach the daemons

@@ -1,4 +1,4 @@
-description: Cold cache in an S3 bucket, and the Job that makes it expire
+description: Cold cache in an S3 bucket, and the Job that sets its expiry rules
 family: farm
 runlevel: rc4
 needs: [namespaces]

@@ -1,4 +1,4 @@
-description: The server that runs data packages, and its rights
+description: The server that runs data packages, and its permissions
 family: delivery
 runlevel: rc3
 needs: [namespaces]
@@ -18,7 +18,7 @@ values:
     items: map
     format: cells
     default: []
-    description: Cells to make, each with name and namespace, and optionally deployFrom, labels, pullSecrets and signatures
+    description: Cells to create, each with name and namespace, and optionally deployFrom, labels, pullSecrets and signatures
   delivery.signatures.mode:
     type: enum
     choices: ["off", warn, require]
@@ -43,19 +43,19 @@ values:
     items: string
     format: name
     default: []
-    description: Secrets of the server's namespace with which it fetches packages for every cell; yours to make
+    description: Pull secrets in the server's namespace that it uses to fetch packages for every cell; you must create them
   delivery.registry.concurrency:
     type: int
     min: 1
     max: 256
     default: 8
-    description: Requests in flight to one registry
+    description: Maximum number of concurrent requests to one registry
   delivery.registry.rate:
     type: int
     min: 0
     max: 100000
     default: 0
-    description: Requests a second to one registry; 0 sets no limit
+    description: Maximum requests per second to one registry; 0 sets no limit
   delivery.lineage.url:
     type: string
     format: lineage-url
@@ -66,17 +66,17 @@ values:
     format: name
     optional: true
     default: ""
-    description: Secret of the server's namespace whose key "apiKey" is presented to that server; yours to make
+    description: Secret in the server's namespace whose key "apiKey" is sent to the OpenLineage server; you must create it
   delivery.generateKey:
     type: bool
     default: true
-    description: Whether the Secret bko-delivery-key is made when it is missing; if not, you make it, with 16 bytes or more under "key". A new key restarts streaming packages once
+    description: Whether the Secret bko-delivery-key is created if it is missing; if not, create it with 16 bytes or more under "key". A new key restarts streaming packages once
   delivery.concurrency:
     type: int
     min: 1
     max: 256
     default: 16
-    description: PackageDeployments that are reconciled at once
+    description: Number of PackageDeployments that are reconciled concurrently
   delivery.replicas:
     type: int
     min: 1

@@ -9,7 +9,7 @@ values:
     items: host
     format: domains
     default: []
-    description: Domains below which every daemon has a name; /route answers with the first. Empty means no gateway, and daemons are reached within the cluster only
+    description: Domains below which every daemon has a name; /route returns the first. Empty means no gateway, and daemons are reachable only inside the cluster
   gateway.replicas:
     type: int
     min: 1
@@ -21,52 +21,52 @@ values:
     min: 1
     max: 65535
     default: 1234
-    description: Port that clients dial
+    description: Port that clients connect to
   gateway.maxConns:
     type: int
     min: 0
     default: 1024
-    description: Connections that one gateway pod holds at once; 0 means any number
+    description: Maximum number of open connections per gateway pod; 0 means no limit
   gateway.maxConnsPerSource:
     type: int
     min: 0
     default: 256
-    description: Of these, from one IPv4 address, or 64 bits of an IPv6 address; 0 means any number. Unless the gateway sees the clients' addresses, by externalTrafficPolicy Local or proxyFrom, a node is one source
+    description: Maximum number of connections from one IPv4 address, or one IPv6 /64; 0 means no limit. Unless the gateway sees the clients' addresses, through externalTrafficPolicy Local or proxyFrom, a node counts as one source
   gateway.maxConnsPerDaemon:
     type: int
     min: 0
     default: 0
-    description: Of these, for one daemon; 0 means any number
+    description: Maximum number of connections to one daemon; 0 means no limit
   gateway.maxUnidentified:
     type: int
     min: 0
     default: 4096
-    description: Connections that have shown no server name yet, a quarter of them from one source, of which a new one closes the oldest; 0 means any number
+    description: Maximum number of connections that have not sent a server name yet, of which one source may have a quarter; at the limit, a new connection closes the oldest; 0 means no limit
   gateway.maxHeld:
     type: int
     min: 0
     default: 1024
-    description: Connections that wait for their daemon to wake; 0 means any number
+    description: Maximum number of connections that are waiting for their daemon to start; 0 means no limit
   gateway.maxHelloBytes:
     type: int
     min: 0
     default: 8388608
-    description: Bytes of all ClientHellos that no daemon has taken yet, of which the largest is dropped first; 0 means any number
+    description: Maximum total bytes of ClientHellos that have not been passed to a daemon yet; the largest is dropped first; 0 means no limit
   gateway.wakesPerSource:
     type: int
     min: 0
     default: 60
-    description: Daemons that one source may wake a minute by dialling them; 0 means any number
+    description: Maximum number of daemons per minute that one source may start by connecting to them; 0 means no limit
   gateway.wakeWindow:
     type: duration
     max: 31536000
     default: 24h
-    description: For how long after a route or a prewarm a client may wake the daemon by dialling it; 0s means never
+    description: How long after a route or a prewarm a client may start the daemon by connecting to it; 0s means never
   gateway.streamIdle:
     type: duration
     max: 31536000
     default: 0s
-    description: How long a stream may rest without a byte; 0s means any time
+    description: How long a stream may be idle before it is closed; 0s means no limit
   gateway.proxyFrom:
     type: list
     items: string
@@ -78,13 +78,13 @@ values:
     min: 0
     max: 86400
     default: 3600
-    description: How long a terminating gateway pod lets running builds go on
+    description: How long a terminating gateway pod lets running builds continue
   gateway.shutdownDelaySeconds:
     type: int
     min: 0
     max: 3600
     default: 15
-    description: How long a terminating gateway pod goes on accepting connections, while its load balancer still sends some
+    description: How long a terminating gateway pod keeps accepting connections, while its load balancer still sends some
   gateway.loops:
     type: int
     min: 0
@@ -94,7 +94,7 @@ values:
   gateway.congestionControl:
     type: string
     default: system
-    description: TCP congestion control towards daemons, such as cubic; system keeps the node's, and so does one that the kernel refuses
+    description: TCP congestion control towards daemons, such as cubic; the node's is used for system, and for an algorithm that the kernel refuses
   gateway.service.type:
     type: enum
     choices: [LoadBalancer, NodePort, ClusterIP]
@@ -110,13 +110,13 @@ values:
     items: string
     format: label
     default: []
-    description: Further names of the gateway's Service, as of an installation of another name that was taken over, whose address they keep; with them, these have its type, and the usual one is within the cluster only
+    description: Additional names of the gateway's Service, which keep the address of an adopted installation with another name; if set, these Services get the configured type, and the default one is internal to the cluster
   gateway.service.nodePort:
     type: int
     min: 0
     max: 65535
     default: 0
-    description: Port of the nodes, for type NodePort; 0 lets the cluster choose
+    description: Node port, for type NodePort; 0 lets the cluster choose
   gateway.service.annotations:
     type: map
     items: string

@@ -1,4 +1,4 @@
-description: Keeps the history and the logs of builds, for the dashboard
+description: Stores the build history and build logs, for the dashboard
 family: farm
 runlevel: rc4
 needs: [namespaces]
@@ -14,11 +14,11 @@ values:
   insight.enabled:
     type: bool
     default: false
-    description: Whether the history and the logs of builds are kept; true by default where the console is installed
+    description: Whether the build history and build logs are stored; true by default if the console is installed
   insight.size:
     type: size
     default: 10Gi
-    description: Size of the history's volume when that is made, at least 256Mi; the history fills at most four fifths of it
+    description: Size of the history's volume when it is created, at least 256Mi; the history uses at most 80% of it
   insight.storageClass:
     type: string
     format: name
@@ -30,23 +30,23 @@ values:
     min: 1
     max: 3650
     default: 90
-    description: Days for which a build is kept
+    description: Number of days to keep a build
   insight.keep.buildsPerProject:
     type: int
     min: 1
     max: 100000
     default: 500
-    description: Builds of one project that are kept
+    description: Number of builds to keep per project
   insight.keep.logDays:
     type: int
     min: 1
     max: 3650
     default: 14
-    description: Days for which the log of a build is kept
+    description: Number of days to keep a build's log
   insight.keep.logSize:
     type: size
     default: 5Gi
-    description: Size of all logs, compressed; they never get more than two thirds of the history's disk space
+    description: Maximum total size of the compressed logs; they never use more than two thirds of the history's disk space
   insight.resources.requests.cpu:
     type: quantity
     default: 10m

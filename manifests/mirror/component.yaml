@@ -13,7 +13,7 @@ values:
     type: string
     format: registry
     default: docker.io
-    description: Registry whose images come through the mirror, as image names spell it
+    description: Registry whose images are pulled through the mirror, as written in image names
   mirror.upstream:
     type: string
     format: url

@@ -14,7 +14,7 @@ values:
     type: map
     items: string
     default: {}
-    description: Further labels of that namespace, such as the one that makes its pods wait for a load balancer
+    description: Additional labels of that namespace, such as the one that makes its pods wait for a load balancer
   namespaces.builds:
     type: string
     format: label
@@ -24,4 +24,4 @@ values:
     type: string
     format: label
     default: buildkit-system
-    description: Namespace of node plumbing for sandboxed daemons
+    description: Namespace of the node components for sandboxed daemons

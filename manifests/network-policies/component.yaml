@@ -1,4 +1,4 @@
-description: Who may talk to the daemons, the server and the gateway, and to whom the daemons may
+description: Which pods may connect to the daemons, the server and the gateway, and where the daemons may connect
 family: farm
 runlevel: rc1
 needs: [namespaces]
@@ -20,13 +20,13 @@ values:
       # NodeLocal DNSCache at its customary address, and the resolver of Cloud DNS for GKE.
       - ipBlock: {cidr: 169.254.20.10/32}
       - ipBlock: {cidr: 169.254.169.254/32}
-    description: Resolvers that daemons and apps may ask, on port 53 only; peers as in a NetworkPolicy
+    description: DNS resolvers that daemons and apps may query, on port 53 only; peers as in a NetworkPolicy
   networkPolicy.extraEgress:
     type: list
     items: map
     format: egress
     default: []
-    description: Further egress rules of every daemon, as in a NetworkPolicy
+    description: Additional egress rules of every daemon, as in a NetworkPolicy
   networkPolicy.closedToBuilds:
     type: list
     items: string
@@ -42,14 +42,14 @@ values:
     items: string
     format: label
     default: []
-    description: Namespaces whose pods may dial daemons; those labelled buildkit-operator.socialgouv.github.io/client=true may anyway
+    description: Namespaces whose pods may connect to daemons; those labelled buildkit-operator.socialgouv.github.io/client=true always may
   networkPolicy.apiNamespaces:
     type: list
     items: string
     format: label
     restricts: true
     default: []
-    description: Namespaces whose pods may call the routing API; empty means every namespace. The gateway, and namespaces and pods that may dial daemons, may anyway
+    description: Namespaces whose pods may call the routing API; empty means every namespace. The gateway, and namespaces and pods that may connect to daemons, always may
   networkPolicy.apiNetworks:
     type: list
     items: string
@@ -61,4 +61,4 @@ values:
     items: string
     format: label
     default: []
-    description: Namespaces whose pods may read metrics of the servers, gateways and daemons; those labelled buildkit-operator.socialgouv.github.io/metrics=true may anyway
+    description: Namespaces whose pods may read metrics of the servers, gateways and daemons; those labelled buildkit-operator.socialgouv.github.io/metrics=true always may

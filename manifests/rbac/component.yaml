@@ -5,4 +5,4 @@ values:
   lostNodes.recover:
     type: bool
     default: false
-    description: Whether the server may read nodes and volumes, by a ClusterRole, and so replaces a cache that is bound to a node which is gone
+    description: Whether the server may read nodes and volumes, through a ClusterRole, so that it can replace a cache that is bound to a deleted node

@@ -37,7 +37,7 @@ values:
     items: string
     format: label
     default: []
-    description: Further names of the routing API's Service, as of an installation of another name that was taken over; with them, these have its type, and the usual one is within the cluster only
+    description: Additional names of the routing API's Service, such as those of an adopted installation with another name; if set, these Services get the configured type, and the default one is internal to the cluster
   server.service.annotations:
     type: map
     items: string
@@ -90,17 +90,17 @@ values:
     type: int
     min: 0
     default: 50
-    description: Requests a second that the routing API takes of each caller; 0 means any number
+    description: Requests per second that the routing API accepts from each caller; 0 means no limit
   api.rateBurst:
     type: int
     min: 1
     default: 100
-    description: Requests of one caller that may come at once
+    description: Number of requests that one caller may send in a burst
   api.maxConns:
     type: int
     min: 0
     default: 2048
-    description: Connections to the routing API of one server that are open at once, of which those that do not ask make way for others; 0 means any number
+    description: Maximum number of open connections to the routing API per server; at the limit, connections without a request are closed first; 0 means no limit
   api.trustedProxies:
     type: list
     items: string
@@ -112,7 +112,7 @@ values:
     items: map
     format: providers
     default: []
-    description: Identity providers whose job tokens are accepted, each with type, and issuer, audience, repoClaim, host, strictUnprotectedRefs, allowNonAscii, rules where it needs them; private authorities are in oidc.caBundle
+    description: Identity providers whose job tokens are accepted, each with type and, where needed, issuer, audience, repoClaim, host, strictUnprotectedRefs, allowNonAscii and rules; put private CAs into oidc.caBundle
   oidc.repoAllowlist:
     type: list
     items: string
@@ -123,7 +123,7 @@ values:
   oidc.disable:
     type: bool
     default: false
-    description: Whether identities are switched off, whatever the providers
+    description: Whether identity tokens are disabled, even if providers are configured
   oidc.trustEvents:
     type: list
     items: string
@@ -134,28 +134,28 @@ values:
     type: string
     format: authorities
     default: ""
-    description: Certificate authorities of identity providers in PEM, beside the public ones
+    description: CA certificates of identity providers in PEM, in addition to the public ones
   oidc.adminTokenSecret:
     type: string
     format: name
     optional: true
     default: ""
-    description: The name that buildkit-operator has for auth.adminTokenSecret, which wins
+    description: buildkit-operator's name for auth.adminTokenSecret, which takes precedence
   api.requireBuildId:
     type: bool
     default: false
-    description: Whether /complete must name its build
+    description: Whether /complete must include the build's id
   api.tlsSecret:
     type: string
     format: name
     optional: true
     default: ""
-    description: Secret of the operator namespace with the keys tls.crt and tls.key that the routing API presents as api.<domain>, yours to make; empty means a certificate of the farm's own authority
+    description: Secret in the operator namespace with the keys tls.crt and tls.key that the routing API presents as api.<domain>, which you must create; empty means a certificate from the farm's own CA
   unusedEntrySeconds:
     type: int
     min: 0
     default: 600
-    description: Seconds after which a build that was never released stops holding its daemon when neither a build nor a stream is there; 0 waits for maxBuildSeconds
+    description: Seconds after which a build that was never released stops keeping its daemon up, if the daemon has no build and no connection; 0 waits for maxBuildSeconds
   projects.idleSeconds:
     type: int
     min: 0
@@ -166,7 +166,7 @@ values:
     min: 0
     max: 65535
     default: 200
-    description: Projects that one repository may have, and as many forks of pull requests at once; 0 for any number
+    description: Maximum number of projects per repository, and of its concurrent forks for pull requests; 0 means no limit
   projects.securityProfile:
     type: enum
     choices: [rootless, userns, privileged]
@@ -177,19 +177,19 @@ values:
     items: map
     format: rules
     default: []
-    description: "Rules for new projects, of which the first that matches counts: match (repo, name, arch), tier, idleTimeoutSec, cacheVolumeGi, s3Cache, resources"
+    description: "Rules for new projects, of which the first match applies: match (repo, name, arch), tier, idleTimeoutSec, cacheVolumeGi, s3Cache, resources"
   adaptiveIdle.maxSeconds:
     type: int
     min: 0
     default: 21600
-    description: Idle seconds that a project may earn by building often; 0 keeps every project at its own
+    description: Maximum idle timeout in seconds for a project that builds often; 0 keeps every project at its own timeout
   forks.sandbox.runtimeClass:
     type: string
     format: name
     optional: true
     restricts: true
     default: ""
-    description: RuntimeClass that gives each daemon of untrusted builds a machine of its own; empty means none
+    description: RuntimeClass that runs each daemon for untrusted builds in its own virtual machine; empty means none
   forks.sandbox.image:
     type: image
     optional: true
@@ -199,28 +199,28 @@ values:
     type: map
     format: scheduling
     default: {}
-    description: nodeSelector, tolerations, affinity and pinArch of the daemons; the build's architecture wins
+    description: nodeSelector, tolerations, affinity and pinArch of the daemons; the build's architecture takes precedence
   daemon.requests.cpu:
     type: quantity
     optional: true
     default: ""
-    description: CPU that each daemon asks for; empty means 250m, or 500m for a hot project
+    description: CPU request of each daemon; empty means 250m, or 500m for a hot project
   daemon.requests.memory:
     type: size
     optional: true
     default: ""
-    description: Memory that each daemon asks for; empty means 512Mi, or 1Gi for a hot project
+    description: Memory request of each daemon; empty means 512Mi, or 1Gi for a hot project
   daemon.limits.memory:
     type: size
     optional: true
     default: ""
-    description: Memory of a daemon with its steps, unless its project has a limit; shortly before it a step is stopped with a message; empty means any
+    description: Memory limit of a daemon with its build steps, unless its project sets one; a step is stopped with a message shortly before the limit; empty means no limit
   daemon.priorityClassName:
     type: string
     format: name
     optional: true
     default: ""
-    description: Priority class of the daemons; with one, idle daemons go to zero when no node has capacity for another; empty means none, or that of apps.builds.giveWay
+    description: Priority class of the daemons; with one, idle daemons scale to zero when no node has capacity for another; empty means none, or that of apps.builds.giveWay
   daemon.maxIdleMemory:
     type: size
     optional: true
@@ -231,19 +231,19 @@ values:
     min: 1
     max: 3600
     default: 30
-    description: Seconds after a daemon's last build at which its memory is compared with the bound for idle daemons, from 1 to 3600
+    description: Seconds after a daemon's last build at which its memory is compared with the limit for idle daemons, from 1 to 3600
   daemon.volumeWaitSeconds:
     type: int
     min: 1
     max: 3600
     default: 30
-    description: Seconds that a daemon's volume may take to be mounted before routes fail, from 1 to 3600; three times as long to be made, detached or attached
+    description: Seconds that a daemon's volume may take to be mounted before routes fail, from 1 to 3600; it may take three times as long to be created, detached or attached
   daemon.unschedulableWaitSeconds:
     type: int
     min: 0
     max: 3600
     default: 8
-    description: Seconds that a daemon which no node could ever take waits before routes fail, once an autoscaler has declined it; four times as long while none has answered
+    description: Seconds that a daemon which fits on no node waits before routes fail, once an autoscaler has declined it; four times as long while no autoscaler has responded
   forks.idleSeconds:
     type: int
     min: 0
@@ -254,7 +254,7 @@ values:
     format: name
     optional: true
     default: ""
-    description: VolumeSnapshotClass of the caches' snapshots; empty takes none
+    description: VolumeSnapshotClass of the caches' snapshots; empty disables snapshots
   snapshots.keep:
     type: int
     min: 1
@@ -264,28 +264,28 @@ values:
     type: int
     min: 0
     default: 0
-    description: Least seconds between the snapshots of a new project; 0 takes none
+    description: Minimum seconds between the snapshots of a new project; 0 disables snapshots
   snapshots.seedForks:
     type: bool
     default: true
-    description: Whether a fork begins from its project's last snapshot, which lets untrusted builds read that cache
+    description: Whether a fork starts from its project's latest snapshot, which lets untrusted builds read that cache
   autoGrow.thresholdPct:
     type: int
     min: 0
     max: 100
     default: 80
-    description: Usage in percent at which a cache's volume grows; 0 switches that off
+    description: Usage in percent at which a cache's volume grows; 0 disables automatic growth
   autoGrow.factor:
     type: string
     format: factor
     default: "1.5"
-    description: Factor by which a volume grows for its usage
+    description: Factor by which a volume grows automatically
   autoGrow.maxGi:
     type: int
     min: 1
     max: 65536
     default: 240
-    description: Size in GiB up to which a volume grows for its usage
+    description: Size in GiB up to which a volume grows automatically
   sweep.mode:
     type: enum
     choices: ["off", report, copies, delete]
@@ -295,11 +295,11 @@ values:
     type: duration
     min: 1
     default: 15m
-    description: Time between two sweeps; a cache must lack its project in two in a row
+    description: Time between two checks for orphaned caches; a cache counts as orphaned after two checks in a row
   sweep.minAge:
     type: duration
     default: 10m
-    description: Age below which the sweeper spares a claim
+    description: Minimum age of a claim before it can count as orphaned
   cache.storageClass:
     type: string
     format: name
@@ -310,19 +310,19 @@ values:
     type: enum
     choices: [pvc, emptyDir]
     default: pvc
-    description: Where new caches are kept, on a volume each, or on the disk of the daemon's node, which every scale to zero loses
+    description: Where new caches are stored, each on its own volume, or on the disk of the daemon's node, where a cache is lost whenever its daemon scales to zero
   cache.sizeGi:
     type: int
     min: 1
     max: 65536
     default: 60
-    description: Size of new caches in GiB; with emptyDir, the most that one may take of its node's disk
+    description: Size of new caches in GiB; with emptyDir, the most that one cache may use of its node's disk
   cache.keepFreePct:
     type: int
     min: 0
     max: 50
     default: 0
-    description: Percent that builds leave free of a disk which caches share, as with local-path; caches are pruned 7% earlier; 0 switches that off
+    description: Percentage that builds leave free on a disk that caches share, as with local-path; caches are pruned 7% earlier; 0 disables the limit
   daemon.image:
     type: image
     default: $images.buildkit

@@ -1,24 +1,24 @@
-description: Class of the caches' volumes, where the cluster has none that fits
+description: StorageClass for the caches' volumes, if the cluster has no suitable one
 family: farm
 values:
   storage.class.create:
     type: bool
     default: false
-    description: Whether a StorageClass for caches is installed, which new caches then have unless cache.storageClass says otherwise
+    description: Whether a StorageClass for caches is installed; new caches then use it, unless cache.storageClass is set
   storage.class.name:
     type: string
     format: name
     default: buildkit-cache
-    description: Its name
+    description: Name of that StorageClass
   storage.class.provisioner:
     type: string
     format: driver
     optional: true
     default: ""
-    description: Its CSI driver, such as ebs.csi.aws.com
+    description: CSI driver of that StorageClass, such as ebs.csi.aws.com
   storage.class.parameters:
     type: map
     items: string
     format: parameters
     default: {}
-    description: Parameters of its driver
+    description: Parameters of that CSI driver

@@ -18,8 +18,8 @@ values:
   warmPool.requests.cpu:
     type: quantity
     default: "1"
-    description: CPU that each placeholder holds
+    description: CPU that each placeholder reserves
   warmPool.requests.memory:
     type: size
     default: 2Gi
-    description: Memory that each placeholder holds
+    description: Memory that each placeholder reserves

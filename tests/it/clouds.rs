@@ -192,10 +192,10 @@ fn a_reserved_address_is_where_its_cloud_reads_it() {
             &service["metadata"]["annotations"]["service.beta.kubernetes.io/aws-load-balancer-eip-allocations"];
         assert_eq!((annotation, &service["spec"]["loadBalancerIP"]), (&json!("eipalloc-0a,eipalloc-1b"), &Value::Null));
         for (refused, want) in [
-            (with("eks", &[&ip]), "want allocations"),
+            (with("eks", &[&ip]), "expected allocation IDs"),
             (with("gke", &[&allocations]), "an address such as"),
             (with("gke", &[&nonsense]), "an address such as"),
-            (with("gke", &[&ip, &format!("{value}.service.type=NodePort")]), "is that of a load balancer"),
+            (with("gke", &[&ip, &format!("{value}.service.type=NodePort")]), "applies only to a load balancer"),
         ] {
             let said = refused.err().unwrap().to_string();
             assert!(said.contains(want), "{said}");

@@ -167,9 +167,9 @@ fn a_wrong_file_is_refused_with_the_name_of_its_field() {
         ("daemon: {requests: {gpu: 1}}", "unknown field `daemon.requests.gpu`, expected one of cpu, memory"),
         ("gateway: {replicas: 1}", "unknown field `gateway.replicas`"),
         ("daemon: {scheduling: {pin: true}}", "daemon.scheduling: pin: unknown field"),
-        ("daemon: {requests: {cpu: much}}", "daemon.requests.cpu: want a quantity"),
-        ("cache: {sizeGi: 0}", "cache.sizeGi: want an integer from 1 to 65536, found 0"),
-        ("cache: 1", "cache: want a mapping"),
+        ("daemon: {requests: {cpu: much}}", "daemon.requests.cpu: expected a quantity"),
+        ("cache: {sizeGi: 0}", "cache.sizeGi: expected an integer from 1 to 65536, found 0"),
+        ("cache: 1", "cache: expected a mapping"),
     ] {
         let error = file.parse::<FarmConfig>().unwrap_err().to_string();
         assert!(error.starts_with(want), "{file}: {error}");
@@ -203,15 +203,15 @@ fn snapshots_that_cannot_be_taken_are_refused() {
 #[test]
 fn a_secret_with_two_uses_and_a_size_that_is_a_slip_are_refused() {
     for (set, told) in [
-        ("identity.seedSecret=buildkit-operator-token", "identity.seedSecret names a Secret"),
-        ("identity.seedSecret=buildkit-operator-internal", "identity.seedSecret names a Secret"),
-        ("identity.seedSecret=buildkit-operator-ca", "identity.seedSecret names a Secret"),
-        ("auth.tokenSecret=buildkit-operator-internal", "auth.internalTokenSecret names a Secret"),
-        ("daemon.maxIdleMemory=500m", "want a size"),
-        ("server.resources.limits.memory=512m", "want a size"),
-        ("mirror.storage=20m", "want a size"),
-        ("mirror.storage=20", "want a size"),
-        ("warmPool.requests.memory=2", "want a size"),
+        ("identity.seedSecret=buildkit-operator-token", "identity.seedSecret is set to a Secret"),
+        ("identity.seedSecret=buildkit-operator-internal", "identity.seedSecret is set to a Secret"),
+        ("identity.seedSecret=buildkit-operator-ca", "identity.seedSecret is set to a Secret"),
+        ("auth.tokenSecret=buildkit-operator-internal", "auth.internalTokenSecret is set to a Secret"),
+        ("daemon.maxIdleMemory=500m", "expected a size"),
+        ("server.resources.limits.memory=512m", "expected a size"),
+        ("mirror.storage=20m", "expected a size"),
+        ("mirror.storage=20", "expected a size"),
+        ("warmPool.requests.memory=2", "expected a size"),
         ("daemon.memorySettleSeconds=0", "from 1 to 3600"),
         ("daemon.volumeWaitSeconds=0", "from 1 to 3600"),
         ("cache.sizeGi=65537", "from 1 to 65536"),
@@ -244,7 +244,10 @@ fn the_timers_of_the_election_reach_the_servers_of_all_families() {
     assert_eq!(timers(&["leaderElection.leaseDurationSeconds=60"]), each.repeat(3));
     for set in ["leaderElection.renewDeadlineSeconds=15", "leaderElection.renewDeadlineSeconds=4"] {
         let said = embedded("default", &[set]).err().map(|error| error.to_string());
-        assert!(said.as_ref().is_some_and(|said| said.contains("leaderElection: want")), "{set}: {said:?}");
+        assert!(
+            said.as_ref().is_some_and(|said| said.contains("leaderElection: retryPeriodSeconds must")),
+            "{set}: {said:?}"
+        );
     }
 }
 
@@ -258,7 +261,7 @@ fn the_default_timers_of_daemons_are_the_published_constants() {
 fn the_seed_has_a_secret_of_its_own() {
     for other in ["api.tlsSecret=mine", "oidc.adminTokenSecret=mine"] {
         let said = embedded("default", &["identity.seedSecret=mine", other]).err().map(|error| error.to_string());
-        assert!(said.as_ref().is_some_and(|said| said.contains("seedSecret names a Secret")), "{other}: {said:?}");
+        assert!(said.as_ref().is_some_and(|said| said.contains("seedSecret is set to a Secret")), "{other}: {said:?}");
     }
 }
 

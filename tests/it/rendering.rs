@@ -374,7 +374,7 @@ fn what_would_stop_a_pod_later_is_refused_now() {
         ("gateway.tolerations=[{key: 1}]", "item 0: key: expected a string in quotes, found 1"),
         ("oidc.caBundle=/etc/ssl/ca.pem", "expected at least one usable certificate in PEM, found none"),
         ("oidc.providers=[{type: github, caFile: /ca.pem}]", "item 0: caFile: this file is not mounted"),
-        ("oidc.repoAllowlist=github.com/acme/*", "oidc.repoAllowlist restricts the identities of oidc.providers"),
+        ("oidc.repoAllowlist=github.com/acme/*", "oidc.repoAllowlist applies only to oidc.providers"),
         ("registries.mirrors={https://docker.io: [a.test]}", "expected registries such as docker.io"),
         ("registries.mirrors={docker.io: a.test}", "\"docker.io\": expected a list of mirrors, found \"a.test\""),
         ("images.registry=https://mirror.test", "expected a registry such as registry.example.com/mirror"),
@@ -522,7 +522,7 @@ fn families_that_no_service_can_have_are_refused() {
     };
     assert!(of("IPv6,IPv4", "PreferDualStack").is_ok() && of("IPv6", "SingleStack").is_ok());
     for (families, policy) in [("IPv4,IPv6", "SingleStack"), ("IPv4,IPv4", "PreferDualStack")] {
-        assert!(of(families, policy).unwrap_err().to_string().contains("name each family once"), "{families}");
+        assert!(of(families, policy).unwrap_err().to_string().contains("list each family once"), "{families}");
     }
 }
 

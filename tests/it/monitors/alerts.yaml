@@ -85,7 +85,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: 'No daemon starts or stops. Run: bko-install cluster status'
+              summary: 'No controller is running, so build daemons cannot start or stop. Run: bko-install cluster status'
               runbook_url: trouble.md#farmhasnoleader
       - {alertname: FarmHasNoLeader, eval_time: 32m}
   - name: DeliveryHasNoLeader spares a handover
@@ -101,7 +101,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: 'No package is rolled out. Run: bko-install cluster status'
+              summary: 'No delivery controller is running, so packages are not rolled out. Run: bko-install cluster status'
               runbook_url: trouble.md#deliveryhasnoleader
       - {alertname: DeliveryHasNoLeader, eval_time: 32m}
   - name: AppsHaveNoLeader spares a handover
@@ -132,7 +132,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, certificate: daemon}
             exp_annotations:
-              summary: 'The certificate "daemon" ends within 14 days. Run: bko-install certs list'
+              summary: 'The certificate "daemon" expires within 14 days. Run: bko-install certs list'
               runbook_url: trouble.md#farmcertificateending
       - {alertname: FarmCertificateEnding, eval_time: 75m}
   - name: AppCertificateEnding outlasts a change of pods
@@ -177,7 +177,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: dk-c0}
             exp_annotations:
-              summary: 'A package does not start. Run: bko-install pkg status -n dk-c0'
+              summary: 'A package is not starting. Run: bko-install pkg status -n dk-c0'
               runbook_url: trouble.md#packagewaits
       - {alertname: PackageWaits, eval_time: 45m}
   - name: PackageMissedItsStart outlasts a change of pods
@@ -254,7 +254,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: dk-c0, deployment: totals}
             exp_annotations:
-              summary: 'A scheduled package has no recent good run. Run: bko-install pkg logs totals -n dk-c0'
+              summary: 'A scheduled package has no recent successful run. Run: bko-install pkg logs totals -n dk-c0'
               runbook_url: trouble.md#packageisstale
       - {alertname: PackageIsStale, eval_time: 25m}
   - name: DeliveryCannotWrite spares one error
@@ -268,7 +268,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: 'The API server refuses the requests of delivery. Run: bko-install cluster status'
+              summary: 'The API server is rejecting requests from the delivery server. Run: bko-install cluster status'
               runbook_url: trouble.md#deliverycannotwrite
       - {alertname: DeliveryCannotWrite, eval_time: 55m}
   - name: SignatureRefused tells of the first one

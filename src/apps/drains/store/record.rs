@@ -2,6 +2,7 @@
 //!
 //! The store keeps every field as a string, and omits the empty ones.
 
+use bko_apps_core::log_lines::PLATFORM;
 use bko_apps_core::project::FORWARDER;
 use bko_base::quantity::size;
 use jiff::Timestamp;
@@ -13,8 +14,6 @@ pub(super) const VERSION: &str = "1";
 /// The store removes colours from `_msg`, so that a search finds a word through them.
 pub(super) const INSERT_PARAMETERS: [(&str, &str); 2] =
     [("_stream_fields", "app_uid,kind"), ("decolorize_fields", "_msg")];
-/// Begins the lines that the platform adds to an app's log.
-const PLATFORM_PREFIX: &str = "[platform] ";
 /// What a line costs beside its text, so that empty lines are not free.
 const LINE_OVERHEAD: usize = 32;
 
@@ -89,10 +88,10 @@ impl Recorder {
             // Only the empty rest after the last line break is not a record.
             let Ok(line) = bko_base::json::from_slice::<DrainRecord>(line) else { continue };
             let DrainRecord { timestamp: time, process, instance, pod, gap, msg } = line;
-            let text = if gap { format!("{PLATFORM_PREFIX}Log lines may be missing: {msg}") } else { msg };
+            let text = if gap { format!("{PLATFORM}Log lines may be missing: {msg}") } else { msg };
             let raw = if text.contains('\x1b') { text.clone() } else { String::new() };
             let cost = (text.len() + raw.len() + LINE_OVERHEAD) as u64;
-            if self.budget.spend(cost, daily_bytes, text.starts_with(PLATFORM_PREFIX)) {
+            if self.budget.spend(cost, daily_bytes, text.starts_with(PLATFORM)) {
                 append(&mut out, &Record { raw, process, instance, pod, ..self.record("line", time, text) });
             } else {
                 self.dropped = Some(self.dropped.map_or((1, time), |(count, last)| (count + 1, last.max(time))));
@@ -107,7 +106,7 @@ impl Recorder {
         if let Some((count, time)) = self.dropped.take() {
             let (lines, limit) = (if count == 1 { "line was" } else { "lines were" }, size(daily_bytes));
             let text =
-                format!("{PLATFORM_PREFIX}{count} log {lines} dropped: the app exceeded its limit of {limit} a day");
+                format!("{PLATFORM}{count} log {lines} dropped: the app exceeded its limit of {limit} a day");
             let notice = self.record("dropped", time, text);
             let (instance, pod) = ("platform".into(), FORWARDER.into());
             append(&mut out, &Record { instance, pod, dropped: count.to_string(), ..notice });

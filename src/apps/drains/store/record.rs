@@ -105,8 +105,7 @@ impl Recorder {
         let mut out = Vec::new();
         if let Some((count, time)) = self.dropped.take() {
             let (lines, limit) = (if count == 1 { "line was" } else { "lines were" }, size(daily_bytes));
-            let text =
-                format!("{PLATFORM}{count} log {lines} dropped: the app exceeded its limit of {limit} a day");
+            let text = format!("{PLATFORM}{count} log {lines} dropped: the app exceeded its limit of {limit} a day");
             let notice = self.record("dropped", time, text);
             let (instance, pod) = ("platform".into(), FORWARDER.into());
             append(&mut out, &Record { instance, pod, dropped: count.to_string(), ..notice });

@@ -129,8 +129,8 @@ pub async fn of_instances<F: Future<Output = Outcome>>(
                 "Failed and slow requests are only in the stored logs. Search them with a start time, such as --since 2h."
                     .into()
             }
-            Some(process) => format!("No instance of \"{process}\" runs. `bko-install app ps` lists those that do."),
-            None => "No instance runs. If a release has failed, `bko-install app info` shows its last lines.".into(),
+            Some(process) => format!("No instance of \"{process}\" runs. `bko-install app ps` lists those that do. `bko-install app logs --since 2h` searches past instances, `router` and `release`."),
+            None => "No instance runs. If a release has failed, `bko-install app info` shows its last lines. `bko-install app logs --since 2h` searches past instances.".into(),
         }));
     }
     // Who follows on gets every line, however many have come meanwhile. So they are not held.

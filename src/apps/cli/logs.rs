@@ -30,7 +30,7 @@ pub(super) struct LogsArgs {
     /// The log of this build
     #[arg(long, value_name = "N")]
     build: Option<u32>,
-    /// Go on printing, also from new instances
+    /// Keep streaming new lines, including from new instances
     #[arg(long, short, visible_short_alias = 't')]
     follow: bool,
     /// Begin with the last N lines of each instance

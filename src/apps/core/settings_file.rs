@@ -183,7 +183,7 @@ mod tests {
             ("processes:\n  web:\n    exposure: internal", "f:3: processes.web.exposure: this key belongs at the top"),
             ("access: public\naccess: authenticated", "f:1: duplicate entry"),
             ("name: a\n---\naccess: authenticated", "f:3: expected one YAML document"),
-            ("version https://git-lfs.github.com/spec/v1\noid sha256:0\n", "f:1: want a mapping"),
+            ("version https://git-lfs.github.com/spec/v1\noid sha256:0\n", "f:1: expected a mapping"),
         ] {
             let said = outline("f", text).unwrap_err().to_string();
             assert!(said.starts_with(want), "{said}");

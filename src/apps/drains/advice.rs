@@ -11,8 +11,8 @@ use crate::target::{Target, format_advice};
 /// Said after a failure that a port without TLS would cause. Nothing for a URL without TLS.
 pub(crate) fn no_tls(target: &Target) -> &'static str {
     match target.url.scheme() {
-        "https" => "; the port may have no TLS, so name one that has, or use http:// in an allowed network",
-        "syslog+tls" => "; the port may have no TLS, so name one that has, or use syslog://",
+        "https" => "; the port may not use TLS, so choose a TLS port, or use http:// in an allowed network",
+        "syslog+tls" => "; the port may not use TLS, so choose a TLS port, or use syslog://",
         _ => "",
     }
 }
@@ -56,10 +56,13 @@ mod tests {
         let garbled = rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType);
         let garbled = io::Error::other(io::Error::new(ErrorKind::InvalidData, garbled));
         assert!(
-            said("https://a", garbled).ends_with("no TLS, so name one that has, or use http:// in an allowed network")
+            said("https://a", garbled)
+                .ends_with("not use TLS, so choose a TLS port, or use http:// in an allowed network")
         );
         for kind in [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset] {
-            assert!(said("syslog+tls://a", kind.into()).ends_with("no TLS, so name one that has, or use syslog://"));
+            assert!(
+                said("syslog+tls://a", kind.into()).ends_with("not use TLS, so choose a TLS port, or use syslog://")
+            );
             assert!(said("https://a", io::Error::other(io::Error::from(kind))).contains("no TLS"));
             assert_eq!(said("http://a", kind.into()), "no");
         }
@@ -75,7 +78,7 @@ mod tests {
         let (push, bare) = ("/canary/loki/api/v1/push?canary", "the receiver answers 400 Bad Request");
         assert_eq!(
             said(400, push, None, None),
-            format!("{bare}; the URL looks like Loki's, which wants the format loki")
+            format!("{bare}; the URL looks like Loki's, which needs the format loki")
         );
         assert_eq!(said(400, push, Some("loki"), Some("h")), bare);
         assert_eq!(said(400, "/in", None, None), bare);

@@ -55,7 +55,7 @@ impl<'a> Delivery<'a> {
             // Halving would store the others again at each step.
             if let Some(refused) = trouble.refused_part {
                 left_out += refused.min(range.len());
-                batch.gaps.push(self.insist(format!("records are left out: {trouble}")).await);
+                batch.gaps.push(self.insist(format!("records were skipped: {trouble}")).await);
                 continue;
             }
             cuts += u32::from(trouble.is_cut_off);
@@ -102,7 +102,8 @@ impl<'a> Delivery<'a> {
         }
         let gap = self.replace(record.len(), cut).await.map_err(|mut trouble| {
             if let Some(other) = self.drain.format.other_framing().filter(|_| trouble.is_cut_off) {
-                trouble.message = format!("{trouble}; it takes no line, so it may want the format {}", other.name());
+                trouble.message =
+                    format!("{trouble}; the receiver accepts no lines, so it may need the format {}", other.name());
             }
             trouble
         })?;
@@ -128,7 +129,7 @@ impl<'a> Delivery<'a> {
 
     /// Announces a gap in the place of a line. If that is refused too, the line was not at fault, and so it stays.
     async fn replace(&mut self, bytes: usize, refusal: &Trouble) -> Result<String, Trouble> {
-        let gap = format!("a record of {bytes} bytes is left out: {refusal}");
+        let gap = format!("a record of {bytes} bytes was skipped: {refusal}");
         self.announce(&gap).await.map(|()| gap)
     }
 

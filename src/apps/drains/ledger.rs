@@ -131,8 +131,8 @@ impl Ledger {
         (self.is_changed, self.is_urgent) = (false, false);
         let (phase, reason, message) = match self.troubles.values().next() {
             Some(trouble) => ("Failing", trouble.reason, trouble.message.as_str()),
-            None if self.is_proven => (ACTIVE, "Delivering", "the receiver takes lines"),
-            None => ("Pending", "Waiting", "the receiver has not taken a line yet"),
+            None if self.is_proven => (ACTIVE, "Delivering", "the receiver is accepting lines"),
+            None => ("Pending", "Waiting", "the receiver has not accepted a line yet"),
         };
         let ready = condition::new(READY, phase == ACTIVE, reason, message, self.status.observed_generation, now);
         condition::set(&mut self.status.conditions, ready);

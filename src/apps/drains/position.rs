@@ -54,7 +54,7 @@ pub(crate) fn write(positions: &Positions) -> String {
 
 pub(crate) fn read(text: &str) -> Result<Positions, String> {
     let cure = "or remove the drain and add it again";
-    let broken = |_| format!("status.positions cannot be read; take that field out, {cure}");
+    let broken = |_| format!("status.positions cannot be read; remove that field, {cure}");
     let mut stored: BTreeMap<String, serde_json::Value> = serde_json::from_str(text).map_err(broken)?;
     match stored.get("version").and_then(serde_json::Value::as_u64) {
         Some(version) if version > VERSION.into() => {

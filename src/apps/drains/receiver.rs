@@ -78,14 +78,16 @@ impl Receiver {
 
     /// Returns once the receiver has taken these records.
     pub(crate) async fn send(&mut self, records: &[u8]) -> Result<(), Trouble> {
-        let unclosed = "; a receiver of syslog shows that by closing the connection after the last byte";
+        let unclosed = "; a syslog receiver confirms a batch by closing the connection after the last byte";
         let (sent, advice) = if self.target.format.is_syslog() {
             (timeout(TIMEOUT, self.stream(records)).await, [unclosed, no_tls(&self.target)].concat())
         } else {
             (timeout(TIMEOUT, self.post(records)).await, String::new())
         };
         let seconds = TIMEOUT.as_secs();
-        sent.map_err(|_| Trouble::new("Timeout", format!("the receiver has not taken a batch in {seconds} s{advice}")))?
+        sent.map_err(|_| {
+            Trouble::new("Timeout", format!("the receiver has not accepted a batch in {seconds} s{advice}"))
+        })?
     }
 
     async fn stream(&mut self, records: &[u8]) -> Result<(), Trouble> {
@@ -144,7 +146,7 @@ impl Receiver {
 }
 
 fn cut_off(error: &(dyn Error + 'static)) -> Trouble {
-    let message = format!("the receiver cuts the connection off: {}", causes(error).last().unwrap_or(error));
+    let message = format!("the receiver closed the connection: {}", causes(error).last().unwrap_or(error));
     Trouble { is_cut_off: true, ..Trouble::new("Unreachable", message) }
 }
 

@@ -49,7 +49,9 @@ async fn term(forwarder: &Forwarder, tasks: &TaskTracker) {
     drains.subscribe(&changed, |changed, _, _| changed.notify_one());
     let watch = drains.watch(&forwarder.server.client, None).for_each(async |signal| {
         if signal == Signal::Forbidden {
-            tracing::error!("the forwarder lacks rights in the cluster; `bko-install cluster init` restores its roles");
+            tracing::error!(
+                "the forwarder is missing permissions in the cluster; `bko-install cluster init` restores its roles"
+            );
         }
     });
     let supervise = async {

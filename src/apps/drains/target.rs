@@ -34,18 +34,18 @@ impl Target {
     pub fn of(spec: &LogDrainSpec) -> Result<Self, String> {
         let url = parse(&spec.url)?;
         if !url.username().is_empty() || url.password().is_some() {
-            return Err("url: want no user or password; put a header Authorization into the Secret".into());
+            return Err("url: must not contain a user or password; put an Authorization header into the Secret".into());
         }
         let is_syslog = url.scheme().starts_with("syslog");
         let is_named = |format: &Format| spec.format.as_deref().is_none_or(|name| name == format.name());
         let format = Format::ALL.into_iter().filter(|format| format.is_syslog() == is_syslog).find(is_named);
-        let format =
-            format.ok_or("format: want json, loki or betterstack for HTTP, and syslog or syslog-lines for syslog")?;
+        let format = format
+            .ok_or("format: expected json, loki or betterstack for HTTP, and syslog or syslog-lines for syslog")?;
         if is_syslog && (url.path().len() > 1 || url.query().is_some()) {
             return Err("url: syslog has no path and no query".into());
         }
         if !spec.headers_from.as_deref().is_none_or(dns::is_name) {
-            return Err("headersFrom: want the name of a Secret, as NAME or as {name: NAME}".into());
+            return Err("headersFrom: expected the name of a Secret, as NAME or as {name: NAME}".into());
         }
         let port = url.port_or_known_default().unwrap_or(if url.scheme() == "syslog" { 514 } else { 6514 });
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']).to_owned();
@@ -61,7 +61,7 @@ impl Target {
         }
         if self.format.is_syslog() && data.is_some_and(|data| !is_structured_data(data.as_bytes())) {
             let form = r#"[ID NAME="VALUE"], with \ before each ", \ and ] of a value"#;
-            return Err(format!("header {STRUCTURED_DATA}: want up to {LONGEST_DATA} bytes of {form}"));
+            return Err(format!("header {STRUCTURED_DATA}: expected up to {LONGEST_DATA} bytes of {form}"));
         }
         Ok(all)
     }
@@ -78,7 +78,7 @@ fn parse(text: &str) -> Result<Url, String> {
         ["https://", "http://", "syslog://", "syslog+tls://"].iter().any(|scheme| text.starts_with(scheme));
     let url = Url::parse(text).ok().filter(|url| is_plain && has_scheme && url.has_host() && url.port() != Some(0));
     let wanted = "https://HOST/PATH, http://HOST/PATH, syslog://HOST:PORT or syslog+tls://HOST:PORT";
-    url.ok_or_else(|| format!("url: want {wanted}, without spaces and in at most {LONGEST_URL} bytes"))
+    url.ok_or_else(|| format!("url: expected {wanted}, without spaces and in at most {LONGEST_URL} bytes"))
 }
 
 /// A URL as people may see it: without what follows its host.
@@ -92,7 +92,7 @@ pub fn shown(text: &str) -> String {
 /// Says so if a URL asks for another format than the one of this name. It is no error, since a proxy may take any.
 pub fn format_advice(url: &str, format: &str) -> Option<&'static str> {
     let is_loki = parse(url).is_ok_and(|url| url.path().trim_end_matches('/').ends_with("/loki/api/v1/push"));
-    (is_loki && format != Format::Loki.name()).then_some("the URL looks like Loki's, which wants the format loki")
+    (is_loki && format != Format::Loki.name()).then_some("the URL looks like Loki's, which needs the format loki")
 }
 
 /// A URL without its user and password, and the value of the header `Authorization` that stands for them.
@@ -103,7 +103,7 @@ pub fn without_user(text: &str) -> Result<(String, Option<String>), String> {
     }
     let pair = format!("{}:{}", url.username(), url.password().unwrap_or_default());
     let basic = base64::engine::general_purpose::STANDARD.encode(Vec::from_iter(percent_decode_str(&pair)));
-    url.set_password(None).and_then(|()| url.set_username("")).map_err(|()| "url: want a host")?;
+    url.set_password(None).and_then(|()| url.set_username("")).map_err(|()| "url: expected a host")?;
     Ok((url.into(), Some(format!("Basic {basic}"))))
 }
 
@@ -114,15 +114,16 @@ pub fn headers<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> Resu
         // It is also a key of a Secret.
         let is_plain = name.len() <= 128 && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it));
         let name = HeaderName::try_from(name).ok().filter(|_| is_plain);
-        let name = name.ok_or_else(|| format!("header {at}: want a name of up to 128 letters, digits, - and _"))?;
+        let name = name.ok_or_else(|| format!("header {at}: expected a name of up to 128 letters, digits, - and _"))?;
         if [HOST, CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING].contains(&name) {
             return Err(format!("header {at}: the forwarder sets {name} itself"));
         }
         let value = HeaderValue::from_bytes(value.trim_ascii()).ok().filter(|value| value.len() <= LONGEST_HEADER);
-        let mut value = value.ok_or_else(|| format!("header {at}: want one line of up to {LONGEST_HEADER} bytes"))?;
+        let mut value =
+            value.ok_or_else(|| format!("header {at}: expected one line of up to {LONGEST_HEADER} bytes"))?;
         value.set_sensitive(true);
         if at > MOST_HEADERS || all.insert(name, value).is_some() {
-            return Err(format!("header {at}: want at most {MOST_HEADERS} headers, and each name once"));
+            return Err(format!("header {at}: expected at most {MOST_HEADERS} headers, and each name once"));
         }
     }
     Ok(all)

@@ -12,7 +12,7 @@ pub(crate) fn judge(status: StatusCode, body: &[u8]) -> Result<(), Trouble> {
     let (reason, advice) = match status.as_u16() {
         BLOCKED => return Err(Trouble::new("Blocked", "the receiver answers 260: Loki has blocked this tenant")),
         200..=299 => return counts(&String::from_utf8_lossy(body)),
-        300..=399 => ("Redirected", "; no redirect is followed, so name the final URL"),
+        300..=399 => ("Redirected", "; redirects are not followed, so use the final URL"),
         400 | 406 | 413 | 422 => (Trouble::LINES_REFUSED, ""),
         401 | 403 => (Trouble::UNAUTHORIZED, "; check the drain's headers"),
         _ => ("ReceiverError", ""),

@@ -50,7 +50,7 @@ impl Prometheus {
         match (read("token"), read("username"), read("password")) {
             (Some(token), ..) => Ok(request.bearer_auth(token)),
             (_, Some(name), password @ Some(_)) => Ok(request.basic_auth(name, password)),
-            _ => bail!("the Secret of prometheus.secret wants the key token, or username and password"),
+            _ => bail!("the Secret in prometheus.secret needs the key token, or the keys username and password"),
         }
     }
 
@@ -59,7 +59,7 @@ impl Prometheus {
         let sent = self.request(method, path)?.query(query).timeout(TIMEOUT).send().await;
         let mut answer = sent.map_err(reqwest::Error::without_url).context("Prometheus does not answer")?;
         let body = read_bounded(&mut answer, LARGEST).await.map_err(reqwest::Error::without_url);
-        let (status, body) = (answer.status(), body.context("the answer of Prometheus broke off")?);
+        let (status, body) = (answer.status(), body.context("the response from Prometheus was interrupted")?);
         ensure!(body.len() <= LARGEST, "the answer of Prometheus has more than 32 MiB: choose a shorter range");
         let excerpt = || printable::line(&String::from_utf8_lossy(&body), 300);
         ensure!(status.is_success(), "Prometheus answers {status}: {}", excerpt());
@@ -84,7 +84,8 @@ fn seconds(millis: i64) -> String {
 }
 
 fn parse(body: &[u8]) -> Result<Series> {
-    let answer: Answer = bko_base::json::from_slice(body).context("the answer is not that of a Prometheus")?;
+    let answer: Answer =
+        bko_base::json::from_slice(body).context("the response does not come from a Prometheus server")?;
     let sample = |(time, text): (f64, String)| {
         Some(((time * 1000.0).round() as i64, text.parse().ok().filter(|value: &f64| value.is_finite())?))
     };

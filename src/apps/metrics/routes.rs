@@ -84,7 +84,7 @@ async fn as_bearer(mut request: axum::extract::Request) -> axum::extract::Reques
 impl Server {
     /// The App, if the caller has the token with which its sources are uploaded.
     async fn admit(&self, name: &str, headers: &HeaderMap) -> Result<App, Refusal> {
-        let refusal = || Refusal(StatusCode::UNAUTHORIZED, "want the token of this project".into());
+        let refusal = || Refusal(StatusCode::UNAUTHORIZED, "expected the token of this project".into());
         let token = headers.get(TOKEN_HEADER).and_then(|token| token.to_str().ok()?.split_once(':'));
         let user = token.and_then(|(user, password)| User::authenticate(&self.key, user, password));
         let user = user.filter(|_| validate::name(name).is_ok()).ok_or_else(refusal)?;

@@ -91,7 +91,7 @@ pub async fn list(ctx: &Context, only: Option<&str>) -> Outcome<Vec<(String, Pod
 pub async fn running(ctx: &Context, wanted: Option<&str>) -> Outcome<(String, Pod)> {
     let asleep = asleep(&ctx.app().await?).filter(|_| wanted.is_none_or(|it| it.split('.').next() == Some(WEB)));
     choose(&list(ctx, None).await?, wanted).cloned().map_err(|failure| match asleep {
-        Some(why) => failure.hint(format!("{why}; `bko-install app run -- sh` starts an instance of your own")),
+        Some(why) => failure.hint(format!("{why}; `bko-install app run -- sh` starts a one-off instance")),
         None => failure,
     })
 }
@@ -118,7 +118,7 @@ pub fn asleep(app: &App) -> Option<String> {
         return Some(why);
     }
     let status = app.status.as_ref().filter(|status| status.phase == Some(AppPhase::Sleeping))?;
-    Some(format!("`web` sleeps, and a request to {} wakes it", status.url.as_deref().unwrap_or("its address")))
+    Some(format!("`web` is sleeping; a request to {} wakes it", status.url.as_deref().unwrap_or("its address")))
 }
 
 /// A pod of `web` that is ready, and its port.
@@ -141,9 +141,11 @@ fn choose<'a>(instances: &'a [(String, Pod)], wanted: Option<&str>) -> Outcome<&
     best.min_by_key(|(_, pod)| (process(pod) != WEB, !is_ready(pod))).ok_or_else(|| {
         let names = Vec::from_iter(running.iter().map(|(name, _)| name.as_str())).join(", ");
         match wanted.filter(|_| !names.is_empty()) {
-            Some(wanted) => failed(format!("no instance \"{wanted}\" runs"))
-                .hint(format!("these do: {names}; a command comes after `--`")),
-            None => failed("no instance runs").hint("once a release is live, `bko-install app run -- sh` starts one"),
+            Some(wanted) => failed(format!("instance \"{wanted}\" is not running"))
+                .hint(format!("running instances: {names}; put a command after `--`")),
+            None => {
+                failed("no instance is running").hint("once a release is live, `bko-install app run -- sh` starts one")
+            }
         }
     })
 }

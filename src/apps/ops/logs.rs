@@ -103,7 +103,8 @@ pub(super) async fn newest(ctx: &Context, labels: &str) -> Outcome<Option<Pod>> 
 fn lines(ctx: &Context, pod: String, params: LogParams) -> BoxStream<'_, Outcome<String>> {
     let answer = async move {
         let log = ask(format!("read the log of {pod}"), ctx.api::<Pod>().log_stream(&pod, &params)).await?;
-        let broken = move |error| because(Reason::Unavailable, format!("the log of {pod} broke off: {error}"));
+        let broken =
+            move |error| because(Reason::Unavailable, format!("the log stream of {pod} was interrupted: {error}"));
         Outcome::Ok(pod_log::lines(log).map_err(broken))
     };
     answer.try_flatten_stream().boxed()

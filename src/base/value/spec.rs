@@ -323,63 +323,67 @@ mod tests {
     fn each_type_takes_what_it_should_and_says_what_it_wants() {
         let table: &[(&str, Value, Result<Value, &str>)] = &[
             ("type: string", json!("a\nkind: Secret"), Ok(json!("a\nkind: Secret"))),
-            ("type: string", json!(1), Err("want a string in quotes, found 1")),
-            ("type: string", json!(null), Err("want a string, found null")),
+            ("type: string", json!(1), Err("expected a string in quotes, found 1")),
+            ("type: string", json!(null), Err("expected a string, found null")),
             ("type: string, format: label", json!("a-b"), Ok(json!("a-b"))),
             (
                 "type: string, format: label",
                 json!("a.b"),
-                Err("want a name of at most 63 of a-z, 0-9 and -, found \"a.b\""),
+                Err("expected a name of at most 63 of a-z, 0-9 and -, found \"a.b\""),
             ),
-            ("type: string, format: name", json!("a_b"), Err("want a name of a-z, 0-9, - and ., found \"a_b\"")),
+            ("type: string, format: name", json!("a_b"), Err("expected a name of a-z, 0-9, - and ., found \"a_b\"")),
             ("type: string, format: name, optional: true", json!(""), Ok(json!(""))),
             ("type: int, min: 1, max: 9", json!(9), Ok(json!(9))),
-            ("type: int, min: 1, max: 9", json!(10), Err("want an integer from 1 to 9, found 10")),
-            ("type: int, min: 0", json!(-1), Err("want an integer of at least 0, found -1")),
-            ("type: int", json!("1"), Err("want an integer, found \"1\"")),
-            ("type: int", json!(1.5), Err("want an integer, found 1.5")),
-            ("type: bool", json!("yes"), Err("want true or false, found \"yes\"")),
+            ("type: int, min: 1, max: 9", json!(10), Err("expected an integer from 1 to 9, found 10")),
+            ("type: int, min: 0", json!(-1), Err("expected an integer of at least 0, found -1")),
+            ("type: int", json!("1"), Err("expected an integer, found \"1\"")),
+            ("type: int", json!(1.5), Err("expected an integer, found 1.5")),
+            ("type: bool", json!("yes"), Err("expected true or false, found \"yes\"")),
             ("type: bool", json!(false), Ok(json!(false))),
             ("type: duration", json!("1m 30s"), Ok(json!("90s"))),
-            ("type: duration", json!(90), Err("want a duration such as \"90s\" or \"5m\", found 90")),
-            ("type: duration", json!("90"), Err("want a duration such as \"90s\" or \"5m\", found \"90\"")),
+            ("type: duration", json!(90), Err("expected a duration such as \"90s\" or \"5m\", found 90")),
+            ("type: duration", json!("90"), Err("expected a duration such as \"90s\" or \"5m\", found \"90\"")),
             (
                 "type: duration, max: 60",
                 json!("2m"),
-                Err("want a duration such as \"90s\" or \"5m\" of at most 60 seconds, found \"2m\""),
+                Err("expected a duration such as \"90s\" or \"5m\" of at most 60 seconds, found \"2m\""),
             ),
             ("type: quantity", json!(2), Ok(json!("2"))),
             ("type: quantity", json!(0.5), Ok(json!("0.5"))),
-            ("type: quantity", json!(-0.5), Err("want a quantity such as \"500m\" or \"2Gi\", found -0.5")),
+            ("type: quantity", json!(-0.5), Err("expected a quantity such as \"500m\" or \"2Gi\", found -0.5")),
             ("type: quantity", json!("1.5Gi"), Ok(json!("1.5Gi"))),
             ("type: size", json!("1.5Gi"), Ok(json!("1.5Gi"))),
             ("type: size", json!(0), Ok(json!("0"))),
             ("type: size", json!(1_000_000), Ok(json!("1000000"))),
-            ("type: size", json!(20), Err("want a size of at least 1M, such as \"2Gi\", found 20")),
+            ("type: size", json!(20), Err("expected a size of at least 1M, such as \"2Gi\", found 20")),
             ("type: size", json!("2e9"), Ok(json!("2e9"))),
-            ("type: size", json!("0.5"), Err("want a size of at least 1M, such as \"2Gi\", found \"0.5\"")),
-            ("type: size", json!("500m"), Err("want a size of at least 1M, such as \"2Gi\", found \"500m\"")),
-            ("type: quantity", json!("1.5 Gi"), Err("want a quantity such as \"500m\" or \"2Gi\", found \"1.5 Gi\"")),
+            ("type: size", json!("0.5"), Err("expected a size of at least 1M, such as \"2Gi\", found \"0.5\"")),
+            ("type: size", json!("500m"), Err("expected a size of at least 1M, such as \"2Gi\", found \"500m\"")),
+            (
+                "type: quantity",
+                json!("1.5 Gi"),
+                Err("expected a quantity such as \"500m\" or \"2Gi\", found \"1.5 Gi\""),
+            ),
             (
                 "type: host",
                 json!("*.a.b"),
-                Err("want a DNS name in lower case, without scheme, port or wildcard, found \"*.a.b\""),
+                Err("expected a DNS name in lower case, without scheme, port or wildcard, found \"*.a.b\""),
             ),
             (
                 "type: image",
                 json!("a/b:latest"),
-                Err("want an image with a digest, or a tag other than latest, found \"a/b:latest\""),
+                Err("expected an image with a digest, or a tag other than latest, found \"a/b:latest\""),
             ),
             ("type: image", json!("r:5000/a/b:1"), Ok(json!("r:5000/a/b:1"))),
-            ("type: enum, choices: [a, b]", json!("c"), Err("want one of a, b, found \"c\"")),
+            ("type: enum, choices: [a, b]", json!("c"), Err("expected one of a, b, found \"c\"")),
             (
                 "type: list, items: host",
                 json!(["a.b", "A"]),
-                Err("want a DNS name in lower case, without scheme, port or wildcard, found \"A\" as item 1"),
+                Err("expected a DNS name in lower case, without scheme, port or wildcard, found \"A\" as item 1"),
             ),
             ("type: list, items: map", json!([{"a": 1}]), Ok(json!([{"a": 1}]))),
-            ("type: list, items: map", json!(["a"]), Err("want a mapping, found \"a\" as item 0")),
-            ("type: list", json!("a"), Err("want a list, found \"a\"")),
+            ("type: list, items: map", json!(["a"]), Err("expected a mapping, found \"a\" as item 0")),
+            ("type: list", json!("a"), Err("expected a list, found \"a\"")),
             (
                 "type: list, items: string, format: network",
                 json!(["10.0.0.0/8", "::1"]),
@@ -388,17 +392,17 @@ mod tests {
             (
                 "type: list, items: string, format: network",
                 json!(["10.0.0.1", "10.0.0.0/33"]),
-                Err("want an address, or a network such as 10.0.0.0/8, found \"10.0.0.0/33\" as item 1"),
+                Err("expected an address, or a network such as 10.0.0.0/8, found \"10.0.0.0/33\" as item 1"),
             ),
             (
                 "type: list, items: string, format: cidr",
                 json!(["192.0.2.1"]),
-                Err("want a network such as 10.0.0.0/8, found \"192.0.2.1\" as item 0"),
+                Err("expected a network such as 10.0.0.0/8, found \"192.0.2.1\" as item 0"),
             ),
             (
                 "type: list, items: map, format: tolerations",
                 json!([{"key": "a", "efect": "NoSchedule"}, {"operator": 1}]),
-                Err("item 0: efect: unknown field; item 1: operator: want a string in quotes, found 1"),
+                Err("item 0: efect: unknown field; item 1: operator: expected a string in quotes, found 1"),
             ),
             (
                 "type: list, items: map, format: egress",
@@ -413,13 +417,13 @@ mod tests {
                      \"10.1.0.0\"; item 3: ports[0].protocol: expected TCP, UDP or SCTP, found \"tcp\"; item 4: \
                      ports[0].prt: unknown field"),
             ),
-            ("type: map, items: string", json!({"a": true}), Err("want a string in quotes, found true as \"a\"")),
+            ("type: map, items: string", json!({"a": true}), Err("expected a string in quotes, found true as \"a\"")),
             ("type: map", json!({"a": {"b": [1]}}), Ok(json!({"a": {"b": [1]}}))),
             (
                 "type: string, format: label, secret: true",
                 json!("Hush!"),
                 Err(
-                    "want a name of at most 63 of a-z, 0-9 and -, found something else (the value is secret and not shown)",
+                    "expected a name of at most 63 of a-z, 0-9 and -, found something else (the value is secret and not shown)",
                 ),
             ),
         ];
@@ -446,8 +450,8 @@ mod tests {
         for (yaml, text, expected) in table {
             assert_eq!(spec(yaml).read(text).as_ref(), Ok(expected), "{yaml} {text}");
         }
-        assert_eq!(spec("type: bool").read("yes"), Err("want true or false, found \"yes\"".to_owned()));
-        assert_eq!(spec("type: map").read("a"), Err("want a mapping, found \"a\"".to_owned()));
+        assert_eq!(spec("type: bool").read("yes"), Err("expected true or false, found \"yes\"".to_owned()));
+        assert_eq!(spec("type: map").read("a"), Err("expected a mapping, found \"a\"".to_owned()));
         let twice = spec("type: list, items: map").read("[{a: 1, a: 2}]").unwrap_err();
         assert!(twice.contains("duplicate entry with key \"a\""), "{twice}");
     }

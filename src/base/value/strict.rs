@@ -38,7 +38,7 @@ impl fmt::Display for FieldFault {
 /// are faults.
 ///
 /// # Errors
-/// The first fault: `nodeSelector.disk: want a string in quotes, found true`.
+/// The first fault: `nodeSelector.disk: expected a string in quotes, found true`.
 pub fn read<T: DeserializeOwned + Serialize>(raw: &Value) -> Result<T, String> {
     read_fields(raw).map_err(|fault| fault.to_string())
 }
@@ -137,10 +137,13 @@ mod tests {
             (json!({"requests": null}), Ok(())),
             (json!({"reqests": {"cpu": "1"}}), Err("reqests: unknown field")),
             (json!({"claims": [{"name": "a", "nmae": "b"}]}), Err("claims[0].nmae: unknown field")),
-            (json!({"requests": {"cpu": [2]}}), Err("requests.cpu: want a quantity such as 500m or 2Gi, found a list")),
+            (
+                json!({"requests": {"cpu": [2]}}),
+                Err("requests.cpu: expected a quantity such as 500m or 2Gi, found a list"),
+            ),
             (json!({"requests": {"cpu": 2}}), Ok(())),
             (json!({"requests": ["cpu"]}), Err("requests: expected a mapping, found a list")),
-            (json!("cpu"), Err("want a mapping, found \"cpu\"")),
+            (json!("cpu"), Err("expected a mapping, found \"cpu\"")),
         ] {
             assert_eq!(read::<ResourceRequirements>(&raw).map(drop), want.map_err(str::to_owned), "{raw}");
         }
@@ -149,7 +152,7 @@ mod tests {
                 json!([{"key": "a", "tolerationSeconds": "9"}]),
                 "[0].tolerationSeconds: expected a whole number, found \"9\"",
             ),
-            (json!({"key": "a"}), "want a list, found a mapping"),
+            (json!({"key": "a"}), "expected a list, found a mapping"),
         ] {
             assert_eq!(read::<Vec<Toleration>>(&raw).unwrap_err(), want, "{raw}");
         }

@@ -116,7 +116,8 @@ async fn a_form_acts_only_with_its_token_and_with_fields_that_can_be_read() {
     let page = browser.ask(PATH, ME, "").await.1;
     let form = |fields| format!("form-token={}&{fields}", page.rsplit(';').next().unwrap());
     assert_eq!(browser.ask(PATH, &[("cookie", "another's")], &form("name=shop")).await.0, 403);
-    for (fields, error) in [("name=x", ";;type its name;"), ("name=shop&count=1.5", ";;count: want a whole number")] {
+    for (fields, error) in [("name=x", ";;type its name;"), ("name=shop&count=1.5", ";;count: expected a whole number")]
+    {
         let (status, page) = browser.ask(PATH, ME, &form(fields)).await;
         assert!(status == 400 && page.starts_with(error), "{page}");
     }

@@ -142,7 +142,7 @@ mod tests {
             (project(Phase::Scaling, "DaemonStarting"), "is starting"),
             (project(Phase::Idle, "ScaledToZero"), "next build wakes it"),
             (project(Phase::Failed, "CrashLooping"), "cannot start: CrashLooping."),
-            (troubled(Phase::Scaling), "waits: no node has room."),
+            (troubled(Phase::Scaling), "is waiting: no node has room."),
             (troubled(Phase::Failed), "cannot start: no node has room."),
         ] {
             let said = standing(&project, None);

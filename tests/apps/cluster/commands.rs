@@ -55,7 +55,7 @@ async fn the_command_line_tells_what_changes_and_why_it_fails(cluster: Arc<Clust
     has_once(&says("info").await?, &["CrashLoop", "code 3"])?;
     has_once(&says("releases 5").await?, &["CrashLoop", "code 3", "Subject    restart"])?;
     has_once(&fails("restart").await, &["would retry v5", "app rollback 4"])?;
-    has_once(&says("logs -p wroker").await?, &["No instance of \"wroker\" runs"])?;
+    has_once(&says("logs -p wroker").await?, &["No instance of \"wroker\" is running"])?;
 
     project.kubelet.switch_off();
     let cancel = async {

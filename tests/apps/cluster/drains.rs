@@ -225,7 +225,7 @@ async fn headers_come_from_a_name_in_either_form_and_another_form_fails_its_drai
     }
     for (at, from) in wrong.iter().enumerate() {
         let message = project.fails(&format!("d{at}"), "Invalid").await?;
-        ensure!(message.starts_with("headersFrom: want the name of a Secret"), "{from}: {message}");
+        ensure!(message.starts_with("headersFrom: expected the name of a Secret"), "{from}: {message}");
     }
     Ok(())
 }

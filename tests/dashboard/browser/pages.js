@@ -151,7 +151,7 @@ await tell({
     const all = "/apps/tour-empty/resources";
     const db = `${all}/Postgres/db`;
     await visit(all, "No resources yet");
-    await send(`${all}/new?kind=Redis`, "Create the key-value store", { name: "cache" });
+    await send(`${all}/new?kind=Redis`, "Create the Redis add-on", { name: "cache" });
     await olga.sees("Redis cache");
     const url = `postgres://app:${HIDDEN}@db.example/tour`;
     await console.admin("POST /api/projects/tour-empty/resources", { kind: "Postgres", name: "db", url });

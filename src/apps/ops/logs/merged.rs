@@ -129,8 +129,8 @@ pub async fn of_instances<F: Future<Output = Outcome>>(
                 "Failed and slow requests are only in the stored logs. Search them with a start time, such as --since 2h."
                     .into()
             }
-            Some(process) => format!("No instance of \"{process}\" runs. `bko-install app ps` lists those that do. `bko-install app logs --since 2h` searches past instances, `router` and `release`."),
-            None => "No instance runs. If a release has failed, `bko-install app info` shows its last lines. `bko-install app logs --since 2h` searches past instances.".into(),
+            Some(process) => format!("No instance of \"{process}\" is running. `bko-install app ps` lists the running instances. `bko-install app logs --since 2h` searches past instances, `router` and `release`."),
+            None => "No instance is running. If a release failed, `bko-install app info` shows its last lines. `bko-install app logs --since 2h` searches past instances.".into(),
         }));
     }
     // Who follows on gets every line, however many have come meanwhile. So they are not held.
@@ -198,7 +198,7 @@ async fn history(ctx: &Context, name: &str, pod: &Pod, query: &Query, room: usiz
     }
     crashes.into_iter().for_each(|line| kept.push(line));
     if kept.is_cut {
-        ctx.warn(format!("{name}: the lines before the last {} KiB are left out", room >> 10));
+        ctx.warn(format!("{name}: the lines before the last {} KiB are omitted", room >> 10));
     }
     (cursor, kept.lines.into())
 }

@@ -37,9 +37,11 @@ impl Search {
         let mut names = of.into_iter().filter(|of| !of.is_empty()).flat_map(|of| of.splitn(2, '/')).map(str::to_owned);
         let (process, pod) = (names.next(), names.next());
         if process.as_ref().is_some_and(|name| !dns::is_label(name)) {
-            return Err(usage("of: want the name of a process type, such as web, and perhaps / and a pod"));
+            return Err(usage(
+                "of: expected the name of a process type, such as web, optionally followed by / and a pod",
+            ));
         }
-        let wrong = || usage("after: want the id of a line, and follow=true");
+        let wrong = || usage("after: expected the id of a line, and follow=true");
         let after = after.map(|id| Position::read(id).filter(|_| follow).ok_or_else(wrong)).transpose()?;
         let words = words.unwrap_or_default().split_whitespace().map(str::to_lowercase).collect();
         Ok(Self { process, pod, words, follow, after })

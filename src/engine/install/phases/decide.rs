@@ -143,7 +143,7 @@ mod tests {
                 "192.0.2.9 192.0.2.1",
                 "*.a.test also resolves to an address that the platform does not seem to serve: remove A 192.0.2.9",
             ),
-            ("192.0.2.9 2001:db8::9", "*.a.test leads to 192.0.2.9, 2001:db8::9"),
+            ("192.0.2.9 2001:db8::9", "*.a.test resolves to 192.0.2.9, 2001:db8::9"),
             ("cdn.test 192.0.2.7", "*.a.test is an alias of cdn.test"),
             ("cdn.test 192.0.2.8", "*.a.test is an alias of cdn.test"),
         ] {
@@ -158,7 +158,7 @@ mod tests {
             ("lb.test 192.0.2.9", ""),
             ("own.test lb.test 192.0.2.9", ""),
             ("192.0.2.2 192.0.2.9", ""),
-            ("192.0.2.9", "*.a.test leads to 192.0.2.9"),
+            ("192.0.2.9", "*.a.test resolves to 192.0.2.9"),
         ] {
             assert_eq!(judged(answer, "lb.test", "192.0.2.1 192.0.2.2"), want, "{answer}");
         }

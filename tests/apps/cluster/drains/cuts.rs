@@ -87,7 +87,7 @@ pub(super) async fn a_line_at_which_the_receiver_hangs_up_is_announced_and_block
     gets(|| Ok(receiver.records()), &["a", "b", "GAP", "c"]).await?;
     let status = project.status("a", |status| (status.sent, status.gaps) == (3, 1)).await?;
     let gap = status.last_gap.context("no gap")?;
-    ensure!(gap.contains("cuts the connection off") && status.phase.as_deref() == Some("Active"), "{gap}");
+    ensure!(gap.contains("the receiver closed the connection") && status.phase.as_deref() == Some("Active"), "{gap}");
     project.event("Gap").await.map(drop)
 }
 

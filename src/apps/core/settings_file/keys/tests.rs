@@ -12,7 +12,7 @@ fn faults_have_a_line_and_a_suggestion() {
         ("name: a\nproceses: {}", 2, "proceses: unknown key; did you mean \"processes\"?"),
         ("processes:\n  web:\n    replica: 2", 3, "processes.web.replica: unknown key; did you mean \"replicas\"?"),
         ("env:\n- name: A\n- name: B\n  valeu: b", 4, "env.1.valeu: unknown key; did you mean \"value\"?"),
-        ("processes:\n  web:\n    port: x", 3, "processes.web.port: want a whole number, found \"x\""),
+        ("processes:\n  web:\n    port: x", 3, "processes.web.port: expected a whole number, found \"x\""),
         ("env:\n  A: 1.5\n  V: 1.10", 3, "env.V: YAML reads this as 1.1; put it in quotes"),
         ("build: {env: {A: true, H: 0x1F}}", 1, "build.env.H: YAML reads this as 31; put it in quotes"),
         ("env: [A=1]", 1, "env: expected lines such as `NAME: value`, not a list of NAME=value"),

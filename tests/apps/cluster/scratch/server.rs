@@ -57,7 +57,8 @@ impl Scratch {
         let mut copy = Self { folder, path, port, agent, log };
         let opens = async {
             while TcpStream::connect((ADDRESS, port + 1)).await.is_err() {
-                ensure!(copy.agent.try_wait()?.is_none(), "{}", std::fs::read_to_string(copy.folder.join("report"))?);
+                let report = || std::fs::read_to_string(copy.folder.join("report")).unwrap_or_default();
+                ensure!(copy.agent.try_wait()?.is_none(), "{}", Failure::decode(&report()));
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             Ok(())

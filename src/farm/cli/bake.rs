@@ -19,7 +19,7 @@ use super::build::trip::{self, Keep, Trip};
 use crate::client::builder::{Bake, Builder, Flag, Job, Unsupported, Wanted, find, is_remote};
 use crate::client::{self, Private, ProgressPrinter};
 
-/// Build what a bake or Compose file says on the farm: route, build with docker buildx, release.
+/// Build the targets of a bake or Compose file on the farm: route, build with docker buildx, release.
 #[derive(Debug, Args)]
 #[command(
     after_long_help = "All targets are built on the daemon of the one project that the routing options select. Needs docker \

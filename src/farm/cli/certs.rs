@@ -23,7 +23,7 @@ use serde_json::json;
 use super::print;
 use crate::ops::certs::{self, rotate::Step};
 
-/// List, export, make and replace certificates.
+/// List, export, issue and rotate certificates.
 #[derive(Debug, Subcommand)]
 pub enum CertsCommand {
     /// List the certificates in the cluster, with their age and any problems

@@ -12,7 +12,7 @@ use super::{host, print};
 use crate::host::args::StateArgs;
 use crate::ops::host as ops;
 
-/// Erase the log of a build from the history, as after it has shown a secret.
+/// Erase a build's log from the history, for example if it contains a secret.
 #[derive(Debug, Args)]
 pub struct EraseLogArgs {
     /// URL of the build's page, or the id at the end of that URL

@@ -27,7 +27,7 @@ pub(super) const ONE_HOST: &str = "a farm on this host";
 pub(super) const ELSEWHERE: &str = "run `bko-install up` on a Linux machine, or `bko-install cluster init` from here; \
     `bko-install credentials` then prints what `build` needs";
 
-/// Print what the daemon of a project on this host has said.
+/// Print the logs of a project's daemon on this host.
 #[derive(Debug, Args)]
 pub struct LogsArgs {
     /// Key of the project
@@ -40,7 +40,7 @@ pub struct LogsArgs {
     state: StateArgs,
 }
 
-/// Send the daemon of a project on this host to zero before its time; its cache stays.
+/// Stop a project's daemon on this host before its idle timeout, and keep its cache.
 #[derive(Debug, Args)]
 pub struct StopArgs {
     /// Key of the project
@@ -76,7 +76,7 @@ pub struct RmArgs {
     output: OutputArgs,
 }
 
-/// Empty the caches of projects on this host that nobody has used for long.
+/// Empty the caches of projects on this host that have not been used for a long time.
 #[derive(Debug, Args)]
 pub struct PruneArgs {
     /// Keys of the projects to prune, even if recently used [default: all that were not used for --unused-for]
@@ -92,7 +92,7 @@ pub struct PruneArgs {
     output: OutputArgs,
 }
 
-/// Let a repository have the cache of a project on this host, though its ids have changed.
+/// Let a repository use a project's cache on this host, although the repository's ids have changed.
 #[derive(Debug, Args)]
 pub struct AcceptArgs {
     /// Key of the project, as shown in the build's error; may be repeated

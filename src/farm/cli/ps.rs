@@ -33,7 +33,7 @@ use table::Look;
 /// The width used when output is not a terminal: nothing is truncated for programs.
 const UNSEEN: u16 = u16::MAX;
 
-/// Show what runs where: daemons, their builds, and when they go to zero.
+/// List daemons, their builds, and when they scale to zero.
 #[derive(Debug, Args)]
 #[command(
     after_long_help = "Queries the routing API if its address is given, otherwise the farm on this host, otherwise the cluster of \

@@ -10,7 +10,7 @@ use clap::Args;
 
 use crate::ops::lifecycle::{Request, apply};
 
-/// Make the bucket of the cold cache expire unused caches.
+/// Configure the cold cache's bucket to expire unused caches.
 #[derive(Debug, Args)]
 #[command(
     after_long_help = "Credentials come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN. The bucket's other rules \

@@ -133,3 +133,27 @@ fn the_privileged_namespace_of_the_edge_is_audited_and_warns_of_nothing() {
     assert_eq!(labels["pod-security.kubernetes.io/audit"], "restricted");
     assert!(labels["pod-security.kubernetes.io/warn"].is_null(), "{labels}");
 }
+
+#[test]
+fn only_a_new_installation_on_one_server_gets_the_log_store() {
+    let derivation = bko_apps_registry::install::FAMILY.derivations.iter().find(|it| it.value == "apps.logs.enabled");
+    let derivation = derivation.unwrap();
+    assert!(derivation.is_due(true, false, &[]) && !derivation.is_due(false, false, &[]));
+    for (profile, drains, want) in [("server", true, Some(json!(true))), ("server", false, None), ("apps", true, None)]
+    {
+        let set = vec![format!("apps.drains.enabled={drains}")];
+        let request = Request { set, ..Request::named(profile, "example.com/image:1") };
+        let (_, values) = profile::resolve(PLATFORM.bundle().unwrap(), &request).unwrap();
+        assert_eq!((derivation.read)(&values, &Observed::default()), want, "{profile} {drains}");
+    }
+}
+
+#[test]
+fn one_app_cannot_fill_the_log_store() {
+    let has_limit = |set: &str, mebibytes: u64| {
+        let rendered = server(&["apps.logs.enabled=true", set]);
+        let args = &pod(&rendered, "Deployment bko-apps/bko-drains")["containers"][0]["args"];
+        list(args).any(|arg| *arg == format!("--store-app-bytes={}", mebibytes << 20))
+    };
+    assert!(has_limit("apps.logs.retentionDays=7", 64) && has_limit("apps.logs.retentionDays=30", 24));
+}

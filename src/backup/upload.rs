@@ -120,7 +120,9 @@ impl Upload {
         let (file, text) = (format!("{}{RECORD}", record.name), serde_json::to_vec_pretty(&record)?);
         place.put(&file, &text).await?;
         let found = place.read(&file).await?.bytes(LONGEST_RECORD).await;
-        let is_same = found.with_context(|| format!("cannot read the record of {location} back"))? == text;
+        let is_same = found
+            .with_context(|| format!("{location} was uploaded, but its metadata file cannot be read back"))?
+            == text;
         ensure!(
             is_same,
             hinted(format!("the record of {location} is not the one that was written"), "check the storage")

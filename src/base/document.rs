@@ -231,7 +231,7 @@ mod tests {
             assert!(said.contains(sign) && said.contains("needs quotes"), "{said}");
         }
         assert_eq!(fault("a:\n  8080: x\n"), "f.yaml:2: key 8080 is not a string: write \"8080\"");
-        assert_eq!(fault("a:\n- !x 1\n"), "f.yaml:2: tag !x is not understood");
+        assert_eq!(fault("a:\n- !x 1\n"), "f.yaml:2: tag !x is not supported");
         assert_eq!(fault("a: .inf\n"), "f.yaml:1: .inf is not a valid JSON number");
         assert_eq!(parse("f.yaml", "a: [\n---\nb: {\n").1.len(), 2);
     }

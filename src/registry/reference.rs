@@ -257,7 +257,7 @@ mod tests {
         let (other, path) = (format!("sha512:{}", "0a".repeat(64)), format!("sha256:{}/", "0".repeat(63)));
         for text in ["/etc/victim", "../../token", "", "sha256:", "sha256:\n", &upper, &long, &other, &path] {
             let error = bko_base::json::from_value::<Digest>(&text.into()).unwrap_err().to_string();
-            assert!(error.contains("is no digest"), "{error}");
+            assert!(error.contains("is not a valid digest"), "{error}");
         }
     }
 }

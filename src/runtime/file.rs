@@ -41,7 +41,7 @@ mod tests {
         assert_eq!(read(file.path()).unwrap().len(), LARGEST);
         file.as_file().set_len(LARGEST as u64 + 1).unwrap();
         for path in [file.path(), Path::new("/dev/zero")] {
-            assert!(read(path).unwrap_err().to_string().contains("more than 8 MiB"), "{path:?}");
+            assert!(read(path).unwrap_err().to_string().contains("limit of 8 MiB"), "{path:?}");
         }
     }
 }

@@ -345,7 +345,7 @@ fn a_file_without_end_is_refused_at_its_limit() {
         limited.args(["-c", "ulimit -d 2000000; exec \"$@\"", "sh"]).arg(crate::executable());
         let output = limited.args(args).env_clear().output().unwrap();
         let said = stderr(&output);
-        assert!(output.status.code() == Some(code) && said.contains("more than 8 MiB"), "{args:?}: {said}");
+        assert!(output.status.code() == Some(code) && said.contains("limit of 8 MiB"), "{args:?}: {said}");
     }
 }
 
@@ -443,12 +443,12 @@ fn every_fault_of_values_is_told_at_once() {
     let err = stderr(&output);
     for said in [
         "4 faults",
-        "/nonexistent/values.yaml: cannot read it: No such file",
+        "/nonexistent/values.yaml: cannot read the file: No such file",
         "found \"A.test\" as item 0; ",
         "found \"C.test\" as item 2",
         "--set server.replicas",
-        "as item 0: issuer: is missing",
-        "as item 1: ",
+        "at item 0: issuer: is missing",
+        "at item 1: ",
     ] {
         assert!(err.contains(said), "\"{said}\" is not in:\n{err}");
     }

@@ -84,7 +84,9 @@ fn newer_kinds_of_backup_stay_off_where_an_earlier_release_has_made_backups() {
 fn an_earlier_default_is_checked_like_a_value() {
     let values = "description: d\nvalues: {size: {type: int, default: 1, description: d}}\nearlierDefaults: {size: x, other: 2}\n";
     let said = Bundle::parse([("manifests/a/component.yaml".to_owned(), values.to_owned())], &[]).unwrap_err();
-    for fault in ["earlier default of \"size\": want an integer", "earlier default of \"other\": not a value of this"] {
+    for fault in
+        ["earlier default of \"size\": expected an integer", "earlier default of \"other\": not a value of this"]
+    {
         assert!(said.to_string().contains(fault), "{said}");
     }
 }

@@ -166,7 +166,7 @@ fn the_traefik_of_k3s_is_refused_with_the_remedy_for_a_new_and_an_installed_k3s(
     for rendered in [apps(&[DOMAIN]), apps(HOST_PORTS)] {
         assert!(ports::lists(&rendered, running.items(NODES)).contains(&CHARTS));
         for observed in [&running, &coming] {
-            for says in ["k3s's own Traefik has ports 80 and 443", "--disable=traefik", "cluster prepare"] {
+            for says in ["k3s's own Traefik uses ports 80 and 443", "--disable=traefik", "cluster prepare"] {
                 assert_only(&ports::judge(&rendered, observed), Fail, says);
             }
         }
@@ -182,7 +182,7 @@ fn a_load_balancer_takes_ports_only_under_service_lb_and_one_that_is_installed_i
     assert_eq!(judged("v1.34.3", std::slice::from_ref(&other)), []);
     assert_only(&judged(K3S, std::slice::from_ref(&other)), Fail, "delete Service shop/nginx");
     let mut ours = balancer("bko-apps-edge", "bko-edge");
-    assert_only(&judged(K3S, &[other.clone(), ours.clone()]), Warn, "Service shop/nginx has");
+    assert_only(&judged(K3S, &[other.clone(), ours.clone()]), Warn, "Service shop/nginx uses");
     ours["status"] = json!({"loadBalancer": {"ingress": [{"ip": "203.0.113.7"}]}});
     assert_only(&judged(K3S, &[other, ours]), Ok, "bko-edge has ports");
 }
@@ -200,12 +200,12 @@ fn pods_and_programs_with_the_ports_are_named() {
 
     let two = [node("box", "v1.34.3"), node("free", "v1.34.3")];
     let observed = cluster("", &[(NODES, &two), (PODS, &[pod("shop", "proxy")])]);
-    assert_only(&ports::judge(&rendered, &observed), Warn, "of node \"box\"");
+    assert_only(&ports::judge(&rendered, &observed), Warn, "on node \"box\"");
     assert_only(&ports::judge(&rendered, &Observed::default()), Warn, "may not list pods");
 
     let host = Host { nodes: ["box".to_owned()].into(), listening: [22, 80].into(), ..Host::default() };
     let observed = Observed { host: Some(host.clone()), ..cluster(K3S, &[]) };
-    assert_only(&ports::judge(&rendered, &observed), Fail, "a program on this machine has port 80 of node \"box\"");
+    assert_only(&ports::judge(&rendered, &observed), Fail, "a program on this machine uses port 80 on node \"box\"");
     let mut ours = pod("bko-apps-edge", "bko-edge-x");
     let edge = find(&rendered, "Deployment bko-apps-edge/bko-edge").unwrap();
     ours["metadata"]["labels"] = edge["spec"]["selector"]["matchLabels"].clone();

@@ -299,8 +299,13 @@ fn there_is_a_load_balancer_only_with_a_domain_and_init_says_the_way_in() {
     for (profile, set, kind, says) in [
         ("apps", &[][..], "NodePort", "port-forward service/bko-edge 443:https`, as root"),
         ("apps", &["edge.httpsPort=8443"], "NodePort", "https://NAME.apps.localhost:8443"),
-        ("apps", &[DOMAIN], "LoadBalancer", "*.apps.example.org must lead to the load balancer"),
-        ("apps", &[DOMAIN, "edge.service.type=NodePort"], "NodePort", "port 443 of *.apps.example.org must lead to a"),
+        ("apps", &[DOMAIN], "LoadBalancer", "*.apps.example.org must point to the load balancer"),
+        (
+            "apps",
+            &[DOMAIN, "edge.service.type=NodePort"],
+            "NodePort",
+            "port 443 of *.apps.example.org must be forwarded to a",
+        ),
         ("local", &[], "NodePort", "30443"),
     ] {
         let rendered = embedded(profile, set).unwrap();

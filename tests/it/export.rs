@@ -424,7 +424,7 @@ fn where_others_make_everything_there_is_no_step() {
     let dir = tempfile::tempdir().unwrap();
     let set = ["--set", "certs.mode=provided", "--set", "auth.generate=false"];
     let stderr = text(&export(dir.path(), &set).stderr);
-    let yours = "yours to make: buildkit-operator/buildkit-operator-token, buildkit-operator/buildkit-operator-internal, \
+    let yours = "you must create: buildkit-operator/buildkit-operator-token, buildkit-operator/buildkit-operator-internal, \
                  buildkit-builds/buildkit-client-certs, buildkit-builds/buildkit-daemon-certs\n";
     assert!(stderr.contains(yours) && !stderr.contains("created in the cluster"), "{stderr}");
     let files = files(dir.path());
@@ -473,7 +473,7 @@ fn a_wrong_value_is_a_usage_error_and_writes_nothing() {
     assert_eq!(
         text(&output.stderr),
         "error: 2 faults\n  --set server.replica: unknown value \"server.replica\"; did you mean \"server.replicas\"?\n  \
-         --set server.replicas: value \"server.replicas\": want an integer from 1 to 16, found 0\n"
+         --set server.replicas: value \"server.replicas\": expected an integer from 1 to 16, found 0\n"
     );
     assert!(!target.exists());
 }
@@ -484,7 +484,7 @@ fn a_values_file_that_is_missing_is_named() {
     assert_eq!(output.status.code(), Some(2));
     assert_eq!(
         text(&output.stderr),
-        "error: /nowhere/values.yaml: cannot read it: No such file or directory (os error 2)\n"
+        "error: /nowhere/values.yaml: cannot read the file: No such file or directory (os error 2)\n"
     );
 }
 

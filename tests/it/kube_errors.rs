@@ -97,7 +97,10 @@ async fn a_refusal_is_said_once_without_commands_for_the_terminal() {
     for args in COMMANDS {
         let (code, said) = run(args, &kubeconfig).await;
         assert_eq!(code, Some(1), "{said}");
-        assert!(said.starts_with("error: cannot ") && said.contains("answers 500: etcd \u{fffd}[2Jis away"), "{said}");
+        assert!(
+            said.starts_with("error: cannot ") && said.contains("responded with 500: etcd \u{fffd}[2Jis away"),
+            "{said}"
+        );
         assert_eq!(said.matches("is away").count(), 1, "{args:?}: {said}");
     }
 }

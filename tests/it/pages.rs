@@ -18,6 +18,7 @@ fn every_operation_that_a_page_names_exists() {
 #[test]
 fn the_builder_of_a_preview_is_not_called_a_fork() {
     let mut templates = minijinja::Environment::new();
+    templates.set_syntax(minijinja::syntax::SyntaxConfig::builder().trim_blocks(true).build().unwrap());
     templates.add_template("ui.html", "").unwrap();
     templates.add_template("parts.html", include_str!("../../src/farm/dashboard/pages/parts.html")).unwrap();
     let tags = |repo: &str| {

@@ -97,10 +97,10 @@ fn a_project_is_held_against_the_definition_in_the_bundle() {
     assert_eq!(good.verdict, CheckStatus::Ok, "{good}");
     for (spec, said) in [
         (json!({"arch": "arm64"}), ".spec.key: is missing"),
-        (json!({"key": "p", "arch": "x86"}), ".spec.arch: want one of"),
+        (json!({"key": "p", "arch": "x86"}), ".spec.arch: expected one of"),
         (json!({"key": "p", "arch": "arm64", "cacheGi": 1}), ".spec.cacheGi: field not declared"),
-        (json!({"key": "p", "arch": "arm64", "cacheVolumeGi": 0}), ".spec.cacheVolumeGi: want minimum 1"),
-        (json!({"key": 5, "arch": "arm64"}), ".spec.key: want string, found a number"),
+        (json!({"key": "p", "arch": "arm64", "cacheVolumeGi": 0}), ".spec.cacheVolumeGi: expected minimum 1"),
+        (json!({"key": 5, "arch": "arm64"}), ".spec.key: expected string, found a number"),
         (
             json!({"key": "p", "arch": "arm64", "resources": {"limits": {"cpu": true}}}),
             "limits.cpu: expected a number or a string",

@@ -93,7 +93,7 @@ fn the_image_is_that_of_the_executable_unless_somebody_names_one() {
     assert_eq!(set.overrides()["image"], "a/b:2");
     assert_eq!(
         faults(&Request { image: Some("a/b".into()), ..request("one") }),
-        ["--image: want an image with a digest, or a tag other than latest, found \"a/b\""]
+        ["--image: expected an image with a digest, or a tag other than latest, found \"a/b\""]
     );
 }
 
@@ -115,21 +115,21 @@ fn all_faults_come_at_once_with_file_and_line() {
         [
             "--set base: \"base\" is a group of values: expected a mapping of base.name, base.password",
             "--set web.replica: unknown value \"web.replica\"; did you mean \"web.replicas\"?",
-            "--set web.replicas: value \"web.replicas\": want an integer of at least 1, found \"two\"",
-            "--set web.replicas: want NAME=VALUE",
+            "--set web.replicas: expected NAME=VALUE",
+            "--set web.replicas: value \"web.replicas\": expected an integer of at least 1, found \"two\"",
             "my.yaml:2: unknown key \"descripton\" of a profile; did you mean \"description\"?",
             "my.yaml:5: unknown component \"wbe\"; did you mean \"web\"?",
             "my.yaml:6: unknown runlevel \"rc5\": expected rc0 to rc4",
             "my.yaml:7: expected a list of components, found a string",
-            "my.yaml:10: value \"web.replicas\": want an integer of at least 1, found 0",
+            "my.yaml:10: value \"web.replicas\": expected an integer of at least 1, found 0",
             "my.yaml:11: unknown value \"web.replcas\"; did you mean \"web.replicas\"?",
             "my.yaml:12: \"base\" is a group of values: expected a mapping of base.name, base.password",
             "my.yaml:13: unknown value \"nothing\"",
-            "v.yaml:2: value \"web.hosts\": want a DNS name in lower case, without scheme, port or wildcard, \
+            "v.yaml:2: value \"web.hosts\": expected a DNS name in lower case, without scheme, port or wildcard, \
              found \"*.example.com\" as item 1",
             "w.yaml:2: did not find expected node content",
             "x.yaml:3: value \"web.replicas\" is given in line 1 already",
-            "y.yaml:1: want a mapping, found a list",
+            "y.yaml:1: expected a mapping, found a list",
         ]
     );
 }
@@ -156,7 +156,7 @@ fn a_profile_is_checked_as_a_whole() {
         (
             "description: 1\nextends: 1\nrunlevels: 1\nvalues: 1\n",
             vec![
-                "my.yaml:1: want a string, found a number",
+                "my.yaml:1: expected a string, found a number",
                 "my.yaml:2: expected the name of a profile, found a number",
                 "my.yaml:3: expected a mapping of rc0 to rc4, found a number",
                 "my.yaml:4: expected a mapping of values, found a number",
@@ -218,7 +218,7 @@ fn dots_nest_below_a_map_that_is_free_in_form() {
     );
     for (set, want) in [
         ("web.free.a..b=1", "\"a..b\" has an empty key"),
-        ("web.free.pin.x=1", "\"pin\" of \"pin.x\" is false, no mapping"),
+        ("web.free.pin.x=1", "\"pin\" of \"pin.x\" is false, not a mapping"),
         ("web.free.a={x: 1, x: 2}", "duplicate entry with key \"x\""),
     ] {
         let set = vec!["web.free.pin=false".to_owned(), set.to_owned()];
@@ -252,7 +252,9 @@ fn secrets_are_neither_recorded_nor_shown() {
     request.files = vec![("v.yaml".into(), "base:\n  password: [hush]\n".into())];
     assert_eq!(
         faults(&request),
-        ["v.yaml:2: value \"base.password\": want a string, found something else (the value is secret and not shown)"]
+        [
+            "v.yaml:2: value \"base.password\": expected a string, found something else (the value is secret and not shown)"
+        ]
     );
 }
 
@@ -267,7 +269,7 @@ fn an_override_that_this_version_does_not_know_is_dropped_and_named() {
     assert_eq!(
         faults(&request),
         [
-            "recorded override: value \"web.replicas\": want an integer of at least 1, found \"two\"; set it again with --set, or --unset it"
+            "recorded override: value \"web.replicas\": expected an integer of at least 1, found \"two\"; set it again with --set, or --unset it"
         ]
     );
 }
@@ -314,7 +316,7 @@ fn faults_of_a_bundle_name_its_files() {
     assert_eq!(
         faults,
         [
-            "manifests/a/component.yaml: default of \"a\": want an integer, found \"x\"",
+            "manifests/a/component.yaml: default of \"a\": expected an integer, found \"x\"",
             "manifests/a/component.yaml: image value \"nothing\" is not declared",
             "manifests/a/component.yaml: needs \"z\", which does not exist",
             "manifests/b/component.yaml:2: unknown field `valus`, expected one of `description`, `family`, `runlevel`, `needs`, `enabled`, `images`, `values`, `earlierDefaults`, `impliedBy`, `generated`, `policy`",

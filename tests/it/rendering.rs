@@ -355,7 +355,7 @@ fn what_would_stop_a_pod_later_is_refused_now() {
     for (set, want) in [
         (
             "daemon.scheduling={nodeSelectr: {}}",
-            "nodeSelectr: unknown field, expected one of nodeSelector, tolerations",
+            "nodeSelectr: unknown field; expected one of nodeSelector, tolerations",
         ),
         ("daemon.scheduling.pinArch=maybe", "pinArch: expected true or false, found \"maybe\""),
         ("daemon.scheduling.nodeSelector.gpu=true", "nodeSelector.gpu: expected a string in quotes, found true"),

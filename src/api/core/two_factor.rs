@@ -15,7 +15,7 @@ pub const RECOVERY_CODE_LENGTH: usize = 16;
 pub const DIGITS: u8 = 6;
 /// Leaves out i, l, o and u, which are easily misread.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
-/// Of a code as it is typed, with spaces and hyphens.
+/// The longest code that is accepted as it is typed, with spaces and hyphens.
 const LONGEST_CODE: usize = 64;
 
 /// The state of a person's two-factor authentication.

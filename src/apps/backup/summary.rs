@@ -99,7 +99,7 @@ mod tests {
         let filled = "it began from the backup 20260301-020000 of \"files\": 1 file with 1 byte";
         let held = "the contents of the volume files of the project shop as of 2026-03-01T02:00:00Z";
         assert_eq!(saved("files", filled), (held.into(), 0));
-        let unproved = format!("{filled}; warning: that backup was not verified, and may be incomplete");
+        let unproved = format!("{filled}; warning: that backup was not proved, and may be incomplete");
         for (from, message) in [("other", filled), ("files", "it began empty"), ("files", &unproved)] {
             assert_eq!(saved(from, message), (String::new(), 1), "{from}: {message}");
         }

@@ -172,7 +172,7 @@ mod tests {
     fn settings_that_nobody_has_read_get_a_warning() {
         let files = [("shpyrd.yaml", "name: a\naccess: identified\nenv: {A: b}\nbindings: []")];
         let (_, warnings) = outcome(&files, ("", ""), &Order::default());
-        assert!(matches!(&warnings[..], [one] if one.contains("of shpyrd.yaml: env, bindings;")), "{warnings:?}");
+        assert!(matches!(&warnings[..], [one] if one.contains("in shpyrd.yaml: env, bindings;")), "{warnings:?}");
         let applied = outcome(&files, ("", ""), &Order { file_use: FileUse::Applied, ..Order::default() });
         assert_eq!(applied, (json!({"file": "shpyrd.yaml", "access": "identified"}), Vec::new()));
     }

@@ -88,6 +88,6 @@ mod tests {
     fn a_failure_names_its_architecture_and_how_to_do_without_a_later_one() {
         let cause = |built: &[String]| explain(failure("BuildFailed", "no"), "arm64", built).cause;
         assert_eq!(cause(&[]), "for arm64: no");
-        assert_eq!(cause(&["amd64".into()]), "for arm64, which `build.arch: [amd64]` leaves out: no");
+        assert_eq!(cause(&["amd64".into()]), "for arm64, which `build.arch: [amd64]` excludes: no");
     }
 }

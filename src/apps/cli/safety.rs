@@ -130,7 +130,7 @@ mod tests {
         let earlier = Place { url: "s3://backups".into(), ..Place::default() };
         let all = advised(earlier.clone()).unwrap();
         assert!(
-            all.contains("--set backup.log=true --set backup.volumes=true --set backup.images=true`; that"),
+            all.contains("--set backup.log=true --set backup.volumes=true --set backup.images=true`; this"),
             "{all}"
         );
         let one = advised(Place { log: true, images: true, ..earlier.clone() }).unwrap();

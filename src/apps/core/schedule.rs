@@ -191,7 +191,7 @@ mod tests {
         assert_eq!(next("0 9 * * 7", "Europe/Paris", anchor, now), Some(at("2026-07-05T07:00Z")));
         assert_eq!(next("@every 1h", DEFAULT_ZONE, anchor, now), Some(at("2026-07-01T12:07Z")));
         assert_eq!(next("0 9 30 2 *", DEFAULT_ZONE, anchor, now), None);
-        assert!(zone("europe/paris").unwrap_err().ends_with("write Europe/Paris"));
+        assert!(zone("europe/paris").unwrap_err().ends_with("did you mean Europe/Paris?"));
         assert!(["Local", "Paris", "+02:00", ""].iter().all(|name| zone(name).is_err()));
     }
 }

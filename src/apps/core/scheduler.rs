@@ -8,7 +8,7 @@ use crate::fit::reserved;
 use crate::quantity::show;
 
 /// The scheduler's count of the nodes and their problems, without its remarks about claims and preemption.
-pub(crate) fn verdict(message: &str) -> &str {
+pub fn verdict(message: &str) -> &str {
     let message = message.strip_prefix("Unschedulable: ").unwrap_or(message);
     let ends = [" preemption:", " no new claims to deallocate"].into_iter().filter_map(|words| message.find(words));
     message[..ends.min().unwrap_or(message.len())].trim_end_matches(['.', ',', ' '])

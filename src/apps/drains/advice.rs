@@ -63,7 +63,7 @@ mod tests {
             assert!(
                 said("syslog+tls://a", kind.into()).ends_with("not use TLS, so choose a TLS port, or use syslog://")
             );
-            assert!(said("https://a", io::Error::other(io::Error::from(kind))).contains("no TLS"));
+            assert!(said("https://a", io::Error::other(io::Error::from(kind))).contains("not use TLS"));
             assert_eq!(said("http://a", kind.into()), "no");
         }
         assert_eq!(said("https://a", ErrorKind::ConnectionRefused.into()), "no");

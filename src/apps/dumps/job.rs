@@ -39,7 +39,9 @@ impl Job<'_> {
     /// What it holds.
     pub(crate) fn decrypted(&self) -> anyhow::Result<impl Read + use<>> {
         let file = BufReader::with_capacity(CHUNK, File::open(self.file()).context("cannot open the dump")?);
-        bko_backup::decrypt(&[self.identity()?], file).context("the project's key cannot decrypt the dump")
+        bko_backup::decrypt(&[self.identity()?], file).context(
+            "the project's backup key cannot decrypt the dump, which is damaged or was encrypted with another key",
+        )
     }
 
     /// Leaves what the next steps must know of the dump.
@@ -49,7 +51,7 @@ impl Job<'_> {
 
     pub(crate) fn note<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
         Ok(bko_base::json::from_slice(
-            &std::fs::read(self.work.join(NOTE)).context("no earlier step produced a dump")?,
+            &std::fs::read(self.work.join(NOTE)).context("the Job's dump step left no result, so try again")?,
         )?)
     }
 

@@ -115,7 +115,7 @@ pub(super) async fn health(cluster: &Cluster, config: &Config) -> Vec<Finding> {
             Ok(_) => {}
             Err(why) if why.code == Some(403) => {
                 let fix = "check again with permission to get services/proxy in the namespace bko-apps";
-                return vec![RELAY.warn("not checked: you are not allowed to query the registry of apps", fix)];
+                return vec![RELAY.warn("not checked: you may not query the registry of apps", fix)];
             }
             // A mirror need not have the images of features that nobody uses.
             Err(why) if why.code == Some(404) => missing.push(image.clone()),

@@ -160,7 +160,7 @@ mod tests {
             (Receiver { ca_bundle: "canary".into(), ..hook("https://a.example.org") }, "PEM"),
             (mail("mail.example.org:587", ""), "expected smtp://"),
             (mail("smtp://mail.example.org?tls=canary", ""), "expected smtp://"),
-            (mail("smtp://me:canary@mail.example.org", ""), "apart"),
+            (mail("smtp://me:canary@mail.example.org", ""), "separately"),
             (mail("smtp://mail.example.org:465", ""), "use smtps://"),
             (mail("smtp+plain://mail.example.org", "me"), "never sent without TLS"),
             (

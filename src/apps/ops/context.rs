@@ -313,7 +313,7 @@ mod tests {
             let status = bko_base::json::from_value(&serde_json::json!({"code": code, "message": message})).unwrap();
             let failure = ask::<()>("write", async { Err(kube::Error::Api(status)) }).await.unwrap_err();
             assert_eq!(failure.code, Code::Failed);
-            let said = format!("cannot write: the API server answers {code}: {message}");
+            let said = format!("cannot write: the API server responded with {code}: {message}");
             let problem = failure.into_problem();
             assert_eq!((problem.reason, problem.error), (want, said));
         }

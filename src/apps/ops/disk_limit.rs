@@ -52,7 +52,7 @@ mod tests {
         let error = |namespace: &str, kind: DataKind, name: &str, wanted: &str| {
             check_report(&report, namespace, (kind, name), wanted).err().map(|failure| failure.into_problem().error)
         };
-        let want = "volume data cannot have 500Gi: it shares a disk of 8.0 GiB, of which 2.0 GiB is free";
+        let want = "volume data cannot have the size 500Gi: it shares a disk of 8.0 GiB, of which 2.0 GiB is free";
         assert_eq!(error("app-shop", DataKind::Volume, "data", "500Gi").unwrap(), want);
         assert!(error("app-shop", DataKind::Postgres, "db", "8193Mi").is_some());
         assert_eq!(error("app-shop", DataKind::Postgres, "db", "8Gi"), None);

@@ -123,7 +123,7 @@ mod tests {
     fn a_missing_unit_is_not_reported_as_shrinking() {
         let error = |new: &str| check_growth("data", "1Gi", new).err().map(|failure| failure.into_problem().error);
         assert_eq!(error("200").unwrap(), "size: 200 has no unit, so it means bytes");
-        assert_eq!(error("200Mi").unwrap(), "volume data has 1Gi, and cannot shrink");
+        assert_eq!(error("200Mi").unwrap(), "volume data has the size 1Gi, and cannot shrink");
         assert_eq!(["1024Mi", "2147483648"].map(error), [None, None]);
     }
 }

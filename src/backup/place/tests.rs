@@ -74,7 +74,7 @@ async fn patience_outlasts_an_outage_of_more_than_eight_seconds() {
     let ((hasty, _), (patient, heads)) = (store(outage).await, store(outage).await);
     let patient = patient.with_patience(Duration::from_secs(300));
     let (hasty, patient) = tokio::join!(hasty.list(), patient.list());
-    assert!(format!("{:#}", hasty.unwrap_err()).contains("answered 503"));
+    assert!(format!("{:#}", hasty.unwrap_err()).contains("responded with 503"));
     assert_eq!((patient.unwrap(), count(&heads, "GET ")), (Vec::new(), 7));
 }
 

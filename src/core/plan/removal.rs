@@ -239,12 +239,12 @@ mod tests {
 
     #[test]
     fn a_namespace_goes_only_when_nothing_stays_in_it() {
-        let many = "work: it holds Thing a, Thing b, Thing c and 1 more";
-        let annotated = "late: annotation bko-install/keep asks for it; home: it holds Service late";
+        let many = "work: it contains Thing a, Thing b, Thing c and 1 more";
+        let annotated = "late: annotation bko-install/keep protects it; home: it contains Service late";
         for (delete_data, collected, keep, foreign, goes, stays) in [
             (true, false, false, "one disk", "one|late early|disk|things|work|home", ""),
             (false, true, false, "one disk", "one|late early||things|work|home", ""),
-            (false, false, false, "disk", "one|late early||things||home", "disk: data; work: it holds Thing disk"),
+            (false, false, false, "disk", "one|late early||things||home", "disk: data; work: it contains Thing disk"),
             (true, false, false, "d c b a", "one|late early|disk|things||home", many),
             (true, true, true, "", "one|early|disk|things|work|", annotated),
         ] {

@@ -47,7 +47,7 @@ pub struct BundleArgs {
     #[arg(long)]
     pub reset_values: bool,
     /// Image of the platform's own pods [default: the image named in an earlier run, else the image that `bko-install
-    /// image` builds from this executable]
+    /// image` creates from this executable]
     #[arg(long, value_name = "REF")]
     pub image: Option<String>,
     /// What that image is made of.

@@ -122,9 +122,9 @@ mod tests {
         for (in_flight, kept_by, want) in [
             (3, Some(KeptBy::Hot), "tier is hot"),
             (1, Some(KeptBy::InFlight), "a build is running"),
-            (3, Some(KeptBy::InFlight), "3 builds are in flight"),
+            (3, Some(KeptBy::InFlight), "3 builds are running"),
             (0, Some(KeptBy::RecentUse), "used a short time ago"),
-            (0, Some(KeptBy::Dial), "dialled"),
+            (0, Some(KeptBy::Dial), "just connected"),
             (0, None, "warm but idle"),
         ] {
             let said = standing(&Project { in_flight, ..project(Phase::Warm, "DaemonReady") }, kept_by);

@@ -53,7 +53,7 @@ fn unsupported(words: &[&str]) -> Option<&'static str> {
     match words {
         // Atlas and MyBatis.
         ["atlas:delimiter", ..] | ["@delimiter", _] => {
-            Some("statements must end with a semicolon; add the semicolons, and remove this comment")
+            Some("custom delimiters are not supported; end each statement with a semicolon, and remove this comment")
         }
         // Atlas and Graphile Migrate.
         ["atlas:import" | "!include", _] | ["!", "include", _] => {

@@ -47,7 +47,7 @@ async fn an_index_has_each_architecture_that_the_dockerfile_makes_and_no_other()
 
     let failed = build(&format!("{SHELL}ARG TARGETARCH\nRUN [ $TARGETARCH = amd64 ]\nUSER 7\n")).await;
     let failure = failed.failed("BuildFailed");
-    assert!(failure.cause.starts_with("for arm64, which `build.arch: [amd64]` leaves out: "), "{}", failure.cause);
+    assert!(failure.cause.starts_with("for arm64, which `build.arch: [amd64]` excludes: "), "{}", failure.cause);
     assert!(failure.step.unwrap().starts_with("arm64 ["), "{}", failed.log);
 }
 

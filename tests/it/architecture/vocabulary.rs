@@ -49,8 +49,10 @@ fn templates() -> BTreeSet<PathBuf> {
 #[test]
 fn no_message_help_text_or_page_has_an_avoided_word() {
     let mut texts = vec![(PathBuf::from("the help"), read_to_string("docs/reference/cli.md").unwrap())];
+    // Users do not read the reasons for which lints are switched off.
+    let attribute = Regex::new(r#"reason = "[^"]*""#).unwrap();
     for path in product_sources() {
-        let source = read_to_string(&path).unwrap();
+        let source = attribute.replace_all(&read_to_string(&path).unwrap(), "").into_owned();
         if AVOIDED.iter().any(|(word, _)| source.contains(word)) {
             texts.push((path, string_literals(&source).filter(|literal| literal.contains(' ')).collect()));
         }

@@ -66,7 +66,7 @@ async fn what_will_not_heal_is_not_waited_for() {
     for (url, part) in [
         (format!("https://localhost:{}", demanding.port()), "the server requires a client certificate"),
         (format!("https://localhost:{}", unknown_name.port()), "the server does not recognise that name"),
-        (format!("https://localhost:{}", handshake_failure.port()), "no TLS with \"localhost\""),
+        (format!("https://localhost:{}", handshake_failure.port()), "TLS handshake with \"localhost\" failed"),
         (format!("https://localhost:{}", plain.port()), "is this an http:// address?"),
         (format!("http://localhost:{}", demanding.port()), "is it an https:// address?"),
     ] {
@@ -87,8 +87,8 @@ async fn a_gateway_whose_backend_is_away_is_asked_again() {
         command.env("BUILDKIT_OPERATOR_BUILDD_URL", format!("https://localhost:{}", away.port()));
         command
     };
-    let printed = gives_up("3s", "broke off", command).await;
-    has(&printed, &["no build daemon became available for github.com/acme/shop amd64 after ", "broke off"]);
+    let printed = gives_up("3s", "was interrupted", command).await;
+    has(&printed, &["no build daemon became available for github.com/acme/shop amd64 after ", "was interrupted"]);
     farm.is_clean();
 }
 

@@ -51,7 +51,7 @@ fn what_cannot_work_is_fatal_and_what_will_end_is_told() {
             ),
         ),
         ("another authority signed it", false, gaps(|data| data.insert("ca.pem", other.get("ca.pem").unwrap()), now())),
-        ("key \"ca.pem\" holds no PEM certificate", true, gaps(|data| data.insert("ca.pem", "nothing"), now())),
+        ("key \"ca.pem\" contains no PEM certificate", true, gaps(|data| data.insert("ca.pem", "nothing"), now())),
     ];
     for (why, fatal, gaps) in &cases {
         assert_eq!(told(gaps), [(*fatal, *why)]);
@@ -73,7 +73,7 @@ fn keys_of_cert_manager_are_wanted_where_that_is_said_and_never_overlooked() {
     }
     assert_eq!(provided(&specs, &tls, Layout::Tls, now()), []);
     let gaps = provided(&specs, &pem, Layout::Tls, now());
-    let why = "has keys in the usual form (certs.layout=pem), want \"ca.crt\", \"tls.crt\" and \"tls.key\"";
+    let why = "has keys in the usual form (certs.layout=pem); expected \"ca.crt\", \"tls.crt\" and \"tls.key\"";
     assert!(!gaps.is_empty() && told(&gaps).iter().all(|(_, said)| *said == why), "{gaps:?}");
     assert!(gaps.iter().all(|gap| gap.message.contains("--from-file=tls.crt")), "{gaps:?}");
     // An installation that makes its own would start daemons that find none of their keys.

@@ -32,7 +32,7 @@ fn files_come_with_commas_and_from_standard_input() {
     }
     assert_eq!(value("-f a,b", "server.podAnnotations"), json!({"team": "ci"}));
     let said = stderr(&show("-f a,nope", ""));
-    assert!(said.contains("nope: cannot read it") && !said.contains("a,nope"), "{said}");
+    assert!(said.contains("nope: cannot read the file") && !said.contains("a,nope"), "{said}");
 }
 
 #[test]

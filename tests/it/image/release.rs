@@ -94,7 +94,7 @@ fn an_archive_that_is_not_this_release_s_is_refused() {
         ),
         (vec![file("short", &whole[..4000])], 1, "the archive cannot be unpacked"),
         (vec![file("damaged", &damaged)], 1, "hint: compare the archive with its .sha256 file"),
-        (vec![file("huge", &gzip(huge.as_bytes()))], 1, "it unpacks to more than 1024 MiB"),
+        (vec![file("huge", &gzip(huge.as_bytes()))], 1, "the archive unpacks to more than 1024 MiB"),
         (vec![file("mac", &tar_of(&[(executable, b"\xcf\xfa\xed\xfe")]))], 1, "the file is not an ELF executable"),
         (vec![format!("arm64={right}")], 1, "amd64.tar.gz\" cannot be used for the arm64 image"),
         (vec![right.clone(), right.clone()], 2, "--executable names amd64 twice"),

@@ -20,7 +20,7 @@
   ready: true
   object: {apiVersion: v1, kind: Pod, metadata: {}, status: {phase: Succeeded, conditions: [{type: Ready, status: "False", reason: PodCompleted}], containerStatuses: [{name: a, ready: false, state: {terminated: {exitCode: 0}}}]}}
 - name: failed
-  failed: "container \"a\" ended with exit code 3"
+  failed: "container \"a\" exited with code 3"
   object: {apiVersion: v1, kind: Pod, metadata: {}, status: {phase: Failed, containerStatuses: [{name: a, ready: false, state: {terminated: {exitCode: 3}}}]}}
 - name: evicted
   failed: "Evicted: the node was low on memory"

@@ -79,7 +79,7 @@ async fn ps_trusts_the_authority_in_every_way_that_it_is_handed_over() {
         (&[(ca, "nonsense")], 2, "the CA is neither PEM"),
         (&[(certs, "/no/such/folder")], 2, "the client certificate folder \"/no/such/folder\" does not exist"),
         (&[(certs, "/proc")], 2, "does not contain a client certificate"),
-        (&[("BUILDKIT_OPERATOR_TOKEN", file)], 2, "BUILDKIT_OPERATOR_TOKEN is the path of a file"),
+        (&[("BUILDKIT_OPERATOR_TOKEN", file)], 2, "BUILDKIT_OPERATOR_TOKEN contains the path of a file"),
     ] {
         let (got, said) = ps(address.port(), variables).await;
         assert!(got == Some(code) && said.contains(part), "{variables:?}: {said}");

@@ -381,10 +381,10 @@ fn what_is_somebody_elses_is_neither_taken_nor_deleted() {
     let mut world = World::new("Redis", json!({"deletionPolicy": "Delete"}));
     world.addon["metadata"]["name"] = json!("shop");
     world.project.app = app(json!({"processes": {"redis": {}}}));
-    world.says("Failed NameTaken", "Service \"shop-redis\"");
+    world.says("Failed NameTaken", "Service named \"shop-redis\"");
     world.project.app = None;
     world.project.secrets.push(read(json!({"metadata": {"name": "shop-redis"}})));
-    world.says("Failed NameTaken", "Secret \"shop-redis\"");
+    world.says("Failed NameTaken", "Secret named \"shop-redis\"");
     assert_eq!(world.delete(), ["shop-redis"]);
 }
 

@@ -85,8 +85,8 @@ fn a_gzip_of_several_members_is_read_to_its_end() {
 fn attacks_are_refused() {
     let (half, name) = ("x".repeat(501), "x".repeat(2 << 20));
     let attacks: &[(&[Entry<'_>], &str)] = &[
-        (&[(Regular, "../token", "x")], "has \"..\""),
-        (&[(Regular, "a/../../token", "x")], "has \"..\""),
+        (&[(Regular, "../token", "x")], "contains \"..\""),
+        (&[(Regular, "a/../../token", "x")], "contains \"..\""),
         (&[(Regular, "/token", "x")], "is absolute"),
         (&[(Symlink, "a", ".."), (Regular, "a/token", "x")], "below a link"),
         (&[(Symlink, "a", "../token"), (Regular, "a", "x")], "twice"),

@@ -72,7 +72,7 @@ mod tests {
         for (order, want) in [
             (Order::Attach(Postgres, "db".into(), Some("database".into())), ""),
             (Order::Attach(Postgres, "db".into(), Some("OLD".into())), "does not list Postgres db with this prefix"),
-            (Order::Attach(Postgres, "db2".into(), None), "names Postgres db for the same variables"),
+            (Order::Attach(Postgres, "db2".into(), None), "lists Postgres db for the same variables"),
             (Order::Attach(Redis, "db".into(), None), "does not list Redis db, so the next deploy detaches it"),
             (Order::Detach(Postgres, "db".into()), "attaches it again"),
             (Order::Detach(Postgres, "db2".into()), ""),
@@ -83,6 +83,6 @@ mod tests {
             assert!(said.contains(want) && said.is_empty() == want.is_empty(), "{want}: {said}");
             assert_eq!(warning(Some(&silent), &order), None);
         }
-        assert!(warning(None, &replace("db2", "db")).unwrap().contains("write db2 there"));
+        assert!(warning(None, &replace("db2", "db")).unwrap().contains("replace it with db2"));
     }
 }

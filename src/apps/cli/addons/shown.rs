@@ -105,7 +105,9 @@ pub(super) fn deleted(addon: &Resource, with_data: bool, is_gone: bool) -> Strin
     let (done, verb) = (if is_gone { "Deleted" } else { "Deleting" }, kind.verb());
     let is_cache = *kind == AddonKind::Redis && !addon.spec_as::<RedisSpec>().persistent;
     match Provider::named(addon.spec_as::<PostgresSpec>().provider.as_deref()) {
-        Some(Provider::External) => format!("{done} {kind} {name}. The database itself is untouched."),
+        Some(Provider::External) => {
+            format!("{done} {kind} {name}. The external database and its data were not deleted.")
+        }
         _ if with_data || is_cache => format!("{done} {kind} {name}, with its data."),
         _ => format!(
             "{done} {kind} {name}. Its data is kept; to get it back, run `bko-install app {verb} create {name}` \

@@ -18,7 +18,7 @@ pub(super) struct TableGroup<'a> {
     pub(super) new: Option<&'a Table>,
     /// The table and all its partitions before the command.
     pub(super) before: Vec<&'a Table>,
-    /// The same after the command, each with its earlier state if it existed.
+    /// The tables after the command, each with its earlier state if it existed.
     pub(super) after: Vec<(Option<&'a Table>, &'a Table)>,
 }
 

@@ -149,7 +149,9 @@ fn restore(job: &Job<'_>, restic: &Restic, backup: Backup, data: &Path) -> anyho
         file.sync_all()?;
     }
     let remark = match (about, job.order.kind) {
-        (None, _) => clear(data, &NO_DATA).map(|()| None).context("cannot delete what the restore has left")?,
+        (None, _) => clear(data, &NO_DATA)
+            .map(|()| None)
+            .context("cannot delete the partial files of the failed restore from the volume")?,
         (Some(about), Kind::Volume) => restic.patiently(|| files(restic, &about.saved, data))?,
         (Some(about), Kind::Redis) => restic.patiently(|| keys(restic, &about.saved, data)).map(|()| None)?,
         (_, Kind::Bucket) => bail!("a bucket has no claim"),

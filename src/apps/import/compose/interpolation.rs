@@ -84,7 +84,7 @@ impl Dotenv {
                 let known = variables.into_iter().filter_map(|(name, value)| {
                     if value.has_gap {
                         about.remark(&format!(
-                            "{name} in .env needs a variable that is not set there, and is treated as unset"
+                            "{name} in .env needs a variable that is not set there, so {name} is treated as unset"
                         ));
                     }
                     Some((name, value.plain()?))

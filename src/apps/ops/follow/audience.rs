@@ -20,7 +20,7 @@ pub(super) fn sentence(app: &App, live: Option<&Release>, before: &Before, has_s
     let has_gained_route = before.was_unrouted && !url.ends_with(".svc");
     (before.live_release.is_none() || has_gained_route).then(|| match app.spec.access.unwrap_or_default() {
         _ if url.ends_with(".svc") => {
-            format!("{name} cannot be reached from outside the cluster, because it has no route.")
+            format!("{name} cannot be reached from outside the cluster, because it has no public address.")
         }
         Access::Public if !has_sign_in => format!("Anybody can open {name}, since its access is public."),
         Access::Public => format!(

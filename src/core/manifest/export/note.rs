@@ -73,8 +73,7 @@ fn of_argo(note: &mut String, options: &argocd::Argo) {
     let _ = write!(
         note,
         "\nCommit this folder to {repository}, and apply its first application once:\n\n```sh\nkubectl apply -f {}\n```\n\n\
-         Every object and every application has a sync wave, its level. Argo CD waits between applications only if it \
-         is told how to judge one; without that it tries again until a level succeeds. To have it wait, add to the \
+         Every object and every application has a sync wave, its level. Argo CD waits between applications only if it has a health check for them; without that it tries again until a level succeeds. To have it wait, add to the \
          ConfigMap `{namespace}/argocd-cm`:\n\n```yaml\n{HEALTH}```\n\nNamespaces, definitions, claims and \
          the Secrets that are made in the cluster are neither pruned nor deleted.\n\n{}\n",
         argocd::ROOT,

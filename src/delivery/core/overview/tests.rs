@@ -102,7 +102,7 @@ fn a_run_of_another_version_is_named_with_its_attempts_and_its_end() {
     let (status, run) = (object.status.as_mut().unwrap(), bko_base::json::from_value::<Run>(&run).unwrap());
     (status.last_run, status.history) = (Some(run.clone()), vec![run]);
     let row = Row::of(&object, Activity::default());
-    let ending = "Job a-1 of version 1.3.0 is still running; `kubectl -n dk-c0 delete job a-1` stops it";
+    let ending = "Job \"a-1\" of version 1.3.0 is still running; `kubectl -n dk-c0 delete job a-1` stops it";
     assert_eq!(row.notes, [ending, "Job \"a-1\": 1 attempt has failed, the last with exit code 3"]);
     assert!(text::page(&[row], Timestamp::UNIX_EPOCH, 120).contains("1.3.0 began"));
 }

@@ -308,6 +308,6 @@ debug = true
         assert!(error("a = [1\n", None).contains("line"), "{}", error("a = [1\n", None));
         assert_eq!(error("worker = 1", None), "buildkitd.toml: \"worker\" must be a table");
         assert_eq!(error("[worker]\noci = 1", None), "buildkitd.toml: \"worker.oci\" must be a table");
-        assert!(error("", Some("drop")).contains("\"drop\" is not known"));
+        assert!(error("", Some("drop")).contains("unknown value \"drop\""));
     }
 }

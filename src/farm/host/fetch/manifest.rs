@@ -55,7 +55,7 @@ mod tests {
         let path = format!("sha256:{}/", "0".repeat(63));
         for digest in ["/srv/victim", "../../token", "", "sha256:", &upper, &long, &other, &path, "sha256:\n"] {
             let error = judged(&[(digest, 1)]).unwrap_err();
-            assert!(error.contains("is no digest"), "{error}");
+            assert!(error.contains("is not a valid digest"), "{error}");
         }
     }
 

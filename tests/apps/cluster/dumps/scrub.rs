@@ -49,7 +49,7 @@ pub(super) async fn a_preview_gets_only_what_the_scrub_leaves(cluster: Arc<Clust
     ] {
         let job = job(servers, sql, &needed).await?;
         fails(job.run(&["fetch", "scrub"]).await, &["scrub: ", words])?;
-        fails(job.run(&["restore"]).await, &["no earlier step produced a dump"])?;
+        fails(job.run(&["restore"]).await, &["dump step left no result"])?;
     }
     let mut lacking = job(servers, GOOD, &[]).await?;
     fails(lacking.run(&["fetch", "scrub"]).await, &["needs the extension \"pg_buffercache\""])?;

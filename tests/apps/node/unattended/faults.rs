@@ -130,14 +130,17 @@ fn beside_traffic(gitea_port: u16, drain: &str) -> Vec<Fault> {
         "apiVersion": "shpyrd.io/v1alpha1", "kind": "Postgres", "metadata": {"name": "db"}, "spec": {"size": "unknown"},
     });
     vec![
-        ("New commits of the app shop are not deployed", format!("curl -fsS -u {USER}:{PASSWORD} -X DELETE {token}")),
+        (
+            "New commits of the app shop are not being deployed",
+            format!("curl -fsS -u {USER}:{PASSWORD} -X DELETE {token}"),
+        ),
         (
             "The log drain logs of the app shop",
             format!("bko-install app drains add {drain}/logs --name logs --no-wait"),
         ),
         ("The volume data of the app shop exceeds", format!("{worker} dd if=/dev/zero of=/data/big bs=1M count=100")),
         ("A deploy of the app shop failed", "! bko-install app config set FAIL=1".into()),
-        ("Instances of the app shop fail", format!("{worker} touch /data/crash")),
+        ("Instances of the app shop are failing", format!("{worker} touch /data/crash")),
         ("The cron job report of the app shop", "bko-install app schedules run report || true".into()),
         ("The add-on db (Postgres) of the app shop", format!("echo '{database}' | kubectl -n app-shop create -f -")),
         // That database has no dump.

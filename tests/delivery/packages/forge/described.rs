@@ -109,7 +109,7 @@ async fn of_a_bad_answer_a_tenant_learns_the_status_alone() {
     for (name, token, words, is_temporary) in [
         ("shop", "expired", "the token is wrong or has expired", false),
         ("moved", TOKEN, "301 Moved Permanently", false),
-        ("page", TOKEN, "does not respond like GitHub does", false),
+        ("page", TOKEN, "does not respond like a GitHub server", false),
         ("huge", TOKEN, "more than 8 MiB", false),
         ("down", TOKEN, "503 Service Unavailable", true),
         ("limited", TOKEN, "limits requests", true),

@@ -106,7 +106,7 @@ fn a_refused_pull_leaves_nothing_and_an_accepted_one_no_privilege() {
     for (config, content, reason) in [
         (json!({}), [file("a"), file("../../../escaped")].concat(), "has \"..\""),
         (json!({}), file("dk.yaml"), "duplicate"),
-        (listed, file("semantic/unseen"), "disagree"),
+        (listed, file("semantic/unseen"), "do not match"),
         (json!({"image": {"ref": "a", "digest": "latest"}}), file("a"), "sha256 digest"),
     ] {
         layout(&folder.path().join("layout"), &config, &content);

@@ -18,7 +18,10 @@ fn values_meet_the_rules_of_dk_yaml_and_of_kubernetes() {
         ("resources: {requests: {cpu: 1}, limits: {cpu: 900m}}", "3: resources.requests.cpu: 1 is above"),
         ("serviceAccountName: My_Account", "3: serviceAccountName: expected a name"),
         ("imagePullSecrets:\n- name: a\n- name: B", "5: imagePullSecrets[1].name: expected a name"),
-        ("livenessProbe: {tcpSocket: {port: 1}, successThreshold: 2}", "3: livenessProbe.successThreshold: expected 1"),
+        (
+            "livenessProbe: {tcpSocket: {port: 1}, successThreshold: 2}",
+            "3: livenessProbe.successThreshold: set it to 1",
+        ),
         ("timeout: 1h 30m", "3: timeout: expected the units"),
         (
             "livenessProbe: {httpGet: {port: 1, scheme: http}}",

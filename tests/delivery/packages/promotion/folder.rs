@@ -152,7 +152,7 @@ fn a_registry_without_a_host_is_not_taken_for_docker_hub() {
             tree.pkg(&format!("{verb} new --registry {registry}")).fails(2, &["DK_REGISTRY: expected HOST"]);
         }
         tree.policy(registry, "");
-        tree.pkg("promote sales/totals 1.0.0 --to dev").fails(2, &["environments.yaml:2", "registry: want"]);
+        tree.pkg("promote sales/totals 1.0.0 --to dev").fails(2, &["environments.yaml:2", "registry: expected"]);
     }
     tree.pkg(&format!("inspect ada:{CANARY}@r.io")).fails(2, &["neither"]);
 }

@@ -148,7 +148,7 @@ pub(crate) async fn a_broken_stateful_set_is_mended_and_its_stuck_pod_named(
     farm.component("rc3", "app", "", &set("good"))?;
     let run = farm.init(&[]).await?.expect(4);
     run.says("an ordered StatefulSet never replaces a broken pod");
-    run.says(&format!("`kubectl -n {} delete pod app-0` lets it go on", farm.namespace()));
+    run.says(&format!("`kubectl -n {} delete pod app-0` to continue", farm.namespace()));
     pods.delete("app-0", &DeleteParams::default().grace_period(0)).await?;
     play.switch_on();
     farm.init(&[]).await?.expect(0);

@@ -123,7 +123,7 @@ pub(crate) async fn a_gitops_tools_object_is_refused_and_its_owner_named(cluster
     farm.kubectl(&["apply", "--server-side", "--filename=-"], theirs).await?;
     farm.component("rc1", "app", "", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings, namespace: NS}\n")?;
     let run = farm.init(&["--adopt", "--force-conflicts"]).await?.expect(5);
-    run.says("belongs to Argo CD application shop");
+    run.says("is managed by Argo CD application shop");
     assert_eq!(farm.writes().await?, [""; 0]);
     Ok(())
 }
@@ -167,7 +167,7 @@ pub(crate) async fn what_a_gitops_tool_tracks_is_not_removed(cluster: Arc<Cluste
     farm.kubectl(&["annotate", "configmap", "e", &tracking], "").await?;
     let before = farm.writes().await?.len();
     farm.component("rc1", "app", "", &["a", "b", "c", "d"].map(map).concat())?;
-    let owner = format!("ConfigMap {}/e belongs to Argo CD application shop", farm.namespace());
+    let owner = format!("ConfigMap {}/e is managed by Argo CD application shop", farm.namespace());
     for (verb, args) in
         [("plan", &[][..]), ("init", &["--confirm-prune"]), ("uninstall", &["--dry-run"]), ("uninstall", &[])]
     {

@@ -83,7 +83,7 @@ fn failed_attempts_are_told_with_the_runtimes_words_and_never_the_programs() {
         report(&mut seen, json!({"failed": 2}));
         seen.live.pods = vec![pod(ended(reason, "no such file"))];
         let plan = pass(&mut seen);
-        assert!(ready(&plan).1.contains(&format!("retries: 2 attempts have failed, the last with {told};")));
+        assert!(ready(&plan).1.contains(&format!("is retrying: 2 attempts have failed, the last with {told};")));
         report(
             &mut seen,
             json!({"failed": 4, "conditions": [{"type": "Failed", "status": "True", "reason": "Limit"}]}),

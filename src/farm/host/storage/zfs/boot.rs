@@ -39,7 +39,10 @@ pub(super) async fn settle(program: &Program, parent: String) -> Result<String, 
             Ok(safe)
         }
         Err(error) => {
-            tracing::warn!(error = chain(&error), "the caches cannot be moved, trying again at the next start");
+            tracing::warn!(
+                error = chain(&error),
+                "cannot move the cache datasets out of the root dataset; they stay in use, trying again at the next start"
+            );
             Ok(parent)
         }
     }

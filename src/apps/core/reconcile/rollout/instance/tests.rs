@@ -269,7 +269,10 @@ fn a_crash_of_the_waiting_container_is_not_blamed_on_the_app() {
     let wait = json!({"name": WAIT_CONTAINER, "state": waiting("CrashLoopBackOff"), "lastState": ended(137, 4, 2)});
     pod["status"]["initContainerStatuses"] = json!([wait]);
     let (message, _) = told(&pod, &[], false);
-    assert!(message.contains("the platform's container 0-addons fails: CrashLoopBackOff, exit code 137"), "{message}");
+    assert!(
+        message.contains("the platform's container 0-addons is failing: CrashLoopBackOff, exit code 137"),
+        "{message}"
+    );
 }
 
 #[test]

@@ -116,7 +116,7 @@ fn a_narrow_terminal_clips_and_a_low_one_shows_what_is_at_work() {
         assert!(low.contains(shown), "{low}");
     }
     assert!(!low.contains("namespaces") && !low.contains("gateway"), "{low}");
-    assert!(drawn(&run(9, false), 80, 6, 75).ends_with("lines more"));
+    assert!(drawn(&run(9, false), 80, 6, 75).ends_with("more lines"));
 }
 
 #[test]

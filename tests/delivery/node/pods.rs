@@ -49,7 +49,7 @@ pub(crate) async fn a_rollback_ends_the_attempts_of_the_withdrawn_version(node: 
 
     app.deploy(0, spec).await?;
     app.reaches("JobCompleted").await?;
-    says(&app, "status", &["of version 1.0.1 still runs"]).await?;
+    says(&app, "status", &["of version 1.0.1 is still running"]).await?;
     app.release(&pod).await?;
     let object = app.until("done", &|object| object["status"]["lastRun"]["status"] == "Failed").await?;
     ensure!(object["status"]["lastRun"]["failedAttempts"] == 1 && app.owned("Pod").await?.len() == 2, "{object}");

@@ -143,7 +143,7 @@ pub(crate) async fn buildkit_comes_out_of_its_image_however_often_the_registry_c
     let farm = Farm::new(&machine.tools, Who::Root, &[&pinned, &mirror])?;
     let refused = tokio::process::Command::from(farm.up_command()).output().await?;
     let said = String::from_utf8_lossy(&refused.stderr);
-    ensure!(!refused.status.success() && said.contains("ended early 5 times"), "{said}");
+    ensure!(!refused.status.success() && said.contains("was interrupted 5 times"), "{said}");
     ensure!(said.contains("hint: the download is kept"), "{said}");
     let kept = std::fs::read_dir(farm.state.join("download"))?.flatten();
     let kept: u64 = kept.filter_map(|entry| entry.metadata().ok()).map(|metadata| metadata.len()).sum();

@@ -142,9 +142,9 @@ pub(crate) async fn a_registry_names_no_file_outside_the_download_folder(machine
     let victim = Path::new(ROOM).join("victim-of-a-registry");
     let absolute = victim.display().to_string();
     for (digest, size, words) in [
-        (absolute.as_str(), 0, "is no digest"),
-        (absolute.as_str(), 5, "is no digest"),
-        ("../../victim-of-a-registry", 5, "is no digest"),
+        (absolute.as_str(), 0, "is not a valid digest"),
+        (absolute.as_str(), 5, "is not a valid digest"),
+        ("../../victim-of-a-registry", 5, "is not a valid digest"),
         (&format!("sha256:{}", "a".repeat(64)), 0, "a layer has the size 0"),
         (&format!("sha256:{}", "a".repeat(64)), 1 << 40, "bytes, expected"),
     ] {

@@ -196,7 +196,7 @@ async fn caches_stay_and_daemons_end(farm: &Installation<'_>, route: &Route) -> 
     ensure!(code == Some(0), "{said}");
     ensure!(said.contains(&format!("kept PersistentVolumeClaim {BUILDS}/{claim}: ")), "{said}");
     ensure!(!said.contains(&format!("kept PersistentVolumeClaim {BUILDS}/cache-buildkitd-{}", fork.key)), "{said}");
-    ensure!(said.contains(&format!("kept Namespace {BUILDS}: it holds ConfigMap buildkitd-config, ")), "{said}");
+    ensure!(said.contains(&format!("kept Namespace {BUILDS}: it contains ConfigMap buildkitd-config, ")), "{said}");
     let pods = Api::<Pod>::namespaced(farm.node.client(), BUILDS);
     for pod in pods.list(&ListParams::default()).await? {
         let (name, uid) = (pod.name_any(), pod.uid().context("no uid")?);

@@ -266,7 +266,7 @@ pub(crate) async fn the_printed_roles_suffice_to_prune_to_go_back_and_to_uninsta
     assert_eq!(farm.writes().await?.len(), before);
     let run = account.run(farm.command("uninstall", &[])).await?.expect(0);
     for name in [&operator, &other] {
-        assert!(run.out.contains(&format!("kept Namespace {name}: it holds Role bko-install")), "{}", run.out);
+        assert!(run.out.contains(&format!("kept Namespace {name}: it contains Role bko-install")), "{}", run.out);
     }
     assert!(!farm.exists("serviceaccount", "account-0").await?);
     assert!(!farm.exists("customresourcedefinition", &format!("things.{operator}.example.org")).await?);

@@ -56,7 +56,7 @@ pub(crate) async fn a_lacking_permission_is_named_before_the_first_write(cluster
         "may not create, delete, patch, update deployments.apps \"{SERVER}\", \"buildkit-operator-gateway\" in"
     ));
     run.says(&format!("in namespace \"{operator}\""));
-    run.says("let user \"system:serviceaccount:");
+    run.says("grant user \"system:serviceaccount:");
 
     // Who may not even look at the record is told everything at once.
     for verb in ["init", "plan", "check"] {

@@ -129,7 +129,7 @@ pub(crate) async fn an_api_service_that_is_down_is_named_and_does_not_stop_a_run
     // Kubernetes itself deletes no namespace as long as an API is down.
     let run = run_out_of_time(10, &["Discovery failed"], async |limit: String| farm.init(&[&limit]).await).await?;
     farm.kubectl(&["delete", "apiservice", "v1.down.example.org"], "").await?;
-    plan.expect(3).says("API down.example.org/v1 does not answer");
+    plan.expect(3).says("API down.example.org/v1 does not respond");
     run.expect(1).says("Discovery failed for some groups");
     farm.init(&[]).await?.expect(0);
     assert!(!farm.exists("namespace", other).await?);
@@ -211,8 +211,8 @@ pub(crate) async fn uninstalled_caches_stay_until_they_are_asked_for(cluster: Ar
     let dry = farm.found("uninstall", &["--dry-run"]).await?.expect(3);
     for line in [
         "keep    PersistentVolumeClaim ",
-        "it holds PersistentVolumeClaim cache-buildkitd-backup-0, PersistentVolumeClaim cache-buildkitd-one-0",
-        "it holds Secret theirs",
+        "it contains PersistentVolumeClaim cache-buildkitd-backup-0, PersistentVolumeClaim cache-buildkitd-one-0",
+        "it contains Secret theirs",
     ] {
         assert!(dry.out.contains(line), "{line}: {}", dry.out);
     }

@@ -163,7 +163,10 @@ pub(crate) async fn a_recorded_value_that_is_refused_today_stops_only_a_new_run(
     record["overrides"]["server.nodeSelector"] = json!({"pool": "edge nodes"});
     *text = record.to_string();
     maps.replace("bko-install", &PostParams::default(), &map).await?;
-    farm.found("status", &[]).await?.expect(0).says("recorded value \"server.nodeSelector\" is refused");
+    farm.found("status", &[])
+        .await?
+        .expect(0)
+        .says("recorded value \"server.nodeSelector\" is invalid in this version");
     farm.run("plan", &[]).await?.expect(2).says("--unset");
     Ok(())
 }

@@ -111,7 +111,7 @@ async fn make_a_token(world: &World) -> Result<String> {
 
 async fn nothing_conflicts(world: &World) -> Result<()> {
     let restore = format!("bko-install cluster restore --identity key.txt --project {APP} --dry-run");
-    mentions(&sh(world, &format!("bko-install cluster backup; {restore}")).await?, &["make 0 objects"])?;
+    mentions(&sh(world, &format!("bko-install cluster backup; {restore}")).await?, &["create 0 objects"])?;
     pg(world, "update db --retention 30d").await?;
     mentions(&world.exits(5, "", &restore).await?, &["differ from the archive: Postgres app-shop/db\n"])
 }

@@ -191,7 +191,7 @@ impl Story<'_> {
         let held = in_time("data is being restored", held).await??;
         run.child.kill().await.context("the restore has ended before its data")?;
         held.resume();
-        mentions(&world.ends(0, "", &restore).await?, &[&format!("app {APP}: v1 answers")])?;
+        mentions(&world.ends(0, "", &restore).await?, &[&format!("app {APP}: v1 is responding at")])?;
         ensure!(writes::ids(world, APP, "db").await? == ids, "db has other rows");
         filled::same(&filled::contents(world).await?, &contents)?;
         self.older.is_kept(self.s3).await

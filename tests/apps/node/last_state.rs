@@ -48,7 +48,7 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     eprintln!("{printed}");
     all([
         cheap,
-        mentions(&printed, &["/changes/", "upload a source of the project shop", "app late: v1 answers"]),
+        mentions(&printed, &["/changes/", "upload a source of the project shop", "app late: v1 is responding at"]),
         world.stage("all four are back", is_back(world, &before)).await,
         world.stage("one project cannot be read", the_others_are_saved(world)).await,
     ])

@@ -31,7 +31,10 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     );
     // An app whose image is missing would be built again, and get a later release.
     let printed = location::restore(world, s3, &flags).await?;
-    mentions(&printed, &["\napp hello: v1 answers", "\napp notes: v2 answers", "\napp blog: v1 answers"])?;
+    mentions(
+        &printed,
+        &["\napp hello: v1 is responding at", "\napp notes: v2 is responding at", "\napp blog: v1 is responding at"],
+    )?;
 
     // The restore waits for the data of a Redis that no app is bound to, but not for its server.
     let script = "kubectl -n app-notes wait redis/cache --for=condition=Ready --timeout=2m

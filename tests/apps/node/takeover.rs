@@ -165,7 +165,10 @@ async fn imports(world: &World) -> Result<()> {
         std::path::absolute(world.node.tools().file("restic"))?
     );
     mentions(&run(world, &script).await?, &["row of late db", "key of late"])?;
-    mentions(text(&condition(&world.object("late", "postgres/db").await?, "Restored")["message"]), &["from the log"])
+    mentions(
+        text(&condition(&world.object("late", "postgres/db").await?, "Restored")["message"]),
+        &["restored from the write-ahead log of"],
+    )
 }
 
 async fn stops(world: &World, s3: &S3, root: &Place, old: &Writer) -> Result<()> {

@@ -220,7 +220,7 @@ async fn late_faults(world: &World, enforcer: Process) -> Result<()> {
     names(
         &report,
         &[
-            ("dns", &["has no DNS record", "*.apps.example.com"]),
+            ("dns", &["DNS has no address", "*.apps.example.com"]),
             ("certificate", &["the CA refused the request"]),
             ("policies", &["to the database", "does not enforce NetworkPolicies"]),
             ("backup", &["AWS_SECRET_ACCESS_KEY"]),

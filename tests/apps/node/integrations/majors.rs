@@ -111,7 +111,10 @@ async fn the_second_before(world: &World) -> Result<()> {
     filled::streams(world, "db").await?;
     let time = Timestamp::now();
     sql(world, APP, "db", "SELECT pg_sleep(1); DELETE FROM notes WHERE word = 'deleted'").await?;
-    mentions(&app(world, 0, &format!("pg restore db --as past --to {time}")).await?, &["from the log"])?;
+    mentions(
+        &app(world, 0, &format!("pg restore db --as past --to {time}")).await?,
+        &["restored from the write-ahead log of"],
+    )?;
     let found = eventually("it answers", async || sql(world, APP, "past", "SELECT count(*) FROM notes").await).await?;
     ensure!(found == "2", "it has {found} notes");
     app(world, 0, "pg delete past --delete-data --confirm past").await.map(drop)

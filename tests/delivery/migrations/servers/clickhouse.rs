@@ -34,7 +34,7 @@ pub(crate) async fn a_host_that_is_down_is_waited_for(mut one: Database) -> Resu
     one.until_any(&format!("system.replicas WHERE database = '{name}' AND active_replicas < total_replicas")).await?;
     // The server waits 20 s for the hosts. The rest is for its answer to arrive on a busy machine.
     wanted[1].timeout = Duration::from_secs(80);
-    one.expect(&wanted, "WaitingForHosts", "192.168.64.2:9002 has not run it").await?;
+    one.expect(&wanted, "WaitingForHosts", "192.168.64.2:9002 has not run the statement").await?;
     ensure!(!connect(&one.target).await?.hosts().await?[1].reachable);
     second.start_again().await?;
     one.apply(&wanted).await?;
@@ -108,7 +108,7 @@ pub(crate) async fn a_stuck_mutation_is_named(database: Database) -> Result<()> 
     let wanted = database.wanted(&["INSERT INTO t VALUES ('x'); ALTER TABLE t DELETE WHERE toUInt8(v) = 1"]);
     database.expect(&wanted, "MutationStuck", "mutation_2.txt is failing with code 6").await?;
     database.sql(&format!("KILL MUTATION WHERE database = '{}'", database.target.database)).await?;
-    database.expect(&wanted, "OutcomeUnknown", "mutation_2.txt has left").await
+    database.expect(&wanted, "OutcomeUnknown", "mutation_2.txt is no longer in system.mutations").await
 }
 
 /// The reply is lost and there is no query log, or the reply is an error that does not name the mutation.
@@ -136,7 +136,7 @@ pub(crate) async fn a_live_mutation_is_not_sent_again(first: Database) -> Result
 pub(crate) async fn a_failure_halfway_is_not_retried(database: Database) -> Result<()> {
     database.expect(&database.wanted(&["INSERT INTO nowhere VALUES (1)"]), "ExecutionFailed", "Code: 60").await?;
     let mut wanted = database.wanted(&["INSERT INTO t SELECT toString(throwIf(number = 5)) FROM numbers(9)"]);
-    database.expect(&wanted, "OutcomeUnknown", "half done").await?;
+    database.expect(&wanted, "OutcomeUnknown", "may be partly applied").await?;
     database.resolve(&mut wanted[0], true).await?;
     database.apply(&wanted).await?;
     ensure!(database.pass(&wanted).await?.ledger.get(1).unwrap().detail.decision == wanted[0].decision);
@@ -151,7 +151,7 @@ pub(crate) async fn a_list_that_fails_halfway_is_not_retried(first: Database) ->
         "ALTER TABLE t ADD COLUMN w UInt8, UPDATE nowhere = 1 WHERE 1",
     ] {
         let database = Database::new(&first.servers, first.kind).await?;
-        database.expect(&database.wanted(&["CREATE TABLE u AS t", text]), "OutcomeUnknown", "half done").await?;
+        database.expect(&database.wanted(&["CREATE TABLE u AS t", text]), "OutcomeUnknown", "may be partly applied").await?;
     }
     Ok(())
 }

@@ -106,7 +106,7 @@ pub(crate) async fn each_failure_to_connect_has_its_reason(plain: Database) -> R
     database.target.tls = Some(bko_registry::tls_config(ca.as_bytes())?);
     let good = || database.target.clone();
     for (target, reason, part) in [
-        (Target { tls: Some(bko_registry::tls_config(b"")?), ..good() }, "TlsFailed", "authority"),
+        (Target { tls: Some(bko_registry::tls_config(b"")?), ..good() }, "TlsFailed", "check the CA"),
         (Target { password: "stale".into(), ..good() }, "LoginFailed", "password"),
         (Target { database: "nowhere".into(), ..good() }, "DatabaseNotFound", "nowhere"),
         (Target { user: "reader".into(), password: password.into(), ..good() }, "PermissionDenied", ", CREATE "),

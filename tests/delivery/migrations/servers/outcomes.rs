@@ -27,7 +27,7 @@ pub(crate) async fn an_error_behind_the_status_200_is_an_error(first: Database) 
         let relayed = database.at(listener.local_addr()?.port());
         let relay = tokio::spawn(relay(listener, database.target.addresses[0].clone(), header, Arc::clone(&requests)));
         let wanted = relayed.wanted(&["INSERT INTO t SELECT toString(throwIf(number = 5)) FROM numbers(9)"]);
-        relayed.expect(&wanted, "OutcomeUnknown", "half done").await?;
+        relayed.expect(&wanted, "OutcomeUnknown", "may be partly applied").await?;
         relay.abort();
         let requests = requests.lock().unwrap().clone();
         let statement = requests.lines().find(|line| line.contains("query_id=bko-"));

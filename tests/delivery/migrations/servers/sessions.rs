@@ -54,7 +54,7 @@ pub(crate) async fn a_file_has_a_say_in_its_transaction(database: Database) -> R
     ensure!(database.count("t").await? == 6);
     texts.push("DO $$ BEGIN INSERT INTO t VALUES ('once'); COMMIT; INSERT INTO missing VALUES (1); END $$".to_owned());
     for _ in 0..2 {
-        database.expect(&database.wanted(&texts), "OutcomeUnknown", "half done").await?;
+        database.expect(&database.wanted(&texts), "OutcomeUnknown", "may be partly applied").await?;
     }
     ensure!(database.count("t").await? == 7);
     Ok(())

@@ -93,7 +93,7 @@ async fn claim_a_domain(cluster: &Cluster, kind: &str, fields: &[(&str, Value)])
     owner.has_no(kind).await?;
     ensure!(owner.reaches("Running").await?["url"] == format!("http://{name}-web.app-{name}.svc"));
     owner.request(json!({}), json!({"domains": [format!("a-{name}.apps.example")]})).await?;
-    ensure!(owner.fails("HostTaken", &["below apps.example"]).await?["latestRelease"] == 1);
+    ensure!(owner.fails("HostTaken", &["is a subdomain of apps.example"]).await?["latestRelease"] == 1);
     Ok(())
 }
 

@@ -131,7 +131,7 @@ async fn a_store_checks_certificates_as_its_url_says(_: Arc<Cluster>) -> Result<
                 "select bool_and(ssl) from pg_stat_ssl join pg_stat_activity using (pid) where usename = 'store_tls'";
             assert_eq!(database.sql(plain).await?, "t", "{query}");
         } else {
-            tells(store.connect().await, "the TLS handshake fails")?;
+            tells(store.connect().await, "the TLS handshake failed")?;
         }
     }
     Ok(())

@@ -96,7 +96,8 @@ async fn a_developer_runs_the_verbs_of_one_project(cluster: Arc<Cluster>) -> Res
     for words in ["info --app other", "list", "create", "destroy --confirm verbs", "registry login team", "allow-root"]
     {
         let said = developer.app(words).await.map_err(|error| format!("{error:#}"));
-        let refusal = if words == "allow-root" { "you do not have permission to change namespace" } else { "forbidden" };
+        let refusal =
+            if words == "allow-root" { "you do not have permission to change namespace" } else { "forbidden" };
         ensure!(said.as_ref().is_err_and(|why| why.contains(refusal)), "{words}: {said:?}");
     }
     project.live(5).await.map(drop)

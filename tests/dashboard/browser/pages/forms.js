@@ -35,7 +35,7 @@ export default (tour) => ({
   async "size, command and health check are one release"() {
     const { olga, visit } = tour();
     await visit(`${APP}/processes/web`, "Health check", "Sleep");
-    await refused(olga, "Save", { checkPath: "healthz" }, "begins with /");
+    await refused(olga, "Save", { checkPath: "healthz" }, "must begin with /");
     await refused(olga, "Save", { checkPath: "/healthz", sleepAfter: "1s" }, "sleep");
     await olga.submit("Save", { sleepAfter: "", size: "shared-m", command: "serve --port $PORT" });
     await olga.sees("v3 is live");

@@ -69,7 +69,7 @@ export default (tour) => {
       await kubernetes("POST", `${project}/postgres`, { apiVersion: "shpyrd.io/v1alpha1", ...database });
       await bind([{ kind: "Postgres", name: "broken" }]);
       await hana.open("/");
-      await hana.sees("Postgres broken has failed");
+      await hana.sees("Postgres broken failed.");
       mentions(await hana.get("/apps"), "Postgres broken failed");
       await hana.open("/tokens");
       await bind(null);

@@ -33,7 +33,7 @@ export default (tour) => {
       await person.follow("Follow the release");
       await person.sees("v2 is live");
       await person.open(`${APP}/env/set`);
-      await person.submit("Set config var", { name: `${VARIABLE}_URL`, value: `https://${HOST}/hooks/${"0123456789".repeat(9)}` });
+      await person.submit("Set variable", { name: `${VARIABLE}_URL`, value: `https://${HOST}/hooks/${"0123456789".repeat(9)}` });
       await person.sees("v3 is live");
       const build = { dockerfile: `services/${NAME}/containers/production.Dockerfile`, secrets: [VARIABLE] };
       await console.admin(`PATCH ${API}/settings`, { build, allow: [NAME, "tour"] });

@@ -151,7 +151,9 @@ pub(crate) async fn a_list_that_fails_halfway_is_not_retried(first: Database) ->
         "ALTER TABLE t ADD COLUMN w UInt8, UPDATE nowhere = 1 WHERE 1",
     ] {
         let database = Database::new(&first.servers, first.kind).await?;
-        database.expect(&database.wanted(&["CREATE TABLE u AS t", text]), "OutcomeUnknown", "may be partly applied").await?;
+        database
+            .expect(&database.wanted(&["CREATE TABLE u AS t", text]), "OutcomeUnknown", "may be partly applied")
+            .await?;
     }
     Ok(())
 }

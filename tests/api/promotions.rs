@@ -72,7 +72,7 @@ async fn by_the_api(console: &Console, staging: &Project, shop: &Project) -> Res
     ensure!(plan["processes"] == json!(["web gets a different port", "worker is added"]), "{plan}");
     ensure!(plan["warnings"] == json!(["staged has variables that are missing in promoted: DEBUG"]), "{plan}");
     let stale = dana.refused(&post, json!({"from": "staged", "release": 2}), (409, "Refused")).await?;
-    mentions(&stale, &["staged runs v3 now"])?;
+    mentions(&stale, &["staged now runs v3, not v2"])?;
 
     let (token, _) = console.token(&dana, limited_token()).await?;
     mentions(

@@ -134,7 +134,7 @@ async fn a_restored_database_has_the_rows_of_the_snapshot(cluster: Arc<Cluster>)
     // Again, as after a lost report. Then the database is in use.
     ensure!(job.restore().await? == report);
     postgres.sql("copy", "INSERT INTO parts VALUES (6)").await?;
-    fails(job.restore().await, &["6 tables with 5042 rows already", "nothing was changed"])?;
+    fails(job.restore().await, &["already contains 6 tables with 5042 rows", "nothing was changed"])?;
     (job.order.keeps_data, job.order.folder) = (true, "none/".into());
     ensure!(job.restore().await?.warning.is_some_and(|warning| warning.contains("5042 rows")));
     postgres.sql("copy", "CREATE SCHEMA bko_restoring").await?;

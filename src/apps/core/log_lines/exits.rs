@@ -136,7 +136,10 @@ fn is_out_of_memory(exit: &ContainerStateTerminated) -> bool {
 fn crashes(pod: &Pod, events: &[Event]) -> Vec<Note> {
     let Some(status) = status(pod) else { return Vec::new() };
     let previous = status.last_state.as_ref().and_then(|state| state.terminated.as_ref());
-    let present = present_exit(pod).filter(|_| eviction(pod, Kind::Instance).is_none());
+    // The kubelet's final deletion moves the deletion timestamp past the exit, so the times cannot show a requested stop.
+    let is_deleted = pod.metadata.deletion_timestamp.is_some();
+    let present = present_exit(pod).filter(|exit| !is_deleted || is_out_of_memory(exit));
+    let present = present.filter(|_| eviction(pod, Kind::Instance).is_none());
     let note = |exit: &ContainerStateTerminated| {
         if seconds_after_stop(pod, exit).is_some() && !is_out_of_memory(exit) {
             return None;

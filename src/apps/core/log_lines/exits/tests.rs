@@ -87,6 +87,11 @@ fn the_stop_of_a_deploy_is_no_crash_but_a_kill_and_an_eviction_are_logged() {
     assert!(stopped(0).is_empty() && stopped(143).is_empty());
     assert_eq!(stopped(137), ["Instance did not stop within 20 s and was killed (SIGKILL)"]);
 
+    let mut finally_deleted = web(0, "a", exit("a", 0, "Completed"), json!({}));
+    finally_deleted["metadata"]["deletionTimestamp"] = json!(at(45));
+    finally_deleted["metadata"]["deletionGracePeriodSeconds"] = json!(0);
+    assert_eq!(texts(&finally_deleted), [""; 0]);
+
     let mut pod = web(0, "a", exit("a", 137, "Error"), json!({}));
     (pod["status"]["reason"], pod["status"]["message"]) = (json!("Evicted"), json!("The node was low\non memory."));
     assert_eq!(texts(&pod), ["Instance was evicted: The node was low on memory."]);

@@ -42,7 +42,7 @@ impl Visit {
             ("form_token", self.form_token().into()),
             ("back", with_query(&address.path, &address.query).into()),
             ("assets", address.to(&format!("/assets/{}", catalogue.hash), &Query::new()).into()),
-            ("release", bko_base::VERSION.into()),
+            ("platform_version", bko_base::VERSION.into()),
             ("may", Value::from_function(allowed)),
             ("labels", Value::from_function(move || Value::from(Serde(labelled.labels())))),
             ("url", url(address.clone())),

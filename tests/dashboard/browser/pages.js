@@ -76,6 +76,7 @@ await tell({
     await olga.checkFirstLoad(APP);
     await visit(`${APP}/releases`, "v1", "v2");
     await visit(`${APP}/releases/2`, "API_KEY");
+    assert.match(await olga.text(".brand"), /^bko\s+\d+\.\d+\.\d+$/);
     await visit(`${APP}/releases/2/restore`, "no restore point");
     await visit(`${APP}/config`, "API_KEY");
     await visit(`${APP}/audit`, email("olga"));

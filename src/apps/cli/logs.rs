@@ -106,7 +106,7 @@ async fn search(
     app.stored_logs(&search, show_stored).await?;
     if live_from.is_none() {
         if is_empty.into_inner() {
-            cli.say("No stored log line matches. New lines are searchable after a few seconds.");
+            cli.say("No stored log line matches. Check the time range, and any --process or --grep. New lines are searchable after a few seconds.");
         }
         return Ok(());
     }

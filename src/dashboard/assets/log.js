@@ -8,6 +8,7 @@ export const followed = () => document.querySelector("[data-follow]");
 
 /** Starts the window at its end, unless the address names one of its lines. */
 export function startLog() {
+  for (const stored of document.querySelectorAll("[data-from-end]")) stored.scrollTop = stored.scrollHeight;
   const log = followed();
   const button = document.getElementById("follow");
   if (!log || !button) return;

@@ -187,7 +187,7 @@ async fn the_reference_is_adopted_and_uninstalled(cluster: Arc<Cluster>) -> Resu
 
     // The server releases the guest. Its Lease keeps no namespace, but a user's Secret does.
     delivery.apply("second", "{apiVersion: v1, kind: Secret, metadata: {name: mine}}").await?;
-    site.says(0, "uninstall", "--cut-packages", "it holds Secret mine").await?;
+    site.says(0, "uninstall", "--cut-packages", "it contains Secret mine").await?;
     assert!(site.has("Secret", "second", "mine").await? && !site.has("Role", "second", "bko-delivery-cell").await?);
     for (kind, name) in [(DEFINITION, PACKAGES), ("Namespace", "second-server"), ("Namespace", "second-record")] {
         assert!(!site.has(kind, "", name).await?, "{kind} {name}");

@@ -113,7 +113,7 @@ async fn wrong_starts_are_told(client: &Client) -> Result<()> {
         ("run", json!({"start": {}}), "Invalid", "command: expected a program"),
         ("run", json!({"start": {"comand": ["ls"]}}), "Invalid", "unknown field `comand`"),
         ("run", json!({"start": {"command": ["a".repeat(140_000)]}}), "TooLarge", "131072 bytes"),
-        ("shell", json!({"start": {"instance": "../../app-matrix/pods/web"}}), "Failed", "no instance"),
+        ("shell", json!({"start": {"instance": "../../app-matrix/pods/web"}}), "Failed", "web\" is not running"),
         ("resources/ObjectBucket/files/tunnel", json!({"start": {}}), "NotFound", "has no server"),
         ("resources/Redis/cache/export", json!({"start": {}}), "NotFound", "only Postgres add-ons"),
     ] {

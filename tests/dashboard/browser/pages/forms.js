@@ -81,7 +81,7 @@ export default (tour) => ({
 
   async "the settings say that a file owns them, below two rows of tabs"() {
     const { olga, visit } = tour();
-    lacks("an image's settings", await olga.get(`${APP}/settings`), "owns");
+    lacks("an image's settings", await olga.get(`${APP}/settings`), "controls these settings");
     const annotations = { "shpyrd.io/settings-of": "0".repeat(64) };
     await kubernetes("PATCH", `${OBJECTS}/apps/forms`, { metadata: { annotations } });
     await visit(`${APP}/processes/report`, "shpyrd.yaml controls these settings");

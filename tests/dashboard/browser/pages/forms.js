@@ -61,7 +61,7 @@ export default (tour) => ({
     assert.deepEqual([schedule, timeZone, timeout, stopTimeout], ["0 6 * * *", "Europe/Paris", "20m", "2m"]);
 
     await send(`${APP}/schedules/report/run`, "Start the run");
-    await olga.sees("began");
+    await olga.sees(/^started /, "main small");
     await send(`${APP}/schedules/report/stop`, "Stop the run");
     await olga.sees("Was stopped");
     await visit(APP, "Schedules", "Europe/Paris", "at most 20m", "Run now");

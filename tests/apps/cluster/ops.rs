@@ -41,7 +41,11 @@ async fn an_app_is_released_and_rolled_back_without_a_command_line(cluster: Arc<
     let history = Vec::from_iter(specs.map(|spec| (spec.number, spec.rollback_to, spec.actor.as_deref())));
     ensure!(history == [(3, Some(1), Some("ada")), (2, None, Some("ada")), (1, None, Some("ada"))], "{history:?}");
     let events = events.lock().unwrap();
-    let is_audience = |event: &&Event| event.to_string().contains(" can open ops");
+    let is_audience = |event: &&Event| {
+        [" can open ops", "ops cannot be reached from outside the cluster"]
+            .iter()
+            .any(|words| event.to_string().contains(words))
+    };
     ensure!(events.iter().filter(is_audience).count() == 1, "only the first deploy says who: {events:?}");
     let added = Event::TypesAdded { release: 1, names: vec!["web".into()] };
     let ready = Event::Ready { process: "web".into(), ready: 1, desired: 1, only_new: true };

@@ -34,6 +34,8 @@ export default () => ({
     const setUp = async (visitor) => {
       await visitor.submit("Start the setup", { password });
       const key = await visitor.text(".command code");
+      const fills = await visitor.page.locator("#qr-code > *").evaluateAll((all) => all.map((it) => getComputedStyle(it).fill));
+      assert.deepEqual(fills, ["rgb(255, 255, 255)", "rgb(0, 0, 0)"]);
       await visitor.submit("Turn on", { code: "12345" });
       await visitor.sees("6 digits", "[role=alert]");
       if (visitor === tom) await visitor.check();

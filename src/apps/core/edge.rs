@@ -177,7 +177,7 @@ pub fn service_name(app: &str) -> String {
     service_of_route(&route_name(app))
 }
 
-/// The same name, from the [`route_name`].
+/// The [`service_name`] of the app whose [`route_name`] is given.
 pub(crate) fn service_of_route(route: &str) -> String {
     let whole = format!("{NAMESPACE}-{route}-80");
     format!("{}@kubernetes", Vec::from_iter(whole.split('-').filter(|word| !word.is_empty())).join("-"))

@@ -175,7 +175,7 @@ fn a_table_covers_what_its_tool_would_not_run_again() {
             Ok(3),
         ),
         (Tool::GolangMigrate, json!([{"version": "1"}]), &numbered, Err("no column dirty")),
-        (Tool::Dbmate, json!([{"version": 2, "dirty": false}]), &numbered, Err("golang-migrate's")),
+        (Tool::Dbmate, json!([{"version": 2, "dirty": false}]), &numbered, Err("the table belongs to golang-migrate")),
         (Tool::Flyway, json!([run(1, "1.1", "BASELINE", true)]), &flyway, Ok(2)),
         (
             Tool::Flyway,

@@ -165,8 +165,8 @@ fn instructions_to_a_tool_that_is_not_supported_are_refused_once() {
         ("--preconditions onFail:MARK_RAN\n--precondition-sql-check expectedResult:0 SELECT 1", 1, "Liquibase"),
         ("--ignoreLines:1", 1, "Liquibase"),
         ("-- @DELIMITER |", 1, "semicolon"),
-        ("-- atlas:import users.sql", 1, "included"),
-        ("--!include functions/a.sql", 1, "included"),
+        ("-- atlas:import users.sql", 1, "including another file"),
+        ("--!include functions/a.sql", 1, "including another file"),
         ("-- flyway:shouldExecute=false", 1, "every environment"),
     ] {
         let script = Script::parse(Postgres, &format!("{head}\nDROP TABLE parcels;")).unwrap();

@@ -119,7 +119,7 @@ impl Ledger {
         let positions = self.positions.get_or_insert_default();
         for (pod, position) in std::mem::take(&mut batch.positions) {
             // The pod of a run is soon gone. A stored position that lags behind its end would be a gap after a kill.
-            self.is_urgent |= position.as_ref().is_none_or(|position| position.is_done);
+            self.is_urgent |= position.as_ref().is_none_or(|position| position.is_done || position.is_at_end);
             match position {
                 Some(position) => positions.insert(pod, position),
                 None => positions.remove(&pod),

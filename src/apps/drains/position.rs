@@ -43,6 +43,9 @@ pub(crate) struct Position {
     pub(crate) mark: Option<Mark>,
     /// Whether this container is done with too.
     pub(crate) is_done: bool,
+    /// Whether the mark was the end of the log while the pod was being deleted. If the pod is gone, nothing is missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_at_end: bool,
 }
 
 /// By the UID of a pod.
@@ -80,5 +83,13 @@ mod tests {
         assert_eq!(write(&positions), text);
         assert!(read(r#"{"version":2,"pods":[]}"#).unwrap_err().contains("version 2"));
         assert!(read("{}").is_err() && read("").is_err());
+    }
+
+    #[test]
+    fn the_end_of_a_deleted_pods_log_is_stored() {
+        for is_at_end in [false, true] {
+            let positions = Positions::from([("u".into(), Position { is_at_end, ..Position::default() })]);
+            assert_eq!(read(&write(&positions)).unwrap()["u"].is_at_end, is_at_end);
+        }
     }
 }

@@ -86,7 +86,8 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    pub(crate) fn new(drain: Arc<Drain>, uid: Arc<str>, position: Position) -> Self {
+    pub(crate) fn new(drain: Arc<Drain>, uid: Arc<str>, mut position: Position) -> Self {
+        let is_caught_up = std::mem::take(&mut position.is_at_end);
         let encoder = drain.encoder(&position.origin, false);
         let pod = drain.pod(&position.origin.pod, &uid).unwrap_or_default();
         Self {
@@ -96,7 +97,7 @@ impl Reader {
             encoder,
             mask: None,
             position,
-            is_caught_up: false,
+            is_caught_up,
             rest: None,
             is_in_doubt: false,
             failures: 0,
@@ -166,6 +167,7 @@ impl Reader {
         match end {
             End::Whole => {
                 self.is_caught_up = true;
+                self.store_end();
                 // A connection to the kubelet that breaks can look the same, so the last answer is one without news.
                 match (container.has_ended, has_news) {
                     (true, false) => self.finish(),
@@ -257,6 +259,15 @@ impl Reader {
             }
             self.store(batch);
         });
+    }
+
+    /// Confirming the end of a deleted pod's log takes seconds. A forwarder that takes over meanwhile finds the pod
+    /// gone, and must know that its log was read. The next position that is stored replaces this one.
+    fn store_end(&self) {
+        if self.rest.is_none() && self.look().is_none_or(|pod| pod.metadata.deletion_timestamp.is_some()) {
+            let position = Position { is_at_end: true, ..self.position.clone() };
+            self.drain.buffer.add(|batch| batch.positions.insert(self.uid.clone(), Some(position)));
+        }
     }
 
     fn store(&self, batch: &mut Batch) {

@@ -109,7 +109,7 @@ pub(crate) fn follow_pod(
 
 /// The position of a source that counts what it has sent. `is_done` makes the ledger store it at once.
 fn counted(origin: &Arc<Origin>, time: Timestamp, count: u64) -> Option<Position> {
-    Some(Position { origin: origin.clone(), container: None, mark: Some(Mark { time, count }), is_done: true })
+    Some(Position { origin: origin.clone(), mark: Some(Mark { time, count }), is_done: true, ..Position::default() })
 }
 
 /// The origin of lines that come from none of the project's pods.

@@ -1,8 +1,10 @@
 //! `app logs`. Shell.
 
+use std::collections::BTreeSet;
 use std::io::IsTerminal as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_drains::store::wire::MAX_LINES;
 use bko_base::printable::printable;
 use bko_engine::cli::report;
@@ -107,6 +109,12 @@ async fn search(
     if live_from.is_none() {
         if is_empty.into_inner() {
             cli.say("No stored log line matches. Check the time range, and any --process or --grep. New lines are searchable after a few seconds.");
+            if let Some(process) = &args.process
+                && let Ok(names) = source_names(app).await
+                && let Some(note) = unknown_source(process, &names)
+            {
+                cli.say(&note);
+            }
         }
         return Ok(());
     }
@@ -116,4 +124,35 @@ async fn search(
     };
     let query = Query { process: args.process.clone(), follow: true, since: live_from, ..Query::default() };
     app.logs(&query, show_live).await
+}
+
+/// What `--process` can name today: the app's process types and add-ons, and the platform's own sources.
+async fn source_names(app: &Backend) -> Outcome<BTreeSet<String>> {
+    let mut names = BTreeSet::from(["release", "router"].map(String::from));
+    names.extend(app.info().await?.status.processes.into_keys());
+    let addons = app.addons().await?.into_iter();
+    names.extend(
+        addons.filter(|addon| matches!(addon.kind, AddonKind::Postgres | AddonKind::Redis)).map(|addon| addon.name),
+    );
+    Ok(names)
+}
+
+/// An unknown name is not refused, since an earlier release may have had such a process type.
+fn unknown_source(process: &str, names: &BTreeSet<String>) -> Option<String> {
+    let known = Vec::from_iter(names.iter().map(String::as_str)).join(", ");
+    let note = format!("The app currently has no process type or add-on \"{process}\". --process can be: {known}.");
+    (!names.contains(process)).then(|| printable(&note))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mistyped_process_is_answered_with_the_names_that_exist() {
+        let names = BTreeSet::from(["web", "db", "router"].map(String::from));
+        let note = unknown_source("wbe", &names).unwrap();
+        assert!(note.contains("\"wbe\"") && note.ends_with("db, router, web."), "{note}");
+        assert_eq!(unknown_source("web", &names), None);
+    }
 }

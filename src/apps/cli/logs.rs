@@ -64,14 +64,16 @@ pub(super) async fn run(cli: &Cli, args: LogsArgs) -> Outcome {
         return app.build_log(number, args.follow, args.tail.or(args.num), show).await;
     }
     let has_colour = std::io::stdout().is_terminal() && args.terminal.colour(&cli.global);
-    let show = |Entry { time, instance: name, message: line, .. }| {
+    let is_search = since.is_some() || until.is_some() || args.grep.is_some();
+    let show = |Entry { time, instance: name, pod, message: line }| {
         if cli.json {
-            return cli.show(&json!({"instance": name, "line": line, "time": time.to_string()}), "");
+            return cli.show(&json!({"instance": name, "pod": pod, "line": line, "time": time.to_string()}), "");
         }
         let line = if has_colour { colour::coloured(&line) } else { colour::plain(&line) };
+        let name = if is_search { lasting_name(&name, &pod) } else { name };
         report::print(&format!("{time:.3} {} | {line}", printable(&name)))
     };
-    if since.is_some() || until.is_some() || args.grep.is_some() {
+    if is_search {
         return search(cli, app, &args, (since, until), show).await;
     }
     if std::io::stdout().is_terminal() && !cli.json {
@@ -80,6 +82,15 @@ pub(super) async fn run(cli: &Cli, args: LogsArgs) -> Outcome {
     let query =
         Query { process: args.process, follow: args.follow, tail: args.tail, total: args.num, ..Query::default() };
     app.logs(&query, show).await
+}
+
+/// The process type and the end of the pod's name, as in the dashboard. The number in a stored name such as `web.2` is
+/// the one that was free when the pod started, while `app ps` numbers the pods that exist now.
+fn lasting_name(instance: &str, pod: &str) -> String {
+    match (instance.split_once('.'), pod.rsplit_once('-')) {
+        (Some((process, _)), Some((_, end))) => format!("{process}-{end}"),
+        _ => instance.to_owned(),
+    }
 }
 
 /// Prints the stored lines that match, and with `--follow` the live ones after them.
@@ -147,6 +158,12 @@ fn unknown_source(process: &str, names: &BTreeSet<String>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_search_names_an_instance_after_its_pod() {
+        assert_eq!(lasting_name("web.2", "shop-web-74cc9c5c4d-lfqpw"), "web-lfqpw");
+        assert_eq!([lasting_name("router", "router"), lasting_name("platform", "bko-drains")], ["router", "platform"]);
+    }
 
     #[test]
     fn a_mistyped_process_is_answered_with_the_names_that_exist() {

@@ -119,6 +119,8 @@ pub struct Config {
     pub backup: Place,
     /// Whether the forwarder of log drains is installed.
     pub drains: bool,
+    /// Whether the log store is installed.
+    pub log_store: bool,
     /// Whether this installation is a restore drill. It serves `web`, and starts nothing else by itself.
     pub drill: bool,
     /// The server of buckets, if they are switched on.
@@ -284,6 +286,7 @@ impl Default for Config {
             backup: Place::default(),
             garage: None,
             drains: false,
+            log_store: false,
             drill: false,
         }
     }

@@ -21,6 +21,13 @@ await tell({
     await dana.check();
   },
 
+  async "a crash links to the stored logs of its time"() {
+    await dana.open(`/apps/${given.app}`);
+    const link = await dana.page.locator("#exits tr", { hasText: "code 3" }).locator("a").getAttribute("href");
+    await dana.page.goto(new URL(link ?? "", given.url).href);
+    mentions(await dana.text(), "Stored logs", "FATAL: invoice 4711 has no customer");
+  },
+
   async "each source has its own causes"() {
     for (const [source, texts] of given.causes) {
       await dana.open(`/apps/${given.app}/logs?since=1h&of=${source}`);

@@ -61,6 +61,8 @@ pub(in crate::api) struct Overview {
     instances: Vec<Instance>,
     /// The last unexpected exits of instances, also of earlier releases, the newest first.
     exits: Vec<InstanceExit>,
+    /// Whether an instance has exited, and the installation has a log store in which to look for the cause.
+    has_exit_logs: bool,
     volumes: Vec<VolumeSummary>,
     /// All that are kept, the newest first.
     releases: Vec<ReleaseSummary>,
@@ -143,6 +145,7 @@ impl From<&Snapshot> for Overview {
             processes: processes(now),
             instances: now.instances.clone(),
             exits: status.exits.clone(),
+            has_exit_logs: now.has_exit_logs,
             volumes: volumes(now),
             releases: now.releases.iter().map(|release| ReleaseSummary::of(release, now)).collect(),
             builds: now.builds.iter().map(|build| BuildSummary::of(build, now)).collect(),

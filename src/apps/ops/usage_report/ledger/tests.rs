@@ -99,3 +99,15 @@ fn the_pod_of_a_build_is_no_process() {
     let key = server().pod_key("app-shop", "shop-b2-x", &[(label::BUILD.to_owned(), "2".to_owned())].into());
     assert_eq!((key.kind, key.project.as_deref(), key.command.as_deref()), ("builds", Some("shop"), None));
 }
+
+#[test]
+fn the_log_store_counts_with_the_platform() {
+    let samples = json!({
+        "claims": {"bko-apps/logs": {"usedBytes": 9}},
+        "pods": {"bko-apps/logs-0": {"reservedBytes": 48, "usedBytes": 30}},
+    });
+    let usage = account(&Observed { samples: from_value(&samples).unwrap(), ..server() }, Vec::new());
+    let item = usage.items.iter().find(|item| item.kind == "platform" && item.name == NAMESPACE).unwrap();
+    let UsageAmounts { disk_bytes, memory_bytes, reserved_memory_bytes } = item.amounts;
+    assert_eq!([disk_bytes, memory_bytes, reserved_memory_bytes], [Some(9), Some(30), Some(48)]);
+}

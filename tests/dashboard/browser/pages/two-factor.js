@@ -29,7 +29,7 @@ export default () => ({
     await console.add("otto", "owner");
     const [otto, tom, { password }] = [await console.visitor("otto"), await console.visitor("tom"), given];
     await otto.visit("/people/two-factor");
-    await otto.submit("Require it");
+    await otto.submit("Require two-factor authentication");
 
     const setUp = async (visitor) => {
       await visitor.submit("Start the setup", { password });

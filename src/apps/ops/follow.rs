@@ -17,6 +17,7 @@ use bko_apps_core::api::{
 use bko_apps_core::claims::STOPPED_FOR_DISK;
 use bko_apps_core::config::RoutingMode;
 use bko_apps_core::{job, project, validate};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -168,11 +169,24 @@ impl Request {
             if problem.is_none() && status.live_release != self.before.live_release {
                 let config = self.ctx.config().await;
                 let has_sign_in = config.is_ok_and(|it| it.routing.mode == RoutingMode::Edge && it.edge.sign_in);
-                let audience = audience::sentence(&app, report.info.live.as_ref(), &self.before, has_sign_in);
+                let [mut audience, without_advice] = [has_sign_in, false]
+                    .map(|has_sign_in| audience::sentence(&app, report.info.live.as_ref(), &self.before, has_sign_in));
+                if audience != without_advice
+                    && let Some(outage) = self.console_outage().await
+                {
+                    audience = without_advice.map(|sentence| format!("{sentence} {outage}"));
+                }
                 audience.into_iter().for_each(|sentence| self.ctx.emit(Event::Notice(sentence)));
             }
             return Ok(report);
         }
+    }
+
+    /// None also if the console's database is external, or if the caller may not read its state.
+    async fn console_outage(&self) -> Option<&'static str> {
+        let sets = kube::Api::<StatefulSet>::namespaced(self.ctx.client.clone(), "bko-console");
+        let database = super::context::ask("read the console's database", sets.get_opt("control-plane-db")).await;
+        audience::outage(&database.ok()??)
     }
 
     /// Why this rollback has made no release, if it is one that was refused.

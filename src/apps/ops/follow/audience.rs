@@ -1,6 +1,7 @@
 //! Who can open an app, in a sentence for the end of a deploy. Pure.
 
 use bko_apps_core::api::{Access, App, Release};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;
 
 use super::Before;
@@ -37,11 +38,28 @@ pub(super) fn sentence(app: &App, live: Option<&Release>, before: &Before, has_s
     })
 }
 
+/// What replaces the advice to require a sign-in, if the console's database has no ready pod.
+pub(super) fn outage(database: &StatefulSet) -> Option<&'static str> {
+    let ready = database.status.as_ref().and_then(|status| status.ready_replicas).unwrap_or(0);
+    (ready == 0).then_some(
+        "The console is unavailable because its database is down, so nobody can sign in. An administrator can run \
+         `bko-install cluster check`.",
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use bko_apps_core::api::{AppSpec, AppStatus};
 
     use super::*;
+
+    #[test]
+    fn the_console_is_unavailable_while_its_database_has_no_ready_pod() {
+        let mut database = StatefulSet::default();
+        assert!(outage(&database).unwrap().starts_with("The console is unavailable"));
+        database.status.get_or_insert_default().ready_replicas = Some(1);
+        assert_eq!(outage(&database), None);
+    }
 
     #[test]
     fn a_sign_in_is_advised_only_where_there_is_one() {

@@ -33,7 +33,8 @@ async fn the_command_line_tells_what_changes_and_why_it_fails(cluster: Arc<Clust
     project.live(2).await?;
     let printed = says("rollback").await?;
     has_once(&printed, &["warning: v3 removes the process type worker", "web: 1 of 1 new instances ready", "sha256:"])?;
-    ensure!(["observed", "pods are", "is made", "0/1"].iter().all(|words| !printed.contains(words)), "{printed}");
+    let internal = ["observed", "pods are", "v3 is about to start", "0/1"];
+    ensure!(internal.iter().all(|words| !printed.contains(words)), "{printed}");
     has_once(&says("rollback 2").await?, &["v4 adds the process type worker"])?;
     has_once(&says("releases v3").await?, &["rollback to v1", "Removed    worker"])?;
     has_once(&says("cancel").await?, &["Nothing to cancel"])?;

@@ -125,7 +125,7 @@ async fn returns(world: &World) -> Result<()> {
 }
 
 async fn survived(world: &World, before: &BTreeSet<String>) -> Result<()> {
-    mentions(&format!("{before:?}"), &["bko-apps-nodes-", "registry-", "control-plane-db-0"])?;
+    mentions(&format!("{before:?}"), &["bko-apps-nodes-", "registry-", "control-plane-db-0", "logs-0"])?;
     let after = critical_pods(world).await?;
     ensure!(after == *before, "these pods differ: {:?}", Vec::from_iter(before.symmetric_difference(&after)));
     Ok(())

@@ -21,7 +21,7 @@ values:
     type: string
     format: registry
     default: ""
-    description: Registry, with a path where it has one, that every image is pulled from instead of its own; images that somebody names are taken as they are
+    description: Registry, with a path where it has one, that the images of `images list` are pulled from instead of their own; an image that you name yourself is taken as it is, except another tag of an add-on's default image
   images.repository:
     type: string
     format: repository

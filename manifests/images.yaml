@@ -11,6 +11,8 @@ restic: docker.io/restic/restic:0.18.1
 rclone: docker.io/rclone/rclone:1.73.3
 # Its maker has no patch releases, and moves this tag instead.
 builder: docker.io/heroku/builder:24
+# The run image that this builder names in /cnb/run.toml.
+builderRun: docker.io/heroku/heroku:24
 
 # Add-ons, by major version.
 postgres:

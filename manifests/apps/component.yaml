@@ -63,6 +63,11 @@ values:
     optional: true
     default: $images.builder
     description: Default builder image for the strategy buildpacks; empty means none
+  apps.builderRunImage:
+    type: image
+    optional: true
+    default: $images.builderRun
+    description: Run image that this builder names, for `images list` and bundles only; builds pull it under the builder's name for it, through registries.mirrors
   apps.sizes:
     type: map
     format: sizes
@@ -152,6 +157,10 @@ values:
     items: image
     default: {}
     description: Images of PostgreSQL by major version in which dumps are verified, with its programs on their PATH and a user 999; a missing version falls back to apps.addons.images.postgres
+  images.mirrorAddons:
+    type: bool
+    default: true
+    description: Whether images.registry also applies to apps.addons.images; a change restarts the add-ons whose image moves
   apps.addons.storageClass:
     type: string
     format: name
@@ -277,6 +286,7 @@ earlierDefaults:
   apps.builds.daemonRule: false
   apps.builds.giveWay: false
   apps.routing.mode: none
+  images.mirrorAddons: false
 generated:
   - namespace: bko-apps
     secret: bko-apps-key

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::fault::{Fault, Faults, unless};
 use crate::object::Runlevel;
-use crate::profile::Brings;
+use crate::profile::{Brings, ControllerImages};
 use crate::value::{Format, Type, ValueSpec};
 use crate::{document, yaml};
 use policy::DeclaredPolicy;
@@ -38,6 +38,8 @@ pub struct Bundle {
     pub needs: Vec<(&'static str, &'static str)>,
     /// Each family, with what its switch adds to the values.
     pub brings: Vec<(&'static str, Brings)>,
+    /// Each family, with the images that no rendered object shows.
+    pub images: Vec<(&'static str, ControllerImages)>,
 }
 
 /// A value and who declares it.
@@ -291,10 +293,8 @@ impl Reader {
         let unknown: Vec<_> = unknown.collect();
         self.faults.extend(unknown);
         let Self { components, profiles, certificates, values, retired, faults, .. } = self;
-        unless(
-            faults,
-            Bundle { components, profiles, certificates, values, retired, needs: Vec::new(), brings: Vec::new() },
-        )
+        let (needs, brings, images) = (Vec::new(), Vec::new(), Vec::new());
+        unless(faults, Bundle { components, profiles, certificates, values, retired, needs, brings, images })
     }
 
     /// Every family can be switched off, and nothing outside it needs its components.

@@ -14,7 +14,7 @@ use crate::manifest::Rendered;
 use crate::plan::{Chart, MappedValues};
 use crate::preflight::Finding;
 use crate::preflight::requirements::{Observed, Requirements};
-use crate::profile::{Brings, Values};
+use crate::profile::{Brings, ControllerImages, Values};
 use crate::value::Format;
 
 /// What the installer knows of a family. Begin with [`Family::new`] and set what applies.
@@ -32,6 +32,8 @@ pub struct Family {
     pub formats: &'static [Format],
     /// What its switch adds to the values of the families that it needs.
     pub brings: Brings,
+    /// The images of the pods that its controllers and commands create. `images list` prints them.
+    pub images: ControllerImages,
     /// Its values whose default is read from the cluster, in the order in which they are read.
     pub derivations: &'static [Derivation],
     /// Reads its rendered configuration as its servers will, so that nothing is installed that cannot start.
@@ -134,6 +136,7 @@ impl Family {
             folders,
             formats: &[],
             brings: |_| Vec::new(),
+            images: |_| Vec::new(),
             derivations: &[],
             validate: |_| Ok(()),
             warnings: |_| Vec::new(),
@@ -175,7 +178,8 @@ pub fn bundle_of(files: Vec<(String, String)>, families: &[Family]) -> Result<Bu
     let fault = |(name, needed)| Fault::of(name, format!("needs the family {needed}: add it to the executable"));
     unless(absent.map(fault).collect(), ())?;
     let brings = families.iter().map(|family| (family.name, family.brings)).collect();
-    Ok(Bundle { needs: needs.collect(), brings, ..Bundle::parse(files, &formats(families))? })
+    let images = families.iter().map(|family| (family.name, family.images)).collect();
+    Ok(Bundle { needs: needs.collect(), brings, images, ..Bundle::parse(files, &formats(families))? })
 }
 
 /// The formats of these families.

@@ -26,7 +26,7 @@ pub use brought::Brings;
 pub use defaults::kept_defaults;
 use levels::Chain;
 use values::Layers;
-pub use values::{ResolvedValue, Source, Values};
+pub use values::{ControllerImages, ResolvedValue, Source, Values};
 
 /// Name of the value that holds the image of our own pods. When it is empty,
 /// the image of this executable is used.

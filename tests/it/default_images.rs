@@ -1,4 +1,6 @@
-//! `manifests/images.yaml` is the one list of other makers' images.
+//! `manifests/images.yaml` is the one list of other makers' images, and `images list` prints those that values can use.
+
+mod listed;
 
 use std::collections::BTreeSet;
 

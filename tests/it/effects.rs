@@ -81,6 +81,7 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
             [context("backup.url"), on.into()].concat()
         }
         "apps.privateImages.detect" => [apps(name), vec![("imagePullSecrets", json!(["login"]))]].concat(),
+        "images.mirrorAddons" => [apps(name), vec![("images.registry", json!("mirror.example.com"))]].concat(),
         "drill" => apps(name),
         "console.enabled" => Vec::new(),
         "console.database.enabled" => vec![("console.enabled", json!(true))],
@@ -192,7 +193,8 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
 }
 
 /// Values that change no object, and why they are there all the same.
-const WITHOUT_OBJECTS: [(&str, &str); 2] = [
+const WITHOUT_OBJECTS: [(&str, &str); 3] = [
+    ("apps.builderRunImage", "`images list` prints it"),
     ("images.repository", "the command line names the image by it"),
     ("console.ownerLink", "it decides what `init` prints"),
 ];

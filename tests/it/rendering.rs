@@ -653,6 +653,8 @@ fn every_declared_value_is_used() {
     let mut read: String = "images.registry images.repository images.makePullSecret ".to_owned();
     // Two are read by the family of apps before that too, and one by `init` at its end.
     read.push_str("apps.builds.daemonRule apps.privateImages.detect console.ownerLink ");
+    // These two matter only to the mirror and to the list of images.
+    read.push_str("images.mirrorAddons apps.builderRunImage ");
     read.extend(bundle.certificates.iter().map(|(_, text)| text.as_str()));
     for component in bundle.components.values() {
         read.extend(component.files.iter().map(|(_, text)| text.as_str()));

@@ -12,6 +12,7 @@ mod disks;
 mod edge;
 mod farm;
 pub mod host_ports;
+mod images;
 mod private_images;
 mod probe;
 pub mod pull;
@@ -68,6 +69,7 @@ pub const FAMILY: Family = Family {
         let parts = [farm::brings, host_ports::brings, wildcard::brings, builds::brings, private_images::brings];
         parts.into_iter().flat_map(|brings| brings(values)).collect()
     },
+    images: images::used,
     derivations: derived::DERIVATIONS,
     formats: &[
         Format::text("address", "an address such as 10.96.0.50", |text| Ok(text.parse::<IpAddr>().is_ok())),

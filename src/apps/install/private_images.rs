@@ -94,7 +94,7 @@ fn owner(image: &str) -> Option<String> {
 }
 
 /// The texts of a scalar, a list or a map, without the empty ones.
-fn texts<'a>(values: &'a Values, name: &str) -> Vec<&'a str> {
+pub(super) fn texts<'a>(values: &'a Values, name: &str) -> Vec<&'a str> {
     let all: Vec<&Value> = match values.get(name) {
         Some(Value::Array(items)) => items.iter().collect(),
         Some(Value::Object(entries)) => entries.values().collect(),

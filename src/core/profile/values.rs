@@ -1,18 +1,23 @@
 //! Values in layers: component default < kept default < profile chain < recorded overrides <
 //! values files < `--set` < `--image`.
 
+mod mirror;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use indexmap::IndexMap;
 use serde_json::{Map, Value};
 
-use super::{ARCHITECTURE, ARCHITECTURES, IMAGE, REGISTRY};
+use super::{ARCHITECTURE, ARCHITECTURES, IMAGE};
 use crate::bundle::{Bundle, Declared};
 use crate::document::{Document, kind_of, parse_mapping};
 use crate::fault::Fault;
-use crate::value::syntax::relocated;
-use crate::value::{Type, ValueSpec};
+use crate::value::ValueSpec;
+
+/// The images that a family's controllers and commands can use with these values. Each comes with a few words on what
+/// uses it.
+pub type ControllerImages = fn(&Values) -> Vec<(String, &'static str)>;
 
 /// Where a value comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -276,21 +281,6 @@ impl<'a> Layers<'a> {
         {
             entry.value = Value::from(vec![ARCHITECTURE]);
             entry.source = Source::Executable;
-        }
-    }
-
-    /// Images that nobody has named come from the one registry, if there is one.
-    fn relocate(&mut self) {
-        let registry = self.values.get(REGISTRY).and_then(Value::as_str).unwrap_or_default().to_owned();
-        if registry.is_empty() {
-            return;
-        }
-        let Values { entries, overrides, .. } = &mut self.values;
-        for (name, entry) in entries.iter_mut().filter(|(_, entry)| entry.spec.kind == Type::Image) {
-            let named = overrides.get(name.as_str()).is_some_and(|image| image != "");
-            if let Some(image) = entry.value.as_str().filter(|image| !image.is_empty() && !named) {
-                entry.value = relocated(image, &registry).into();
-            }
         }
     }
 

@@ -37,6 +37,7 @@ pub const FAMILY: Family = Family {
     requirements: preflight::requirements,
     check: preflight::check,
     brings: |_| Vec::new(),
+    images: daemon::images,
     derivations: &[storage::KEEP_FREE],
     kubernetes: None,
     work: Some(Work { plural: "builds", is_running: has_builds }),

@@ -115,7 +115,7 @@ impl<'a> Confinement<'a> {
 
 /// Derives the rootful image from a rootless one by dropping the tag's suffix. A digest names the
 /// rootless image, so it is dropped too.
-fn rootful(image: &str) -> String {
+pub(crate) fn rootful(image: &str) -> String {
     let tagged = image.split('@').next().unwrap_or(image);
     tagged.strip_suffix("-rootless").unwrap_or(image).to_owned()
 }

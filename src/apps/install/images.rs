@@ -1,0 +1,35 @@
+//! The images that the controller and the commands of apps use.
+//!
+//! In: values. Out: images, each with what uses it. IO: none.
+
+use bko_core::profile::Values;
+
+use super::private_images::texts;
+use super::{is_on, text};
+
+/// Every image that apps can use with these values, apart from our own and those of the apps themselves.
+pub(super) fn used(values: &Values) -> Vec<(String, &'static str)> {
+    let mut sources = vec![
+        ("daemon.image", "builds of apps"),
+        ("apps.addons.images.postgres", "PostgreSQL add-ons"),
+        ("apps.addons.images.cnpg", "PostgreSQL add-ons of CloudNativePG"),
+        ("apps.addons.images.valkey", "Valkey add-ons"),
+        ("apps.addons.images.redis", "Redis add-ons"),
+    ];
+    if !text(values, "apps.builder").is_empty() {
+        sources.push(("apps.builder", "builds with buildpacks"));
+        sources.push(("apps.builderRunImage", "the base of apps that buildpacks build"));
+    }
+    if is_on(values, "backup.enabled") && !text(values, "backup.url").is_empty() {
+        sources.extend([
+            ("backup.resticImage", "backups and shells of volumes"),
+            ("backup.rcloneImage", "backups of volumes, and rehearsals with a bucket"),
+            ("apps.addons.images.scratch", "verification of database dumps"),
+        ]);
+    }
+    let mut images = Vec::new();
+    for (value, user) in sources {
+        images.extend(texts(values, value).into_iter().map(|image| (image.to_owned(), user)));
+    }
+    images
+}

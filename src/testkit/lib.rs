@@ -30,6 +30,7 @@ pub mod host;
 pub mod http_proxy;
 pub mod https;
 pub mod image;
+pub mod image_audit;
 pub mod incus;
 pub mod installation;
 pub mod issuer;
@@ -100,6 +101,11 @@ pub trait Tier: Send + Sync + Sized + 'static {
 
     /// Starts it, inside the sandbox, and returns when it is ready.
     fn start(tools: Arc<Tools>) -> impl Future<Output = anyhow::Result<Self>>;
+
+    /// Checks what must hold after every test that has passed.
+    fn after_test(&self) -> impl Future<Output = anyhow::Result<()>> {
+        std::future::ready(Ok(()))
+    }
 }
 
 /// The main function of a test binary.

@@ -21,6 +21,7 @@ use crate::cluster::Cluster;
 use crate::container_runtime::ContainerRuntime;
 use crate::control_plane::Flags;
 use crate::image::{Archive, references};
+use crate::image_audit::ImageAudit;
 use crate::machine::Machine;
 use crate::process::output;
 use crate::tools::Tools;
@@ -45,6 +46,7 @@ pub struct Node {
     /// The archives that a later node gets too.
     imported: Mutex<Vec<PathBuf>>,
     own_image: OnceCell<String>,
+    image_audit: Arc<ImageAudit>,
 }
 
 impl Deref for Node {
@@ -85,9 +87,18 @@ impl Tier for Node {
             Self::on(tools, vec![Machine::sandbox()], &flags).await
         }
     }
+
+    async fn after_test(&self) -> anyhow::Result<()> {
+        self.image_audit.check().await
+    }
 }
 
 impl Node {
+    fn new(cluster: Cluster, runtimes: Vec<Arc<ContainerRuntime>>) -> Self {
+        let (runtimes, image_audit) = (Mutex::new(runtimes), ImageAudit::watch(&cluster.client()));
+        Self { cluster, runtimes, imported: Mutex::default(), own_image: OnceCell::new(), image_audit }
+    }
+
     /// Starts the server that is made of the parts of k3s.
     async fn of_k3s(tools: Arc<Tools>, flags: &Flags) -> anyhow::Result<Self> {
         k3s::furnish().await?;
@@ -98,8 +109,7 @@ impl Node {
         )?;
         control_plane::start_scheduler(&tools)?;
         runtime.imported().await?;
-        let runtimes = Mutex::new(vec![Arc::new(runtime)]);
-        let node = Self { cluster, runtimes, imported: Mutex::default(), own_image: OnceCell::new() };
+        let node = Self::new(cluster, vec![Arc::new(runtime)]);
         k3s::start_agent(&node).await?;
         Ok(node)
     }
@@ -126,7 +136,7 @@ impl Node {
         )?;
         local_volumes::provision_in_background(cluster.client()).await?;
         control_plane::start_scheduler(&tools)?;
-        let node = Self { cluster, runtimes: Mutex::default(), imported: Mutex::default(), own_image: OnceCell::new() };
+        let node = Self::new(cluster, Vec::new());
         let added = try_join_all(runtimes.into_iter().map(|runtime| node.add(runtime)));
         tokio::try_join!(added, network::start_dns(&tools, node.client()))?;
         Ok(node)

@@ -52,6 +52,10 @@ impl Tier for Nodes {
         network::start_proxy(&tools, &Machine::sandbox()).await?;
         Ok(Self(Arc::new(node)))
     }
+
+    async fn after_test(&self) -> Result<()> {
+        self.0.after_test().await
+    }
 }
 
 impl Nodes {

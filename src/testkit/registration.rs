@@ -9,7 +9,7 @@ use libtest_mimic::{Failed, Trial};
 use tokio::runtime::Handle;
 use tokio::sync::RwLock;
 
-use crate::{Late, Part, k3s};
+use crate::{Late, Part, Tier, k3s};
 
 /// How long a test may take, unless it says otherwise.
 const LIMIT: Duration = Duration::from_secs(600);
@@ -117,7 +117,10 @@ impl<T: Send + Sync + 'static> Test<T> {
     }
 
     /// As the test runner wants it; the stage is set before it runs.
-    pub fn into_trial(self, stage: &Arc<OnceLock<Stage<T>>>) -> Trial {
+    pub fn into_trial(self, stage: &Arc<OnceLock<Stage<T>>>) -> Trial
+    where
+        T: Tier,
+    {
         let stage = Arc::clone(stage);
         let Self { name, serial, guard, on_k3s, ordinary, parts, limit, run } = self;
         let limit = if Part::Soak.runs() { limit.max(SOAK_LIMIT) } else { limit };
@@ -139,7 +142,11 @@ impl<T: Send + Sync + 'static> Test<T> {
                     _shared = turn.read().await;
                 }
                 let mut record = Record { name, begun: Instant::now(), may_run_again: false };
-                let outcome = tokio::time::timeout(limit, run(Arc::clone(tier))).await;
+                let checked = async {
+                    run(Arc::clone(tier)).await?;
+                    tier.after_test().await
+                };
+                let outcome = tokio::time::timeout(limit, checked).await;
                 let outcome = outcome.unwrap_or_else(|_| Err(Late(format!("the test, within {limit:?}")).into()));
                 record.may_run_again = !guard && outcome.as_ref().is_err_and(anyhow::Error::is::<Late>);
                 outcome.map_err(|error| failed(&error))

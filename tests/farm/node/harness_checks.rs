@@ -3,11 +3,13 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use bko_testkit::image_audit::ImageAudit;
 use bko_testkit::node::BUILDKIT;
 use bko_testkit::{Node, executable, process};
 use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
-use kube::api::PostParams;
+use kube::api::{ApiResource, DynamicObject, PostParams};
 use kube::{Api, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -149,4 +151,25 @@ async fn build_example(node: &Node, daemon: &str, base: &str, image: &str) -> an
     buildctl.args(["--local", &format!("dockerfile={example}"), "--opt", &format!("build-arg:BASE={base}")]);
     buildctl.args(["--output", &format!("type=image,name={image},push=true")]);
     process::combined_output(buildctl).await
+}
+
+/// Dry runs get their field managers too, and do not reach the audit that checks the other tests.
+pub(crate) async fn an_unlisted_image_of_the_platform_fails_a_test(node: Arc<Node>) -> anyhow::Result<()> {
+    let (audit, unlisted) = (ImageAudit::default(), "docker.io/library/busybox:1");
+    let jobs = Api::<DynamicObject>::namespaced_with(node.client(), "default", &ApiResource::erase::<Job>(&()));
+    for (manager, image, is_refused) in
+        [("bko-apps", unlisted, true), ("bko-apps", BUILDKIT, false), ("a-test", unlisted, false)]
+    {
+        let pod = json!({"restartPolicy": "Never", "containers": [{"name": "main", "image": image}]});
+        let job: DynamicObject = serde_json::from_value(json!({
+            "apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "audited"}, "spec": {"template": {"spec": pod}},
+        }))?;
+        let dry_run = PostParams { dry_run: true, field_manager: Some(manager.into()) };
+        audit.note_workload(&jobs.create(&dry_run, &job).await?);
+        match audit.check().await {
+            Ok(()) => anyhow::ensure!(!is_refused, "{image} of {manager} was accepted"),
+            Err(error) => anyhow::ensure!(is_refused && error.to_string().contains("default/audited"), "{error:#}"),
+        }
+    }
+    Ok(())
 }

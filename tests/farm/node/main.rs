@@ -62,6 +62,7 @@ fn beside_each_other() -> Vec<Test<Node>> {
         test!(harness_checks::rootless_buildkit_builds_the_example),
         test!(harness_checks::pod_runs_resolves_names_and_keeps_its_volume),
         test!(harness_checks::pushed_image_is_pulled),
+        test!(harness_checks::an_unlisted_image_of_the_platform_fails_a_test),
         test!(harness_checks::own_image_runs).also_in(Part::Release),
     ]
 }

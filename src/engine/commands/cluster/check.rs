@@ -79,31 +79,45 @@ pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure>
         None => source.wanted(false).await?,
     };
     let origin = args.own_image.complete(&cluster, &bundle, &mut wanted).await?;
-    let asked = |error| session::failure(InstallError::Observe(vec![error]));
     if let Some(purposes) = &args.print_rbac {
         let needs = install::permissions::needs(&cluster, &wanted.rendered, wanted.record.as_ref(), purposes).await;
         let needs = needs.map_err(session::failure)?;
         return report::print(&role::yaml(&needs, &args.service_account.0));
     }
-    let extra = install::permissions::extra_operations(&cluster, &wanted.rendered, wanted.record.as_ref()).await;
-    let extra = extra.map_err(asked)?;
-    let mut findings = collect::before(&cluster, &wanted.rendered, &extra).await.map_err(asked)?.findings;
-    findings.extend(image(&cluster, &wanted, origin).await?);
-    let mut printed = Vec::new();
-    findings.extend(planned(&cluster, &wanted, &findings, &mut printed).await?);
-    if let Some(installed) = installation(&cluster, &source, &wanted, &printed).await? {
-        findings.push(installed);
-        findings.extend(collect::certificates(&cluster, &wanted.rendered).await.map_err(asked)?);
-        for extension in global.platform.of(&wanted.rendered) {
-            findings.extend((extension.health)(&cluster, &wanted.rendered).await.map_err(asked)?);
-        }
-    }
+    let mut findings = Vec::new();
+    examine(&cluster, global, &source, (&wanted, origin), &mut findings).await?;
     let checks = Report::new(findings);
     match args.look.output.output {
         Output::Json => report::print_json(&checks)?,
         Output::Text => report::print(&text(&checks, global))?,
     }
     if checks.verdict() == CheckStatus::Fail { Err(Failure::silent(Code::Failed)) } else { Ok(()) }
+}
+
+/// Runs all checks. After an error, `findings` still has those that were made before it.
+pub(super) async fn examine(
+    cluster: &Cluster,
+    global: &Global,
+    source: &Source<'_>,
+    (wanted, origin): (&Wanted, ImageOrigin),
+    findings: &mut Vec<Finding>,
+) -> Result<(), Failure> {
+    let asked = |error| session::failure(InstallError::Observe(vec![error]));
+    let extra = install::permissions::extra_operations(cluster, &wanted.rendered, wanted.record.as_ref()).await;
+    let extra = extra.map_err(asked)?;
+    findings.extend(collect::before(cluster, &wanted.rendered, &extra).await.map_err(asked)?.findings);
+    findings.extend(image(cluster, wanted, origin).await?);
+    let mut printed = Vec::new();
+    let of_plan = planned(cluster, wanted, findings, &mut printed).await?;
+    findings.extend(of_plan);
+    if let Some(installed) = installation(cluster, source, wanted, &printed).await? {
+        findings.push(installed);
+        findings.extend(collect::certificates(cluster, &wanted.rendered).await.map_err(asked)?);
+        for extension in global.platform.of(&wanted.rendered) {
+            findings.extend((extension.health)(cluster, &wanted.rendered).await.map_err(asked)?);
+        }
+    }
+    Ok(())
 }
 
 /// What is found of the image of our own pods.

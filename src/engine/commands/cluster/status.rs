@@ -36,15 +36,8 @@ pub(super) async fn run(args: StatusArgs, global: &Global) -> Result<(), Failure
     let cluster = session::open(global, args.limits.concurrency, TIMEOUT, report::warnings(global)).await?;
     let place = args.place.bundle();
     let source = bundle::Source::new(&cluster, global, &place)?;
-    let (wanted, exported) = if let Some(recipe) = source.newer_recipe().await? {
-        (source.of_recipe(recipe)?, true)
-    } else if let Some(wanted) = source.installed().await? {
-        (wanted, false)
-    } else {
-        match source.exported().await? {
-            Some(Exported::From(recipe)) => (source.of_recipe(recipe)?, true),
-            other => return unrecorded(args.output.output, other.is_some()),
-        }
+    let Some((wanted, exported)) = installed(&source).await? else {
+        return unrecorded(args.output.output, source.exported().await?.is_some());
     };
     let Some(record) = wanted.record else { return Err(Failure::silent(Code::NotReady)) };
     let drill = wanted.values.get("drill") == Some(&json!(true));
@@ -59,6 +52,20 @@ pub(super) async fn run(args: StatusArgs, global: &Global) -> Result<(), Failure
         Output::Text => report::print(&text(&status, exported))?,
     }
     if status.is_ready() { Ok(()) } else { Err(Failure::silent(Code::NotReady)) }
+}
+
+/// What is installed, and whether an export has installed it.
+pub(super) async fn installed(source: &bundle::Source<'_>) -> Result<Option<(bundle::Wanted, bool)>, Failure> {
+    if let Some(recipe) = source.newer_recipe().await? {
+        return Ok(Some((source.of_recipe(recipe)?, true)));
+    }
+    if let Some(wanted) = source.installed().await? {
+        return Ok(Some((wanted, false)));
+    }
+    match source.exported().await? {
+        Some(Exported::From(recipe)) => Ok(Some((source.of_recipe(recipe)?, true))),
+        _ => Ok(None),
+    }
 }
 
 #[derive(Serialize)]

@@ -17,6 +17,7 @@ mod prepare;
 mod pull_secret;
 mod rollback;
 mod status;
+mod support_bundle;
 mod unadopt;
 mod uninstall;
 mod view;
@@ -59,6 +60,13 @@ pub enum ClusterCommand {
     Status(status::StatusArgs),
     /// Print the runs that changed the installation, oldest first
     History(history::HistoryArgs),
+    /// Write checks, values, events and the platform's logs into one file for a bug report, without secrets
+    #[command(examples = [
+        "cluster support-bundle  # Write bko-support-DATE-TIME.tar.gz into this folder",
+        "cluster support-bundle --dry-run  # List what it would contain",
+        "cluster support-bundle --since 2h --file report.tar.gz  # Only the last two hours of logs and events",
+    ])]
+    SupportBundle(support_bundle::SupportBundleArgs),
     /// Roll back to what an earlier run installed
     Rollback(rollback::RollbackArgs),
     /// Remove the platform, in reverse order; caches are kept unless you pass --delete-caches
@@ -176,6 +184,7 @@ pub fn run(command: ClusterCommand, global: &Global) -> Result<(), Failure> {
         ClusterCommand::Prepare(args) => block_on(prepare::run(args, global)),
         ClusterCommand::Status(args) => block_on(status::run(args, global)),
         ClusterCommand::History(args) => block_on(history::run(args, global)),
+        ClusterCommand::SupportBundle(args) => block_on(support_bundle::run(args, global)),
         ClusterCommand::Rollback(args) => block_on(rollback::run(args, global)),
         ClusterCommand::Uninstall(args) => block_on(uninstall::run(args, global)),
         ClusterCommand::Unadopt(args) => block_on(unadopt::run(args, global)),

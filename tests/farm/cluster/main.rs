@@ -114,6 +114,8 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::a_failure_that_a_run_has_mended_is_waited_out).variant(),
         test!(installer::what_somebody_changed_is_planned_back).variant(),
         test!(installer::a_cluster_is_checked_and_then_what_is_installed_too),
+        test!(installer::fifteen_planted_secrets_are_absent_from_a_support_bundle).serial(),
+        test!(installer::a_support_bundle_of_a_broken_cluster_names_its_gaps).variant().serial(),
         test!(installer::the_printed_roles_suffice_and_a_verb_that_is_taken_from_them_is_named).variant(),
         test!(installer::the_printed_roles_suffice_to_prune_to_go_back_and_to_uninstall).variant(),
         test!(installer::a_release_is_taken_over_with_the_roles_printed_for_that).variant().serial(),

@@ -2,7 +2,7 @@
 //! IO: HTTP, and the file that a blob goes to.
 
 use std::fs::File;
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read, Write as _};
 use std::path::Path;
 
 use bytes::Bytes;
@@ -152,6 +152,22 @@ impl Client {
         self.download(repository, Download { blob, hash, have, sink }).await
     }
 
+    /// Downloads the rest of a blob after its `beginning`, and verifies the digest of both together. `sink` gets each
+    /// new chunk, and the blob's length with that chunk.
+    #[doc(hidden)]
+    pub fn continue_blob<'a>(
+        &'a self,
+        repository: &'a Repository,
+        blob: &'a Descriptor,
+        mut beginning: impl Read + Send + 'a,
+        mut sink: impl FnMut(&[u8], u64) -> io::Result<()> + Send + 'a,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let (hash, have) = hash_file(&mut beginning).map_err(file_error(blob))?;
+            self.download(repository, Download { blob, hash, have, sink: &mut sink }).await
+        })
+    }
+
     fn download<'a>(
         &'a self,
         repository: &'a Repository,
@@ -226,7 +242,7 @@ fn expect(wanted: &Digest, found: Digest) -> Result<(), Error> {
     if *wanted == found { Ok(()) } else { Err(Error::Mismatch { wanted: wanted.clone(), found }) }
 }
 
-fn hash_file(file: &mut File) -> io::Result<(Context, u64)> {
+fn hash_file(file: &mut impl Read) -> io::Result<(Context, u64)> {
     let (mut hash, mut length, mut buffer) = (Context::new(&SHA256), 0, vec![0; 1 << 16]);
     loop {
         let count = file.read(&mut buffer)?;

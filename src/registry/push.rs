@@ -2,13 +2,15 @@
 #![expect(clippy::disallowed_methods, reason = "shell: measures how long a write took")]
 
 use std::fs::File;
-use std::path::PathBuf;
+use std::io::{Seek as _, SeekFrom};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
 use reqwest::Method;
+use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, sleep};
 use tokio_util::io::ReaderStream;
 
@@ -60,13 +62,37 @@ impl Client {
                     Ok(ReaderStream::with_capacity(file, 256 << 10).boxed())
                 }
             };
-            let mut backoff = self.backoff();
-            while !self.has_blob(to, blob).await? {
-                let Err(error) = self.upload(to, blob, &source).await else { break };
-                backoff.after(error).await?;
-            }
-            Ok(())
+            self.put_missing(to, blob, &source).await
         })
+    }
+
+    /// Uploads a blob that begins at `offset` of a larger file, unless the repository has it.
+    #[doc(hidden)]
+    pub fn put_blob_from<'a>(
+        &'a self,
+        to: &'a Repository,
+        blob: &'a Descriptor,
+        path: &'a Path,
+        offset: u64,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let source = || {
+                let mut file = File::open(path).map_err(file_error(blob))?;
+                file.seek(SeekFrom::Start(offset)).map_err(file_error(blob))?;
+                let content = tokio::fs::File::from_std(file).take(blob.size);
+                Ok(ReaderStream::with_capacity(content, 256 << 10).boxed())
+            };
+            self.put_missing(to, blob, &source).await
+        })
+    }
+
+    async fn put_missing(&self, to: &Repository, blob: &Descriptor, source: Source<'_>) -> Result<(), Error> {
+        let mut backoff = self.backoff();
+        while !self.has_blob(to, blob).await? {
+            let Err(error) = self.upload(to, blob, source).await else { break };
+            backoff.after(error).await?;
+        }
+        Ok(())
     }
 
     pub(crate) async fn has_blob(&self, to: &Repository, blob: &Descriptor) -> Result<bool, Error> {

@@ -35,7 +35,7 @@ pub static PLATFORM: Platform =
 /// Verbs in the order of `--help`.
 #[rustfmt::skip]
 const ORDER: &[&str] = &[
-    "Installation commands:", "cluster", "export", "profile", "certs", "image", "images",
+    "Installation commands:", "cluster", "export", "profile", "certs", "image", "images", "bundle",
     "Farm commands:", "build", "bake", "ps", "erase-log", "credentials", "token", "key", "s3-lifecycle",
     "One-host farm commands:", "up", "dashboard", "logs", "stop", "rm", "prune", "accept",
     "Delivery commands:", "pkg", "cell", "store", "migrate",

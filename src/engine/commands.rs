@@ -1,5 +1,6 @@
 //! The whole command line: the engine's verbs and those of the families.
 
+mod bundle;
 pub mod cluster;
 pub mod completions;
 pub mod export;
@@ -38,6 +39,9 @@ enum Verb {
     /// List the images that an installation pulls; needs no cluster
     #[command(subcommand)]
     Images(images::ImagesCommand),
+    /// Pack an installation's images into one file, for a cluster without internet access
+    #[command(subcommand)]
+    Bundle(bundle::BundleCommand),
     /// Print a completion script for a shell
     Completions {
         /// Which shell
@@ -58,6 +62,7 @@ impl Run for Verb {
             Self::Profile(command) => profile::run(command, global),
             Self::Image(args) => image::run(args, global),
             Self::Images(command) => images::run(command, global),
+            Self::Bundle(command) => bundle::run(command, global),
             Self::Completions { shell } => completions::run(command(global.platform), shell),
             Self::Man { dir } => man::run(command(global.platform), &dir),
         })

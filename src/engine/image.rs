@@ -28,6 +28,7 @@ use sha2::{Digest, Sha256};
 
 pub use given::{Executables, Given};
 use layer::ExecutableLayer;
+pub(crate) use layer::{header, padding};
 pub use libraries::LibraryError;
 pub use push::{PushError, own_reference_in, push, reference_in};
 pub use reference::{ReferenceError, normalize_reference};

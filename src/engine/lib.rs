@@ -6,6 +6,7 @@
 //! | | |
 //! |---|---|
 //! | [`image`] | the running executable as an OCI image |
+//! | `airgap` | all images of an installation in one file |
 //! | [`cluster`] | observe, apply, wait, record |
 //! | `k3s` | the settings of k3s and its host |
 //! | [`collect`] | reads what the preflight checks judge |
@@ -14,6 +15,8 @@
 //! | [`inspect`] | what an account that only reads can tell of an installation |
 //! | [`commands`] | the installer's verbs, and dispatch |
 
+#[doc(hidden)]
+pub mod airgap;
 pub mod cli;
 pub mod cluster;
 pub mod collect;

@@ -154,6 +154,8 @@ fn apps_soak() -> Vec<Stage> {
     // It queries the metrics of every family.
     first.push(alone("apps_node-monitors").with(&[EXECUTABLE]));
     first.push(story("apps_node-rehearsal-bounds", "rehearsals::bounds"));
+    first.push(story("apps_node-air-gap", "air_gap::a_server"));
+    first.push(story("apps_node-air-gap-registry", "air_gap::a_registry"));
     let restore = vec![story("apps_node-restore", "restore::")];
     let second = [second.map(alone).into(), restore, lane(["apps", "apps_builder"])].concat();
     // It loads two large databases at a time, which fills two cores too.

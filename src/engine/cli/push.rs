@@ -4,8 +4,10 @@
 use std::path::PathBuf;
 
 use anyhow::Context as _;
+use bko_core::profile::Values;
 use bko_registry::{Client, Credentials, Reference, Settings};
 use clap::Args;
+use serde_json::Value;
 
 use super::exit::{Code, Failure};
 use crate::image::PushError;
@@ -16,10 +18,10 @@ pub struct PushArgs {
     /// Folder of Docker's config.json, for logins and credential helpers [default: ~/.docker]
     #[arg(long, env = "DOCKER_CONFIG", value_name = "DIR")]
     docker_config: Option<String>,
-    /// PEM file of certificate authorities to trust for the push, in addition to the system's
+    /// PEM file of certificate authorities to trust for the registry, in addition to the system's
     #[arg(long, value_name = "FILE")]
     registry_ca: Option<PathBuf>,
-    /// Push to this registry without TLS
+    /// Connect to this registry without TLS
     #[arg(long, value_name = "HOST")]
     plain_http: Vec<String>,
 }
@@ -45,6 +47,17 @@ impl PushArgs {
             settings.authorities.extend(read.map_err(|error| Failure::new(Code::Usage, error))?);
         }
         Client::new(settings, self.credentials()).map_err(|error| Failure::new(Code::Usage, error))
+    }
+}
+
+/// What the installation knows of registries holds for the push too, so that a later run needs no flag.
+pub(crate) fn settings(values: &Values) -> Settings {
+    let bundle = values.get("registries.caBundle").and_then(Value::as_str).unwrap_or_default();
+    let plain = values.get("registries.http").and_then(Value::as_array).into_iter().flatten();
+    Settings {
+        authorities: if bundle.is_empty() { Vec::new() } else { format!("{bundle}\n").into_bytes() },
+        plain_http: plain.filter_map(Value::as_str).map(str::to_owned).collect(),
+        ..Settings::default()
     }
 }
 

@@ -44,9 +44,11 @@ pub enum ClusterCommand {
         "cluster init --profile apps  # Install the platform for apps",
         "cluster init -f values.yaml --set server.replicas=2  # Change values; the others stay",
     ])]
+    #[command(mut_args(image::bundled::show_flags))]
     Init(Box<init::InitArgs>),
     /// Print what `init` would do, and write nothing; exit code 3 when there are changes
     #[command(examples = ["cluster plan -f values.yaml  # See what these values would change"])]
+    #[command(mut_args(image::bundled::show_flags))]
     Plan(plan::PlanArgs),
     /// Check whether the cluster can run the platform, and check what is installed; exit code 1 when a check fails
     Check(Box<check::CheckArgs>),

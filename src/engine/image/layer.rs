@@ -123,7 +123,7 @@ impl ExecutableLayer {
 }
 
 /// An entry whose every field is fixed: owner root, time zero, no names.
-pub(super) fn header(path: &str, kind: EntryType, mode: u32, size: u64) -> Header {
+pub(crate) fn header(path: &str, kind: EntryType, mode: u32, size: u64) -> Header {
     let mut header = Header::new_ustar();
     // Every path here is a literal or a digest, shorter than the field's 100 bytes.
     let field = &mut header.as_old_mut().name;
@@ -141,6 +141,6 @@ pub(super) fn header(path: &str, kind: EntryType, mode: u32, size: u64) -> Heade
 }
 
 /// Zeros that fill the last block of an entry.
-pub(super) fn padding(size: u64) -> usize {
+pub(crate) fn padding(size: u64) -> usize {
     (size.next_multiple_of(BLOCK) - size) as usize
 }

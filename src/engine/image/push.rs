@@ -1,6 +1,7 @@
 //! The image in a registry. It has the digest that the archive has, so its reference is known before the push.
 
 use bko_base::VERSION;
+use bko_base::error::Problem;
 use bko_registry::{Client, Descriptor, Digest, Repository};
 
 use super::archive::{self, Blob, Image};
@@ -20,6 +21,9 @@ pub enum PushError {
         /// The cause.
         source: Box<bko_registry::Error>,
     },
+    /// The images of a bundle did not reach the registry or the node.
+    #[error(transparent)]
+    Bundle(Box<Problem>),
 }
 
 impl PushError {
@@ -27,6 +31,7 @@ impl PushError {
     pub fn hint(&self) -> Option<String> {
         let (host, source) = match self {
             Self::Image(error) => return error.hint(),
+            Self::Bundle(problem) => return problem.hint.clone(),
             Self::Registry { repository, source } => (repository.host(), &**source),
         };
         Some(match (source, source.status()) {

@@ -3,6 +3,7 @@
 //! In: an installation, and where its image comes from. Out: events. IO: a registry, the tool of a local cluster,
 //! and one pod.
 
+pub(crate) mod bundled;
 pub mod check;
 pub(super) mod earlier;
 mod lacking;
@@ -17,6 +18,8 @@ use bko_core::profile::PULL_SECRET;
 use bko_registry::{Client, Repository};
 use serde_json::Value;
 
+#[doc(hidden)]
+pub use self::bundled::BundledImages;
 use super::{InstallError, Installation};
 use crate::cluster::{ApiAnswer, Cluster, Event};
 use crate::image::{self, PushError};
@@ -66,13 +69,17 @@ pub(super) fn needed(current: &str, installed: Option<&Record>) -> Vec<String> {
     std::iter::once(current.to_owned()).chain(previous.map(|run| run.settings.image.clone())).collect()
 }
 
-/// Pushes the executable's image, or loads it into a local cluster and pins the `needed` images there.
+/// Copies the images of a bundle, if the run has one. Then pushes the executable's image, or loads it into a local
+/// cluster and pins the `needed` images there.
 pub(super) async fn supply(
     cluster: &Cluster,
     wanted: &Installation,
     is_new: bool,
     needed: &[String],
 ) -> Result<(), InstallError> {
+    if let Some(bundle) = &wanted.options.bundle {
+        bundle.supply(cluster).await?;
+    }
     let (reference, executables) = (&wanted.settings.image, &wanted.options.executables);
     match &wanted.options.image {
         ImageOrigin::Pushed { client, repository, always } if is_new || *always => {
@@ -145,6 +152,9 @@ fn cannot_pull(pod: &Value, reference: &str) -> bool {
 
 /// Lets the kubelet collect our older images. The run has succeeded by now, so nothing here fails it.
 pub(super) async fn unpin_others(cluster: &Cluster, wanted: &Installation, needed: &[String]) {
+    if let Some(bundle) = &wanted.options.bundle {
+        bundle.unpin_older(cluster).await;
+    }
     if !matches!(wanted.options.image, ImageOrigin::Executable) {
         return;
     }
@@ -161,7 +171,7 @@ fn tell(cluster: &Cluster, image: &str, step: &str) {
 }
 
 /// The nodes that have a container runtime; none if they may not be listed.
-async fn nodes(cluster: &Cluster) -> Result<Vec<Value>, InstallError> {
+pub(crate) async fn nodes(cluster: &Cluster) -> Result<Vec<Value>, InstallError> {
     let answer = cluster.ask("/api/v1/nodes?limit=500").await.map_err(InstallError::Apply)?;
     let ApiAnswer::Yes(list) = answer else { return Ok(Vec::new()) };
     let runs = |node: &&Value| !text(node, "/status/nodeInfo/containerRuntimeVersion").is_empty();

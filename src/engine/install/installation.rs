@@ -1,13 +1,14 @@
 //! What a run installs, and what it may do. Values only; no IO.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bko_base::object::ObjectId;
 use bko_core::manifest::Rendered;
 use bko_core::plan::{Consent, Settings};
 
 use super::failpoint::Failpoint;
-use super::image::ImageOrigin;
+use super::image::{BundledImages, ImageOrigin};
 use crate::image::Executables;
 
 /// What is to be installed, and how.
@@ -42,6 +43,9 @@ pub struct Options {
     pub image: ImageOrigin,
     /// What that image is made of, unless it is named.
     pub executables: Executables,
+    /// Images to copy before the first write.
+    #[doc(hidden)]
+    pub bundle: Option<Arc<BundledImages>>,
     /// Objects that their level does not wait for, because the caller does once the lock is free.
     pub awaited_later: BTreeSet<ObjectId>,
     /// Where to cut the run off, for tests of what follows.

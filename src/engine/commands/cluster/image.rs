@@ -1,8 +1,10 @@
 //! The flags of `init`, `plan` and `check` that bring the image along.
 
+pub(super) mod bundled;
+
 use bko_base::error::usage;
 use bko_core::profile::{ARCHITECTURES, IMAGE, MAKE_PULL_SECRET, REPOSITORY, Source, Values};
-use bko_registry::{Repository, Settings};
+use bko_registry::Repository;
 use clap::Args;
 use serde_json::Value;
 
@@ -27,6 +29,8 @@ pub struct ImageArgs {
     make_pull_secret: bool,
     #[command(flatten)]
     registry: PushArgs,
+    #[command(flatten)]
+    air_gap: bundled::AirGapArgs,
 }
 
 fn repository(text: &str) -> Result<Repository, String> {
@@ -62,7 +66,7 @@ impl ImageArgs {
         }
         let origin = match (wanted.values.repository(), wanted.values.image_source()) {
             (Some(repository), _) => ImageOrigin::Pushed {
-                client: self.registry.client(registries(&wanted.values))?,
+                client: self.registry.client(push::settings(&wanted.values))?,
                 repository: repository.parse().map_err(|error| Failure::new(Code::Usage, error))?,
                 always: self.push_image.is_some(),
             },
@@ -96,17 +100,6 @@ fn refuse_other_architectures(values: &Values, bundle: &BundleArgs) -> Result<()
 
 fn is_own(values: &Values) -> bool {
     values.image_source() == Some(&Source::Executable)
-}
-
-/// What the installation knows of registries holds for the push too, so that a later run needs no flag.
-fn registries(values: &Values) -> Settings {
-    let bundle = values.get("registries.caBundle").and_then(Value::as_str).unwrap_or_default();
-    let plain = values.get("registries.http").and_then(Value::as_array).into_iter().flatten();
-    Settings {
-        authorities: if bundle.is_empty() { Vec::new() } else { format!("{bundle}\n").into_bytes() },
-        plain_http: plain.filter_map(Value::as_str).map(str::to_owned).collect(),
-        ..Settings::default()
-    }
 }
 
 #[cfg(test)]

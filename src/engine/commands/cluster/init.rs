@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 use super::consents::Consents;
 use super::dns::DnsArgs;
 use super::image::ImageArgs;
+use super::image::bundled::AirGap;
 use super::options::{AllowArgs, ChoiceArgs, options};
 use super::{LIVE, RunArgs, WaitArgs, bundle, told};
 use crate::cli::bundle::BundleArgs;
@@ -92,8 +93,10 @@ pub(super) async fn run(args: InitArgs, global: &Global) -> Result<(), Failure> 
 }
 
 async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Result<Installed, Failure> {
+    let mut asked = args.own_image.beside(&args.bundle);
+    // Reading a large bundle must not use up the run's time limit.
+    let air_gap = AirGap::open(&args.own_image, &mut asked)?;
     let cluster = args.run.open(global, reporter).await?.with_optional_timeout(args.wait.optional_timeout);
-    let asked = args.own_image.beside(&args.bundle);
     let mut wanted = bundle::Source::new(&cluster, global, &asked)?.wanted(args.allow.adopt).await?;
     let image = args.own_image.complete(&cluster, &asked, &mut wanted).await?;
     for message in wanted.release.iter().flat_map(ReleaseValues::warnings) {
@@ -108,6 +111,10 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
     let (executables, allowed) =
         (asked.executables.open()?.clone(), options(args.allow, &args.choice, &wanted.rendered)?);
     let mut options = Options { scope, stop_after, skip_checks, image, executables, ..allowed };
+    if let Some(air_gap) = air_gap {
+        let checked = air_gap.check((&cluster, global), (&args.own_image, &asked), &wanted, skip_checks).await?;
+        options.bundle = Some(checked);
+    }
     let entry_points = args.dns.entry_points(&wanted.rendered, &options);
     let awaited = entry_points.iter().filter(|(_, wait)| *wait != Wait::No);
     options.awaited_later = awaited.map(|(entry, _)| entry.service.clone()).collect();

@@ -7,6 +7,7 @@ use clap::Args;
 use serde_json::Value;
 
 use super::image::ImageArgs;
+use super::image::bundled::AirGap;
 use super::options::{AllowArgs, ChoiceArgs, options};
 use super::{LookArgs, bundle};
 use crate::cli::exit::{Code, Failure};
@@ -42,11 +43,15 @@ pub(super) async fn run(args: PlanArgs, global: &Global) -> Result<(), Failure> 
 }
 
 async fn look(args: PlanArgs, global: &Global) -> Result<(), Failure> {
+    let mut asked = args.own_image.beside(&args.look.bundle);
+    let air_gap = AirGap::open(&args.own_image, &mut asked)?;
     let cluster =
         session::open(global, args.look.limits.concurrency, args.look.timeout, report::warnings(global)).await?;
-    let asked = args.own_image.beside(&args.look.bundle);
     let mut wanted = bundle::Source::new(&cluster, global, &asked)?.wanted(args.allow.adopt).await?;
     let image = args.own_image.complete(&cluster, &asked, &mut wanted).await?;
+    if let Some(air_gap) = air_gap {
+        air_gap.check((&cluster, global), (&args.own_image, &asked), &wanted, false).await?;
+    }
     let options = Options { image, ..options(args.allow, &args.choice, &wanted.rendered)? };
     let installation = Installation { rendered: wanted.rendered, settings: wanted.settings, options };
     let prepared = install::prepare(&cluster, &installation).await.map(|prepared| (prepared.plan, prepared.installed));

@@ -1,6 +1,7 @@
 //! Clusters on this machine, which take an image from a file: kind, k3d, minikube, and a distribution's only node.
 
 use std::io::Write as _;
+use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context as _, ensure};
@@ -51,6 +52,18 @@ impl Tool {
         Some(tool(&program, &words))
     }
 
+    /// The `ctr` of a cluster's only node, if that is this machine. Without a distribution it is containerd's own, which
+    /// finds its socket at the usual place or in `CONTAINERD_ADDRESS`.
+    pub(super) fn of_server(nodes: &[Value]) -> Option<Self> {
+        let [node] = nodes else { return None };
+        if let Some(tool) = Self::of(nodes) {
+            return tool.store().is_some().then_some(tool);
+        }
+        let has_containerd = text(node, "/status/nodeInfo/containerRuntimeVersion").starts_with("containerd");
+        let arguments = ["--namespace=k8s.io", "images", "import"].map(str::to_owned).into();
+        (has_containerd && host::is_here(node)).then(|| Self { program: "ctr".into(), arguments, environment: None })
+    }
+
     /// The node's containerd, if the tool is its `ctr images import`.
     pub(super) fn store(&self) -> Option<ImageStore<'_>> {
         let (_, arguments) = self.arguments.split_last()?;
@@ -62,8 +75,13 @@ impl Tool {
         let mut archive = tempfile::Builder::new().prefix("bko-install-").suffix(".tar").tempfile()?;
         image::write(&executables.platforms()?, None, &mut archive)?;
         archive.flush()?;
+        self.import(archive.path()).await
+    }
+
+    /// Loads the images of an archive.
+    pub(super) async fn import(&self, archive: &Path) -> anyhow::Result<()> {
         let mut command = Command::new(&self.program);
-        command.args(&self.arguments).arg(archive.path()).envs(self.environment);
+        command.args(&self.arguments).arg(archive).envs(self.environment);
         let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await;
         let output = output.with_context(|| format!("cannot run {}", self.program))?;
         let said = String::from_utf8_lossy(&output.stderr);

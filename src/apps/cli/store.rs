@@ -1,9 +1,11 @@
 //! `app registry`, and the upload of a source. Shell.
 
 use std::io::Seek as _;
+use std::path::PathBuf;
 
 use bko_apps_core::config::REGISTRY;
 use bko_apps_core::validate;
+use bko_engine::airgap;
 use bko_engine::cli::screen::line::Mark;
 use clap::Subcommand;
 use serde_json::json;
@@ -20,6 +22,11 @@ pub(super) enum RegistryVerb {
     Login {
         /// A user or a team of the farm
         name: String,
+    },
+    /// Copy the base images of a bundle into the registry, for builds without internet access
+    Import {
+        /// A file that `bundle create --add-image` wrote
+        file: PathBuf,
     },
     /// Delete unused images and sources
     Collect {
@@ -38,6 +45,14 @@ pub(super) async fn run(cli: &Cli, verb: RegistryVerb) -> Outcome {
             let config = store::login(&cli.cluster("`app registry`").await?, &name).await?;
             cli.say(&format!("This login gives access to {REGISTRY}/farm/{name} and the repositories below it."));
             cli.show(&serde_json::from_str(&config)?, &config)
+        }
+        RegistryVerb::Import { file } => {
+            let bundle = airgap::Archive::open(&file)?;
+            let client = cli.cluster("`app registry`").await?;
+            let mirrors = store::bundle::import(&client, &bundle, |line| cli.say(line)).await?;
+            let values = json!({"registries": {"mirrors": mirrors}});
+            cli.say("Builds use these images if the installation has these values:");
+            cli.show(&values, &values.to_string())
         }
         RegistryVerb::Collect { trim_releases } => {
             let client = cli.cluster("`app registry`").await?;

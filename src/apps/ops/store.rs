@@ -1,5 +1,6 @@
 //! The source store and the registry, through the API server's proxy. Shell.
 
+pub(crate) mod bundle;
 pub(crate) mod images;
 pub(crate) mod streams;
 

@@ -31,7 +31,7 @@ use crate::error::Error;
 use crate::token::caller;
 use named::Named;
 pub use volume::ImagePart;
-pub(crate) use volume::{blob, enter, link, parts};
+pub(crate) use volume::{blob, enter, link, parts, set_tag};
 
 /// The first collection comes this early, or a server that restarts daily would never collect.
 const FIRST: Duration = Duration::from_secs(3600);

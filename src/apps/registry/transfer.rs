@@ -1,7 +1,8 @@
 //! Images on their way into a backup, and back. The API server's proxy passes on no token of Distribution.
 //!
-//! In: `GET` and `PUT` of `/backup/blobs/SHA256` and of `/backup/images/SHA256/REPOSITORY`, from whoever has the
-//! installation's key. Out: bytes, lists in JSON, and refusals as plain text. IO: the volume.
+//! In: `GET` and `PUT` of `/backup/blobs/SHA256` and of `/backup/images/SHA256/REPOSITORY`, and `PUT` of
+//! `/backup/tags/TAG/SHA256/REPOSITORY` for the images of a bundle, from whoever has the installation's key.
+//! Out: bytes, lists in JSON, and refusals as plain text. IO: the volume.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,14 +11,14 @@ use axum::body::{Body, Bytes};
 use axum::extract::{self, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::get;
+use axum::routing::{get, put};
 use axum::{Json, Router};
 use bko_apps_core::project::User;
 use tokio::fs::File;
 use tokio::sync::Mutex;
 use tokio::task::block_in_place;
 
-use crate::collect::{ImagePart, blob, enter, parts};
+use crate::collect::{ImagePart, blob, enter, parts, set_tag};
 use crate::error::{Error, optional};
 use crate::sources::{Refusal, UPLOADS, disk, is_hash, refuse, serve, spool};
 use crate::token::{caller, is_repository};
@@ -30,6 +31,7 @@ struct Volume {
 }
 
 type Image = extract::Path<(String, String)>;
+type TaggedImage = extract::Path<(String, String, String)>;
 /// The SHA-256 of a blob.
 type Blob = extract::Path<String>;
 type Shared = State<Arc<Volume>>;
@@ -38,6 +40,7 @@ pub(crate) fn routes(data: &Path, key: Arc<[u8]>, sweeping: Arc<Mutex<()>>) -> R
     Router::new()
         .route("/backup/blobs/{sha256}", get(download).put(upload))
         .route("/backup/images/{sha256}/{*repository}", get(list).put(put_back))
+        .route("/backup/tags/{tag}/{sha256}/{*repository}", put(tag_image))
         .with_state(Arc::new(Volume { data: data.to_owned(), key, sweeping }))
 }
 
@@ -89,6 +92,22 @@ async fn put_back(State(volume): Shared, image: Image, headers: HeaderMap, body:
         enter(&volume.data, repository, &parts).map_err(failed)?;
         Ok(StatusCode::CREATED.into_response())
     })
+}
+
+async fn tag_image(State(volume): Shared, image: TaggedImage, headers: HeaderMap) -> Result<StatusCode, Refusal> {
+    let (tag, sha256, repository) = &*image;
+    volume.allow(&headers, is_tag(tag) && is_hash(sha256) && is_repository(repository))?;
+    block_in_place(|| {
+        parts(&volume.data, repository, sha256).map_err(failed)?.ok_or_else(gone)?;
+        set_tag(&volume.data, repository, tag, sha256).map_err(failed)?;
+        Ok(StatusCode::CREATED)
+    })
+}
+
+/// A tag becomes the name of a folder.
+fn is_tag(tag: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte);
+    (1..=128).contains(&tag.len()) && tag.bytes().all(is_allowed) && !tag.starts_with(['.', '-'])
 }
 
 async fn download(State(volume): Shared, sha256: Blob, headers: HeaderMap) -> Result<Response, Refusal> {

@@ -5,6 +5,7 @@
 
 mod access;
 mod addons;
+mod air_gap;
 mod archives;
 mod browser;
 mod calls;
@@ -126,6 +127,8 @@ fn main() -> ExitCode {
             .guard()
             .serial()
             .only_in(Part::Soak),
+        test!(air_gap::a_server_loads_its_bundle).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(air_gap::a_registry_serves_the_bundle).limit(limit).guard().serial().only_in(Part::Soak),
         test!(archives::no_dump_is_hidden_or_counted_unopened).limit(limit).guard().serial().only_in(Part::Soak),
         test!(kept::a_new_app_gets_the_data_and_its_protection_and_nothing_else)
             .limit(limit)

@@ -1,4 +1,4 @@
-//! Images of the bundled registry as their parts, for backups. Shell.
+//! Images of the bundled registry as their parts, for backups and bundles. Shell.
 
 use bko_apps_core::project::User;
 use bko_apps_registry::ImagePart;
@@ -58,5 +58,11 @@ impl Images {
             (StatusCode::CONFLICT, lacking) => Ok(serde_json::from_str(&lacking)?),
             answer => accepted("restore an image", answer).map(|_| Vec::new()),
         }
+    }
+
+    /// Points a tag at an image that has been entered.
+    pub(crate) async fn tag(&self, repository: &str, sha256: &str, tag: &str) -> Outcome {
+        let path = format!("/backup/tags/{tag}/{sha256}/{repository}");
+        accepted("tag an image", send(&self.client, Method::PUT, &path, &self.token, None).await?).map(drop)
     }
 }

@@ -192,7 +192,14 @@ pub(crate) fn parts(data: &Path, repository: &str, digest: &str) -> Result<Optio
 pub(crate) fn enter(data: &Path, repository: &str, parts: &[ImagePart]) -> Result<(), Error> {
     let folder =
         |part: &ImagePart| repositories(data).join(repository).join(if part.is_manifest { REVISIONS } else { LAYERS });
-    parts.iter().try_for_each(|part| write_link(&folder(part), &part.sha256))
+    parts.iter().try_for_each(|part| write_link(&folder(part).join(&part.sha256), &part.sha256))
+}
+
+/// Points a tag at an image that the repository has.
+pub(crate) fn set_tag(data: &Path, repository: &str, tag: &str, digest: &str) -> Result<(), Error> {
+    let folder = repositories(data).join(repository).join(TAGS).join(tag);
+    write_link(&folder.join("index/sha256").join(digest), digest)?;
+    write_link(&folder.join("current"), digest)
 }
 
 /// Enters an image of one project into the repository of another. Returns whether the first has it.
@@ -204,17 +211,16 @@ pub(crate) fn link(data: &Path, from: &str, to: &str, digest: &str) -> Result<bo
 }
 
 /// By a rename, since a link that is cut short would stop Distribution's collection.
-fn write_link(parent: &Path, digest: &str) -> Result<(), Error> {
-    let folder = parent.join(digest);
+fn write_link(folder: &Path, digest: &str) -> Result<(), Error> {
     let write = || -> std::io::Result<()> {
-        fs::create_dir_all(&folder)?;
-        let mut file = tempfile::NamedTempFile::new_in(&folder)?;
+        fs::create_dir_all(folder)?;
+        let mut file = tempfile::NamedTempFile::new_in(folder)?;
         write!(file, "sha256:{digest}")?;
         file.as_file().sync_all()?;
         file.persist(folder.join("link"))?;
-        File::open(&folder)?.sync_all()
+        File::open(folder)?.sync_all()
     };
-    write().map_err(Error::file("write a link in", &folder))
+    write().map_err(Error::file("write a link in", folder))
 }
 
 /// Tags go first, so that a crash leaves none that points at nothing.

@@ -8,6 +8,7 @@
 )]
 
 mod again;
+mod patches;
 mod runlevels;
 
 use std::collections::BTreeMap;

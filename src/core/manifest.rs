@@ -4,8 +4,10 @@
 //! apply order. Rendering is pure and deterministic: the same input gives the same bytes. IO: none.
 
 mod check;
+pub(crate) mod customize;
 pub mod export;
 mod kinds;
+mod own;
 mod render;
 mod template;
 
@@ -15,7 +17,10 @@ use crate::bundle::policy::Policy;
 use crate::certificate::{CertificateSpec, Layout, Mode};
 use crate::names::DECLARATIONS;
 use crate::object::{Object, Runlevel};
-pub use render::{certificates, common_labels, render};
+pub use crate::profile::STORED_PROFILE;
+#[doc(hidden)]
+pub use own::{OWN_LABEL, is_own, is_own_secret, pod_images};
+pub use render::{certificates, common_labels, render, render_with_copy};
 pub use template::{RenderError, Renderer};
 
 /// A random value that is made once and kept: the API token, for example.
@@ -105,6 +110,17 @@ impl Declarations {
 }
 
 impl Rendered {
+    /// The installation without the objects of own components, for checks that know only our objects. Their namespaces
+    /// and classes stay, because our objects may use them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn built_in(&self) -> Self {
+        let is_shared = |object: &Object| object.id.kind == "Namespace" || object.id.kind.ends_with("Class");
+        let mut built_in = self.clone();
+        built_in.objects.retain(|object| object.component != STORED_PROFILE && (!is_own(object) || is_shared(object)));
+        built_in
+    }
+
     /// The Secrets that we make.
     pub fn declarations(&self) -> Declarations {
         let certificates = if self.mode == Mode::Own { self.certificates.clone() } else { Vec::new() };

@@ -37,7 +37,7 @@ pub use definition::{Tightened, Tightening, dropped_served, dropped_stored, hold
 pub use difference::{FieldChange, MASK, difference, is_secret, mask};
 pub use entry::InventoryEntry;
 pub use observation::{ApplyOptions, Observation, Observations};
-pub use order::Wave;
+pub use order::{STORED_PROFILE_MAP, Wave};
 pub use ownership::{
     Consent, Contested, FieldConflict, FieldPolicy, HelmRelease, Policy, Resolution, drop_placeholders, helm_release,
     is_applied, is_ours, predecessors, resolve, taken_over, tracker, without, without_predecessors,

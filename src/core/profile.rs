@@ -9,22 +9,27 @@ mod levels;
 mod names;
 mod nest;
 mod omitted;
+pub(crate) mod own;
 mod own_image;
+#[doc(hidden)]
+pub mod pack;
 mod remembered;
 mod set;
 mod set_syntax;
 mod values;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::bundle::Bundle;
+use crate::bundle::{Bundle, Declared};
 use crate::fault::{Fault, Faults, unless};
 use crate::object::Runlevel;
 pub use brought::Brings;
 pub use defaults::kept_defaults;
 use levels::Chain;
+use own::{Additions, OwnComponent};
 use values::Layers;
 pub use values::{ControllerImages, ResolvedValue, Source, Values};
 
@@ -50,6 +55,9 @@ const REGISTRY: &str = "images.registry";
 /// The architecture of this executable, and so of its image.
 const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 
+/// The component that holds the cluster's copy of a profile with own components or patch files.
+pub const STORED_PROFILE: &str = "stored-profile";
+
 /// Where a profile comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProfileSource {
@@ -73,6 +81,8 @@ pub struct Profile {
     pub description: String,
     /// Components of each level, in the order of the profile.
     pub runlevels: BTreeMap<Runlevel, Vec<String>>,
+    /// Its own components, patches and labels.
+    pub(crate) additions: Additions,
 }
 
 /// What somebody asks for; later fields win.
@@ -121,8 +131,14 @@ impl Request {
 /// Every fault of the profile and of all values.
 pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), Faults> {
     let mut faults = Vec::new();
-    let chain = Chain::read(bundle, &request.profile, &mut faults);
+    let mut chain = Chain::read(bundle, &request.profile, &mut faults);
     let mut runlevels = chain.runlevels(bundle, &mut faults);
+    let mut additions = Additions { pack: chain.pack.take(), ..Additions::default() };
+    for link in &chain.links {
+        additions.add(&link.place, &link.map, &link.document, &mut faults);
+    }
+    let extended = with_own_values(bundle, &additions, &mut faults);
+    let bundle: &Bundle = &extended;
     let mut layers = Layers::new(bundle, &request.default_image, &mut faults);
     layers.defaults(&request.defaults);
     for link in &chain.links {
@@ -150,8 +166,42 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
         values.warnings.extend(warning);
     }
     values.begin_with_defaults(runlevels.values().flatten().filter_map(|name| bundle.components.get(name)));
-    let profile = Profile { name: chain.name, description: chain.description, runlevels };
+    for OwnComponent { declared, .. } in &additions.components {
+        runlevels.entry(declared.runlevel).or_default().push(declared.name.clone());
+    }
+    let profile = Profile { name: chain.name, description: chain.description, runlevels, additions };
     unless(faults, (profile, values))
+}
+
+/// The bundle with the values of the own components declared. Reports components that have the name of a built-in one.
+fn with_own_values<'b>(bundle: &'b Bundle, additions: &Additions, faults: &mut Vec<Fault>) -> Cow<'b, Bundle> {
+    let mut extended = Cow::Borrowed(bundle);
+    for component in &additions.components {
+        let owner = &component.declared.name;
+        if bundle.components.contains_key(owner) || owner == STORED_PROFILE {
+            faults.push(component.fault("a built-in component has this name, so choose another"));
+        }
+        for (name, spec) in component.values(faults) {
+            extended.to_mut().values.insert(name, Declared { owner: owner.clone(), spec });
+        }
+    }
+    extended
+}
+
+/// The bundle for merging values before the installed profile is known. It passes over all values of own components.
+#[doc(hidden)]
+pub fn ignoring_own_values(bundle: &Bundle) -> Bundle {
+    let mut lenient = bundle.clone();
+    lenient.retired.insert(own::COMPONENTS.to_owned(), String::new());
+    lenient
+}
+
+impl Values {
+    /// Adds to the warnings.
+    #[doc(hidden)]
+    pub fn add_warnings(&mut self, warnings: Vec<Fault>) {
+        self.warnings.extend(warnings);
+    }
 }
 
 /// Adds the components that name their own level, and removes those of families that are off.

@@ -25,6 +25,8 @@ pub mod record;
 mod refusal;
 mod request;
 mod retry;
+#[doc(hidden)]
+pub mod stored_profile;
 pub mod wait;
 
 use std::sync::Arc;

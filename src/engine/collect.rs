@@ -33,6 +33,8 @@ const KUBELETS: Duration = Duration::from_secs(20);
 struct Asker<'a> {
     cluster: &'a Cluster,
     rendered: &'a Rendered,
+    /// A copy without own components, whose pods, ports and schemas only the API server judges.
+    built_in: Rendered,
     requirements: Requirements,
     /// Namespaces as they are; absent from the map when they do not exist.
     live: BTreeMap<String, Value>,
@@ -57,7 +59,9 @@ pub async fn before(cluster: &Cluster, rendered: &Rendered, extra: &ExtraOperati
         asker.server(),
     )?;
     let mut findings = vec![version];
-    for more in [permissions, families, facilities, rooms, pods, secrets, server, schema::custom_resources(rendered)] {
+    for more in
+        [permissions, families, facilities, rooms, pods, secrets, server, schema::custom_resources(&asker.built_in)]
+    {
         findings.extend(more);
     }
     findings.extend(asker.live.iter().filter_map(|(name, live)| namespaces::terminating(name, live)));
@@ -70,7 +74,7 @@ pub(crate) async fn by_reading(cluster: &Cluster, rendered: &Rendered) -> Result
     let (version, families, facilities, rooms) =
         tokio::try_join!(asker.version(), asker.families(), asker.facilities(), asker.rooms())?;
     let terminating = asker.live.iter().filter_map(|(name, live)| namespaces::terminating(name, live)).collect();
-    Ok([vec![version], families, facilities, rooms, schema::custom_resources(rendered), terminating].concat())
+    Ok([vec![version], families, facilities, rooms, schema::custom_resources(&asker.built_in), terminating].concat())
 }
 
 /// The first objects of a collection.
@@ -88,8 +92,9 @@ pub(crate) async fn list(cluster: &Cluster, path: &str) -> Result<Listed, Reques
 impl<'a> Asker<'a> {
     async fn new(cluster: &'a Cluster, rendered: &'a Rendered) -> Result<Self, RequestError> {
         let permits = Semaphore::new(cluster.concurrency());
-        let requirements = family::requirements(cluster.families(), rendered);
-        let mut asker = Self { cluster, rendered, requirements, live: BTreeMap::new(), permits };
+        let built_in = rendered.built_in();
+        let requirements = family::requirements(cluster.families(), &built_in);
+        let mut asker = Self { cluster, rendered, built_in, requirements, live: BTreeMap::new(), permits };
         let names: BTreeSet<String> = asker.namespaces();
         let found: Vec<Option<(String, Value)>> = stream::iter(names)
             .map(|name| async {
@@ -166,11 +171,11 @@ impl<'a> Asker<'a> {
         let lists = paths.iter().cloned().zip(answers).collect();
         let mut observed = Observed { namespaces: self.live.clone(), lists, ..Observed::default() };
         observed.host = host::look(observed.items(NODES));
-        if self.requirements.kubelets.iter().any(|needed| needed(self.rendered, &observed)) {
+        if self.requirements.kubelets.iter().any(|needed| needed(&self.built_in, &observed)) {
             observed.kubelets = self.kubelets().await?;
         }
         let on = self.cluster.families().iter().filter(|family| family.is_on(self.rendered));
-        Ok(on.flat_map(|family| (family.check)(self.rendered, &observed)).collect())
+        Ok(on.flat_map(|family| (family.check)(&self.built_in, &observed)).collect())
     }
 
     /// Asks each kubelet once: a node that is down must not fail the checks.
@@ -192,7 +197,7 @@ impl<'a> Asker<'a> {
 
     /// The settings of `cluster prepare`, for an installation that takes the ports of a k3s node.
     async fn server(&self) -> Result<Vec<Finding>, RequestError> {
-        if !ports::has_host_ports(self.rendered) {
+        if !ports::has_host_ports(&self.built_in) {
             return Ok(Vec::new());
         }
         let Listed::Items(mut nodes) = self.list(NODES).await? else { return Ok(Vec::new()) };
@@ -223,19 +228,19 @@ impl<'a> Asker<'a> {
             return Ok(findings);
         }
         // Without permission to list other Services, there is less evidence.
-        let services = match facilities::load_balancer(self.rendered, &nodes, &[]) {
+        let services = match facilities::load_balancer(&self.built_in, &nodes, &[]) {
             None => Vec::new(),
             Some(_) => match self.list(SERVICES).await? {
                 Listed::Items(services) => services,
                 Listed::Forbidden | Listed::Unserved => Vec::new(),
             },
         };
-        findings.extend(facilities::load_balancer(self.rendered, &nodes, &services));
+        findings.extend(facilities::load_balancer(&self.built_in, &nodes, &services));
         Ok(findings)
     }
 
     async fn ports(&self, nodes: &[Value]) -> Result<Vec<Finding>, RequestError> {
-        let paths = ports::lists(self.rendered, nodes);
+        let paths = ports::lists(&self.built_in, nodes);
         if paths.is_empty() {
             return Ok(Vec::new());
         }
@@ -244,7 +249,7 @@ impl<'a> Asker<'a> {
         for path in paths {
             observed.lists.insert((*path).to_owned(), self.list(path).await?);
         }
-        Ok(ports::judge(self.rendered, &observed))
+        Ok(ports::judge(&self.built_in, &observed))
     }
 
     /// Quotas of the namespaces that exist, for the workloads that do not.

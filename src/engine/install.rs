@@ -26,6 +26,7 @@ mod export_bootstrap;
 mod failpoint;
 pub mod image;
 mod installation;
+mod own_secrets;
 pub mod permissions;
 pub(crate) mod phases;
 mod preflight;

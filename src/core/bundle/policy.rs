@@ -64,7 +64,7 @@ pub struct DeclaredPolicy {
 
 impl DeclaredPolicy {
     /// What is wrong with it, if anything.
-    pub(super) fn fault(&self) -> Option<String> {
+    pub(crate) fn fault(&self) -> Option<String> {
         if self.recreate == Loss::Data {
             return Some("recreate: an object that stores data is never recreated; expected none or downtime".into());
         }

@@ -1,6 +1,8 @@
 //! The kinds that a bundle may hold: their order, and whether they live in a
 //! namespace.
 
+use serde_json::Value;
+
 /// Group, kind, and whether it is namespaced, in the order of applying: referenced kinds come
 /// first, and kinds that intercept requests come last.
 const KINDS: &[(&str, &str, bool)] = &[
@@ -69,4 +71,28 @@ pub(crate) fn custom(namespaced: bool) -> Kind {
 /// Groups that have a kind of this name: for the message about an unknown one.
 pub(crate) fn groups_of(kind: &str) -> impl Iterator<Item = &'static str> {
     KINDS.iter().filter(move |(_, k, _)| *k == kind).map(|(group, _, _)| *group)
+}
+
+/// Whether a kind is namespaced. It knows every cluster-scoped kind of Kubernetes that a manifest may have.
+pub(crate) fn is_namespaced(group: &str, kind: &str) -> Option<bool> {
+    let is_cluster_scoped = matches!(
+        (group, kind),
+        ("admissionregistration.k8s.io" | "flowcontrol.apiserver.k8s.io", _)
+            | ("storage.k8s.io", "CSIDriver" | "VolumeAttributesClass")
+            | ("certificates.k8s.io", "CertificateSigningRequest" | "ClusterTrustBundle")
+            | ("resource.k8s.io", "DeviceClass")
+            | ("networking.k8s.io", "ServiceCIDR")
+    );
+    if is_cluster_scoped { Some(false) } else { find(group, kind).map(|known| known.namespaced) }
+}
+
+/// Group, kind and scope that a CustomResourceDefinition defines.
+pub(crate) fn defines(body: &Value) -> Option<((String, String), bool)> {
+    if body.get("kind")? != "CustomResourceDefinition" {
+        return None;
+    }
+    let spec = body.get("spec")?;
+    let group = spec.get("group")?.as_str()?;
+    let kind = spec.get("names")?.get("kind")?.as_str()?;
+    Some(((group.to_owned(), kind.to_owned()), spec.get("scope")? == "Namespaced"))
 }

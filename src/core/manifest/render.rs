@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use super::kinds::{self, Kind};
 use super::template::{RenderError, Renderer, Text};
-use super::{Declarations, GeneratedSecret, Rendered, check};
+use super::{Declarations, GeneratedSecret, Rendered, check, own};
 use crate::VERSION;
 use crate::bundle::policy::{Policy, Probe};
 use crate::bundle::{Bundle, Component};
@@ -24,6 +24,33 @@ use crate::profile::{Profile, Source, Values};
 /// Everything that is wrong with the templates or with the objects that come
 /// of them.
 pub fn render(bundle: &Bundle, profile: &Profile, values: &Values) -> Result<Rendered, Faults> {
+    render_with_copy(bundle, profile, values).map(|(rendered, _)| rendered)
+}
+
+/// As [`render`]. If the profile names files, also returns the text that the cluster keeps of it.
+///
+/// # Errors
+/// As [`render`].
+#[doc(hidden)]
+pub fn render_with_copy(
+    bundle: &Bundle,
+    profile: &Profile,
+    values: &Values,
+) -> Result<(Rendered, Option<String>), Faults> {
+    let mut rendered = render_built_in(bundle, profile, values)?;
+    let additions = &profile.additions;
+    let mut faults = additions.missing.clone();
+    let pack = additions.pack.as_ref().map(|pack| pack.parsed(&mut faults));
+    own::add(&mut rendered, &additions.components, pack.as_ref(), values, &mut faults);
+    // A patch for an object that could not be read would only add a misleading fault.
+    if faults.is_empty() {
+        faults = additions.customizations.apply(&mut rendered.objects);
+    }
+    let copy = pack.map(|pack| pack.into_storable_text(&mut faults));
+    unless(faults, (rendered, copy))
+}
+
+fn render_built_in(bundle: &Bundle, profile: &Profile, values: &Values) -> Result<Rendered, Faults> {
     let mut renderer = Renderer::new(values);
     let mut faults = Vec::new();
     let mut drafts = Vec::new();
@@ -308,7 +335,7 @@ fn label(body: &mut Value, common: &BTreeMap<String, String>) {
 /// Runs the checks that need all objects, and sorts them.
 fn order(drafts: Vec<Draft>, faults: &mut Vec<Fault>) -> Vec<Object> {
     let custom: HashMap<(String, String), bool> =
-        drafts.iter().filter_map(|draft| defines(&draft.object.body)).collect();
+        drafts.iter().filter_map(|draft| kinds::defines(&draft.object.body)).collect();
     let mut seen = HashMap::new();
     let mut keyed = Vec::new();
     for Draft { object, place } in &drafts {
@@ -349,15 +376,4 @@ fn unknown_kind(id: &ObjectId) -> String {
         None => "; a kind of your own needs its CustomResourceDefinition in the bundle".to_owned(),
     };
     format!("unknown kind \"{}\" of {}{hint}", id.kind, id.api_version())
-}
-
-/// Group, kind and scope that a CustomResourceDefinition defines.
-fn defines(body: &Value) -> Option<((String, String), bool)> {
-    if body.get("kind")? != "CustomResourceDefinition" {
-        return None;
-    }
-    let spec = body.get("spec")?;
-    let group = spec.get("group")?.as_str()?;
-    let kind = spec.get("names")?.get("kind")?.as_str()?;
-    Some(((group.to_owned(), kind.to_owned()), spec.get("scope")? == "Namespaced"))
 }

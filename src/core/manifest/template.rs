@@ -78,6 +78,12 @@ impl Renderer {
         };
     }
 
+    /// Lets the templates of an own component name its values, as `values`.
+    pub(crate) fn with_own_values(mut self, values: &Value) -> Self {
+        self.context = minijinja::context! { values => Jinja::from(Serde(values)), ..self.context.clone() };
+        self
+    }
+
     /// Renders one scalar, unescaped: for texts that were parsed as YAML before.
     ///
     /// # Errors

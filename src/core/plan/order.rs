@@ -4,6 +4,9 @@ use serde::Serialize;
 
 use crate::object::ObjectId;
 
+/// The ConfigMap that lists the parts of the cluster's copy of the profile. Their names begin with this one.
+pub const STORED_PROFILE_MAP: &str = "bko-install-profile";
+
 /// Objects of one wave do not need one another and are written at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -40,6 +43,10 @@ impl Wave {
             ("apiextensions.k8s.io", "CustomResourceDefinition") => Self::Definitions,
             ("", "ServiceAccount" | "ResourceQuota" | "LimitRange")
             | ("scheduling.k8s.io" | "node.k8s.io" | "storage.k8s.io" | "snapshot.storage.k8s.io", _) => Self::Accounts,
+            // An interrupted run must not leave a list of parts that do not exist yet.
+            ("", "ConfigMap") if id.name.starts_with(STORED_PROFILE_MAP) && id.name != STORED_PROFILE_MAP => {
+                Self::Accounts
+            }
             ("", "Secret" | "ConfigMap") => Self::Configuration,
             ("rbac.authorization.k8s.io", "Role" | "ClusterRole") => Self::Roles,
             ("rbac.authorization.k8s.io", _) => Self::Bindings,

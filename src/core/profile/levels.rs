@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 use super::ProfileSource;
+use super::own::COMPONENTS;
+use super::pack::{Pack, Part};
 use crate::bundle::Bundle;
 use crate::document::{Document, kind_of, parse_mapping};
 use crate::fault::Fault;
+use crate::manifest::customize;
 use crate::object::Runlevel;
 use crate::value::suggest::did_you_mean;
 
@@ -16,6 +19,8 @@ pub(super) struct Chain {
     pub(super) name: String,
     pub(super) description: String,
     pub(super) links: Vec<Link>,
+    /// The files that the profiles name, if they name any.
+    pub(super) pack: Option<Pack>,
 }
 
 /// One file of a chain.
@@ -105,6 +110,14 @@ impl Reader<'_> {
         description
     }
 
+    fn packed(&mut self, pack: &Pack) -> String {
+        let describe = |part: &Part| match &part.text {
+            Some(text) => self.file(None, &part.name, text),
+            None => self.named(&part.name, &Fault::of("--profile", "")),
+        };
+        last_mentions(&pack.parts).map(describe).collect::<Vec<_>>().join(" + ")
+    }
+
     /// A name, or a file as [`ProfileSource::combined`] has put it there.
     fn base(&mut self, base: &Value, asked: &Fault) -> String {
         match (base, base["path"].as_str().zip(base["text"].as_str())) {
@@ -135,15 +148,20 @@ fn two_clouds(links: &[Link]) -> Option<Fault> {
 impl Chain {
     pub(super) fn read(bundle: &Bundle, source: &ProfileSource, faults: &mut Vec<Fault>) -> Self {
         let mut reader = Reader { bundle, faults, links: Vec::new(), open: Vec::new() };
+        let mut pack = None;
         let description = match source {
             ProfileSource::Named(names) => reader.named(names, &Fault::of("--profile", "")),
+            ProfileSource::File { path, text } if Pack::is_packed(text) => {
+                pack = Pack::read(path, text).map_err(|fault| reader.faults.push(fault)).ok();
+                pack.as_ref().map(|pack| reader.packed(pack)).unwrap_or_default()
+            }
             ProfileSource::File { path, text } => reader.file(None, path, text),
         };
         let mut links = reader.links;
         // No list of the user's is replaced by a profile that a later part names or extends.
         links.sort_by_key(|link| link.name.is_none());
         faults.extend(two_clouds(&links));
-        Self { name: source.name().to_owned(), description, links }
+        Self { name: source.name().to_owned(), description, links, pack }
     }
 
     /// A level that a profile gives replaces its base's.
@@ -176,11 +194,11 @@ impl Chain {
 
 impl Link {
     fn read(place: String, text: &str, faults: &mut Vec<Fault>) -> Option<Self> {
-        const KNOWN: [&str; 4] = ["description", "extends", "runlevels", "values"];
+        let known = || ["description", "extends", "runlevels", "values", COMPONENTS].into_iter().chain(customize::KEYS);
         let (map, document) = parse_mapping(&place, text).map_err(|fault| faults.push(fault)).ok()?;
         let link = Self { place, map, document, name: None, description: String::new() };
-        for key in link.map.keys().filter(|key| !KNOWN.contains(&key.as_str())) {
-            let near = did_you_mean(key, KNOWN.into_iter());
+        for key in link.map.keys().filter(|key| known().all(|name| name != key.as_str())) {
+            let near = did_you_mean(key, known());
             let hint = if near.is_empty() { "; pass a file of values with --values" } else { near.as_str() };
             let message = format!("unknown key \"{key}\" of a profile{hint}");
             faults.push(link.fault(&[key], message));

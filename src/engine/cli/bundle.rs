@@ -1,6 +1,9 @@
 //! Which bundle: the options that choose a profile and its values, shared by
 //! every command that renders.
 
+mod folders;
+mod stored;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
@@ -10,6 +13,7 @@ use bko_core::bundle::Bundle;
 use bko_core::family;
 use bko_core::manifest::{self, Rendered};
 use bko_core::plan::Record;
+use bko_core::profile::pack::Pack;
 use bko_core::profile::{self, Profile, ProfileSource, Request, Source, Values};
 use clap::Args;
 use serde_json::Value;
@@ -17,7 +21,10 @@ use serde_json::Value;
 use super::executables::{self, ExecutableArgs};
 use super::exit::{Code, Failure};
 use super::{Global, report};
+use crate::cluster::stored_profile;
 use crate::image::{self, ImageError};
+#[doc(hidden)]
+pub use stored::StoredCopy;
 
 /// Stands for the image of an executable that can have none. Values are merged with it, and nothing is rendered.
 const NO_IMAGE: &str = "none/needs-linux-executable:v0";
@@ -56,6 +63,9 @@ pub struct BundleArgs {
     /// Folder with another bundle: manifests/, profiles/ and certs/, as in this repository
     #[arg(long, value_name = "DIR", hide = true)]
     pub bundle: Option<PathBuf>,
+    /// The cluster's copy of the installed profile.
+    #[arg(skip)]
+    pub stored: StoredCopy,
 }
 
 /// What the record remembers of earlier runs.
@@ -106,17 +116,37 @@ impl BundleArgs {
     pub fn resolve_quietly(
         &self,
         global: &Global,
+        recorded: Recorded,
+        default_image: &str,
+    ) -> Result<(Profile, Values), Failure> {
+        self.resolve_in(self.bundle(global)?, recorded, default_image)
+    }
+
+    /// The values of the command line alone. Those of the installed profile's own components cannot be checked yet.
+    pub(crate) fn values_without_record(&self, global: &Global) -> Result<Values, Failure> {
+        let resolve = |bundle: &Bundle| self.resolve_in(bundle, Recorded::default(), "unused/image:v0");
+        let bundle = self.bundle(global)?;
+        let resolved = match resolve(bundle) {
+            Err(_) if self.profile.is_none() => resolve(&profile::ignoring_own_values(bundle)),
+            resolved => resolved,
+        };
+        resolved.map(|(_, values)| values)
+    }
+
+    fn resolve_in(
+        &self,
+        bundle: &Bundle,
         mut recorded: Recorded,
         default_image: &str,
     ) -> Result<(Profile, Values), Failure> {
-        let installed = self.installed(global, &recorded, default_image);
+        let installed = self.installed(bundle, &recorded, default_image);
         if self.reset_values {
             // Other namespaces would be another installation, and without the repository its nodes have no image.
             let of_image = [profile::REPOSITORY, profile::MAKE_PULL_SECRET];
             let is_place = |name: &str| name.starts_with("namespaces.") || name.ends_with(".namespace");
             recorded.overrides.retain(|name, _| is_place(name) || of_image.contains(&name.as_str()));
         }
-        let profile = profile_source(self.profile_name(&recorded))?;
+        let (profile, warnings) = self.source(self.profile_name(&recorded))?;
         let (files, mut unread) = self.values_files();
         let request = Request {
             defaults: recorded.defaults,
@@ -130,11 +160,12 @@ impl BundleArgs {
             default_image: default_image.to_owned(),
         };
         // A file that is missing hides no other fault.
-        let resolved = profile::resolve(self.bundle(global)?, &request).map_err(|Faults(faults)| unread.extend(faults));
+        let resolved = profile::resolve(bundle, &request).map_err(|Faults(faults)| unread.extend(faults));
         let (profile, mut values) = match resolved {
             Ok(resolved) if unread.is_empty() => resolved,
             _ => return Err(usage(Faults(unread))),
         };
+        values.add_warnings(warnings);
         if let Some(installed) = &installed {
             values.warn_of_brought(installed);
         }
@@ -151,14 +182,14 @@ impl BundleArgs {
     }
 
     /// The values of the installation without this command line, if they can be had.
-    fn installed(&self, global: &Global, recorded: &Recorded, default_image: &str) -> Option<Values> {
+    fn installed(&self, bundle: &Bundle, recorded: &Recorded, default_image: &str) -> Option<Values> {
         let request = Request {
             defaults: recorded.defaults.clone(),
-            profile: profile_source(recorded.profile.as_deref()?).ok()?,
+            profile: self.as_installed().source(recorded.profile.as_deref()?).ok()?.0,
             recorded: recorded.overrides.clone(),
             ..Request::named(DEFAULT_PROFILE, default_image)
         };
-        profile::resolve(self.bundle(global).ok()?, &request).ok().map(|(_, values)| values)
+        profile::resolve(bundle, &request).ok().map(|(_, values)| values)
     }
 
     /// The values files, and those that cannot be read.
@@ -179,7 +210,10 @@ impl BundleArgs {
 
     /// Whether a value is valid by itself.
     pub fn accepts(&self, global: &Global, name: &str, value: &Value) -> bool {
-        let Ok(profile) = profile_source(self.profile_name(&Recorded::default())) else { return false };
+        // Only the installed profile declares the values of its own components.
+        let installed = self.stored.get().filter(|_| name.starts_with("components."));
+        let recorded = Recorded { profile: installed.map(|stored| stored.name.clone()), ..Recorded::default() };
+        let Ok((profile, _)) = self.as_installed().source(self.profile_name(&recorded)) else { return false };
         let text = serde_json::json!({name: value}).to_string();
         let request = Request {
             profile,
@@ -197,9 +231,13 @@ impl BundleArgs {
         if values.get(profile::IMAGE).is_some_and(|image| image == NO_IMAGE) {
             self.require_image(values)?;
         }
-        let mut rendered = manifest::render(self.bundle(global)?, profile, values).map_err(usage)?;
-        copy_profile(&mut rendered)?;
-        global.platform.of(&rendered).try_for_each(|on| (on.family.validate)(&rendered)).map_err(usage)?;
+        let (mut rendered, copy) = manifest::render_with_copy(self.bundle(global)?, profile, values).map_err(usage)?;
+        match copy {
+            Some(text) => stored_profile::add_to(&mut rendered, &text)?,
+            None => copy_profile(&mut rendered)?,
+        }
+        let built_in = rendered.built_in();
+        global.platform.of(&built_in).try_for_each(|on| (on.family.validate)(&built_in)).map_err(usage)?;
         Ok(rendered)
     }
 
@@ -297,11 +335,16 @@ fn copy_profile(rendered: &mut Rendered) -> Result<(), Failure> {
 }
 
 /// One file that stands for a profile, or for several with commas between them. There is none if all are the bundle's.
+/// It includes the files that the profiles name, without the data of Secrets.
 ///
 /// # Errors
 /// Exit code 2 for a file that cannot be read.
 pub fn profile_text(profile: &str) -> Result<Option<String>, Failure> {
     Ok(match profile_source(profile)? {
+        ProfileSource::File { path, text } if Pack::is_packed(&text) => {
+            let pack = Pack::read(&path, &text).map_err(|fault| usage(Faults(vec![fault])))?;
+            Some(pack.storable_text().map_err(usage)?)
+        }
         ProfileSource::File { text, .. } => Some(text),
         ProfileSource::Named(_) => None,
     })
@@ -322,15 +365,18 @@ fn paths(argument: &Path) -> Vec<&Path> {
 
 /// Commas part profiles, unless a file has that very name.
 fn profile_source(profiles: &str) -> Result<ProfileSource, Failure> {
-    if Path::new(profiles).is_file() {
-        return one_profile(profiles);
-    }
-    profiles.split(',').map(str::trim).map(one_profile).collect::<Result<_, _>>().map(ProfileSource::combined)
+    let names: Vec<&str> =
+        if Path::new(profiles).is_file() { vec![profiles] } else { profiles.split(',').map(str::trim).collect() };
+    folders::combine(names.into_iter().map(one_profile).collect::<Result<_, _>>()?).map_err(usage_of)
 }
 
 /// A name that looks like a path is treated as a path.
+fn is_path(profile: &str) -> bool {
+    profile.contains('/') || profile.ends_with(".yaml") || profile.ends_with(".yml")
+}
+
 fn one_profile(profile: &str) -> Result<ProfileSource, Failure> {
-    if !profile.contains('/') && !profile.ends_with(".yaml") && !profile.ends_with(".yml") {
+    if !is_path(profile) {
         return Ok(ProfileSource::Named(profile.to_owned()));
     }
     let (path, text) = read(Path::new(profile))?;

@@ -108,7 +108,7 @@ pub fn failure(error: InstallError) -> Failure {
         error @ InstallError::Undeleted(_) => Failure::new(Code::Failed, error)
             .hint("fix what blocks the deletion, and run the same command again to continue"),
         error @ InstallError::LostSecret(_) => Failure::new(Code::Failed, error)
-            .hint("`bko-install cluster init` recreates the Secret if its family is enabled; roll back after that"),
+            .hint("`bko-install cluster init` recreates the Secret if the profile has its family or component; roll back after that"),
         InstallError::Adopt(AdoptError::Request(error)) => request(error),
         error => Failure::new(Code::Failed, error),
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bko_base::object::{Live, Object, ObjectId};
 use bko_base::readiness::Pin;
 use bko_core::bundle::policy::Policy;
+use bko_core::manifest::is_own;
 use bko_core::plan::prediction::{self, Applied, Observed, Step, Updated};
 use bko_core::plan::{self, Action, Consent, Observation, Observations, Plan, Resolution};
 use futures::{StreamExt as _, stream};
@@ -192,6 +193,9 @@ async fn observe_one(
             Err(RequestError::NotServed { object: Box::new(object.id.clone()) })
         };
     }
+    if is_own(object) {
+        check_scope(cluster, object).await?;
+    }
     if object.id.namespace.as_ref().is_some_and(|namespace| bundle.namespaces.contains(namespace)) {
         if !bundle.passed_dry_run(object) {
             dry_run_create(cluster, object).await?;
@@ -214,6 +218,21 @@ async fn observe_one(
             Err(error) => Err(error),
         },
     }
+}
+
+/// Only the cluster knows whether a kind is namespaced, if its definition is not in the profile.
+async fn check_scope(cluster: &Cluster, object: &Object) -> Result<(), RequestError> {
+    let Object { id, component, source, .. } = object;
+    // The list is cached, since the kind has just been looked up.
+    let Ok(resources) = cluster.kinds.list(id).await else { return Ok(()) };
+    let resource = resources.iter().find(|resource| resource.kind == id.kind && !resource.name.contains('/'));
+    let advice = match (resource.map(|resource| resource.namespaced), &id.namespace) {
+        (Some(true), None) => "needs a namespace: give it one, or set `namespace`",
+        (Some(false), Some(_)) => "has no namespace: list the kind under `clusterScoped`",
+        _ => return Ok(()),
+    };
+    let message = format!("this kind {advice} of component \"{component}\" ({source})");
+    Err(RequestError::Refused { object: Box::new(id.clone()), message, code: 400, causes: Vec::new() })
 }
 
 /// Dry-runs a creation whose namespace does not exist yet in `default`.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bko_base::object::ObjectId;
 use bko_core::family;
-use bko_core::manifest::Rendered;
+use bko_core::manifest::{Rendered, is_own};
 use bko_core::preflight::Finding;
 use bko_core::preflight::access::{self, EVERYTHING, ExtraOperations, Known, Needs, Permission, Plurals, Purpose};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -34,7 +34,9 @@ pub async fn needs(
 
 impl Asker<'_> {
     pub(super) async fn known(&self, extra: &ExtraOperations) -> Result<Known, RequestError> {
-        let plurals = known_plurals(self.cluster, self.rendered, extra.going.iter()).await;
+        let mut others = extra.going.clone();
+        others.extend(self.rendered.objects.iter().filter(|object| is_own(object)).map(|object| object.id.clone()));
+        let plurals = known_plurals(self.cluster, self.rendered, others.iter()).await;
         let leases = family::predecessors(self.cluster.families()).map(|old| old.lease).collect();
         let requirements = self.requirements.clone();
         let finalized = self.cluster.families().iter().filter_map(|one| one.controller.and(Some(one.group))).collect();

@@ -20,7 +20,7 @@ impl Asker<'_> {
     /// Tries our own pods and the families'.
     pub(super) async fn pods(&self) -> Result<Vec<Finding>, RequestError> {
         let absent = self.absent_accounts().await?;
-        let all = pods::trials(self.rendered).into_iter().chain(self.requirements.pods.iter().cloned());
+        let all = pods::trials(&self.built_in).into_iter().chain(self.requirements.pods.iter().cloned());
         let all = all.filter(|trial| !self.is_terminating(&trial.namespace));
         let absent = &absent;
         let findings = stream::iter(all).map(|trial| async move { self.attempt(&trial, absent).await });

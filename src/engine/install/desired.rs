@@ -25,7 +25,8 @@ pub(super) async fn desired(cluster: &Cluster, rendered: &Rendered) -> Result<De
     let places = declared.places().chain(secrets::places(rendered)).collect();
     let live = live_secrets(cluster, places).await?;
     missing(cluster, rendered, &live)?;
-    let mut desired = Desired { objects: rendered.objects.clone(), ..Desired::default() };
+    let objects = super::own_secrets::with_live_data(cluster, &rendered.objects).await?;
+    let mut desired = Desired { objects, ..Desired::default() };
     for outcome in
         materialise(&declared.certificates, &live, super::clock::now()).map_err(InstallError::Certificates)?
     {

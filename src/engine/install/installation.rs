@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bko_base::object::ObjectId;
-use bko_core::manifest::Rendered;
+use bko_core::manifest::{Rendered, STORED_PROFILE};
 use bko_core::plan::{Consent, Settings};
 
 use super::failpoint::Failpoint;
@@ -57,10 +57,10 @@ impl Options {
         Consent { adopt: self.adopt, force: self.force_conflicts, look: false, prune: self.confirm_prune }
     }
 
-    /// Whether a run leaves a component as it is.
+    /// Whether a run leaves a component as it is. The copy of the profile is always updated, as the record is.
     pub fn leaves(&self, component: &str) -> bool {
         let named = |list: &[String]| list.iter().any(|name| name == component);
-        named(&self.skip) || (!self.only.is_empty() && !named(&self.only))
+        component != STORED_PROFILE && (named(&self.skip) || (!self.only.is_empty() && !named(&self.only)))
     }
 }
 

@@ -139,7 +139,8 @@ async fn made_anew(cluster: &Cluster, objects: &[Object], rendered: &Rendered) -
 
 /// A revision records a Secret without its data, so the live data is used.
 async fn with_live_data(cluster: &Cluster, mut object: Object) -> Result<Object, InstallError> {
-    let has_data = ["data", "stringData"].iter().any(|field| object.body.get(field).is_some());
+    let masked = ["/data", "/stringData", "/metadata/annotations"];
+    let has_data = masked.iter().any(|field| object.body.pointer(field).is_some());
     if object.id.kind != "Secret" || !object.id.group.is_empty() || !has_data {
         return Ok(object);
     }
@@ -160,9 +161,10 @@ async fn with_live_data(cluster: &Cluster, mut object: Object) -> Result<Object,
     }
     let body = Arc::make_mut(&mut object.body);
     if let Some(Value::Object(annotations)) = body["metadata"].get_mut("annotations") {
-        for (name, value) in annotations {
-            *value = live["metadata"]["annotations"].get(name).cloned().unwrap_or_default();
-        }
+        annotations.retain(|name, value| {
+            *value = live["metadata"]["annotations"][name].clone();
+            !value.is_null()
+        });
     }
     Ok(object)
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bko_base::object::{Object, ObjectId, Runlevel};
 use bko_base::readiness::{self, Pin, State};
+use bko_core::manifest::is_own_secret;
 use bko_core::plan::{self, Action, Change, Consent, Observation, Observations, Progress, Pruned, Record};
 use futures::{StreamExt as _, stream};
 use serde::Serialize;
@@ -99,7 +100,11 @@ pub async fn status(cluster: &Cluster, installed: &Installation, record: &Record
         .map_err(InstallError::Plan)?;
     let (missing, drift): (Vec<&Change>, Vec<&Change>) =
         plan.changes().filter(|change| change.action.is_change()).partition(|change| change.action == Action::Create);
-    let mut levels = levels(cluster, &desired.objects, &observed, policies).await;
+    // A Secret of an own component is not desired if it is gone and its data is not at hand.
+    let is_lost = |object: &&Object| is_own_secret(object) && !observed.contains_key(&object.id);
+    let lost: Vec<Object> = installed.rendered.objects.iter().filter(is_lost).cloned().collect();
+    let objects = [desired.objects.as_slice(), lost.as_slice()].concat();
+    let mut levels = levels(cluster, &objects, &observed, policies).await;
     // An object that this version adds was not lost: the installation needs an upgrade.
     let is_new = |id: &ObjectId| missing.iter().any(|c| c.id == *id) && record.inventory.iter().all(|e| e.id != *id);
     let pending = levels.iter_mut().flat_map(|level| &mut level.components).flat_map(|c| &mut c.pending);
@@ -116,7 +121,7 @@ pub async fn status(cluster: &Cluster, installed: &Installation, record: &Record
         namespace: installed.rendered.operator_namespace.clone(),
         image: record.run.settings.image.clone(),
         levels,
-        missing: missing.into_iter().map(|change| change.id.clone()).collect(),
+        missing: missing.into_iter().map(|change| change.id.clone()).chain(lost.into_iter().map(|it| it.id)).collect(),
         drift: drift.into_iter().cloned().collect(),
     })
 }

@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use bko_base::object::ObjectId;
+use bko_base::object::{Live, ObjectId};
+use bko_core::manifest::OWN_LABEL;
 use bko_core::plan::removal::{self, Data, Instance, Kept, LAST, Observed, Stage, Step};
 use bko_core::plan::{Deletion, InventoryEntry, Progress, Record};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -93,8 +94,9 @@ impl<'a> Look<'a> {
         let key = |(entry, _): &(InventoryEntry, Value)| {
             work::kept_key(self.cluster, &entry.id).map(|why| Kept { id: entry.id.clone(), why })
         };
-        let keys: Vec<Kept> = recorded.iter().filter_map(key).collect();
-        recorded.retain(|object| key(object).is_none());
+        let mut keys: Vec<Kept> = recorded.iter().filter_map(key).collect();
+        keys.extend(self.own_data(&recorded).await.map_err(InstallError::Apply)?);
+        recorded.retain(|(entry, _)| keys.iter().all(|kept| kept.id != entry.id));
         let mut observed = Observed { recorded: &recorded, instances: None, data: None, foreign: None };
         loop {
             match removal::decide(&observed, options) {
@@ -127,6 +129,29 @@ impl<'a> Look<'a> {
         };
         let all = stream::iter(self.record.inventory.clone()).map(look).buffered(16);
         all.try_filter_map(|found| async { Ok(found) }).try_collect().await
+    }
+
+    /// The objects of own components whose deletion would lose data: volumes, and definitions that others use.
+    async fn own_data(&self, recorded: &[(InventoryEntry, Value)]) -> Result<Vec<Kept>, RequestError> {
+        let inventory: BTreeSet<_> = self.record.inventory.iter().map(|entry| entry.id.to_ref()).collect();
+        let mut kept = Vec::new();
+        for (entry, live) in recorded {
+            if Live(live).label(OWN_LABEL).is_none() {
+                continue;
+            }
+            let why = match entry.id.kind.as_str() {
+                "PersistentVolumeClaim" | "PersistentVolume" => Some("it may contain data".to_owned()),
+                "CustomResourceDefinition" => {
+                    let mut instances = self.cluster.instances(live).await?;
+                    instances
+                        .retain(|(id, it)| it.metadata.owner_references.is_none() && !inventory.contains(&id.to_ref()));
+                    instances.first().map(|(id, _)| format!("{id} does not belong to the installation, and needs it"))
+                }
+                _ => None,
+            };
+            kept.extend(why.map(|why| Kept { id: entry.id.clone(), why }));
+        }
+        Ok(kept)
     }
 
     /// Objects of the definitions that go.

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{EVERYTHING, Needs, Permission, STAND_IN};
 use crate::entry_point::EntryPoint;
-use crate::manifest::{Declarations, Rendered};
+use crate::manifest::{Declarations, Rendered, is_own};
 use crate::names::{IMAGE_TRIAL, INSTALLER_MANAGER};
 use crate::object::ObjectId;
 use crate::plan::Plan;
@@ -93,6 +93,7 @@ pub fn install(rendered: &Rendered, known: &Known, extra: &ExtraOperations) -> N
         }
     }
     beside(to, extra, plurals, finalized);
+    own_roles(to, rendered);
     extra.releases.iter().for_each(|namespace| handover(to, namespace, leases));
     let ours = rendered.objects.iter().filter(|object| is_role(&object.id)).map(|object| &*object.body);
     needs.grants = grants(ours.chain(roles));
@@ -107,6 +108,23 @@ pub fn install(rendered: &Rendered, known: &Known, extra: &ExtraOperations) -> N
     }
     needs.checks.extend(requirements.permissions.iter().cloned());
     needs
+}
+
+/// An own component may bind a role that is not in the profile, or have one whose rules [`grants`] cannot list.
+fn own_roles(to: &mut BTreeSet<Permission>, rendered: &Rendered) {
+    const RBAC: &str = "rbac.authorization.k8s.io";
+    for object in rendered.objects.iter().filter(|object| object.id.group == RBAC && is_own(object)) {
+        let (id, body) = (&object.id, &object.body);
+        if let Some((kind, name)) = body["roleRef"]["kind"].as_str().zip(body["roleRef"]["name"].as_str())
+            && !rendered.objects.iter().any(|role| role.id.kind == kind && role.id.name == name)
+        {
+            add(to, id.namespace.as_deref(), &Place::new(RBAC, &plural(kind)), Some(name), &["bind"]);
+        }
+        let has_urls = body["rules"].as_array().into_iter().flatten().any(|rule| rule["nonResourceURLs"].is_array());
+        if has_urls || body["aggregationRule"].is_object() {
+            add(to, None, &Place::new(RBAC, "clusterroles"), Some(&id.name), &["escalate"]);
+        }
+    }
 }
 
 fn beside(to: &mut BTreeSet<Permission>, extra: &ExtraOperations, plurals: &Plurals, finalized: &[&str]) {

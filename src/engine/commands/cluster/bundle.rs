@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bko_base::arch::Arch;
 use bko_base::error::{not_ready, refused};
+use bko_base::object::Live;
 use bko_core::derive::NODES;
 use bko_core::manifest::Rendered;
 use bko_core::manifest::export::Recipe;
@@ -19,7 +20,7 @@ use crate::cli::linux::IS_LINUX;
 use crate::cli::{Global, session};
 use crate::cluster::exported::{self, Exported};
 use crate::cluster::record::{self, RecordError};
-use crate::cluster::{Cluster, Event, RequestError};
+use crate::cluster::{Cluster, Event, RequestError, stored_profile};
 use crate::{collect, install};
 
 /// Said of [`Exported::Unknown`].
@@ -57,7 +58,7 @@ pub(super) struct Source<'a> {
 
 impl<'a> Source<'a> {
     pub(super) fn new(cluster: &'a Cluster, global: &'a Global, args: &'a BundleArgs) -> Result<Self, Failure> {
-        let (_, values) = args.resolve_quietly(global, Recorded::default(), "unused/image:v0")?;
+        let values = args.values_without_record(global)?;
         let namespace = values.get(OPERATOR).and_then(Value::as_str).unwrap_or_default().to_owned();
         Ok(Self { cluster, global, args, namespace })
     }
@@ -69,13 +70,36 @@ impl<'a> Source<'a> {
 
     /// The installation's record, if there is one.
     pub(super) async fn record(&self) -> Result<Option<Record>, Failure> {
-        record::find(self.cluster, &self.namespace).await.map_err(session::record)
+        let record = record::find(self.cluster, &self.namespace).await.map_err(session::record)?;
+        self.load_stored_profile(record.as_ref().map(|record| &record.run.settings)).await?;
+        Ok(record)
+    }
+
+    /// Gives the options the cluster's copy of the installed profile, if that is a file and there is a copy.
+    async fn load_stored_profile(&self, installed: Option<&Settings>) -> Result<(), Failure> {
+        let Some(Settings { profile, .. }) = installed else { return Ok(()) };
+        if self.args.stored.get().is_some() || self.args.bundle(self.global)?.has_profiles(profile) {
+            return Ok(());
+        }
+        let namespace = match self.locate().await? {
+            Some(namespace) => namespace,
+            None => {
+                let recipe = exported::recipe_map(self.cluster, &self.namespace).await.map_err(session::record)?;
+                recipe.as_ref().and_then(|map| Live(map).namespace()).unwrap_or(&self.namespace).to_owned()
+            }
+        };
+        if let Some(stored) = stored_profile::load(self.cluster, &namespace).await.map_err(session::record)? {
+            self.args.stored.set(stored);
+        }
+        Ok(())
     }
 
     /// The recipe of an export that was applied over the record, and so replaces its profile and values.
     pub(super) async fn newer_recipe(&self) -> Result<Option<Recipe>, Failure> {
         let Some(namespace) = self.locate().await? else { return Ok(None) };
-        exported::newer_recipe(self.cluster, &namespace).await.map_err(session::record)
+        let recipe = exported::newer_recipe(self.cluster, &namespace).await.map_err(session::record)?;
+        self.load_stored_profile(recipe.as_ref().map(|recipe| &recipe.settings)).await?;
+        Ok(recipe)
     }
 
     /// Refuses a command that works from the record's inventory, which lacks whatever a later export has added.
@@ -113,6 +137,7 @@ impl<'a> Source<'a> {
             Err(RecordError::Request { source: RequestError::Forbidden { .. }, .. }) => None,
             record => record.map_err(session::record)?,
         };
+        self.load_stored_profile(record.as_ref().map(|record| &record.run.settings)).await?;
         if record.is_none()
             && let Some(exported) = self.exported().await?
         {
@@ -151,7 +176,11 @@ impl<'a> Source<'a> {
 
     /// The export that is installed. Where there is a record, ask [`Self::newer_recipe`] instead.
     pub(super) async fn exported(&self) -> Result<Option<Exported>, Failure> {
-        exported::find(self.cluster, &self.namespace).await.map_err(session::record)
+        let exported = exported::find(self.cluster, &self.namespace).await.map_err(session::record)?;
+        if let Some(Exported::From(recipe)) = &exported {
+            self.load_stored_profile(Some(&recipe.settings)).await?;
+        }
+        Ok(exported)
     }
 
     /// What the command line asks for, on top of what an export was made from.
@@ -246,7 +275,12 @@ impl<'a> Source<'a> {
 
     fn as_recorded(&self, record: Record, image: &str) -> Result<Wanted, Failure> {
         let recorded = self.args.recorded(self.global, &record)?;
-        self.render(Some(record), recorded, image)
+        let (args, namespace) = (self.args.as_installed(), self.namespace.clone());
+        Source { cluster: self.cluster, global: self.global, args: &args, namespace }.render(
+            Some(record),
+            recorded,
+            image,
+        )
     }
 
     fn render(&self, record: Option<Record>, recorded: Recorded, default_image: &str) -> Result<Wanted, Failure> {

@@ -106,9 +106,11 @@ async fn with_login(
     Ok(STANDARD.encode(json!({"auths": auths}).to_string()))
 }
 
-/// It belongs to the first component that has the namespace, or something in it.
+/// It belongs to the first component that has the namespace, or something in it. The login may be able to push, so a
+/// namespace that only own components use gets none.
 fn secret(rendered: &Rendered, namespace: &str, data: &str) -> Option<Object> {
-    let Object { component, runlevel, .. } = rendered.objects.iter().find(|Object { id, .. }| {
+    let mut ours = rendered.objects.iter().filter(|object| !bko_core::manifest::is_own(object));
+    let Object { component, runlevel, .. } = ours.find(|Object { id, .. }| {
         id.namespace.as_deref() == Some(namespace) || (id.kind == "Namespace" && id.name == namespace)
     })?;
     let body = json!({

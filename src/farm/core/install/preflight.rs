@@ -132,7 +132,7 @@ fn volumes(rendered: &Rendered, observed: &Observed, settings: &Settings) -> Vec
 
 /// The CSI driver of the StorageClass that comes with the installation. Other provisioners register nowhere.
 fn own_driver(rendered: &Rendered) -> Option<&str> {
-    let class = rendered.objects.iter().find(|object| object.id.kind == "StorageClass")?;
+    let class = rendered.objects.iter().find(|it| it.id.kind == "StorageClass" && !bko_core::manifest::is_own(it))?;
     class.body["provisioner"].as_str().filter(|provisioner| provisioner.contains("csi"))
 }
 

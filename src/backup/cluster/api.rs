@@ -96,6 +96,11 @@ pub(crate) async fn send(
     Requests::new(client.clone(), MANAGER).unbounded().call(method, path, body).await
 }
 
+/// Whether a request failed for lack of a permission.
+pub(crate) fn is_forbidden(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref::<kube::Error>(), Some(kube::Error::Api(status)) if status.code == 403)
+}
+
 /// Turns "not found" into `None`.
 fn absent(answer: kube::Result<Answer>) -> kube::Result<Option<Answer>> {
     match answer {

@@ -166,10 +166,10 @@ impl Backup<'_> {
     fn render(&self, client: &Client, found: &Found) -> Result<Installation, Failure> {
         let settings = &found.record.run.settings;
         let mut flags = self.args.installation.bundle();
-        if !self.global.platform.bundle()?.has_profiles(&settings.profile) {
+        if found.stored.is_none() && !self.global.platform.bundle()?.has_profiles(&settings.profile) {
             flags.profile = flags.profile.or_else(|| self.args.profile_copy.clone());
         }
-        let mut installation = Installation::render(client, self.global, &flags, settings)?;
+        let mut installation = Installation::render(client, self.global, &flags, settings, found.stored.as_ref())?;
         installation.is_nightly = self.args.nightly;
         installation.is_saved_elsewhere = self.args.to.is_some();
         Ok(installation)
@@ -237,9 +237,15 @@ impl Backup<'_> {
         }
         let objects: Vec<_> = families.iter().flat_map(|(_, saved)| &saved.objects).collect();
         let keys = keys::collect(installation, &found.record, &objects).await?;
+        let missed = keys::missed_own(&installation.rendered, &keys);
+        manifest.not_held.extend(missed.iter().cloned());
+        manifest.missed.extend(missed);
         let mut record = found.record.clone();
         record.inventory.clear();
-        let profile = bko_engine::cli::bundle::profile_text(&installation.rendered.profile)?.map(String::into_bytes);
+        let profile = match &found.stored {
+            Some(stored) => Some(stored.text.clone()),
+            None => bko_engine::cli::bundle::profile_text(&installation.rendered.profile)?,
+        };
         let (namespaces, place) = (installation.namespaces(), installation.text("backup.url").to_owned());
         Ok(Planned {
             manifest: Manifest {
@@ -249,7 +255,7 @@ impl Backup<'_> {
                 installation: Some(found.id.clone()),
                 ..manifest
             },
-            profile,
+            profile: profile.map(String::into_bytes),
             keys,
             families,
         })

@@ -18,6 +18,7 @@ use bko_core::plan::{Record, Settings};
 use bko_core::profile::{Values, kept_defaults};
 use bko_engine::cli::Global;
 use bko_engine::cli::bundle::{self, BundleArgs, Recorded};
+use bko_engine::cluster::stored_profile::{self, StoredProfile};
 use bko_engine::cluster::{Cluster, Limits, exported, record};
 use http::HeaderValue;
 use kube::Client;
@@ -51,7 +52,9 @@ impl Installation {
         global: &Global,
         flags: &BundleArgs,
         settings: &Settings,
+        stored: Option<&StoredProfile>,
     ) -> Result<Self, Failure> {
+        let flags = flags.with_stored(stored);
         let Settings { profile, overrides, defaults, image, .. } = settings.clone();
         let recorded = Recorded { profile: Some(profile), overrides, defaults, release: None };
         let (profile, values) = flags.resolve_quietly(global, recorded, &image).map_err(|failure| {
@@ -74,7 +77,9 @@ impl Installation {
         args: &crate::flags::InstallationArgs,
     ) -> Result<Option<(Self, String)>, Failure> {
         let Some(found) = find(client, global, args.namespace.as_deref()).await? else { return Ok(None) };
-        Ok(Some((Self::render(client, global, &args.bundle(), &found.record.run.settings)?, found.namespace)))
+        let installation =
+            Self::render(client, global, &args.bundle(), &found.record.run.settings, found.stored.as_ref())?;
+        Ok(Some((installation, found.namespace)))
     }
 
     /// The values that name its namespaces.
@@ -167,6 +172,8 @@ pub(crate) struct Found {
     pub(crate) id: String,
     /// With all the defaults that it keeps.
     pub(crate) record: Record,
+    /// The cluster's copy of the profile, if that has own components or patch files.
+    pub(crate) stored: Option<StoredProfile>,
 }
 
 /// The installation that `cluster init` has made or an export, whichever is newer. An export over a record keeps the
@@ -192,7 +199,12 @@ pub(crate) async fn find(client: &Client, global: &Global, namespace: Option<&st
     let has = |component: &str| record.inventory.iter().any(|entry| entry.component == component);
     record.run.settings.defaults = kept_defaults(bundle::bundle(global)?, &record.run.settings.defaults, has);
     let id = Live(&map).uid().unwrap_or_default().chars().filter(char::is_ascii_hexdigit).take(8).collect();
-    Ok(Some(Found { namespace, id, record }))
+    let profile = &record.run.settings.profile;
+    let stored = match bundle::bundle(global)?.has_profiles(profile) {
+        true => None,
+        false => stored_profile::load(&cluster, &namespace).await?.filter(|stored| stored.name == *profile),
+    };
+    Ok(Some(Found { namespace, id, record, stored }))
 }
 
 /// As [`find`], where there has to be one.

@@ -113,7 +113,9 @@ impl SourceArgs {
         }
         let client = connect::connect(global).await?;
         let found = installation::expect(&client, global, namespace).await?;
-        let place = Installation::render(&client, global, flags, &found.record.run.settings)?.place().await?;
+        let installation =
+            Installation::render(&client, global, flags, &found.record.run.settings, found.stored.as_ref())?;
+        let place = installation.place().await?;
         Ok(Source { place: place.ok_or_else(|| no_place("--from or --file"))?, only: None })
     }
 }

@@ -30,7 +30,8 @@ pub(super) async fn read(
         "values": installation.values.tree(),
         "recipients": blobs::tag(recipients),
     });
-    Ok(hash(objects.into_iter().map(|saved| saved.object).chain(keys).chain([settings])))
+    let profile = found.stored.as_ref().map(|stored| Value::from(stored.text.as_str()));
+    Ok(hash(objects.into_iter().map(|saved| saved.object).chain(keys).chain([settings]).chain(profile)))
 }
 
 fn hash(objects: impl IntoIterator<Item = Value>) -> String {

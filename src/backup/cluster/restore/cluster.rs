@@ -156,7 +156,8 @@ impl<'a> Run<'a> {
         // The takeover stores whichever key to the bucket works.
         let is_tried = |key: &Value| self.takeover.location.readable().is_some() && location::is_key(installation, key);
         let is_wanted = |key: &&Value| {
-            is_whole(journal) && !is_tried(key) && homes.contains(Live(key).namespace().unwrap_or_default())
+            let is_at_home = homes.contains(Live(key).namespace().unwrap_or_default());
+            is_whole(journal) && !is_tried(key) && (is_at_home || keys::is_own(&installation.rendered, key))
         };
         let Sorted { missing: mut keys, differing } =
             Sorted::of(self.objects, &opened.keys.iter().filter(is_wanted).collect::<Vec<_>>()).await?;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use anyhow::{Result, anyhow};
 use bko_base::names::{INSTALLER_MANAGER, OPERATOR_NAMESPACE};
 use bko_base::object::{Live, Runlevel};
-use bko_core::manifest::Rendered;
 use bko_core::manifest::export::Recipe;
+use bko_core::manifest::{OWN_LABEL, Rendered, STORED_PROFILE};
 use bko_core::plan::{Progress, Settings, is_ours};
 use bko_engine::cli::Global;
 use bko_engine::cli::exit::Failure;
@@ -35,17 +35,26 @@ pub(super) async fn make_namespace(installation: &Installation, name: &str) -> R
 pub(super) async fn put_key(installation: &Installation, key: &Value) -> Result<()> {
     let (namespace, name) = (Live(key).namespace().unwrap_or_default(), Live(key).name().unwrap_or_default());
     make_namespace(installation, namespace).await?;
-    let manager = if is_ours(key) { INSTALLER_MANAGER } else { api::MANAGER };
+    // An operator may have added keys to an own component's Secret, and the installer would remove keys that it owns.
+    let manager = if is_ours(key) && Live(key).label(OWN_LABEL).is_none() { INSTALLER_MANAGER } else { api::MANAGER };
     let path = format!("/api/v1/namespaces/{namespace}/secrets/{name}");
     api::apply(&installation.client, &path, manager, &shape::anew(key, &Classes::new())).await
 }
 
 /// Records the profile and values as those of a run that was cut off, so that any later run begins from them.
 pub(super) async fn record_settings(installation: &Installation, settings: Settings) -> Result<()> {
+    // The installer reads own components from the cluster's copy of the profile.
+    let namespace = &installation.rendered.operator_namespace;
+    for map in &installation.rendered.objects {
+        if map.component == STORED_PROFILE {
+            let path = format!("/api/v1/namespaces/{namespace}/configmaps/{}", map.id.name);
+            api::apply(&installation.client, &path, INSTALLER_MANAGER, &map.body).await?;
+        }
+    }
     let mut record = Recipe { version: bko_base::VERSION.to_owned(), settings }.into_record();
     record.run.state = Progress::Applying;
     let cluster = installation::cluster(&installation.client);
-    Ok(record::save(&cluster, &installation.rendered.operator_namespace, &mut record, None).await?)
+    Ok(record::save(&cluster, namespace, &mut record, None).await?)
 }
 
 /// The components that wait until the data is back.
@@ -61,7 +70,7 @@ pub(super) fn init(args: &RestoreArgs, namespace: &str, skip: Vec<String>, globa
     let global = Global { quiet: global.quiet || !skip.is_empty(), ..global.clone() };
     let given = &args.init;
     let mut init = InitArgs {
-        bundle: given.bundle.clone(),
+        bundle: given.bundle.with_stored(None),
         own_image: given.own_image.clone(),
         run: given.run.clone(),
         dns: given.dns.clone(),

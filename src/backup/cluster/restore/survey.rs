@@ -68,21 +68,22 @@ impl Goal {
             .hint("change them with `bko-install cluster init`"));
         }
         let flags = &args.init.bundle;
+        let stored = found.as_ref().map_or_else(|| opened.stored_profile(), |found| Ok(found.stored.clone()))?;
         let mut settings = found.as_ref().map_or(record, |found| &found.record).run.settings.clone();
         if found.is_none() {
             // The archive of an earlier release knows no switch for the newer kinds of backup, and starts none.
             let as_saved = BundleArgs { profile: flags.profile.clone(), ..BundleArgs::default() };
-            let saved = Installation::render(client, global, &as_saved, &settings).ok();
+            let saved = Installation::render(client, global, &as_saved, &settings, stored.as_ref()).ok();
             let had_place = saved.is_none_or(|saved| saved.rendered.families.contains("backup"));
             let has = |component: &str| had_place && component == "backup-place";
             settings.defaults = kept_defaults(bundle::bundle(global)?, &settings.defaults, has);
             set_drill(&mut settings, args.drill);
         }
-        let mut installation = Installation::render(client, global, flags, &settings)?;
+        let mut installation = Installation::render(client, global, flags, &settings, stored.as_ref())?;
         if found.is_none() {
             settings = with_classes(settings, &installation, &journal.asked.classes);
             settings.profile = flags.profile.clone().unwrap_or(settings.profile);
-            installation = Installation::render(client, global, flags, &settings)?;
+            installation = Installation::render(client, global, flags, &settings, stored.as_ref())?;
         }
         if journal.is_fresh {
             flags.require_image(&installation.values)?;

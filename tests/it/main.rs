@@ -53,6 +53,7 @@ mod name_service;
 mod named;
 mod openapi;
 mod operations;
+mod own_components;
 mod ownership;
 mod pages;
 mod plans;

@@ -133,6 +133,11 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::a_lost_cluster_comes_back_from_the_bucket_and_the_key)
             .serial()
             .limit(Duration::from_secs(600)),
+        test!(installer::an_own_component_is_installed_changed_and_pruned_without_its_folder),
+        test!(installer::an_own_component_is_restored_without_its_folder)
+            .variant()
+            .serial()
+            .limit(Duration::from_secs(600)),
         test!(installer::two_installations_never_write_to_one_backup).serial().limit(Duration::from_secs(900)),
         test!(installer::backup_and_restore_are_completed_after_twenty_kills).serial().only_in(Part::Soak).limit(long),
         test!(installer::killed_after_the_intent).variant(),

@@ -1,5 +1,6 @@
 //! `cluster backup`, `backups` and `restore` with the farm and delivery, a real S3 server, and Debian's age and tar.
 
+mod own_components;
 mod ownership;
 
 use std::sync::Mutex;
@@ -9,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use bko_testkit::process;
 use bko_testkit::s3::{BUCKET, CREDENTIALS, Mode, S3};
 
+pub(crate) use self::own_components::an_own_component_is_restored_without_its_folder;
 pub(crate) use self::ownership::two_installations_never_write_to_one_backup;
 use super::*;
 

@@ -178,6 +178,7 @@ csi:
 
 part-flux: compiled
 	@$(call TIMED,Flux) tests/tools/install.sh flux
+	@$(call TIMED,metrics-server) tests/tools/install.sh integrations metrics-server
 	@$(RUN_PART)
 
 part-kubernetes: compiled

@@ -8,10 +8,12 @@ mod database;
 mod delivery;
 mod farm;
 mod installation;
+mod isolation;
 mod obstacles;
 mod policies;
 mod rehearsal;
 mod report;
+mod sandbox;
 mod scratch;
 mod sources;
 mod trial;
@@ -147,7 +149,10 @@ async fn in_scratch(trial: &Trial<'_>) -> Outcome<bool> {
 
 async fn families(trial: &Trial<'_>, scratch: &Scratch) {
     tokio::join!(
-        Box::pin(farm::verify(trial, scratch)),
+        Box::pin(async {
+            farm::verify(trial, scratch).await;
+            sandbox::verify(trial, scratch).await;
+        }),
         Box::pin(delivery::verify(trial, scratch)),
         Box::pin(app::verify(trial, scratch)),
         Box::pin(web::console(trial)),

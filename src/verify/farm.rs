@@ -1,6 +1,7 @@
 //! A build from this machine through the gateway, as CI makes it, and the daemons of a run. Shell.
 #![expect(clippy::disallowed_methods, reason = "it writes a Dockerfile")]
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -8,7 +9,7 @@ use bko_base::error::failed;
 use bko_base::mask::Masker;
 use bko_farm::client::builder::{Wanted, find};
 use bko_farm::environment::Surroundings;
-use bko_farm::ops::credentials::{self, Credentials, Request};
+use bko_farm::ops::credentials::{self, Credentials, Handover, Request};
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::node_fields::system_info;
 use k8s_openapi::api::core::v1::Node;
@@ -24,7 +25,7 @@ use super::obstacles::Watched;
 use super::scratch::{Scratch, until_gone};
 use super::trial::Trial;
 
-const STEP: &str = "farm";
+pub(super) const STEP: &str = "farm";
 const GROUP: &str = "buildkit-operator.socialgouv.github.io";
 const PREFIX: &str = "BUILDKIT_OPERATOR_";
 const LAST_LINES: usize = 8;
@@ -79,20 +80,13 @@ pub(super) async fn remove(trial: &Trial<'_>, namespace: &str, key: &str) -> Out
     until_gone(trial, &claim).await
 }
 
-pub(super) async fn verify(trial: &Trial<'_>, scratch: &Scratch) {
-    if !trial.tries("farm") {
-        return;
-    }
-    if trial.installation.values.get("gateway.domains").and_then(Value::as_array).is_none_or(Vec::is_empty) {
-        // The app's build goes the only way that there is.
-        if !trial.tries("apps") {
-            trial.skip(STEP, "the farm has no gateway, so this machine cannot build on it", None);
-        }
-        return;
-    }
-    if let Err(why) = find(Wanted::Auto, &Surroundings::default()).await {
-        return trial.skip(STEP, &why.to_string(), Some("install docker buildx or buildctl on this machine"));
-    }
+/// Whether the farm has a gateway, through which this machine can build.
+pub(super) fn has_gateway(trial: &Trial<'_>) -> bool {
+    trial.installation.values.get("gateway.domains").and_then(Value::as_array).is_some_and(|all| !all.is_empty())
+}
+
+/// The credentials that CI would get.
+pub(super) async fn handover(trial: &Trial<'_>) -> Outcome<Handover> {
     let request = Request {
         url: None,
         gateway_host: None,
@@ -102,12 +96,39 @@ pub(super) async fn verify(trial: &Trial<'_>, scratch: &Scratch) {
         token_secret: None,
         client_secret: "buildkit-client-certs".into(),
     };
+    credentials::of_cluster(&trial.client, &request).await
+}
+
+/// The flag `--arch` for a Linux node that also has these labels, or no flag if there is no such node.
+/// The default is the architecture of this machine, which no node may have.
+pub(super) async fn arch_flag(trial: &Trial<'_>, labels: &BTreeMap<String, String>) -> Outcome<Vec<String>> {
+    let more = String::from_iter(labels.iter().map(|(name, value)| format!(",{name}%3D{value}")));
+    let path = format!("/api/v1/nodes?labelSelector=kubernetes.io/os%3Dlinux{more}&limit=1");
+    let nodes: Vec<Node> = api::get(&trial.client, &path).await?.items()?;
+    Ok(Vec::from_iter(nodes.first().and_then(system_info).map(|info| format!("--arch={}", info.architecture))))
+}
+
+pub(super) async fn verify(trial: &Trial<'_>, scratch: &Scratch) {
+    if !trial.tries("farm") {
+        return;
+    }
+    if !has_gateway(trial) {
+        // The app's build goes the only way that there is.
+        if !trial.tries("apps") {
+            trial.skip(STEP, "the farm has no gateway, so this machine cannot build on it", None);
+        }
+        return;
+    }
+    if let Err(why) = find(Wanted::Auto, &Surroundings::default()).await {
+        return trial.skip(STEP, &why.to_string(), Some("install docker buildx or buildctl on this machine"));
+    }
     let work = async {
-        let (handover, folder) = (credentials::of_cluster(&trial.client, &request).await?, tempfile::tempdir()?);
+        let (handover, folder) = (handover(trial).await?, tempfile::tempdir()?);
+        let flags = arch_flag(trial, &BTreeMap::new()).await?;
         let image = trial.installation.text("daemon.image");
         std::fs::write(folder.path().join("Dockerfile"), format!("FROM {image}\nRUN echo built >/tmp/verify\n"))?;
         let build = async || {
-            let built = build(trial, scratch, &handover.credentials, folder.path()).await;
+            let built = build(scratch, &handover.credentials, folder.path(), &flags).await;
             built.map_err(|failure| match &handover.forward {
                 Some(forward) => {
                     failure.hint(format!("the gateway's domain resolves to this machine, so run `{forward}`"))
@@ -125,15 +146,15 @@ pub(super) async fn verify(trial: &Trial<'_>, scratch: &Scratch) {
     trial.step(STEP, &[daemons], work).await;
 }
 
-/// Runs the verb `build`, and returns its progress.
-async fn build(trial: &Trial<'_>, scratch: &Scratch, credentials: &Credentials, folder: &Path) -> Outcome<String> {
+/// Runs the verb `build` in a folder, and returns its progress.
+pub(super) async fn build(
+    scratch: &Scratch,
+    credentials: &Credentials,
+    folder: &Path,
+    flags: &[String],
+) -> Outcome<String> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.args(["build", "--progress", "plain", "--repo", &scratch.repo()]).current_dir(folder);
-    // The default is the architecture of this machine, which no node may have.
-    let nodes = api::get(&trial.client, "/api/v1/nodes?labelSelector=kubernetes.io/os%3Dlinux&limit=1").await?;
-    if let Some(info) = nodes.items::<Node>()?.first().and_then(system_info) {
-        command.args(["--arch", &info.architecture]);
-    }
+    command.args(["build", "--progress", "plain", "--repo", &scratch.repo()]).args(flags).current_dir(folder);
     // The user's own settings could push the result, or choose another farm.
     for (variable, _) in std::env::vars_os() {
         if variable.to_string_lossy().strip_prefix(PREFIX).is_some_and(|rest| rest != "GATEWAY_IP") {

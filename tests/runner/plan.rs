@@ -226,6 +226,14 @@ const INTEGRATION_TOOLS: &[&str] = &[
     "tests/tools/metrics-server",
 ];
 
+/// What installs the programs of the part `flux`.
+const FLUX_TOOLS: &[&str] = &[
+    "tests/tools/source-controller",
+    "tests/tools/kustomize-controller",
+    "tests/tools/integrations/metrics-server.sh",
+    "tests/tools/metrics-server",
+];
+
 /// A story with each program that we integrate with. Those on a node need an empty one.
 fn integrations() -> Vec<Vec<Tier>> {
     let first = vec![
@@ -240,6 +248,7 @@ fn integrations() -> Vec<Vec<Tier>> {
         story("firefox", "integrations::firefox::"),
         story("architectures", "integrations::architectures::"),
         story("alertmanager", "integrations::alertmanager::"),
+        Tier { name: "own-component", ..tier("node") },
         Tier { name: "cube", ..tier("delivery_node") },
     ];
     vec![first, second]
@@ -317,7 +326,7 @@ pub(crate) fn part(name: &str) -> Result<Vec<Stage>> {
         "k3s" | "unattended" => (&[("BKO_PART", "k3s")], &["tests/k3s", "tests/tools/k3s"]),
         // `$BKO_PREVIOUS` chooses its test.
         "upgrade" => (&[], &[EXECUTABLE, "tests/released", "tests/tools/released.sh"]),
-        "flux" => (&[("BKO_PART", name)], &["tests/tools/source-controller", "tests/tools/kustomize-controller"]),
+        "flux" => (&[("BKO_PART", name)], FLUX_TOOLS),
         "integrations" => (&[("BKO_PART", name)], INTEGRATION_TOOLS),
         _ if name.starts_with("soak-") => (&[("BKO_PART", "soak"), ("BKO_REPEAT", "full")], &[]),
         _ => (&[("BKO_PART", name)], &[]),
@@ -369,7 +378,7 @@ fn tiers_of(part: &str) -> Vec<Stage> {
         "kernel" => vec![vec![make("virtual-machine", &["src/farm", "tests/kernel"])]],
         "nodes" => vec![three_nodes()],
         "fuzz" => vec![vec![make("fuzz-briefly", &["src/farm", "tests/fuzz"])]],
-        "flux" => vec![lane(["delivery_node"]), lane(["cluster"])],
+        "flux" => vec![vec![tier("delivery_node"), Tier { name: "flux-component", ..tier("node") }], lane(["cluster"])],
         "upgrade" => vec![vec![make("public-functions", &[EXECUTABLE]), tier("node")]],
         "helm3" => vec![lane(["node"])],
         _ => Vec::new(),

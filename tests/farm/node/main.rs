@@ -13,9 +13,11 @@ mod identity;
 mod installed;
 mod layers;
 mod lifetime;
+mod own_component;
 mod pods;
 mod pushed_image;
 mod refusals;
+mod sandbox;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -78,6 +80,7 @@ fn one_after_the_other() -> Vec<Test<Node>> {
         test!(builds::daemons_are_recycled_between_builds).variant().guard().also_in(Part::Soak).limit(LONG),
         test!(cold_start::a_daemon_takes_a_placeholders_room_and_pulls_from_the_mirror),
         test!(identity::each_daemon_has_clients_of_its_own).guard(),
+        test!(sandbox::verify_fails_when_the_runtime_class_is_plain_runc).variant().limit(LONG),
         test!(builds::a_release_of_helm_is_taken_over_under_a_build).variant().guard(),
         test!(builds::a_release_of_helm_3_is_taken_over_under_a_build).guard().only_in(Part::Helm3),
         test!(lifetime::from_an_export_to_a_removal).variant().guard().limit(LONG),
@@ -88,6 +91,10 @@ fn one_after_the_other() -> Vec<Test<Node>> {
             .also_in(Part::Soak),
         test!(refusals::a_missing_image_is_told_with_a_way_to_have_it).variant(),
         test!(refusals::a_container_that_cannot_start_is_told),
+        test!(own_component::life::metrics_server_is_installed_upgraded_rolled_back_restored_and_removed)
+            .only_in(Part::Integrations)
+            .limit(LONG),
+        test!(own_component::flux::flux_gives_the_same_objects_as_init).only_in(Part::Flux).limit(LONG),
     ]
 }
 

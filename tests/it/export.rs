@@ -9,6 +9,7 @@
 
 mod again;
 mod patches;
+mod kata;
 mod runlevels;
 
 use std::collections::BTreeMap;

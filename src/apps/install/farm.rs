@@ -9,6 +9,7 @@ use super::{is_on, private_images, relayed};
 /// The repositories that the farm knows apps as.
 const REPOSITORIES: &str = "apps/*";
 const DATA_PATH: &str = "identity.dataPath";
+const SEED: &str = "identity.seedSecret";
 const CLASS: &str = "daemon.priorityClassName";
 
 /// Nothing that is there already, so an installation that has its apps stays as it is.
@@ -17,6 +18,11 @@ pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
     let with = |name: &'static str, item: Value| (name, Value::from([list(name), vec![item]].concat()));
     let is_unset = values.iter().any(|(name, entry)| name == DATA_PATH && entry.source == Source::Default);
     let mut brought = Vec::from_iter(is_unset.then(|| (DATA_PATH, json!("project"))));
+    // Without the CA's key in the cluster, the certificates of projects need a seed of their own.
+    let has_external_key = values.get("certs.mode").is_some_and(|mode| mode != "self");
+    if has_external_key && values.get(SEED).is_some_and(|name| name == "") {
+        brought.push((SEED, json!("buildkit-operator-seed")));
+    }
     brought.extend(providers(list("oidc.providers")).map(|all| ("oidc.providers", Value::from(all))));
     let allowed = list("oidc.repoAllowlist");
     if !allowed.is_empty() && !allowed.iter().any(|pattern| pattern == "*" || pattern == REPOSITORIES) {

@@ -30,7 +30,7 @@ enum Verb {
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// Write the manifests for GitOps; needs no cluster
-    Export(export::ExportArgs),
+    Export(Box<export::ExportArgs>),
     /// List and show profiles
     #[command(subcommand)]
     Profile(profile::ProfileCommand),
@@ -58,7 +58,7 @@ impl Run for Verb {
     fn run(self, global: &Global) -> ExitCode {
         exit::finish(match self {
             Self::Cluster(command) => cluster::run(command, global),
-            Self::Export(args) => export::run(args, global),
+            Self::Export(args) => export::run(*args, global),
             Self::Profile(command) => profile::run(command, global),
             Self::Image(args) => image::run(args, global),
             Self::Images(command) => images::run(command, global),

@@ -8,8 +8,9 @@
 )]
 
 mod again;
-mod patches;
+mod guards;
 mod kata;
+mod patches;
 mod runlevels;
 
 use std::collections::BTreeMap;
@@ -301,6 +302,8 @@ fn objects_and_applications_of_argo_cd_are_in_waves() {
         });
         assert_eq!(application["spec"]["source"], source);
         assert_eq!(application["spec"]["syncPolicy"]["syncOptions"], serde_json::json!(["ServerSideApply=true"]));
+        // While Argo CD retries, it ignores the commit that fixes the failure.
+        assert!(application["spec"]["syncPolicy"]["retry"]["limit"].as_i64().is_some_and(|limit| limit > 0));
     }
     assert_eq!(objects(&files, |name| name == "root.yaml")[0]["spec"]["source"]["path"], "farm/apps");
     // Where Argo CD tracks by this label, an application owns all that carries its name.

@@ -5,8 +5,10 @@
 //! Job of our own image that makes them in the cluster, once. IO: none.
 
 mod argocd;
+mod checksum;
 mod earlier;
 mod flux;
+mod immutable;
 mod keep;
 mod kustomize;
 mod layout;
@@ -15,19 +17,23 @@ mod plain;
 mod recipe;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::Serialize;
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
-use super::Rendered;
+use super::{Rendered, is_own_secret};
 use crate::certificate::Mode;
 use crate::object::{BOOTSTRAP, Object, Runlevel};
-use crate::{VERSION, emit};
+use crate::{VERSION, emit, plan};
 pub use argocd::Argo;
+pub use checksum::{Integrity, integrity};
 pub use earlier::{Dropped, Earlier, RecipeError, kept_defaults};
 pub use flux::{Flux, FluxSource, ParseFluxSource};
+pub use immutable::describe_immutable;
 pub use keep::lacking_marks;
-pub use layout::earlier_format;
+pub use layout::{earlier_format, is_export_folder};
 pub use recipe::Recipe;
 
 /// How every exported file begins, so that an export can be told from
@@ -53,6 +59,25 @@ pub enum Format {
     Argo(Argo),
 }
 
+/// Makes rendered objects ready to be applied by other tools than the installer.
+pub fn prepare(rendered: &mut Rendered) {
+    for object in &mut rendered.objects {
+        // Flux and Argo CD would keep replacing an injected `caBundle` with its placeholder.
+        plan::drop_placeholders(&mut object.body);
+        if object.component == BOOTSTRAP.1 && object.id.kind == "Job" {
+            name_by_content(object);
+        }
+    }
+}
+
+/// A Job's template is immutable, and patches or common labels may change it. So each change gives a new Job.
+fn name_by_content(job: &mut Object) {
+    let digest = hex::encode(Sha256::digest(format!("{} {}", job.id.name, job.body["spec"])));
+    let stem = job.id.name.rsplit_once('-').map_or(job.id.name.as_str(), |(stem, _)| stem);
+    job.id.name = format!("{stem}-{}", &digest[..10]);
+    Arc::make_mut(&mut job.body)["metadata"]["name"] = job.id.name.as_str().into();
+}
+
 /// The files of an export.
 pub fn files(rendered: &Rendered, format: &Format) -> Vec<File> {
     files_over(rendered, format, |_| None)
@@ -60,7 +85,21 @@ pub fn files(rendered: &Rendered, format: &Format) -> Vec<File> {
 
 /// The files of an export that replaces another. `earlier` reads a file of that one.
 pub fn files_over(rendered: &Rendered, format: &Format, earlier: impl Fn(&str) -> Option<String>) -> Vec<File> {
-    let objects: Vec<Object> = rendered.objects.iter().map(keep::marked).collect();
+    files_naming(rendered, format, earlier, &[])
+}
+
+/// The same, with a note that names the values which could not be read from a cluster.
+pub fn files_naming(
+    rendered: &Rendered,
+    format: &Format,
+    earlier: impl Fn(&str) -> Option<String>,
+    not_derived: &[&str],
+) -> Vec<File> {
+    let exported = rendered.objects.iter().filter(|object| !is_own_secret(object));
+    let mut objects: Vec<Object> = exported.map(keep::marked).collect();
+    if matches!(format, Format::Kustomize | Format::Flux(_)) {
+        objects.iter_mut().for_each(flux::forbid_substitution);
+    }
     let groups = groups(&objects);
     let mut files = match format {
         Format::Plain => plain::files(&groups),
@@ -68,8 +107,8 @@ pub fn files_over(rendered: &Rendered, format: &Format, earlier: impl Fn(&str) -
         Format::Flux(options) => flux::files(&groups, options, &rendered.policies, earlier),
         Format::Argo(options) => argocd::files(&groups, options, &rendered.operator_namespace),
     };
-    files.push((NOTE.to_owned(), note::note(rendered, &groups, format)));
-    files
+    files.push((NOTE.to_owned(), note::note(rendered, &groups, format, not_derived)));
+    files.into_iter().map(checksum::add).collect()
 }
 
 /// What to do by hand when this export replaces one of another layout. `earlier` reads a file of that one.
@@ -105,7 +144,12 @@ pub fn yours_to_make(rendered: &Rendered) -> Vec<(String, String)> {
         .expected
         .iter()
         .map(|value| (format!("{}/{}", value.namespace, value.name), format!("`{}`", value.key)));
-    values.chain(leaves).collect()
+    let of_own_components = rendered.objects.iter().filter(|object| is_own_secret(object)).map(|secret| {
+        let keys = secret.body["data"].as_object().into_iter().flat_map(|data| data.keys());
+        let keys: Vec<String> = keys.map(|key| format!("`{key}`")).collect();
+        (format!("{}/{}", secret.id.namespace.as_deref().unwrap_or_default(), secret.id.name), keys.join(", "))
+    });
+    values.chain(leaves).chain(of_own_components).collect()
 }
 
 /// The objects of one component, in the order of applying.
@@ -113,6 +157,15 @@ struct Group<'a> {
     runlevel: Runlevel,
     component: &'a str,
     objects: Vec<&'a Object>,
+}
+
+impl Group<'_> {
+    /// Name of its file in the folder of its level.
+    fn file_name(&self) -> String {
+        let name = format!("{}.yaml", self.component);
+        // No component's name has a dot, so this one is free.
+        if name == kustomize::FILE { format!("{}.component.yaml", self.component) } else { name }
+    }
 }
 
 /// Components in the order of their first objects; those of one level are together.

@@ -8,6 +8,7 @@ mod check;
 pub(crate) mod consents;
 mod derived;
 mod dns;
+pub(super) mod for_export;
 mod history;
 mod image;
 mod init;
@@ -49,7 +50,7 @@ pub enum ClusterCommand {
     /// Print what `init` would do, and write nothing; exit code 3 when there are changes
     #[command(examples = ["cluster plan -f values.yaml  # See what these values would change"])]
     #[command(mut_args(image::bundled::show_flags))]
-    Plan(plan::PlanArgs),
+    Plan(Box<plan::PlanArgs>),
     /// Check whether the cluster can run the platform, and check what is installed; exit code 1 when a check fails
     Check(Box<check::CheckArgs>),
     /// Give k3s and this machine the settings that a server needs; safe to run again
@@ -181,7 +182,7 @@ impl WhereArgs {
 pub fn run(command: ClusterCommand, global: &Global) -> Result<(), Failure> {
     match command {
         ClusterCommand::Init(args) => block_on(init::run(*args, global)),
-        ClusterCommand::Plan(args) => block_on(plan::run(args, global)),
+        ClusterCommand::Plan(args) => block_on(plan::run(*args, global)),
         ClusterCommand::Check(args) => block_on(check::run(*args, global)),
         ClusterCommand::Prepare(args) => block_on(prepare::run(args, global)),
         ClusterCommand::Status(args) => block_on(status::run(args, global)),

@@ -81,6 +81,8 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::an_export_applied_in_order_gives_what_init_gives),
         test!(installer::a_second_family_is_installed_runs_and_is_removed).serial(),
         test!(installer::kustomize_applies_what_init_would).variant(),
+        test!(installer::an_installation_moves_to_an_export_and_back),
+        test!(installer::an_applied_export_gives_its_values_and_its_immutable_fields).variant(),
         test!(installer::commands_follow_the_later_of_the_record_and_an_export).variant(),
         test!(installer::a_backup_of_an_export_names_a_missing_key).variant(),
         test!(installer::status_knows_an_export_and_init_keeps_its_values_or_refuses).variant(),

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{File, Group, Manifest, Metadata, below, document, documents, levels};
 use crate::names::INSTALLATION;
-use crate::object::{Object, Runlevel};
+use crate::object::{Live, Object, Runlevel};
 
 /// Folder of the levels' applications.
 pub(super) const FOLDER: &str = "apps";
@@ -16,6 +16,10 @@ pub(super) const FOLDER: &str = "apps";
 pub(super) const ROOT: &str = "root.yaml";
 
 const WAVE: &str = "argocd.argoproj.io/sync-wave";
+
+/// Argo CD ignores new commits while it retries, so the retries must end: these take about twelve minutes.
+/// `retry.refresh` would be another way, but older versions refuse an Application with that field.
+const RETRIES: i8 = 15;
 
 /// Where Argo CD finds the export.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,7 +96,7 @@ pub(super) fn files(groups: &[Group<'_>], options: &Argo, operator_namespace: &s
     let mut files = Vec::new();
     for group in groups {
         let bodies: Vec<Value> = group.objects.iter().map(|object| in_wave(object)).collect();
-        files.push((format!("{}/{}.yaml", group.runlevel, group.component), documents(&bodies)));
+        files.push((format!("{}/{}", group.runlevel, group.file_name()), documents(&bodies)));
     }
     for (level, _) in levels(groups) {
         let annotations = BTreeMap::from([(WAVE, wave(level))]);
@@ -128,10 +132,12 @@ fn wave(level: Runlevel) -> String {
     (level as u8).to_string()
 }
 
-/// Annotates an object with its sync wave, for users of a single application.
+/// Annotates an object with its sync wave, for users of a single application. A wave of its own stays.
 fn in_wave(object: &Object) -> Value {
     let mut body = Value::clone(&object.body);
-    body["metadata"]["annotations"][WAVE] = wave(object.runlevel).into();
+    if Live(&body).annotation(WAVE).is_none() {
+        body["metadata"]["annotations"][WAVE] = wave(object.runlevel).into();
+    }
     body
 }
 
@@ -157,7 +163,7 @@ fn application<'a>(
             sync_policy: SyncPolicy {
                 automated: Automated { prune: true, self_heal: true },
                 sync_options: ["ServerSideApply=true"],
-                retry: Retry { limit: -1, backoff: Backoff { duration: "5s", factor: 2, max_duration: "1m" } },
+                retry: Retry { limit: RETRIES, backoff: Backoff { duration: "5s", factor: 2, max_duration: "1m" } },
             },
         },
     }

@@ -4,12 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::Recipe;
+use super::{Recipe, immutable};
 use crate::bundle::Bundle;
+use crate::manifest::STORED_PROFILE;
 use crate::names::COMPONENT_LABEL;
 use crate::object::{BOOTSTRAP, Live, Object, ObjectId};
 use crate::plan::PruneGuard;
 use crate::{document, profile};
+
+/// Components whose objects are named by their content, so that they come and go with ordinary changes.
+const RENAMED: [&str; 2] = [BOOTSTRAP.1, STORED_PROFILE];
 
 /// The defaults that the installation of an export keeps. `texts` are its files.
 pub fn kept_defaults(bundle: &Bundle, texts: impl Iterator<Item = String>) -> BTreeMap<String, Value> {
@@ -21,8 +25,10 @@ pub fn kept_defaults(bundle: &Bundle, texts: impl Iterator<Item = String>) -> BT
 pub struct Earlier {
     recipes: Vec<Recipe>,
     has_damaged_recipe: bool,
-    /// The component of each object. The bootstrap step is left out, since its Job is renamed by many changes.
+    /// The component of each object, except those of [`RENAMED`].
     objects: BTreeMap<ObjectId, String>,
+    /// The bodies of the objects that have immutable fields.
+    bodies: BTreeMap<ObjectId, Value>,
 }
 
 /// Why the profile and values of an earlier export cannot be used.
@@ -62,8 +68,11 @@ impl Earlier {
 
     fn add(&mut self, object: &Value) {
         self.recipes.extend(Recipe::of(object));
-        let component = Live(object).label(COMPONENT_LABEL).filter(|component| *component != BOOTSTRAP.1);
+        let component = Live(object).label(COMPONENT_LABEL).filter(|component| !RENAMED.contains(component));
         if let (Ok(id), Some(component)) = (ObjectId::of(object), component) {
+            if !immutable::fields(&id, object).is_empty() {
+                self.bodies.insert(id.clone(), object.clone());
+            }
             self.objects.insert(id, component.to_owned());
         }
     }
@@ -91,6 +100,12 @@ impl Earlier {
     pub fn kept_defaults(&self, bundle: &Bundle) -> BTreeMap<String, Value> {
         let recorded = self.recipes.iter().flat_map(|recipe| recipe.settings.defaults.clone()).collect();
         profile::kept_defaults(bundle, &recorded, |component| self.objects.values().any(|name| name == component))
+    }
+
+    /// A line for each object of a new export that changes an immutable field of this one.
+    pub fn immutable_changes<'a>(&self, wanted: impl IntoIterator<Item = &'a Object>) -> Vec<String> {
+        let bodies: BTreeMap<_, _> = self.bodies.iter().map(|(id, body)| (id.to_ref(), body)).collect();
+        wanted.into_iter().filter_map(|object| immutable::change(bodies.get(&object.id.to_ref())?, object)).collect()
     }
 
     /// Compares it with the objects of a new export. The guards are those of the installer, but with no cluster to

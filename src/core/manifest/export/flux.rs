@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use serde::Serialize;
 use serde_json::Value;
@@ -10,13 +11,15 @@ use super::{File, Group, Manifest, Metadata, below, document, documents, keep, k
 use crate::bundle::policy::Policy;
 use crate::dns;
 use crate::names::INSTALLATION;
-use crate::object::{Object, Runlevel};
+use crate::object::{Live, Object, Runlevel};
 
 /// Folder of Flux's own objects.
 pub(super) const FOLDER: &str = "flux";
 
 /// Copies of what holds data, for a `Kustomization` above the export.
 const KEPT: &str = "kept.yaml";
+
+const SUBSTITUTE: &str = "kustomize.toolkit.fluxcd.io/substitute";
 
 pub(super) const CHANGEOVER: &str = "If a Kustomization above this folder has applied the levels itself, it deletes \
     and Flux recreates their workloads once. To avoid that, suspend it before you commit, and resume it when every \
@@ -42,6 +45,13 @@ pub struct FluxSource {
     name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     namespace: Option<String>,
+}
+
+impl FluxSource {
+    /// Whether it is a Git repository, in which paths begin at the root of the working tree.
+    pub fn is_git(&self) -> bool {
+        self.kind == "GitRepository"
+    }
 }
 
 /// Why a text names no source.
@@ -139,6 +149,14 @@ fn kept(groups: &[Group<'_>], with_certificate: bool) -> String {
     let objects = groups.iter().flat_map(|group| &group.objects);
     let objects = objects.filter(|object| with_certificate || object.id.kind != "Certificate");
     documents(&objects.filter(|object| keep::holds_data(object)).map(copy).collect::<Vec<_>>())
+}
+
+/// A Kustomization with `postBuild` would replace the variables of scripts and configuration files with nothing.
+pub(super) fn forbid_substitution(object: &mut Object) {
+    let text = object.body.to_string();
+    if (text.contains("${") || text.contains("$$")) && Live(&object.body).annotation(SUBSTITUTE).is_none() {
+        Arc::make_mut(&mut object.body)["metadata"]["annotations"][SUBSTITUTE] = "disabled".into();
+    }
 }
 
 pub(super) fn is_open_to_scans(earlier: impl Fn(&str) -> Option<String>) -> bool {

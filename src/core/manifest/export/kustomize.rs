@@ -36,7 +36,7 @@ pub(super) fn kustomization(resources: Vec<String>) -> String {
 pub(super) fn folders(groups: &[Group<'_>]) -> Vec<File> {
     let mut files = Vec::new();
     for (level, components) in levels(groups) {
-        let names: Vec<String> = components.iter().map(|group| format!("{}.yaml", group.component)).collect();
+        let names: Vec<String> = components.iter().map(Group::file_name).collect();
         for (name, group) in names.iter().zip(components) {
             files.push((format!("{level}/{name}"), documents(group.objects.iter().map(|object| &*object.body))));
         }

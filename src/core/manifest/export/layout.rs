@@ -28,6 +28,12 @@ pub fn earlier_format(earlier: impl Fn(&str) -> Option<String>) -> Result<Format
     Ok(if earlier(kustomize::FILE).is_some() { Format::Kustomize } else { Format::Plain })
 }
 
+/// Whether any format writes files into this folder below the export. The export's own folder is `""`.
+pub fn is_export_folder(folder: &str) -> bool {
+    ["", flux::FOLDER, argocd::FOLDER].contains(&folder)
+        || Runlevel::ALL.iter().any(|level| level.to_string() == folder)
+}
+
 fn flux_options(text: &str) -> Option<Flux> {
     let kustomization = first_object(text)?;
     let spec = &kustomization["spec"];

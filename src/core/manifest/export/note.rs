@@ -7,13 +7,13 @@ use crate::VERSION;
 use crate::manifest::Rendered;
 use crate::object::BOOTSTRAP;
 
-pub(super) fn note(rendered: &Rendered, groups: &[Group<'_>], format: &Format) -> String {
+pub(super) fn note(rendered: &Rendered, groups: &[Group<'_>], format: &Format, not_derived: &[&str]) -> String {
     let mut note = format!("<!-- {HEADER}, version {} -->\n# Profile {}\n", VERSION, rendered.profile);
     match format {
         Format::Plain => {
             note.push_str("\nApply the files in the order of their names:\n\n```sh\n");
             for (number, group) in groups.iter().enumerate() {
-                let _ = writeln!(note, "kubectl apply --server-side -f {}", plain::name(number, group));
+                let _ = writeln!(note, "kubectl apply --server-side -f {}", plain::name(number, groups.len(), group));
                 wait(&mut note, group);
             }
             note.push_str("```\n");
@@ -30,6 +30,16 @@ pub(super) fn note(rendered: &Rendered, groups: &[Group<'_>], format: &Format) -
         Format::Argo(options) => of_argo(&mut note, options),
     }
     secrets(&mut note, rendered);
+    if !not_derived.is_empty() {
+        note.push_str(
+            "\n`cluster init` derives these values from the cluster, and this export has their defaults. Set those that \
+             your cluster needs, or make the first export with `--from-cluster`:\n\n",
+        );
+        for name in not_derived {
+            let _ = writeln!(note, "- `{name}`");
+        }
+    }
+    note.push_str("\nDo not edit these files: change the profile or the values, and export again.\n");
     note
 }
 
@@ -73,7 +83,7 @@ fn of_argo(note: &mut String, options: &argocd::Argo) {
     let _ = write!(
         note,
         "\nCommit this folder to {repository}, and apply its first application once:\n\n```sh\nkubectl apply -f {}\n```\n\n\
-         Every object and every application has a sync wave, its level. Argo CD waits between applications only if it has a health check for them; without that it tries again until a level succeeds. To have it wait, add to the \
+         Every object and every application has a sync wave, its level. Argo CD waits between applications only if it has a health check for them; without that it retries a level for about twelve minutes, and then waits for a new commit or a manual sync. To have it wait, add to the \
          ConfigMap `{namespace}/argocd-cm`:\n\n```yaml\n{HEALTH}```\n\nNamespaces, definitions, claims and \
          the Secrets that are made in the cluster are neither pruned nor deleted.\n\n{}\n",
         argocd::ROOT,
@@ -107,7 +117,7 @@ fn secrets(note: &mut String, rendered: &Rendered) {
     let yours = yours_to_make(rendered);
     if !yours.is_empty() {
         note.push_str(
-            "\nThese Secrets are yours to make (docs/operate/certificates.md says what they must cover):\n\n",
+            "\nThese Secrets are yours to make (docs/operate/certificates.md says what certificates must cover):\n\n",
         );
         for (path, keys) in &yours {
             let _ = writeln!(note, "- `{path}`: {keys}");

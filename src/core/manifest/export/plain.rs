@@ -18,14 +18,16 @@ fn mortal(object: &Object) -> Value {
     body
 }
 
-pub(super) fn name(number: usize, group: &Group<'_>) -> String {
-    format!("{number:02}-{}-{}.yaml", group.runlevel, group.component)
+/// All `count` numbers have the same width, so that the names sort as the numbers do.
+pub(super) fn name(number: usize, count: usize, group: &Group<'_>) -> String {
+    let width = count.saturating_sub(1).to_string().len().max(2);
+    format!("{number:0width$}-{}-{}.yaml", group.runlevel, group.component)
 }
 
 pub(super) fn files(groups: &[Group<'_>]) -> Vec<File> {
     let file = |(number, group): (usize, &Group<'_>)| {
         let bodies: Vec<Value> = group.objects.iter().map(|object| mortal(object)).collect();
-        (name(number, group), documents(&bodies))
+        (name(number, groups.len(), group), documents(&bodies))
     };
     groups.iter().enumerate().map(file).collect()
 }

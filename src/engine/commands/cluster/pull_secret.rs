@@ -65,7 +65,7 @@ pub(super) async fn add(
 }
 
 /// The object's namespace, if a schedule or a controller will make our pods there.
-fn namespace_of_later_pods(object: &Object) -> Option<String> {
+pub(super) fn namespace_of_later_pods(object: &Object) -> Option<String> {
     let is_marked = Live(&object.body).annotation(NEEDS_PULL_SECRET) == Some("true");
     object.id.namespace.clone().filter(|_| is_marked || object.id.kind == "CronJob")
 }

@@ -1,6 +1,7 @@
 //! Chooses the format of an export and its options: a flag wins over the earlier export, which wins over the default.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use bko_base::error::{refused, usage};
 use bko_core::manifest::export::{Argo, Flux, Format};
@@ -42,30 +43,61 @@ pub(super) fn choose(args: &ExportArgs, earlier: Result<Format, String>, global:
     Ok(match form {
         Form::Plain => Format::Plain,
         Form::Kustomize => Format::Kustomize,
-        Form::Flux => Format::Flux(flux_options(args, flux)),
-        Form::Argocd => Format::Argo(argo_options(args, argo)?),
+        Form::Flux => Format::Flux(flux_options(args, flux, global)),
+        Form::Argocd => Format::Argo(argo_options(args, argo, global)?),
     })
 }
 
-fn flux_options(args: &ExportArgs, earlier: Option<&Flux>) -> Flux {
+fn flux_options(args: &ExportArgs, earlier: Option<&Flux>, global: &Global) -> Flux {
+    let source = args.given.pick("flux_source", &args.flux_source, earlier.map(|flux| &flux.source));
     Flux {
-        source: args.given.pick("flux_source", &args.flux_source, earlier.map(|flux| &flux.source)),
         namespace: args.given.pick("flux_namespace", &args.flux_namespace, earlier.map(|flux| &flux.namespace)),
-        path: args.given.pick("path", &args.path, earlier.map(|flux| &flux.path)),
+        path: repository_path(args, earlier.map(|flux| &flux.path), source.is_git(), global),
+        source,
     }
 }
 
-fn argo_options(args: &ExportArgs, earlier: Option<&Argo>) -> Result<Argo, Failure> {
+fn argo_options(args: &ExportArgs, earlier: Option<&Argo>, global: &Global) -> Result<Argo, Failure> {
     let Some(repository) = args.repo.as_ref().or(earlier.map(|argo| &argo.repository)) else {
         return Err(usage("--format argocd needs --repo").hint("pass the URL of the repository that Argo CD reads"));
     };
     Ok(Argo {
         repository: repository.clone(),
         revision: args.given.pick("revision", &args.revision, earlier.map(|argo| &argo.revision)),
-        path: args.given.pick("path", &args.path, earlier.map(|argo| &argo.path)),
+        path: repository_path(args, earlier.map(|argo| &argo.path), true, global),
         namespace: args.given.pick("argocd_namespace", &args.argocd_namespace, earlier.map(|argo| &argo.namespace)),
         project: args.given.pick("argocd_project", &args.argocd_project, earlier.map(|argo| &argo.project)),
     })
+}
+
+/// The export's folder within its source. In Git, the default is where `--dir` lies in its working tree.
+fn repository_path(args: &ExportArgs, earlier: Option<&String>, is_git: bool, global: &Global) -> String {
+    let chosen = args.given.pick("path", &args.path, earlier);
+    if args.given.0.contains("path") || !is_git {
+        return chosen;
+    }
+    let Some(found) = in_working_tree(&args.dir) else { return chosen };
+    if earlier.is_none() {
+        report::message(global, &format!("using --path {found}, which is where --dir lies in its Git working tree"));
+        return found;
+    }
+    if chosen.trim_start_matches("./") != found {
+        let problem =
+            format!("the earlier export has the path \"{chosen}\", but --dir is \"{found}\" in its repository");
+        report::message(global, &format!("warning: {problem}: pass --path if the earlier path is wrong"));
+    }
+    chosen
+}
+
+/// The path of a folder from the root of its Git working tree. The folder need not exist yet.
+fn in_working_tree(dir: &Path) -> Option<String> {
+    let dir = std::path::absolute(dir).ok()?;
+    let existing = dir.ancestors().find(|folder| folder.exists())?;
+    let real = existing.canonicalize().ok()?.join(dir.strip_prefix(existing).ok()?);
+    let root = real.ancestors().find(|folder| folder.join(".git").exists())?;
+    let steps: Vec<&str> = real.strip_prefix(root).ok()?.iter().map(|step| step.to_str()).collect::<Option<_>>()?;
+    let path = if steps.is_empty() { ".".to_owned() } else { steps.join("/") };
+    (!steps.contains(&"..")).then_some(path)
 }
 
 /// The ids of the flags that are on the command line, as opposed to those that have their default.

@@ -77,6 +77,10 @@ async fn the_first_run_reads_and_later_ones_remember(farm: &Farm) -> anyhow::Res
 
     play(farm, "v1.34.3+rke2r1").await?;
     assert_eq!(planned(farm, &[], 0).await?, K3S);
+    let (export, kubeconfig) = (tempfile::tempdir()?, format!("--kubeconfig={}", farm.cluster.kubeconfig().display()));
+    farm.export_profile(export.path(), &["--from-cluster", "--format=kustomize", &kubeconfig]).await?;
+    let built = farm.kubectl(&["kustomize", &export.path().display().to_string()]).await?.expect(0).out;
+    assert!(built.contains(&format!("path: {K3S}")) && !built.contains(RKE2), "the export lacks the derived folder");
     assert_eq!(planned(farm, &[&format!("--set={FOLDER}=/mine")], CHANGES).await?, Value::Null);
     assert_eq!(planned(farm, &[&format!("--unset={FOLDER}")], CHANGES).await?, RKE2);
     Ok(())

@@ -1,6 +1,8 @@
 //! `export` against a real API server: the same objects as `init`, and what
 //! kubectl, Flux and Argo CD take.
 
+mod moves;
+
 use std::path::PathBuf;
 
 use anyhow::ensure;
@@ -15,6 +17,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, PostParams};
 
 use super::*;
+pub(crate) use moves::*;
 
 impl Farm {
     pub(super) async fn export(&self, dir: &Path, args: &[&str]) -> anyhow::Result<()> {

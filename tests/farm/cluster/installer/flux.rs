@@ -171,7 +171,7 @@ impl Flux {
     }
 }
 
-/// Makes of an export what the release 6ca6f3f wrote: no marks, and nothing that stops a scan.
+/// Makes of an export what the release 6ca6f3f wrote: no marks, no checksums, and nothing that stops a scan.
 fn as_of_the_last_release(folder: &Path) -> Result<()> {
     for name in ["kustomization.yaml", "kept.yaml"] {
         std::fs::remove_file(folder.join(name))?;
@@ -179,7 +179,9 @@ fn as_of_the_last_release(folder: &Path) -> Result<()> {
     for level in LEVELS {
         for file in std::fs::read_dir(folder.join(level))? {
             let file = file?.path();
-            std::fs::write(&file, std::fs::read_to_string(&file)?.replace("fluxcd.io/prune", "example.com/unmarked"))?;
+            let text = std::fs::read_to_string(&file)?.replace("fluxcd.io/prune", "example.com/unmarked");
+            let lines = text.split_inclusive('\n').filter(|line| !line.starts_with("# bko-install checksum"));
+            std::fs::write(&file, lines.collect::<String>())?;
         }
     }
     Ok(())

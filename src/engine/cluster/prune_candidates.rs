@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bko_base::names::{CONTROLLER_MANAGER, INSTALLER_MANAGER, PREDECESSOR_MANAGER};
-use bko_base::object::ObjectId;
+use bko_base::object::{Live, ObjectId};
+use bko_core::manifest::OWN_LABEL;
 use bko_core::plan::orphan::{self, Observed, Step};
-use bko_core::plan::{InventoryEntry, Orphan};
+use bko_core::plan::{InventoryEntry, Orphan, PruneGuard};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResource;
 use kube::api::ListParams;
@@ -54,7 +55,15 @@ async fn look(
             }
             Step::CountInstances(definition) => observed.instances = Some(cluster.instances(definition).await?.len()),
             Step::Tracked(owner) => return Err(RequestError::Tracked { object: Box::new(entry.id.clone()), owner }),
-            Step::Done(orphan) => return Ok(orphan),
+            Step::Done(mut orphan) => {
+                if let (Orphan::Ours { guards, .. }, Some(live)) = (&mut orphan, &live)
+                    && guards.is_empty()
+                    && cluster.holds_own_data(&entry.id, live).await?
+                {
+                    guards.push(PruneGuard::Volume);
+                }
+                return Ok(orphan);
+            }
         }
     }
 }
@@ -68,8 +77,27 @@ impl Cluster {
         self.get(id).await
     }
 
+    /// Whether this object of an own component is a volume or a claim, or a custom resource that owns a claim, as a
+    /// database does. The garbage collector deletes a claim with its owner.
+    pub(crate) async fn holds_own_data(&self, id: &ObjectId, live: &Value) -> Result<bool, RequestError> {
+        if Live(live).label(OWN_LABEL).is_none() {
+            return Ok(false);
+        }
+        if id.group.is_empty() {
+            return Ok(matches!(id.kind.as_str(), "PersistentVolumeClaim" | "PersistentVolume"));
+        }
+        if id.namespace.is_none() || !id.group.contains('.') || id.group.ends_with(".k8s.io") {
+            return Ok(false);
+        }
+        let kind = ObjectId::core("PersistentVolumeClaim", id.namespace.as_deref(), "");
+        let resource = self.resource(&kind).await?;
+        let claims = self.list_at(&kind, &resource, &ListParams::default(), Whole::Metadata).await?;
+        let mut owners = claims.iter().flat_map(|claim| claim.metadata.owner_references.iter().flatten());
+        Ok(owners.any(|owner| Some(owner.uid.as_str()) == Live(live).uid()))
+    }
+
     /// Objects of a namespace that are neither recorded nor made by Kubernetes
-    /// itself, nor taken by the garbage collector once `going` is deleted.
+    /// itself, nor taken by the garbage collector once `going` is deleted. Objects of own components that stay count too.
     pub(crate) async fn foreign_objects(
         &self,
         namespace: &str,
@@ -97,7 +125,12 @@ impl Cluster {
             let controllers = self.families.iter().filter_map(|one| one.controller).filter(|_| id.kind == "Lease");
             let managers: Vec<&str> = controllers.map(|controller| controller.manager).chain(MANAGERS).collect();
             let is_collected = metadata.uid.as_deref().is_some_and(|uid| collected.contains(uid));
-            if !is_collected && !recorded.contains(&id.to_ref()) && orphan::is_foreign(id, metadata, &managers) {
+            let holds_namespace = if recorded.contains(&id.to_ref()) {
+                metadata.labels.as_ref().is_some_and(|labels| labels.contains_key(OWN_LABEL))
+            } else {
+                orphan::is_foreign(id, metadata, &managers)
+            };
+            if holds_namespace && !is_collected {
                 foreign.push(id.clone());
             }
         }

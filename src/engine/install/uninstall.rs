@@ -7,6 +7,7 @@ use std::fmt;
 
 use bko_base::object::{Live, ObjectId};
 use bko_core::manifest::OWN_LABEL;
+use bko_core::plan::orphan::KEEP;
 use bko_core::plan::removal::{self, Data, Instance, Kept, LAST, Observed, Stage, Step};
 use bko_core::plan::{Deletion, InventoryEntry, Progress, Record};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -131,25 +132,26 @@ impl<'a> Look<'a> {
         all.try_filter_map(|found| async { Ok(found) }).try_collect().await
     }
 
-    /// The objects of own components whose deletion would lose data: volumes, and definitions that others use.
+    /// The objects of own components whose deletion would lose data, and the definitions of objects that stay.
     async fn own_data(&self, recorded: &[(InventoryEntry, Value)]) -> Result<Vec<Kept>, RequestError> {
-        let inventory: BTreeSet<_> = self.record.inventory.iter().map(|entry| entry.id.to_ref()).collect();
         let mut kept = Vec::new();
+        let mut going = BTreeSet::new();
         for (entry, live) in recorded {
-            if Live(live).label(OWN_LABEL).is_none() {
+            if self.cluster.holds_own_data(&entry.id, live).await? {
+                kept.push(Kept { id: entry.id.clone(), why: "it may contain data".to_owned() });
+            } else if Live(live).annotation(KEEP) != Some("true") {
+                going.insert(entry.id.to_ref());
+            }
+        }
+        for (entry, live) in recorded {
+            if entry.id.kind != "CustomResourceDefinition" || Live(live).label(OWN_LABEL).is_none() {
                 continue;
             }
-            let why = match entry.id.kind.as_str() {
-                "PersistentVolumeClaim" | "PersistentVolume" => Some("it may contain data".to_owned()),
-                "CustomResourceDefinition" => {
-                    let mut instances = self.cluster.instances(live).await?;
-                    instances
-                        .retain(|(id, it)| it.metadata.owner_references.is_none() && !inventory.contains(&id.to_ref()));
-                    instances.first().map(|(id, _)| format!("{id} does not belong to the installation, and needs it"))
-                }
-                _ => None,
-            };
-            kept.extend(why.map(|why| Kept { id: entry.id.clone(), why }));
+            let mut instances = self.cluster.instances(live).await?;
+            instances.retain(|(id, it)| it.metadata.owner_references.is_none() && !going.contains(&id.to_ref()));
+            if let Some((id, _)) = instances.first() {
+                kept.push(Kept { id: entry.id.clone(), why: format!("{id} stays, and needs it") });
+            }
         }
         Ok(kept)
     }

@@ -72,11 +72,30 @@ pub(crate) async fn an_own_component_is_installed_changed_and_pruned_without_its
     plan.says(&format!("Secret {namespace}/shop does not exist"));
 
     std::fs::write(home.join("mine.yaml"), WITHOUT_COMPONENTS)?;
-    run_in(&farm, home, "init").await?.expect(5).says("1 objects of this kind exist");
+    give_widget_a_claim(&farm).await?;
+    let refused = run_in(&farm, home, "init").await?.expect(5);
+    refused.says("1 objects of this kind exist");
+    refused.says("contains data");
     run_in(&farm, home, "init --confirm-prune").await?.expect(0);
     assert!(maps.get_opt("shop").await?.is_none());
     let inventory = farm.record().await?.context("no record")?["inventory"].to_string();
     assert!(!inventory.contains("Widget") && !inventory.contains("stored-profile"), "{inventory}");
+    Ok(())
+}
+
+/// As the operator of a database does.
+async fn give_widget_a_claim(farm: &Farm) -> anyhow::Result<()> {
+    let namespace = &farm.names.builds;
+    let kind = kube::core::GroupVersionKind::gvk(&format!("{namespace}.example.org"), "v1", "Widget");
+    let resource = kube::core::ApiResource::from_gvk(&kind);
+    let widgets = Api::<kube::core::DynamicObject>::namespaced_with(farm.client(), namespace, &resource);
+    let uid = widgets.get("one").await?.metadata.uid;
+    let owner = json!({"apiVersion": resource.api_version, "kind": "Widget", "name": "one", "uid": uid});
+    let claim: PersistentVolumeClaim = serde_json::from_value(json!({
+        "metadata": {"name": "one", "ownerReferences": [owner]},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+    }))?;
+    Api::namespaced(farm.client(), namespace).create(&Default::default(), &claim).await?;
     Ok(())
 }
 

@@ -140,6 +140,7 @@ fn what_would_be_misread_is_refused_with_its_place() {
     let object = |kind: &str, metadata: &str| format!("apiVersion: v1\nkind: {kind}\nmetadata: {{{metadata}}}\n");
     for ((name, text), expected) in [
         (file("shop/sub/kustomization.yaml", ""), "`kustomize build`"),
+        (file("shop/more.yaml", "\n"), "shop/more.yaml: the file is empty"),
         (file("shop/Chart.yaml", ""), "is a Helm chart"),
         (file("shop/values.yaml", "replicas: 2"), "shop/values.yaml:1: object without apiVersion"),
         (file("shop/twice.yaml", CHART), "shop/twice.yaml:4: Deployment kube-system/shop: is in ./shop/all.yaml:4"),
@@ -156,7 +157,7 @@ fn what_would_be_misread_is_refused_with_its_place() {
         (profile("size: 1", "size: 1.5"), "value \"size\": expected a string, an integer"),
         (profile("extends: dev", "extends: dev\npatches: [{path: p.yaml}]"), "\"p.yaml\" does not exist"),
     ] {
-        let home = home(&[("empty/all.yaml", ""), (name, text.as_str())]);
+        let home = home(&[("empty/all.yaml", "# Nothing.\n"), (name, text.as_str())]);
         let output = export(home.path(), &[]);
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(2) && said.contains(expected), "{expected}: {said}");

@@ -105,7 +105,7 @@ fn read_component(component: &OwnComponent, files: &[File], values: &Values, fau
     if faults.iter().any(|fault| files.iter().any(|file| file.path == fault.place)) {
         return objects;
     }
-    // A failed `helm template > FILE` leaves an empty file, and installing that would delete the whole component.
+    // Installing an empty folder would delete the whole component.
     if objects.is_empty() && !has_templates {
         faults.push(component.fault(format!("\"{}\" contains no manifest", component.declared.path)));
     }

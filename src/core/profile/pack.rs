@@ -144,6 +144,13 @@ impl Pack {
         let mut parsed = self.clone();
         for file in parsed.files_mut() {
             match &file.content {
+                // A failed `helm template > FILE` leaves an empty file, and its earlier objects would be pruned.
+                Content::Plain(text) if text.trim().is_empty() => {
+                    faults.push(Fault::of(
+                        file.path.as_str(),
+                        "the file is empty: write its manifests again, or delete it",
+                    ));
+                }
                 Content::Plain(text) => file.content = Content::Manifests(documents::read(&file.path, text, faults)),
                 Content::Template(text) => faults.extend(documents::secret_in_template(&file.path, text)),
                 Content::Manifests(_) | Content::Patch(_) => {}

@@ -67,6 +67,7 @@ impl Reader {
     /// The manifest files at or below a path, sorted by name.
     fn manifests(&mut self, path: &Path, depth: usize) -> Result<Vec<File>> {
         let shown = path.display();
+        ensure!(exists(path)?, "\"{shown}\" is a link to something that does not exist");
         if !path.is_dir() {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             let extension = path.extension().unwrap_or_default().to_string_lossy().to_lowercase();

@@ -19,6 +19,10 @@ const MAX_OBJECT_BYTES: usize = 1536 << 10;
 const SERVER_METADATA: [&str; 6] =
     ["creationTimestamp", "generation", "managedFields", "resourceVersion", "selfLink", "uid"];
 
+/// Annotations in which tools repeat the whole object, with the data of a Secret.
+const COPY_ANNOTATIONS: [&str; 3] =
+    ["kubectl.kubernetes.io/last-applied-configuration", "kapp.k14s.io/original", "objectset.rio.cattle.io/applied"];
+
 /// One object of a file.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
@@ -31,7 +35,7 @@ pub struct Manifest {
 /// The objects of a file. The items of a `List` count as objects.
 pub(crate) fn read(path: &str, text: &str, faults: &mut Vec<Fault>) -> Vec<Manifest> {
     let (documents, syntax_faults) = document::parse(path, text);
-    faults.extend(syntax_faults);
+    faults.extend(syntax_faults.into_iter().map(without_value));
     let lines: Vec<&str> = text.lines().collect();
     let mut manifests = Vec::new();
     for mut document in documents {
@@ -45,6 +49,18 @@ pub(crate) fn read(path: &str, text: &str, faults: &mut Vec<Fault>) -> Vec<Manif
         }
     }
     manifests
+}
+
+/// The parser quotes a tag and a number that is too large. Either may be a password that lacks its quotes.
+fn without_value(fault: Fault) -> Fault {
+    let message = if fault.message.starts_with("tag ") {
+        "YAML tags are not supported: a value that begins with ! needs quotes"
+    } else if ["invalid type: ", "invalid value: "].iter().any(|words| fault.message.contains(*words)) {
+        "this value cannot be read: put it in quotes"
+    } else {
+        return fault;
+    };
+    Fault { message: message.to_owned(), ..fault }
 }
 
 /// The cluster keeps a template's text, so it must hold no Secret, even in a branch that is not rendered.
@@ -153,9 +169,8 @@ fn remove_server_fields(body: &mut Value) {
     if let Some(Value::Object(metadata)) = body.get_mut("metadata") {
         metadata.retain(|key, value| !value.is_null() && !SERVER_METADATA.contains(&key.as_str()));
     }
-    // This annotation repeats the whole object, with the data of a Secret.
     if let Some(Value::Object(annotations)) = body.pointer_mut("/metadata/annotations") {
-        annotations.shift_remove("kubectl.kubernetes.io/last-applied-configuration");
+        annotations.retain(|key, _| !COPY_ANNOTATIONS.contains(&key.as_str()));
     }
 }
 
@@ -241,6 +256,8 @@ mod tests {
             (format!("{secret}sops: {{}}\n"), "encrypted with SOPS"),
             (format!("{secret}data: {{k: hunter-2}}\n"), "data.k is not base64"),
             (format!("{secret}stringData: {{k: 1234}}\n"), "stringData.k is a number"),
+            (format!("{secret}stringData:\n  k: !hunter2\n"), "begins with ! needs quotes"),
+            (format!("{secret}stringData:\n  k: {}\n", "1234".repeat(6)), "put it in quotes"),
             (format!("{HEAD}x: {}\n", "x".repeat(MAX_OBJECT_BYTES)), "limit of 1.5 MiB"),
         ] {
             let said = fault(&text);

@@ -29,6 +29,7 @@ use crate::cluster::Cluster;
 use crate::cluster::exported::{self, Exported};
 use crate::cluster::observe::Policies;
 use crate::cluster::record::{self, Ends};
+use crate::cluster::stored_profile::{self, StoredProfile};
 pub use view::Inspection;
 use view::{Revision, Unchecked};
 
@@ -50,7 +51,7 @@ struct Installed {
     record: Record,
     ends: Ends,
     is_exported: bool,
-    /// Absent if the profile was a file, or this version refuses a value.
+    /// Absent if the profile was a file of which the cluster has no copy, or this version refuses a value.
     rendered: Option<Rendered>,
     objects: Vec<Object>,
 }
@@ -120,7 +121,9 @@ async fn installed(cluster: &Cluster, request: Request<'_>) -> Result<Installed,
         None => Vec::new(),
     };
     // An export records no objects, and a run with `--only` or `--skip` only those of its components.
-    let rendered = render(request.platform, &record);
+    let is_built_in = request.platform.bundle()?.has_profiles(&record.run.settings.profile);
+    let stored = if is_built_in { None } else { stored_profile::load(cluster, namespace).await.map_err(unread)? };
+    let rendered = render(request.platform, &record, stored.as_ref());
     let recorded = BTreeSet::from_iter(objects.iter().map(|object| object.component.clone()));
     let all = rendered.iter().flat_map(|rendered| &rendered.objects);
     objects.extend(all.filter(|object| !recorded.contains(&object.component)).cloned());
@@ -139,9 +142,9 @@ fn unread(error: record::RecordError) -> Failure {
 }
 
 /// As `cluster status` does. Its faults quote values, so they are not told.
-fn render(platform: &'static Platform, record: &Record) -> Option<Rendered> {
+fn render(platform: &'static Platform, record: &Record, stored: Option<&StoredProfile>) -> Option<Rendered> {
     let global = Global { kubeconfig: None, context: None, no_color: true, quiet: true, verbose: 0, platform };
-    let args = BundleArgs::default();
+    let args = BundleArgs::default().with_stored(stored);
     let recorded = args.recorded(&global, record).ok()?;
     let (profile, values) = args.resolve_quietly(&global, recorded, &record.run.settings.image).ok()?;
     args.render(&global, &profile, &values).ok()

@@ -6,6 +6,7 @@
 
 mod argocd;
 mod checksum;
+mod conditions;
 mod earlier;
 mod flux;
 mod immutable;
@@ -88,7 +89,7 @@ pub fn files_over(rendered: &Rendered, format: &Format, earlier: impl Fn(&str) -
     files_naming(rendered, format, earlier, &[])
 }
 
-/// The same, with a note that names the values which could not be read from a cluster.
+/// The files of an export, with a note that names the values which could not be read from a cluster.
 pub fn files_naming(
     rendered: &Rendered,
     format: &Format,
@@ -99,6 +100,9 @@ pub fn files_naming(
     let mut objects: Vec<Object> = exported.map(keep::marked).collect();
     if matches!(format, Format::Kustomize | Format::Flux(_)) {
         objects.iter_mut().for_each(flux::forbid_substitution);
+    }
+    if matches!(format, Format::Flux(_)) {
+        objects.iter_mut().for_each(flux::move_stored_profile);
     }
     let groups = groups(&objects);
     let mut files = match format {

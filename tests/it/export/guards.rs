@@ -178,3 +178,26 @@ fn a_label_on_pods_gives_the_first_step_a_new_job() {
     };
     assert_ne!(job(&[]), job(&[profile.as_str()]));
 }
+
+#[test]
+fn flux_awaits_the_conditions_of_an_own_component_and_prunes_old_copies_of_the_profile() {
+    let folder = tempfile::tempdir().unwrap();
+    let widget = |name: &str| format!("apiVersion: example.org/v1\nkind: Widget\nmetadata: {{name: {name}}}\n");
+    write(folder.path(), "widgets.yaml", &[widget("a"), widget("b")].join("---\n"));
+    let rule = "{group: example.org, kind: Widget, ready: [Synced], failed: [Broken]}";
+    let component = format!("name: shop, path: ./widgets.yaml, runlevel: rc2, namespace: default, readiness: [{rule}]");
+    write(folder.path(), "mine.yaml", &format!("description: Mine\nextends: default\ncomponents: [{{{component}}}]\n"));
+    let profile = format!("--profile={}", folder.path().join("mine.yaml").display());
+    let files = exported(&[FORMS[2], &[profile.as_str()]].concat());
+    let level = |name: &str| objects(&files, |file| file == format!("flux/{name}.yaml"))[0]["spec"].clone();
+
+    let rules = level("rc2")["healthCheckExprs"].as_array().unwrap().clone();
+    assert_eq!(rules.len(), 1, "{rules:?}");
+    assert_eq!([&rules[0]["apiVersion"], &rules[0]["kind"]], ["example.org/v1", "Widget"]);
+    for (field, test) in [("current", "c.type == \"Synced\""), ("failed", "c.type == \"Broken\"")] {
+        assert!(rules[0][field].as_str().unwrap().contains(test), "{rules:?}");
+    }
+    assert!(level("rc3")["healthCheckExprs"].is_null());
+    assert!(files["rc1/stored-profile.yaml"].contains("bko-install-profile-"));
+    assert_eq!(level("rc1")["prune"], true);
+}

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{File, Group, Manifest, Metadata, below, document, documents, keep, kustomize, levels};
+use super::{File, Group, Manifest, Metadata, below, conditions, document, documents, keep, kustomize, levels};
 use crate::bundle::policy::Policy;
 use crate::dns;
+use crate::manifest::STORED_PROFILE;
 use crate::names::INSTALLATION;
 use crate::object::{Live, Object, Runlevel};
 
@@ -94,6 +95,8 @@ struct Spec<'a> {
     wait: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     health_checks: Vec<Health<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    health_check_exprs: Vec<conditions::Rule>,
 }
 
 #[derive(Serialize)]
@@ -159,6 +162,13 @@ pub(super) fn forbid_substitution(object: &mut Object) {
     }
 }
 
+/// The parts of the profile's copy are named by their content, so they would pile up in rc0, which is never pruned.
+pub(super) fn move_stored_profile(object: &mut Object) {
+    if object.component == STORED_PROFILE {
+        object.runlevel = Runlevel::Rc1;
+    }
+}
+
 pub(super) fn is_open_to_scans(earlier: impl Fn(&str) -> Option<String>) -> bool {
     earlier(&format!("{FOLDER}/{}", kustomize::FILE)).is_some() && earlier(kustomize::FILE).is_none()
 }
@@ -176,6 +186,7 @@ fn of_level<'a>(
     policies: &Policies,
 ) -> Kustomization<'a> {
     let objects = components.iter().flat_map(|group| group.objects.iter().copied());
+    let awaited = objects.clone().filter(|object| !may_wait(object, policies));
     Kustomization {
         api_version: "kustomize.toolkit.fluxcd.io/v1",
         kind: "Kustomization",
@@ -191,10 +202,12 @@ fn of_level<'a>(
             prune: level != Runlevel::Rc0,
             // With `wait`, Flux ignores the list and waits for every object.
             wait: !objects.clone().any(|object| may_wait(object, policies)),
-            health_checks: objects
-                .filter(|object| is_checked(object) && !may_wait(object, policies))
+            health_checks: awaited
+                .clone()
+                .filter(|object| is_checked(object) || conditions::rule(object, policies).is_some())
                 .map(health)
                 .collect(),
+            health_check_exprs: conditions::rules(awaited, policies),
         },
     }
 }

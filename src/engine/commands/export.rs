@@ -30,7 +30,7 @@ pub struct ExportArgs {
     /// Folder to write to: empty, missing, or an earlier export, whose format, options, profile and values are then the defaults
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// Folder of the export within the repository, for flux and argocd; found from --dir if that is in a Git working tree
+    /// Folder of the export within the repository, for flux and argocd; --from-cluster finds it if --dir is in a Git working tree
     #[arg(long, value_name = "PATH", default_value = ".")]
     path: String,
     /// Source of Flux that has the export: a GitRepository, an OCIRepository or a Bucket

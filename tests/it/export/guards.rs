@@ -75,17 +75,18 @@ fn other_files_are_kept_unless_they_are_in_the_way() {
 }
 
 #[test]
-fn the_default_path_is_that_of_the_folder_in_its_repository() {
+fn the_default_path_is_the_root_with_a_warning_in_a_subfolder() {
     let repository = tempfile::tempdir().unwrap();
     write(repository.path(), ".git/HEAD", "ref: refs/heads/main\n");
-    for (folder, source, path) in [
-        ("", "GitRepository/a", "./rc0"),
-        ("clusters/prod", "GitRepository/a", "./clusters/prod/rc0"),
-        ("artifact", "OCIRepository/a", "./rc0"),
+    for (folder, source, warns) in [
+        ("", "GitRepository/a", false),
+        ("clusters/prod", "GitRepository/a", true),
+        ("artifact", "OCIRepository/a", false),
     ] {
         let dir = repository.path().join(folder);
-        run(0, &dir, &["--format=flux", "--flux-source", source]);
-        assert_eq!(objects(&files(&dir), |name| name == "flux/rc0.yaml")[0]["spec"]["path"], path);
+        let said = run(0, &dir, &["--format=flux", "--flux-source", source]);
+        assert_eq!(said.contains(&format!("pass --path {folder}")), warns, "{said}");
+        assert_eq!(objects(&files(&dir), |name| name == "flux/rc0.yaml")[0]["spec"]["path"], "./rc0");
     }
 }
 
@@ -167,10 +168,11 @@ fn an_own_component_is_exported_intact_and_without_its_secrets() {
 }
 
 #[test]
-fn a_label_on_pods_gives_the_first_step_a_new_job() {
+fn a_patch_of_its_pod_gives_the_first_step_a_new_job() {
     let folder = tempfile::tempdir().unwrap();
-    let labels = "labels: [{pairs: {team: a}, includeTemplates: true}]";
-    write(folder.path(), "mine.yaml", &format!("description: Mine\nextends: default\n{labels}\n"));
+    let patch = "[{op: add, path: /spec/template/spec/hostname, value: first}]";
+    let patches = format!("patches: [{{target: {{kind: Job}}, patch: '{patch}'}}]");
+    write(folder.path(), "mine.yaml", &format!("description: Mine\nextends: default\n{patches}\n"));
     let profile = format!("--profile={}", folder.path().join("mine.yaml").display());
     let job = |flags: &[&str]| {
         let all = objects(&exported(flags), |name| name.contains("bootstrap"));

@@ -70,21 +70,21 @@ fn argo_options(args: &ExportArgs, earlier: Option<&Argo>, global: &Global) -> R
     })
 }
 
-/// The export's folder within its source. In Git, the default is where `--dir` lies in its working tree.
+/// The export's folder within its source. With `--from-cluster`, the default is where `--dir` lies in its Git working
+/// tree. Otherwise it is the root, because scripts may publish the folder as the root of another repository.
 fn repository_path(args: &ExportArgs, earlier: Option<&String>, is_git: bool, global: &Global) -> String {
     let chosen = args.given.pick("path", &args.path, earlier);
     if args.given.0.contains("path") || !is_git {
         return chosen;
     }
     let Some(found) = in_working_tree(&args.dir) else { return chosen };
-    if earlier.is_none() {
+    if earlier.is_none() && args.from_cluster {
         report::message(global, &format!("using --path {found}, which is where --dir lies in its Git working tree"));
         return found;
     }
     if chosen.trim_start_matches("./") != found {
-        let problem =
-            format!("the earlier export has the path \"{chosen}\", but --dir is \"{found}\" in its repository");
-        report::message(global, &format!("warning: {problem}: pass --path if the earlier path is wrong"));
+        let problem = format!("the export has the path \"{chosen}\", but --dir is \"{found}\" in its repository");
+        report::message(global, &format!("warning: {problem}: pass --path {found} if you commit it there"));
     }
     chosen
 }

@@ -39,8 +39,10 @@ pub(crate) async fn flux_gives_the_same_objects_as_init(node: Arc<Node>) -> Resu
     let server = by_init.get(&format!("Deployment {OPERATOR}/buildkit-operator-buildd")).context("no server")?;
     ensure!(server["spec"]["progressDeadlineSeconds"] == 777, "the server is not patched: {server}");
 
+    // The export finds its path in the working tree.
+    std::fs::create_dir(tree.path().join(".git"))?;
     let folder = tree.path().join(FOLDER);
-    let export = format!("export --from-cluster --format=flux --path {FOLDER} --dir {}", folder.display());
+    let export = format!("export --from-cluster --format=flux --dir {}", folder.display());
     run(&node, source.folder.path(), &export).await?;
     empty_the_cluster(&node).await?;
 

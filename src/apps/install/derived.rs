@@ -10,6 +10,7 @@ use bko_core::distribution::{Distribution, has_kube_router};
 use bko_core::manifest::Rendered;
 use bko_core::preflight::requirements::Observed;
 use bko_core::preflight::{Check, Finding};
+use bko_core::profile::Values;
 use bko_workload::node_fields::{runs_crio, runs_windows};
 use k8s_openapi::api::core::v1::Volume;
 use serde_json::Value;
@@ -21,6 +22,7 @@ const FOLDER: Check = Check::new(166, "node-folder");
 
 const CONTAINERD_PATH: &str = "apps.nodes.containerdPath";
 const CLUSTER_IP: &str = "apps.registry.clusterIP";
+pub(super) const LOG_STORE: &str = "apps.logs.enabled";
 
 /// Name and namespace of the DaemonSet that writes there.
 const WRITER: &str = "bko-apps-nodes";
@@ -45,9 +47,7 @@ pub(super) const DERIVATIONS: &[Derivation] = &[
     super::disks::STORAGE,
     super::disks::SOCKET,
     // Only a new installation on one server gets the log store, so an upgrade claims no memory or disk for it.
-    Derivation::new("apps.logs.enabled", &[NODES], |values, _| {
-        (super::is_on(values, "edge.hostPorts") && super::is_on(values, "apps.drains.enabled")).then_some(true.into())
-    }),
+    Derivation::new(LOG_STORE, &[NODES], |values, _| suits_log_store(values).then_some(true.into())),
     // An upgrade may read it, since running instances get the wait only with their next release.
     Derivation::new("apps.policyWaitSeconds", &[NODES], |values, observed| {
         let can_pull = super::private_images::projects_can_pull(values);
@@ -55,6 +55,11 @@ pub(super) const DERIVATIONS: &[Derivation] = &[
     })
     .late(),
 ];
+
+/// Whether a new installation with these values gets the log store by default.
+pub(super) fn suits_log_store(values: &Values) -> bool {
+    super::is_on(values, "edge.hostPorts") && super::is_on(values, "apps.drains.enabled")
+}
 
 /// The folder of the nodes' distribution, if all that run Linux have the same.
 fn folder(observed: &Observed) -> Option<(Distribution, String)> {

@@ -2,8 +2,9 @@
 //!
 //! In: values. Out: images, each with what uses it. IO: none.
 
-use bko_core::profile::Values;
+use bko_core::profile::{Source, Values};
 
+use super::derived::{LOG_STORE, suits_log_store};
 use super::private_images::texts;
 use super::{is_on, text};
 
@@ -26,6 +27,11 @@ pub(super) fn used(values: &Values) -> Vec<(String, &'static str)> {
             ("backup.rcloneImage", "backups of volumes, and rehearsals with a bucket"),
             ("apps.addons.images.scratch", "verification of database dumps"),
         ]);
+    }
+    // The first `cluster init` switches it on, and a bundle is created before that run.
+    let is_undecided = values.iter().any(|(name, entry)| name == LOG_STORE && entry.source == Source::Default);
+    if is_undecided && suits_log_store(values) {
+        sources.push(("apps.logs.image", "the log store of a new installation"));
     }
     let mut images = Vec::new();
     for (value, user) in sources {

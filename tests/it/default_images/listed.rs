@@ -82,6 +82,17 @@ fn a_farm_lists_the_daemons_of_every_security_profile_and_nothing_of_apps() {
 }
 
 #[test]
+fn a_server_lists_the_log_store_that_its_first_run_switches_on() {
+    let has_log_store = |profile: &str, set: &[&str]| {
+        let (values, objects) = rendered(&request(profile, set));
+        listed(&values, &objects).contains(list()["victorialogs"].as_str().unwrap())
+    };
+    assert!(has_log_store("server", &[]));
+    assert!(!has_log_store("server", &["apps.logs.enabled=false"]));
+    assert!(!has_log_store("apps", &[]));
+}
+
+#[test]
 fn containers_are_found_at_any_depth_of_an_object() {
     let (values, mut objects) = rendered(&request("dev", &[]));
     let pod =

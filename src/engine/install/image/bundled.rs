@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context as _;
+use bko_base::arch::Arch;
 use bko_base::error::{Failure, failed, usage};
 use bko_registry::Client;
 use serde_json::Value;
@@ -94,8 +95,8 @@ impl BundledImages {
 }
 
 /// Refuses a bundle that lacks the architecture of a Linux node. With `is_lenient`, one node that fits is enough.
-pub(crate) fn require_architectures(archive: &Archive, nodes: &[Value], is_lenient: bool) -> Result<(), Failure> {
-    let has = Vec::from_iter(archive.contents.architectures.iter().map(|arch| arch.as_str()));
+pub(crate) fn require_architectures(bundled: &[Arch], nodes: &[Value], is_lenient: bool) -> Result<(), Failure> {
+    let has = Vec::from_iter(bundled.iter().map(|arch| arch.as_str()));
     let linux = nodes.iter().filter(|node| text(node, "/status/nodeInfo/operatingSystem") != "windows");
     let needed = BTreeSet::from_iter(linux.map(|node| text(node, "/status/nodeInfo/architecture")));
     let (fitting, lacking): (Vec<&str>, Vec<&str>) = needed.into_iter().partition(|arch| has.contains(arch));
@@ -105,4 +106,29 @@ pub(crate) fn require_architectures(archive: &Archive, nodes: &[Value], is_lenie
     let (has, lacking) = (has.join(" and "), lacking.join(" and "));
     Err(failed(format!("the bundle is for {has}, but the cluster has nodes of {lacking}; nothing was written"))
         .hint("create the bundle with --arch and every architecture of the nodes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_bundle_must_have_the_architecture_of_every_linux_node() {
+        let check = |nodes: &[(&str, &str)], is_lenient: bool| {
+            let nodes = Vec::from_iter(
+                nodes
+                    .iter()
+                    .map(|(os, arch)| json!({"status": {"nodeInfo": {"operatingSystem": os, "architecture": arch}}})),
+            );
+            require_architectures(&[Arch::Arm64], &nodes, is_lenient).map_err(|failure| failure.into_problem().error)
+        };
+        let (fitting, other) = (("linux", "arm64"), ("linux", "amd64"));
+        assert_eq!(check(&[fitting, ("windows", "amd64")], false), Ok(()));
+        assert_eq!(check(&[fitting, other], true), Ok(()));
+        for refused in [check(&[fitting, other], false), check(&[other], true)] {
+            assert!(refused.unwrap_err().contains("is for arm64, but the cluster has nodes of amd64"));
+        }
+    }
 }

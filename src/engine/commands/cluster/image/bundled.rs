@@ -96,7 +96,7 @@ impl AirGap {
             return Err(usage(error).hint(format!("pass `--registry {mirror}`, or `--unset {REGISTRY}`")));
         }
         let nodes = nodes(cluster).await.map_err(session::failure)?;
-        require_architectures(&self.archive, &nodes, is_lenient)?;
+        require_architectures(&self.archive.contents.architectures, &nodes, is_lenient)?;
         let mut listed = images::all(asked.bundle(global)?, &wanted.values, &wanted.rendered);
         // The run itself pushes our image to the value `images.repository`.
         let is_pushed = wanted.values.repository().is_some();

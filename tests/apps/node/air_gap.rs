@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
+use bko_apps_core::edge;
 use bko_testkit::s3::S3;
-use bko_testkit::{ADDRESS, Node, ROOT};
+use bko_testkit::{ADDRESS, Node, ROOT, load_balancer};
 use serde_json::json;
 
 use crate::internet::PUBLIC;
 use crate::world::{SMALL, World, mentions, write};
-use crate::{addons, location, registry};
+use crate::{location, registry};
 
 /// The archives of the images that the story runs. The bundle leaves out the other images of the list.
 const STAND_INS: [&str; 7] =
@@ -40,7 +41,7 @@ async fn single_server(world: &World) -> Result<()> {
     world.ends(3, "", &plan).await?;
     nothing_is_written(world).await?;
 
-    world.stage("init", addons::install(world, &flags)).await?;
+    world.stage("init", install(world, &flags)).await?;
     let pinned = "ctr -n k8s.io images list --quiet 'labels.\"io.cri-containerd.pinned\"==pinned'";
     mentions(&world.sh("", pinned).await?, &["library/bko-install:", "library/postgres:", "restic/restic:"])?;
     let imported =
@@ -68,10 +69,24 @@ async fn with_registry(world: &World) -> Result<()> {
         flags += &format!(" --set {value}={inside}/{}", path(world.node.archive(archive)?.reference())?);
     }
 
-    world.stage("init", addons::install(world, &flags)).await?;
+    world.stage("init", install(world, &flags)).await?;
     let running = world.sh("", "kubectl get pods -A -o jsonpath='{.items[*].spec.containers[*].image}'").await?;
     mentions(&running, &[&format!("{inside}/library/bko-install:")])?;
     world.stage("an app with a database and a volume", deploy(world)).await
+}
+
+/// The run also verifies and copies every image, which may take longer than one step is allowed.
+async fn install(world: &World, flags: &str) -> Result<()> {
+    let cloud = async {
+        let assign = || load_balancer::assign(world.node.client(), edge::NAMESPACE, edge::NAME, load_balancer::ADDRESS);
+        while assign().await.is_err() {}
+        std::future::pending().await
+    };
+    let line = world.init_line(&format!("{PUBLIC} {flags}"));
+    tokio::select! {
+        printed = world.ends(0, "", &line) => printed.map(drop),
+        never = cloud => never,
+    }
 }
 
 fn values() -> String {

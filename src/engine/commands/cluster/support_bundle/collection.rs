@@ -9,6 +9,9 @@ use tokio::time::Instant;
 
 use crate::cluster::{Cluster, RequestError};
 
+/// How long the checks may take after their deadline to delete the pods that they have created.
+const CLEANUP: Duration = Duration::from_secs(15);
+
 /// The content of a file before it is masked.
 pub(super) enum Content {
     Json(Value),
@@ -87,6 +90,11 @@ impl Step {
     /// The cluster for one list or log, so that a request that hangs leaves time for the others.
     pub(super) fn for_request(&self) -> Cluster {
         self.cluster.until(self.end.min(now() + self.request_timeout))
+    }
+
+    /// The limits for awaiting work that cleans up after the step's deadline or an interruption.
+    pub(super) fn with_cleanup(&self) -> Cluster {
+        self.cluster.for_cleanup().until(self.end + CLEANUP)
     }
 }
 

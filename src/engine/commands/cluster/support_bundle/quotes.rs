@@ -19,6 +19,12 @@ pub(super) fn without_values(message: &str) -> String {
     Vec::from_iter(message.lines().map(line_without_values)).join("\n")
 }
 
+/// Empties the values in a finding's list of the fields that admission has changed. Webhooks inject keys as variables.
+pub(super) fn without_injected_values(message: &str) -> String {
+    let reduce = |line: &str| if line.starts_with("- .spec") { line_without_values(line) } else { line.to_owned() };
+    Vec::from_iter(message.lines().map(reduce)).join("\n")
+}
+
 fn line_without_values(line: &str) -> String {
     // A conflict quotes excerpts of two values, whose quotation marks need not come in pairs.
     if let Some((field, _)) = line.split_once("\" is ").filter(|_| line.contains(" and would become ")) {
@@ -54,6 +60,16 @@ mod tests {
         ] {
             assert_eq!(without_values(message), want);
         }
+    }
+
+    #[test]
+    fn a_variable_that_a_webhook_injects_loses_its_value() {
+        let path = ".spec.containers[a].env[LICENSE]".to_owned();
+        let mutation = bko_core::preflight::admission::Mutation { path, sent: None, got: Some("hunter22".into()) };
+        assert_eq!(
+            without_injected_values(&format!("changed by \"agent\"\n- {mutation}: harmless")),
+            "changed by \"agent\"\n- .spec.containers[a].env[LICENSE] is set to \"…\": harmless"
+        );
     }
 
     #[test]

@@ -12,11 +12,11 @@ use bko_core::profile::{ResolvedValue, Values};
 use serde_json::{Value, json};
 
 use super::collection::{Collection, Step, describe, in_time};
-use super::quotes::without_values;
+use super::quotes::{without_injected_values, without_values};
 use crate::cli::bundle::BundleArgs;
 use crate::cli::exit::Failure;
 use crate::cli::{Global, session};
-use crate::cluster::ApiAnswer;
+use crate::cluster::{ApiAnswer, Cluster};
 use crate::commands::cluster::bundle::{Source, Wanted};
 use crate::commands::cluster::check::examine;
 use crate::commands::cluster::image::ImageArgs;
@@ -42,7 +42,7 @@ pub(super) async fn installation(
             Value::Null
         }
     };
-    let found = within(step, "read the record", installed(source)).await;
+    let found = within(&step.cluster, "read the record", installed(source)).await;
     let found = found.and_then(|found| found.ok_or_else(|| "no installation is recorded in this cluster".to_owned()));
     let found = found.map_err(|cause| collection.gap("values.json, history.json and status.json", cause)).ok();
     let record = found.as_ref().and_then(|(wanted, _)| wanted.record.as_ref());
@@ -62,7 +62,7 @@ pub(super) async fn status(step: &Step, wanted: &Wanted, is_exported: bool, coll
     let Some(record) = &wanted.record else { return };
     let installation = Installation::of(wanted.rendered.clone(), wanted.settings.clone());
     let work = async { install::status(&step.cluster, &installation, record).await.map_err(session::failure) };
-    let mut status = match within(step, "read the status", work).await {
+    let mut status = match within(&step.cluster, "read the status", work).await {
         Ok(status) => status,
         Err(cause) => return collection.gap(STATUS, cause),
     };
@@ -86,23 +86,22 @@ pub(super) async fn check(step: &Step, global: &Global, place: &BundleArgs, coll
         let origin = ImageArgs::default().complete(&step.cluster, place, &mut wanted).await?;
         examine(&step.cluster, global, &source, (&wanted, origin), &mut findings).await
     };
-    if let Err(cause) = within(step, "finish the checks", work).await {
+    if let Err(cause) = within(&step.with_cleanup(), "finish the checks", work).await {
         collection.gap(CHECK, cause);
     }
     for finding in &mut findings {
         let quotes_errors = finding.check == Check::PLAN || finding.check == Check::INSTALLATION;
-        if quotes_errors {
-            finding.message = without_values(&finding.message);
-        }
+        let reduce: fn(&str) -> String = if quotes_errors { without_values } else { without_injected_values };
+        finding.message = reduce(&finding.message);
     }
     if !findings.is_empty() {
         collection.add_json(CHECK, to_value(&Report::new(findings)));
     }
 }
 
-/// Awaits the work of another command until the step ends. The error is the cause of a gap.
-async fn within<T>(step: &Step, what: &str, work: impl Future<Output = Result<T, Failure>>) -> Result<T, String> {
-    let result = step.cluster.within_limits(what, Box::pin(work)).await.map_err(describe)?;
+/// Awaits the work of another command until the cluster's deadline. The error is the cause of a gap.
+async fn within<T>(cluster: &Cluster, what: &str, work: impl Future<Output = Result<T, Failure>>) -> Result<T, String> {
+    let result = cluster.within_limits(what, Box::pin(work)).await.map_err(describe)?;
     result.map_err(|failure| without_values(&failure.into_problem().error))
 }
 

@@ -4,6 +4,7 @@
 //! text without the data of Secrets, so its format has a version.
 
 pub(crate) mod documents;
+mod spelling;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -139,7 +140,7 @@ impl Pack {
         unless(faults, text)
     }
 
-    /// The same pack, with the objects of each plain file instead of its text.
+    /// A copy of this pack, with the objects of each plain file instead of its text.
     pub(crate) fn parsed(&self, faults: &mut Vec<Fault>) -> Self {
         let mut parsed = self.clone();
         for file in parsed.files_mut() {

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::spelling;
 use crate::document::{self, Document, kind_of};
 use crate::fault::Fault;
 use crate::object::{Live, ObjectId};
@@ -138,6 +139,7 @@ fn prepare(body: &mut Value) -> Result<(), String> {
         return Err("this file configures Kustomize: use the output of `kustomize build` as the component".into());
     }
     let id = ObjectId::of(body).map_err(|missing| format!("{missing}: a component's files may hold only manifests"))?;
+    spelling::check_kind(&id)?;
     if Live(body).annotation("helm.sh/hook").is_some() {
         return Err(format!(
             "{id} is a Helm hook, and hooks are not run: render the chart with `helm template --no-hooks`, or remove \
@@ -204,7 +206,7 @@ mod tests {
 
     use super::*;
 
-    const HEAD: &str = "apiVersion: v1\nkind: Thing\nmetadata: {name: a}\n";
+    const HEAD: &str = "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\n";
 
     fn objects(text: &str) -> Vec<Manifest> {
         let mut faults = Vec::new();
@@ -221,11 +223,11 @@ mod tests {
 
     #[test]
     fn empty_documents_and_lists_of_a_windows_file_are_read() {
-        let text = "\u{feff}---\n# Source: empty.yaml\n---\nkind: List\nitems:\n- apiVersion: v1\n  kind: Thing\n  \
-                    metadata: &m {name: a}\n- {apiVersion: v1, kind: Other, metadata: *m}\n---\nkind: List\nitems: []\n";
+        let text = "\u{feff}---\n# Source: empty.yaml\n---\nkind: List\nitems:\n- apiVersion: v1\n  kind: Pod\n  \
+                    metadata: &m {name: a}\n- {apiVersion: v1, kind: Node, metadata: *m}\n---\nkind: List\nitems: []\n";
         let found = objects(&text.replace('\n', "\r\n"));
         assert_eq!(Vec::from_iter(found.iter().map(|it| it.line)), [6, 9]);
-        assert_eq!(found[1].body, json!({"apiVersion": "v1", "kind": "Other", "metadata": {"name": "a"}}));
+        assert_eq!(found[1].body, json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}}));
     }
 
     #[test]
@@ -247,12 +249,15 @@ mod tests {
 
     #[test]
     fn what_is_no_plain_manifest_is_refused_with_its_line() {
-        let secret = HEAD.replace("Thing", "Secret");
+        let secret = HEAD.replace("Pod", "Secret");
         for (text, expected) in [
             ("---\n\nreplicas: 2\n".to_owned(), "f.yaml:3: object without apiVersion"),
             ("- a\n".to_owned(), "expected a Kubernetes object, found a list"),
             ("apiVersion: kustomize.config.k8s.io/v1beta1\n".to_owned(), "kustomize build"),
-            (HEAD.replace("a}", "a, annotations: {helm.sh/hook: test}}"), "Thing a is a Helm hook"),
+            (HEAD.replace("a}", "a, annotations: {helm.sh/hook: test}}"), "Pod a is a Helm hook"),
+            (HEAD.replace("Pod", "secret"), "no kind \"secret\" in v1; did you mean \"Secret\"?"),
+            (secret.replace("v1", "core/v1"), "no kind \"Secret\" in core/v1"),
+            (HEAD.replace("v1", "a.example/v1").replace("Pod", "Widget."), "must be ASCII letters"),
             (format!("{secret}sops: {{}}\n"), "encrypted with SOPS"),
             (format!("{secret}data: {{k: hunter-2}}\n"), "data.k is not base64"),
             (format!("{secret}stringData: {{k: 1234}}\n"), "stringData.k is a number"),

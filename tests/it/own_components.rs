@@ -125,6 +125,16 @@ fn a_rendered_chart_is_exported_as_it_is_and_without_its_secret() {
 }
 
 #[test]
+fn a_short_image_name_moves_to_where_a_bundle_pushes_it() {
+    for image in ["nginx:1.27", "docker.io/nginx:1.27", "docker.io/library/nginx:1.27"] {
+        let home = home(&[("shop/all.yaml", &CHART.replace("quay.io/acme/shop:latest", image))]);
+        let objects = exported(home.path(), &["--set", "images.registry=mirror.example"]);
+        let container = &of_shop(&objects)[2]["spec"]["template"]["spec"]["containers"][0];
+        assert_eq!(container["image"], "mirror.example/library/nginx:1.27", "{image}");
+    }
+}
+
+#[test]
 fn a_patch_file_reaches_an_own_component() {
     let profile = format!("{PROFILE}patches:\n  - path: patches/two.yaml\n");
     let patch =

@@ -202,9 +202,15 @@ fn move_images(object: &mut Object, values: &Values) {
     for list in container_lists() {
         let containers = body.pointer_mut(&list).and_then(Value::as_array_mut).into_iter().flatten();
         for image in containers.filter_map(|container| container.get_mut("image")) {
-            if let Some(moved) = image.as_str().filter(|it| !is_named(it)).map(|it| relocated(it, registry)) {
+            if let Some(moved) = image.as_str().filter(|it| !is_named(it)).map(|it| mirrored(it, registry)) {
                 *image = moved.into();
             }
         }
     }
+}
+
+/// An image's name in a mirror. Docker Hub keeps `nginx` as `library/nginx`, and so does a copy of it.
+fn mirrored(image: &str, registry: &str) -> String {
+    let on_hub = ["docker.io/", "index.docker.io/"].iter().find_map(|host| image.strip_prefix(host)).unwrap_or(image);
+    if on_hub.contains('/') { relocated(image, registry) } else { relocated(&format!("library/{on_hub}"), registry) }
 }

@@ -23,7 +23,11 @@ pub(super) fn check_kind(id: &ObjectId) -> Result<(), String> {
     let (group, kind) = (id.group.as_str(), id.kind.as_str());
     if group.contains('.') {
         let is_well_formed = kind.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-');
-        return if is_well_formed { Ok(()) } else { Err(format!("the kind {kind:?} must be ASCII letters and digits")) };
+        return if is_well_formed {
+            Ok(())
+        } else {
+            Err(format!("the kind {kind:?} must be ASCII letters and digits"))
+        };
     }
     let kinds = CLOSED_GROUPS.iter().find(|(name, _)| *name == group).map_or(&[][..], |(_, kinds)| *kinds);
     if kinds.contains(&kind) {

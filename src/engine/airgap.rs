@@ -24,7 +24,7 @@ pub(crate) use draft::Draft;
 pub use index::Image;
 pub(crate) use index::{Contents, FORMAT, canonical};
 pub(crate) use push::{destinations, push};
-pub(crate) use write::write;
+pub(crate) use write::{may_replace, write};
 
 /// Receives an image's name, and the step that begins for it.
 pub(crate) type Progress<'a> = &'a (dyn Fn(&str, &str) + Sync);
@@ -36,7 +36,9 @@ fn registry_failure(message: String, host: &str, error: bko_registry::Error) -> 
             format!("--registry-ca FILE trusts a private authority, and --plain-http {host} turns TLS off")
         }
         (_, Some(401 | 403)) => format!("check the name, and log in with `docker login {host}`"),
-        (_, Some(404)) => "check the name; some registries need a repository to be created before a push".to_owned(),
+        (_, Some(404)) => {
+            "check the name and the tag; for a push, some registries need the repository to exist".to_owned()
+        }
         (bko_registry::Error::Unreachable { .. }, _) => {
             "check the registry's address, HTTPS_PROXY and NO_PROXY, and run the same command again to continue".into()
         }

@@ -56,6 +56,15 @@ pub(crate) async fn write(draft: &Draft, path: &Path, progress: Progress<'_>) ->
     Ok((Digest::of(&index), size))
 }
 
+/// Whether writing a bundle to this path loses nothing but an earlier bundle, which begins with the layout's marker.
+pub(crate) fn may_replace(path: &Path) -> bool {
+    let mut start = [0; MARKER.len()];
+    match File::open(path).and_then(|file| file.read_at(&mut start, 0)) {
+        Ok(length) => length == 0 || start == MARKER.as_bytes(),
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    }
+}
+
 /// Everything before the first blob.
 fn head(index: &[u8]) -> Vec<u8> {
     let (mut head, digest) = (Vec::new(), Digest::of(index));

@@ -149,6 +149,11 @@ async fn a_bundle_has_the_listed_images_and_other_tools_read_it() {
     assert!(outside.create("no.tar --skip-image nginx", 2).contains("matches no third-party image"));
     assert!(outside.create("no.tar --add-image absent:1", 1).contains("library/absent:1"));
     assert!(!outside.fixture.path("no.tar").exists());
+
+    std::fs::write(outside.fixture.path("notes.txt"), "precious").unwrap();
+    assert!(outside.create("notes.txt", 2).contains("exists and is not a bundle"));
+    assert_eq!(outside.read("notes.txt"), b"precious");
+    assert_eq!(outside.create("one.tar", 0), created);
 }
 
 #[tokio::test]

@@ -73,6 +73,10 @@ fn folder_of(file: &Path) -> Result<&Path, Failure> {
         let error = format!("cannot write a bundle to \"{}\"", file.display());
         return Err(usage(error).hint("name a regular file in a folder that exists"));
     }
+    if !airgap::may_replace(file) {
+        let error = format!("\"{}\" exists and is not a bundle", file.display());
+        return Err(usage(error).hint("name another file, or delete this one"));
+    }
     Ok(folder)
 }
 

@@ -158,7 +158,7 @@ fn require_images(
         let message = format!("pods would pull images from outside --registry: {}", unmoved.join(", "));
         if !is_lenient {
             return Err(failed(format!("{message}; nothing was written")).hint(
-                "name the copy in the value or in a patch; if the nodes redirect these names, `init --skip-checks` continues",
+                "name the copy in the value, the patch or --image; if the nodes redirect these names, pass --skip-checks to `init`",
             ));
         }
         warnings.push(message);

@@ -71,7 +71,7 @@ await tell({
 
   async "the pages of an app"() {
     await visit("/apps?q=tour", "tour-empty", "2 apps");
-    assert.equal((await olga.texts("tbody time")).length, 1, "the last deploy of the one that runs");
+    assert.equal((await olga.texts("[aria-label=Apps] tbody time")).length, 1, "the last deploy of the one that runs");
     await visit(APP, "Running", "v2", "web.2");
     await olga.checkFirstLoad(APP);
     await visit(`${APP}/releases`, "v1", "v2");

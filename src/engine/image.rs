@@ -24,8 +24,8 @@ use std::path::{Path, PathBuf};
 use bko_base::VERSION;
 use bko_base::arch::Arch;
 use serde::Serialize;
-use sha2::{Digest, Sha256};
 
+use crate::sha256::Sha256;
 pub use given::{Executables, Given};
 use layer::ExecutableLayer;
 pub(crate) use layer::{header, padding};
@@ -196,7 +196,7 @@ pub fn checksum(executable: &Path) -> Result<[u8; 32], ImageError> {
     let error = |source| ImageError::Read { path: shown(executable), source };
     let mut hash = Sha256::new();
     copy(&mut File::open(executable).map_err(error)?, |bytes| hash.write_all(bytes)).map_err(error)?;
-    Ok(hash.finalize().into())
+    Ok(hash.finalize())
 }
 
 fn reference_of(digest: &[u8]) -> String {
@@ -283,7 +283,7 @@ fn open(platform: &Platform) -> Result<Executable, ImageError> {
     Ok(Executable {
         arch: platform.arch,
         file,
-        executable_digest: executable_hash.finalize().into(),
+        executable_digest: executable_hash.finalize(),
         layer,
         layer_digest: hex::encode(layer_hash.finalize()),
         libraries,

@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::{Context as _, anyhow, ensure};
 use bko_base::error::{Code, Failure, failed, usage};
 use bko_registry::{Descriptor, Digest, Manifest};
-use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, Take};
 
 use super::index::{self, Contents, FORMAT, Image};
 use super::layout::{BLOBS, Extent, INDEX, INDEX_DIGEST, Layout, MARKER, MARKER_CONTENT, blob_path};
+use crate::sha256::Sha256;
 
 const HASHING_THREADS: usize = 4;
 

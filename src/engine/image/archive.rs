@@ -7,11 +7,11 @@ use std::io::{self, Write};
 use bko_base::VERSION;
 use bko_base::arch::Arch;
 use serde::Serialize;
-use sha2::{Digest, Sha256};
 use tar::EntryType;
 
 use super::layer::{self, CERTIFICATES, LIBRARIES};
 use super::{ENTRYPOINT, Executable, ImageError, USER, copy};
+use crate::sha256::Sha256;
 
 const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
@@ -163,7 +163,7 @@ impl Image {
     }
 
     fn add(&mut self, media_type: &'static str, bytes: Vec<u8>) -> Descriptor {
-        let digest = hex::encode(Sha256::digest(&bytes));
+        let digest = bko_registry::Digest::of(&bytes).hex().to_owned();
         let descriptor = Descriptor::new(media_type, &digest, bytes.len() as u64);
         if [MANIFEST, INDEX].contains(&media_type) {
             self.manifests.push((media_type, digest.clone()));
@@ -219,7 +219,7 @@ pub(super) fn write_layer(executable: &mut Executable, out: &mut dyn Write) -> R
         (Err(source), None) => return Err(ImageError::Read { path: executable.path.clone(), source }),
         (Ok(_), None) => {}
     }
-    if hash.finalize()[..] != executable.executable_digest {
+    if hash.finalize() != executable.executable_digest {
         return Err(ImageError::Changed { path: executable.path.clone() });
     }
     out.write_all(&executable.layer.tail()).map_err(ImageError::Write)

@@ -1,20 +1,20 @@
 //! Which bundle: the options that choose a profile and its values, shared by
 //! every command that renders.
 
+mod files;
 mod folders;
 mod stored;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock};
+use std::path::PathBuf;
+use std::sync::Arc;
 
-use bko_base::fault::{Fault, Faults};
+use bko_base::fault::Faults;
 use bko_core::bundle::Bundle;
 use bko_core::family;
 use bko_core::manifest::{self, Rendered};
 use bko_core::plan::Record;
-use bko_core::profile::pack::Pack;
-use bko_core::profile::{self, Profile, ProfileSource, Request, Source, Values};
+use bko_core::profile::{self, Profile, Request, Source, Values};
 use clap::Args;
 use serde_json::Value;
 
@@ -23,6 +23,7 @@ use super::exit::{Code, Failure};
 use super::{Global, report};
 use crate::cluster::stored_profile;
 use crate::image::{self, ImageError};
+pub use files::profile_text;
 #[doc(hidden)]
 pub use stored::StoredCopy;
 
@@ -147,7 +148,7 @@ impl BundleArgs {
             recorded.overrides.retain(|name, _| is_place(name) || of_image.contains(&name.as_str()));
         }
         let (profile, warnings) = self.source(self.profile_name(&recorded))?;
-        let (files, mut unread) = self.values_files();
+        let (files, mut unread) = files::values_files(&self.files);
         let request = Request {
             defaults: recorded.defaults,
             profile,
@@ -190,22 +191,6 @@ impl BundleArgs {
             ..Request::named(DEFAULT_PROFILE, default_image)
         };
         profile::resolve(bundle, &request).ok().map(|(_, values)| values)
-    }
-
-    /// The values files, and those that cannot be read.
-    fn values_files(&self) -> (Vec<(String, String)>, Vec<Fault>) {
-        let (mut files, mut faults) = (Vec::new(), Vec::new());
-        for path in self.files.iter().flat_map(|argument| paths(argument)) {
-            let (place, read) = match path.to_str() {
-                Some("-") => ("standard input".to_owned(), STANDARD_INPUT.clone()),
-                _ => (path.display().to_string(), text(path).map_err(|error| error.to_string())),
-            };
-            match read {
-                Ok(text) => files.push((place, text)),
-                Err(error) => faults.push(Fault::of(place, format!("cannot read the file: {error}"))),
-            }
-        }
-        (files, faults)
     }
 
     /// Whether a value is valid by itself.
@@ -275,7 +260,7 @@ impl BundleArgs {
     pub(crate) fn bundle(&self, global: &Global) -> Result<&'static Bundle, Failure> {
         let Some(folder) = &self.bundle else { return bundle(global) };
         let mut files = Vec::new();
-        collect(folder, folder, &mut files)
+        files::collect(folder, folder, &mut files)
             .map_err(|error| usage_of(error.context(format!("cannot read bundle \"{}\"", folder.display()))))?;
         // One for the life of the process, like the embedded one.
         family::bundle_of(files, &global.platform.families()).map(|bundle| &*Box::leak(Box::new(bundle))).map_err(usage)
@@ -306,21 +291,6 @@ fn usage_of(error: anyhow::Error) -> Failure {
     Failure::new(Code::Usage, error)
 }
 
-/// The files below a folder, with their paths from its root.
-#[expect(clippy::disallowed_methods, reason = "the command line reads the files that it is given")]
-fn collect(root: &Path, folder: &Path, files: &mut Vec<(String, String)>) -> anyhow::Result<()> {
-    for entry in std::fs::read_dir(folder)? {
-        let path = entry?.path();
-        if path.is_dir() {
-            collect(root, &path, files)?;
-        } else {
-            let name = path.strip_prefix(root)?.display().to_string();
-            files.push((name, bko_runtime::file::read(&path).and_then(bko_base::text::of_file)?));
-        }
-    }
-    Ok(())
-}
-
 const DEFAULT_PROFILE: &str = "default";
 
 /// No pod can read a profile's file. So a ConfigMap that is rendered with the key `profile.yaml` gets its text there.
@@ -332,79 +302,4 @@ fn copy_profile(rendered: &mut Rendered) -> Result<(), Failure> {
         }
     }
     Ok(())
-}
-
-/// One file that stands for a profile, or for several with commas between them. There is none if all are the bundle's.
-/// It includes the files that the profiles name, without the data of Secrets.
-///
-/// # Errors
-/// Exit code 2 for a file that cannot be read.
-pub fn profile_text(profile: &str) -> Result<Option<String>, Failure> {
-    Ok(match profile_source(profile)? {
-        ProfileSource::File { path, text } if Pack::is_packed(&text) => {
-            let pack = Pack::read(&path, &text).map_err(|fault| usage(Faults(vec![fault])))?;
-            Some(pack.storable_text().map_err(usage)?)
-        }
-        ProfileSource::File { text, .. } => Some(text),
-        ProfileSource::Named(_) => None,
-    })
-}
-
-/// What `-f -` reads. It is kept, since a run may merge its values more than once.
-static STANDARD_INPUT: LazyLock<Result<String, String>> = LazyLock::new(|| {
-    bko_runtime::file::read_from(std::io::stdin()).and_then(bko_base::text::of_file).map_err(|error| error.to_string())
-});
-
-/// The files of one `-f`. Commas part them as with Helm, unless a file has that very name.
-fn paths(argument: &Path) -> Vec<&Path> {
-    match argument.to_str() {
-        Some(list) if !argument.exists() => list.split(',').map(Path::new).collect(),
-        _ => vec![argument],
-    }
-}
-
-/// Commas part profiles, unless a file has that very name.
-fn profile_source(profiles: &str) -> Result<ProfileSource, Failure> {
-    let names: Vec<&str> =
-        if Path::new(profiles).is_file() { vec![profiles] } else { profiles.split(',').map(str::trim).collect() };
-    folders::combine(names.into_iter().map(one_profile).collect::<Result<_, _>>()?).map_err(usage_of)
-}
-
-/// A name that looks like a path is treated as a path.
-fn is_path(profile: &str) -> bool {
-    profile.contains('/') || profile.ends_with(".yaml") || profile.ends_with(".yml")
-}
-
-fn one_profile(profile: &str) -> Result<ProfileSource, Failure> {
-    if !is_path(profile) {
-        return Ok(ProfileSource::Named(profile.to_owned()));
-    }
-    let (path, text) = read(Path::new(profile))?;
-    Ok(ProfileSource::File { path, text })
-}
-
-#[expect(clippy::disallowed_methods, reason = "the command line reads the files that it is given")]
-fn text(path: &Path) -> std::io::Result<String> {
-    bko_runtime::file::read(path).and_then(bko_base::text::of_file)
-}
-
-fn read(path: &Path) -> Result<(String, String), Failure> {
-    let shown = path.display().to_string();
-    match text(path) {
-        Ok(text) => Ok((shown, text)),
-        Err(error) => {
-            let error = anyhow::Error::new(error).context(format!("cannot read \"{shown}\""));
-            Err(Failure::new(Code::Usage, error))
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn spaces_around_profiles_do_not_count() {
-        assert_eq!(profile_source("eks, apps ").unwrap(), ProfileSource::Named("eks,apps".into()));
-    }
 }

@@ -96,7 +96,7 @@ impl Reader {
         let shown = path.display().to_string();
         // Opening a pipe would wait for ever.
         ensure!(path.is_file(), "\"{shown}\" is not a regular file");
-        let text = super::text(path).with_context(|| format!("cannot read \"{shown}\""))?;
+        let text = super::files::text(path).with_context(|| format!("cannot read \"{shown}\""))?;
         self.bytes += text.len();
         self.files += 1;
         ensure!(

@@ -7,7 +7,8 @@ use bko_base::fault::{Fault, Faults};
 use bko_core::profile::ProfileSource;
 use bko_core::profile::pack::Pack;
 
-use super::{BundleArgs, is_path, profile_source, usage};
+use super::files::{is_path, profile_source};
+use super::{BundleArgs, usage};
 use crate::cli::exit::Failure;
 use crate::cluster::stored_profile::StoredProfile;
 

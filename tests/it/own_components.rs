@@ -183,3 +183,16 @@ fn profile_show_lists_an_own_component_and_its_values() {
     let shown = String::from_utf8(command.output().unwrap().stdout).unwrap();
     assert!(shown.contains("\nrc2  shop") && shown.contains("\ncomponents.shop.size: 1  # default\n"), "{shown}");
 }
+
+#[test]
+fn an_export_names_the_file_that_a_remembered_relative_path_leads_to() {
+    let (first, second) = (home(&[]), home(&[]));
+    let named = export(first.path(), &[]);
+    assert!(named.status.success() && !String::from_utf8_lossy(&named.stderr).contains("this run reads"));
+    let mut command = Command::new(crate::executable());
+    command.args(["export", "--dir"]).arg(first.path().join("out")).current_dir(second.path());
+    let output = command.output().unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    let read = second.path().canonicalize().unwrap().join("mine.yaml");
+    assert!(output.status.success() && said.contains(&format!("this run reads \"{}\"", read.display())), "{said}");
+}

@@ -70,15 +70,23 @@ fn paths(argument: &Path) -> Vec<&Path> {
     }
 }
 
-/// Commas part profiles, unless a file has that very name.
+/// Reads the profiles of one `--profile`.
 pub(super) fn profile_source(profiles: &str) -> Result<ProfileSource, Failure> {
-    let names: Vec<&str> =
-        if Path::new(profiles).is_file() { vec![profiles] } else { profiles.split(',').map(str::trim).collect() };
-    folders::combine(names.into_iter().map(one_profile).collect::<Result<_, _>>()?).map_err(usage_of)
+    folders::combine(profile_names(profiles).into_iter().map(one_profile).collect::<Result<_, _>>()?).map_err(usage_of)
+}
+
+/// The profiles of one `--profile` that are files.
+pub(super) fn profile_files(profiles: &str) -> impl Iterator<Item = &str> {
+    profile_names(profiles).into_iter().filter(|profile| is_path(profile))
+}
+
+/// Commas part profiles, unless a file has that very name.
+fn profile_names(profiles: &str) -> Vec<&str> {
+    if Path::new(profiles).is_file() { vec![profiles] } else { profiles.split(',').map(str::trim).collect() }
 }
 
 /// A name that looks like a path is treated as a path.
-pub(super) fn is_path(profile: &str) -> bool {
+fn is_path(profile: &str) -> bool {
     profile.contains('/') || profile.ends_with(".yaml") || profile.ends_with(".yml")
 }
 

@@ -7,7 +7,7 @@ use bko_base::fault::{Fault, Faults};
 use bko_core::profile::ProfileSource;
 use bko_core::profile::pack::Pack;
 
-use super::files::{is_path, profile_source};
+use super::files::{profile_files, profile_source};
 use super::{BundleArgs, usage};
 use crate::cli::exit::Failure;
 use crate::cluster::stored_profile::StoredProfile;
@@ -48,19 +48,30 @@ impl BundleArgs {
         Self { stored: StoredCopy { loaded, is_preferred: true }, ..self.clone() }
     }
 
-    /// The profile of this name, and a warning for each file or folder that the cluster's copy stands in for.
+    /// The profile of this name, with warnings that say where it was read if the user cannot know that.
     pub(super) fn source(&self, name: &str) -> Result<(ProfileSource, Vec<Fault>), Failure> {
-        let Some(stored) = self.stored.get() else { return Ok((profile_source(name)?, Vec::new())) };
-        if self.profile.is_none() && stored.name == name {
+        let is_remembered = self.profile.is_none();
+        let installed = self.stored.get().filter(|stored| is_remembered && stored.name == name);
+        if let Some(stored) = installed {
             let copy = || ProfileSource::File { path: name.to_owned(), text: stored.text.clone() };
             if self.stored.is_preferred {
                 return Ok((copy(), Vec::new()));
             }
-            if let Some(missing) = missing_file(name) {
+            if let Some(missing) = profile_files(name).find(|file| !Path::new(file).exists()) {
                 let message = "does not exist here, so the cluster's copy of the whole profile is used";
                 return Ok((copy(), vec![Fault::of(missing, message)]));
             }
         }
+        let (source, mut warnings) = self.source_from_files(name)?;
+        if is_remembered {
+            warnings.extend(relative_path_warnings(name, &source, installed));
+        }
+        Ok((source, warnings))
+    }
+
+    /// The profile as its files have it, and a warning for each file or folder that the cluster's copy stands in for.
+    fn source_from_files(&self, name: &str) -> Result<(ProfileSource, Vec<Fault>), Failure> {
+        let Some(stored) = self.stored.get() else { return Ok((profile_source(name)?, Vec::new())) };
         match profile_source(name)? {
             ProfileSource::File { path, text } if Pack::is_packed(&text) => {
                 let read = |text: &str| Pack::read(name, text).map_err(|fault| usage(Faults(vec![fault])));
@@ -76,8 +87,46 @@ impl BundleArgs {
     }
 }
 
-/// The first file of a `--profile` that does not exist.
-fn missing_file(profiles: &str) -> Option<&str> {
-    let mut files = profiles.split(',').map(str::trim).filter(|profile| is_path(profile));
-    files.find(|file| !Path::new(file).exists()).filter(|_| !Path::new(profiles).is_file())
+/// A remembered relative path is read from the current folder, where an unrelated file may have the same name.
+fn relative_path_warnings(name: &str, source: &ProfileSource, installed: Option<&StoredProfile>) -> Vec<Fault> {
+    let mut warnings = Vec::new();
+    for file in profile_files(name).filter(|file| Path::new(file).is_relative()) {
+        let absolute = std::path::absolute(file).unwrap_or_else(|_| file.into());
+        let message =
+            format!("the remembered profile has a relative path, so this run reads \"{}\"", absolute.display());
+        warnings.push(Fault::of(file, message));
+    }
+    if !warnings.is_empty() && installed.is_some_and(|installed| !equals_copy(source, installed)) {
+        let message = "differs from the installed profile: unless you have edited it or the files that it names, run \
+                       the command in the folder that you installed from";
+        warnings.push(Fault::of(name, message));
+    }
+    warnings
+}
+
+/// Whether installing this profile would store the same copy. The data of Secrets is in no copy, and does not count.
+fn equals_copy(source: &ProfileSource, copy: &StoredProfile) -> bool {
+    let ProfileSource::File { path, text } = source else { return false };
+    Pack::read(path, text).is_ok_and(|pack| pack.storable_text().is_ok_and(|text| text == copy.text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_relative_path_is_named_and_compared_with_the_installed_profile() {
+        let packed =
+            |text: &str| format!(r#"{{"packedProfile":1,"parts":[{{"name":"p.yaml","text":"{text}","files":{{}}}}]}}"#);
+        let installed = StoredProfile { name: "p.yaml".into(), text: packed("ours") };
+        let warnings = |name: &str, text: String| {
+            relative_path_warnings(name, &ProfileSource::File { path: name.to_owned(), text }, Some(&installed))
+        };
+        let same = warnings("dev,p.yaml", packed("ours"));
+        assert!(same.len() == 1 && same[0].message.contains("this run reads \"/"), "{same:?}");
+        for other in [packed("theirs"), "description: Theirs".to_owned()] {
+            assert!(warnings("p.yaml", other)[1].message.starts_with("differs from the installed profile"));
+        }
+        assert!(warnings("dev,/srv/p.yaml", packed("theirs")).is_empty());
+    }
 }

@@ -42,6 +42,8 @@ pub(crate) struct ClusterValues {
 
 /// Reads the values as `cluster plan` does. `earlier` is the export in the folder, and counts if nothing is installed.
 pub(crate) fn read(args: &BundleArgs, global: &Global, earlier: Option<Record>) -> Result<ClusterValues, Failure> {
+    // The export renders the cluster's copy of the installed profile, so the defaults must come from that copy too.
+    let args = &args.as_installed();
     block_on(async {
         let cluster = open(global).await?;
         let source = Source::new(&cluster, global, args)?;

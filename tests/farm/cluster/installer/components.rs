@@ -69,11 +69,14 @@ pub(crate) async fn an_own_component_is_installed_changed_and_pruned_without_its
     std::fs::remove_dir_all(home.join("shop"))?;
     let plan = run_in(&farm, home, "plan").await?;
     plan.says("\"shop\" does not exist here");
+    plan.says(&format!("this run reads \"{}\"", home.canonicalize()?.join("mine.yaml").display()));
+    assert!(!plan.err.contains("differs from the installed profile"), "{}", plan.err);
     plan.says(&format!("Secret {namespace}/shop does not exist"));
 
     std::fs::write(home.join("mine.yaml"), WITHOUT_COMPONENTS)?;
     give_widget_a_claim(&farm).await?;
     let refused = run_in(&farm, home, "init").await?.expect(5);
+    refused.says("mine.yaml: differs from the installed profile");
     refused.says("1 objects of this kind exist");
     refused.says("contains data");
     run_in(&farm, home, "init --confirm-prune").await?.expect(0);

@@ -243,6 +243,16 @@ fn hint(error: &RequestError) -> Option<String> {
         RequestError::NotServed { .. } => {
             "install the CRD of this kind first, or choose a profile that does not use it".into()
         }
+        RequestError::Refused { object, message, code: 404, .. } => {
+            let namespace = object.namespace.as_ref()?;
+            if *message != format!("namespaces \"{namespace}\" not found") {
+                return None;
+            }
+            format!(
+                "create the namespace with `kubectl create namespace {namespace}`, or, for an own component, add a \
+                 Namespace object to its manifests"
+            )
+        }
         RequestError::Malformed { .. } => {
             "this version of the API server does not know the field: upgrade the cluster, or correct the profile or \
              value that it comes from (`bko-install profile show`)"
@@ -281,6 +291,18 @@ mod tests {
             let hint = hint(&RequestError::NotServed { object }).unwrap();
             assert!(hint.contains(value), "{hint}");
         }
+    }
+
+    #[test]
+    fn a_missing_namespace_names_both_ways_to_create_it() {
+        let refused = |message: &str| {
+            let object = Box::new(ObjectId::core("ConfigMap", Some("shop"), "settings"));
+            let error = RequestError::Refused { object, message: message.to_owned(), code: 404, causes: Vec::new() };
+            failure(InstallError::Observe(vec![error])).hint
+        };
+        let hint = refused("namespaces \"shop\" not found").unwrap();
+        assert!(hint.contains("`kubectl create namespace shop`") && hint.contains("add a Namespace object"), "{hint}");
+        assert_eq!(refused("roles.rbac.authorization.k8s.io \"shop\" not found"), None);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use bko_core::manifest::Rendered;
 use bko_core::preflight::access::{self, ExtraOperations, Purpose};
 use bko_core::preflight::requirements::{Kubelet, Listed, NODES, Observed, Requirements, SERVICES};
 use bko_core::preflight::{Check, CheckStatus, Finding, Report, facilities, namespaces, ports, schema};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
@@ -47,25 +47,36 @@ struct Asker<'a> {
 /// # Errors
 /// When the API server does not answer. What it refuses is a finding.
 pub async fn before(cluster: &Cluster, rendered: &Rendered, extra: &ExtraOperations) -> Result<Report, RequestError> {
-    let asker = Asker::new(cluster, rendered).await?;
-    let (version, permissions, families, facilities, rooms, pods, secrets, server) = tokio::try_join!(
-        asker.version(),
-        asker.permissions(extra),
-        asker.families(),
-        asker.facilities(),
-        asker.rooms(),
-        asker.pods(),
-        installed::provided(cluster, rendered),
-        asker.server(),
-    )?;
-    let mut findings = vec![version];
-    for more in
-        [permissions, families, facilities, rooms, pods, secrets, server, schema::custom_resources(&asker.built_in)]
-    {
-        findings.extend(more);
-    }
-    findings.extend(asker.live.iter().filter_map(|(name, live)| namespaces::terminating(name, live)));
+    let mut findings = Vec::new();
+    add_checks(cluster, rendered, extra, &mut findings).await?;
     Ok(Report::new(findings))
+}
+
+/// Adds the findings of [`before`] to `findings`. After an error, it has those of the checks that had finished.
+pub(crate) async fn add_checks(
+    cluster: &Cluster,
+    rendered: &Rendered,
+    extra: &ExtraOperations,
+    findings: &mut Vec<Finding>,
+) -> Result<(), RequestError> {
+    let asker = Asker::new(cluster, rendered).await?;
+    // Each check has its own list, so that the order of findings does not depend on which one finishes first.
+    let mut finished: [Vec<Finding>; 8] = Default::default();
+    let [version, permissions, families, facilities, rooms, pods, secrets, server] = &mut finished;
+    let result = tokio::try_join!(
+        asker.version().map_ok(|found| version.push(found)),
+        asker.permissions(extra).map_ok(|found| permissions.extend(found)),
+        asker.families().map_ok(|found| families.extend(found)),
+        asker.facilities().map_ok(|found| facilities.extend(found)),
+        asker.rooms().map_ok(|found| rooms.extend(found)),
+        asker.pods().map_ok(|found| pods.extend(found)),
+        installed::provided(cluster, rendered).map_ok(|found| secrets.extend(found)),
+        asker.server().map_ok(|found| server.extend(found)),
+    );
+    findings.extend(finished.into_iter().flatten());
+    findings.extend(schema::custom_resources(&asker.built_in));
+    findings.extend(asker.live.iter().filter_map(|(name, live)| namespaces::terminating(name, live)));
+    result.map(drop)
 }
 
 /// Those of the checks of [`before`] that need neither a dry run nor a Secret, and do not depend on who asks.

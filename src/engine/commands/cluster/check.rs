@@ -105,7 +105,7 @@ pub(super) async fn examine(
     let asked = |error| session::failure(InstallError::Observe(vec![error]));
     let extra = install::permissions::extra_operations(cluster, &wanted.rendered, wanted.record.as_ref()).await;
     let extra = extra.map_err(asked)?;
-    findings.extend(collect::before(cluster, &wanted.rendered, &extra).await.map_err(asked)?.findings);
+    collect::add_checks(cluster, &wanted.rendered, &extra, findings).await.map_err(asked)?;
     findings.extend(image(cluster, wanted, origin).await?);
     let mut printed = Vec::new();
     let of_plan = planned(cluster, wanted, findings, &mut printed).await?;

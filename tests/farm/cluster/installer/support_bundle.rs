@@ -1,6 +1,6 @@
 //! `cluster support-bundle`: what it includes, what it never includes, and that it finishes on a broken cluster.
 //!
-//! Both tests own the cluster, because they add the node that serves their logs.
+//! The tests that read logs own the cluster, because they add the node that serves them.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -74,12 +74,12 @@ impl Unpacked {
     }
 }
 
-/// The objects of a kind in the operator's namespace. API services have no namespace.
+/// The objects of a kind in the operator's namespace. API services and webhooks have no namespace.
 fn api(farm: &Farm, api_version: &str, kind: &str) -> Api<DynamicObject> {
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
     match kind {
-        "APIService" => Api::all_with(farm.client(), &resource),
+        "APIService" | "ValidatingWebhookConfiguration" => Api::all_with(farm.client(), &resource),
         _ => Api::namespaced_with(farm.client(), &farm.names.operator, &resource),
     }
 }
@@ -333,4 +333,30 @@ pub(crate) async fn a_support_bundle_of_a_broken_cluster_names_its_gaps(cluster:
         survives_outages(farm).await
     })
     .await
+}
+
+/// A webhook that is down holds up the trial of pods until the step's deadline.
+pub(crate) async fn a_support_bundle_keeps_the_checks_that_finished(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = &Farm::new(cluster, "late");
+    farm.init(&[]).await?.expect(0);
+    let (namespace, group) = (&farm.names.operator, "admissionregistration.k8s.io/v1");
+    let kind = "ValidatingWebhookConfiguration";
+    let resources = ["pods", "configmaps"];
+    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": resources});
+    let webhook = json!({
+        "name": "down.example.org", "admissionReviewVersions": ["v1"], "sideEffects": "None", "rules": [rule],
+        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+        "clientConfig": {"service": {"namespace": namespace, "name": "absent"}},
+    });
+    create(farm, json!({"apiVersion": group, "kind": kind, "metadata": {"name": namespace}, "webhooks": [webhook]}))
+        .await?;
+    let trial: ConfigMap = serde_json::from_value(json!({"metadata": {"name": "trial"}}))?;
+    let maps = Api::<ConfigMap>::namespaced(farm.client(), namespace);
+    let dry_run = PostParams { dry_run: true, field_manager: None };
+    until_true("the webhook is called", async || Ok(maps.create(&dry_run, &trial).await.is_err())).await?;
+    let bundle = collect(farm.cluster.kubeconfig(), namespace).await;
+    api(farm, group, kind).delete(namespace, &DeleteParams::default()).await?;
+    let bundle = bundle?;
+    bundle.notes("gaps", "check.json", "")?;
+    bundle.has("check.json", "server-version")
 }

@@ -86,12 +86,16 @@ impl Cluster {
         if id.group.is_empty() {
             return Ok(matches!(id.kind.as_str(), "PersistentVolumeClaim" | "PersistentVolume"));
         }
-        if id.namespace.is_none() || !id.group.contains('.') || id.group.ends_with(".k8s.io") {
+        if !id.group.contains('.') || id.group.ends_with(".k8s.io") {
             return Ok(false);
         }
         let kind = ObjectId::core("PersistentVolumeClaim", id.namespace.as_deref(), "");
         let resource = self.resource(&kind).await?;
-        let claims = self.list_at(&kind, &resource, &ListParams::default(), Whole::Metadata).await?;
+        let claims = match self.list_at(&kind, &resource, &ListParams::default(), Whole::Metadata).await {
+            // An object without a namespace may own a claim anywhere, and this account cannot rule that out.
+            Err(RequestError::Forbidden { .. }) if id.namespace.is_none() => return Ok(true),
+            claims => claims?,
+        };
         let mut owners = claims.iter().flat_map(|claim| claim.metadata.owner_references.iter().flatten());
         Ok(owners.any(|owner| Some(owner.uid.as_str()) == Live(live).uid()))
     }

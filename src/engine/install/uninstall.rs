@@ -2,12 +2,12 @@
 //! runs, then everything in reverse, then definitions and namespaces. Caches
 //! stay unless they are asked for; a namespace that holds anything else stays.
 
+mod own_data;
+
 use std::collections::BTreeSet;
 use std::fmt;
 
-use bko_base::object::{Live, ObjectId};
-use bko_core::manifest::OWN_LABEL;
-use bko_core::plan::orphan::KEEP;
+use bko_base::object::ObjectId;
 use bko_core::plan::removal::{self, Data, Instance, Kept, LAST, Observed, Stage, Step};
 use bko_core::plan::{Deletion, InventoryEntry, Progress, Record};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -96,7 +96,7 @@ impl<'a> Look<'a> {
             work::kept_key(self.cluster, &entry.id).map(|why| Kept { id: entry.id.clone(), why })
         };
         let mut keys: Vec<Kept> = recorded.iter().filter_map(key).collect();
-        keys.extend(self.own_data(&recorded).await.map_err(InstallError::Apply)?);
+        keys.extend(own_data::kept(self.cluster, &recorded).await.map_err(InstallError::Apply)?);
         recorded.retain(|(entry, _)| keys.iter().all(|kept| kept.id != entry.id));
         let mut observed = Observed { recorded: &recorded, instances: None, data: None, foreign: None };
         loop {
@@ -130,30 +130,6 @@ impl<'a> Look<'a> {
         };
         let all = stream::iter(self.record.inventory.clone()).map(look).buffered(16);
         all.try_filter_map(|found| async { Ok(found) }).try_collect().await
-    }
-
-    /// The objects of own components whose deletion would lose data, and the definitions of objects that stay.
-    async fn own_data(&self, recorded: &[(InventoryEntry, Value)]) -> Result<Vec<Kept>, RequestError> {
-        let mut kept = Vec::new();
-        let mut going = BTreeSet::new();
-        for (entry, live) in recorded {
-            if self.cluster.holds_own_data(&entry.id, live).await? {
-                kept.push(Kept { id: entry.id.clone(), why: "it may contain data".to_owned() });
-            } else if Live(live).annotation(KEEP) != Some("true") {
-                going.insert(entry.id.to_ref());
-            }
-        }
-        for (entry, live) in recorded {
-            if entry.id.kind != "CustomResourceDefinition" || Live(live).label(OWN_LABEL).is_none() {
-                continue;
-            }
-            let mut instances = self.cluster.instances(live).await?;
-            instances.retain(|(id, it)| it.metadata.owner_references.is_none() && !going.contains(&id.to_ref()));
-            if let Some((id, _)) = instances.first() {
-                kept.push(Kept { id: entry.id.clone(), why: format!("{id} stays, and needs it") });
-            }
-        }
-        Ok(kept)
     }
 
     /// Objects of the definitions that go.

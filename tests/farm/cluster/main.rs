@@ -118,6 +118,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::a_cluster_is_checked_and_then_what_is_installed_too),
         test!(installer::fifteen_planted_secrets_are_absent_from_a_support_bundle).serial(),
         test!(installer::a_support_bundle_of_a_broken_cluster_names_its_gaps).variant().serial(),
+        test!(installer::a_support_bundle_keeps_the_checks_that_finished).variant(),
         test!(installer::the_printed_roles_suffice_and_a_verb_that_is_taken_from_them_is_named).variant(),
         test!(installer::the_printed_roles_suffice_to_prune_to_go_back_and_to_uninstall).variant(),
         test!(installer::a_release_is_taken_over_with_the_roles_printed_for_that).variant().serial(),
@@ -136,6 +137,7 @@ fn tests() -> Vec<Test<Cluster>> {
             .serial()
             .limit(Duration::from_secs(600)),
         test!(installer::an_own_component_is_installed_changed_and_pruned_without_its_folder),
+        test!(installer::an_uninstall_keeps_the_data_of_an_own_component).variant().serial(),
         test!(installer::an_own_component_is_restored_without_its_folder)
             .variant()
             .serial()

@@ -4,6 +4,7 @@ use std::io::Read as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 
 use super::*;
 
@@ -74,7 +75,7 @@ pub(crate) async fn an_own_component_is_installed_changed_and_pruned_without_its
     plan.says(&format!("Secret {namespace}/shop does not exist"));
 
     std::fs::write(home.join("mine.yaml"), WITHOUT_COMPONENTS)?;
-    give_widget_a_claim(&farm).await?;
+    give_claim(&farm, "Widget").await?;
     let refused = run_in(&farm, home, "init").await?.expect(5);
     refused.says("mine.yaml: differs from the installed profile");
     refused.says("1 objects of this kind exist");
@@ -86,19 +87,96 @@ pub(crate) async fn an_own_component_is_installed_changed_and_pruned_without_its
     Ok(())
 }
 
-/// As the operator of a database does.
-async fn give_widget_a_claim(farm: &Farm) -> anyhow::Result<()> {
+/// `NS` stands for the namespace of the component.
+const DATA: &str = "apiVersion: v1
+kind: List
+items:
+- {apiVersion: NS.example.org/v1, kind: Widget, metadata: {name: one}}
+- {apiVersion: NS.example.org/v1, kind: Vault, metadata: {name: one}}
+- {apiVersion: NS.example.org/v1, kind: Gadget, metadata: {name: one}}
+- {apiVersion: v1, kind: Namespace, metadata: {name: NS-data}}
+- {apiVersion: v1, kind: Namespace, metadata: {name: NS-empty}}
+- apiVersion: storage.k8s.io/v1
+  kind: StorageClass
+  metadata: {name: NS}
+  provisioner: example.org/none
+  volumeBindingMode: WaitForFirstConsumer
+- apiVersion: v1
+  kind: PersistentVolumeClaim
+  metadata: {name: files, namespace: NS-data}
+  spec: {storageClassName: NS, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+";
+
+pub(crate) async fn an_uninstall_keeps_the_data_of_an_own_component(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let (farm, home) = (Farm::alone(cluster, "keep").await?, tempfile::tempdir()?);
+    let (home, namespace) = (home.path(), &farm.names.builds);
+    let component = format!("{{name: shop, path: shop, runlevel: rc2, namespace: {namespace}}}");
+    std::fs::create_dir(home.join("shop"))?;
+    std::fs::write(home.join("mine.yaml"), format!("{WITHOUT_COMPONENTS}components: [{component}]\n"))?;
+    std::fs::write(home.join("shop/data.yaml"), DATA.replace("NS", namespace))?;
+    for kind in ["Widget", "Vault", "Dump", "Gadget", "Part"] {
+        std::fs::write(home.join(format!("shop/{kind}.json")), definition(&farm, kind).to_string())?;
+    }
+    run_in(&farm, home, "init --profile mine.yaml").await?.expect(0);
+    give_claim(&farm, "Widget").await?;
+    give_claim(&farm, "Vault").await?;
+    for (kind, owner) in [("Dump", "Widget"), ("Part", "Gadget")] {
+        let owner = owner_reference(&farm, owner).await?;
+        let metadata = json!({"name": "one", "ownerReferences": [owner]});
+        let object = json!({"apiVersion": format!("{namespace}.example.org/v1"), "kind": kind, "metadata": metadata});
+        objects(&farm, kind).create(&PostParams::default(), &serde_json::from_value(object)?).await?;
+    }
+
+    let out = farm.found("uninstall", &[]).await?.expect(0).out;
+    for (kind, stays) in [("Widget", true), ("Vault", true), ("Dump", true), ("Gadget", false), ("Part", false)] {
+        let line = format!("kept CustomResourceDefinition {}s.{namespace}.example.org: ", kind.to_lowercase());
+        assert_eq!(out.contains(&line), stays, "{kind}: {out}");
+        assert_eq!(objects(&farm, kind).get("one").await.is_ok(), stays, "{kind}: {out}");
+    }
+    let data = format!("{namespace}-data");
+    for (namespace, name) in [(namespace, "widget"), (namespace, "vault"), (&data, "files")] {
+        let claim = Api::<PersistentVolumeClaim>::namespaced(farm.client(), namespace).get(name).await?;
+        assert!(claim.metadata.deletion_timestamp.is_none(), "{name}: {out}");
+    }
+    assert!(Api::<Namespace>::all(farm.client()).get_opt(&format!("{namespace}-empty")).await?.is_none(), "{out}");
+    Ok(())
+}
+
+/// The CRD of a kind in the test's own API group. Only a Vault has no namespace.
+fn definition(farm: &Farm, kind: &str) -> Value {
+    let (group, plural) = (format!("{}.example.org", farm.names.builds), format!("{}s", kind.to_lowercase()));
+    let scope = if kind == "Vault" { "Cluster" } else { "Namespaced" };
+    let version =
+        json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}});
+    json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": format!("{plural}.{group}")},
+        "spec": {"group": group, "scope": scope, "names": {"kind": kind, "plural": plural}, "versions": [version]},
+    })
+}
+
+fn objects(farm: &Farm, kind: &str) -> Api<DynamicObject> {
     let namespace = &farm.names.builds;
-    let kind = kube::core::GroupVersionKind::gvk(&format!("{namespace}.example.org"), "v1", "Widget");
-    let resource = kube::core::ApiResource::from_gvk(&kind);
-    let widgets = Api::<kube::core::DynamicObject>::namespaced_with(farm.client(), namespace, &resource);
-    let uid = widgets.get("one").await?.metadata.uid;
-    let owner = json!({"apiVersion": resource.api_version, "kind": "Widget", "name": "one", "uid": uid});
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(&format!("{namespace}.example.org"), "v1", kind));
+    match kind {
+        "Vault" => Api::all_with(farm.client(), &resource),
+        _ => Api::namespaced_with(farm.client(), namespace, &resource),
+    }
+}
+
+async fn owner_reference(farm: &Farm, kind: &str) -> anyhow::Result<Value> {
+    let uid = objects(farm, kind).get("one").await?.metadata.uid;
+    Ok(json!({"apiVersion": format!("{}.example.org/v1", farm.names.builds), "kind": kind, "name": "one", "uid": uid}))
+}
+
+/// Creates a claim that the object of this kind owns, as the operator of a database does.
+async fn give_claim(farm: &Farm, kind: &str) -> anyhow::Result<()> {
+    let owner = owner_reference(farm, kind).await?;
     let claim: PersistentVolumeClaim = serde_json::from_value(json!({
-        "metadata": {"name": "one", "ownerReferences": [owner]},
+        "metadata": {"name": kind.to_lowercase(), "ownerReferences": [owner]},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
     }))?;
-    Api::namespaced(farm.client(), namespace).create(&Default::default(), &claim).await?;
+    Api::namespaced(farm.client(), &farm.names.builds).create(&Default::default(), &claim).await?;
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 
 pub(crate) mod attend;
 
-use bko_apps_core::api::Release;
+use bko_apps_core::api::{App, Release, annotation};
 use bko_apps_core::priority::Rank;
 use bko_apps_core::render;
 use k8s_openapi::api::core::v1::{Container, Pod};
@@ -11,7 +11,7 @@ use kube::api::{DeleteParams, PostParams};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, ask, failed, instant, unless};
+use super::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, ask, failed, instant, refused, unless};
 use super::instances::state;
 
 /// The pod's one container.
@@ -38,10 +38,27 @@ pub enum Input {
     Terminal,
 }
 
-/// The release that a command runs in.
+/// The release that a command runs in. It is refused while a restore of the cluster keeps that release from running.
 pub async fn live_release(ctx: &Context) -> Outcome<Release> {
-    let live = ctx.app().await?.status.and_then(|status| status.live_release);
+    let live = runnable_release(&ctx.app().await?)?;
     ctx.release(live).await?.ok_or_else(|| failed("no release is live").hint("run `bko-install app deploy`"))
+}
+
+/// The number of the live release. After a restore, the status names the archive's release as live even while the
+/// controller keeps it down, and its variables may lead to a database that the app has left.
+fn runnable_release(app: &App) -> Outcome<Option<u32>> {
+    let (name, annotations) = (app.name_any(), app.annotations());
+    if annotations.get(annotation::UNKNOWN_DATA).is_some_and(|data| !data.is_empty()) {
+        let failure = refused(format!("app {name} is on hold after a restore, so a command may use outdated data"));
+        return Err(failure.hint(format!("see how to start the app with `bko-install app info --app {name}`")));
+    }
+    let live = app.status.as_ref().and_then(|status| status.live_release);
+    let last_archived = annotations.get(annotation::HELD_RELEASE).and_then(|number| number.parse::<u32>().ok());
+    if let Some(number) = live.filter(|number| Some(*number) <= last_archived) {
+        let failure = refused(format!("the restored release v{number} was not started, and may use outdated data"));
+        return Err(failure.hint(format!("try again once `bko-install app info --app {name}` shows that the app runs")));
+    }
+    Ok(live)
 }
 
 /// Makes the pod, and returns its name. For a terminal it only waits, and the words to execute in it come back too.
@@ -121,7 +138,25 @@ pub async fn started(ctx: &Context, name: &str) -> Outcome {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+
+    #[test]
+    fn no_command_runs_in_a_release_that_a_restore_keeps_down() {
+        let runnable = |annotations: Value, live: u32| {
+            let metadata = json!({"name": "shop", "annotations": annotations});
+            let app = json!({"metadata": metadata, "spec": {}, "status": {"liveRelease": live}});
+            let app: App = bko_base::json::from_value(&app).unwrap();
+            runnable_release(&app).map_err(|failure| failure.into_problem().error)
+        };
+        assert_eq!(runnable(json!({}), 3), Ok(Some(3)));
+        assert!(runnable(json!({annotation::UNKNOWN_DATA: "database db2"}), 3).unwrap_err().contains("is on hold"));
+        let started = || json!({annotation::HELD_RELEASE: "3"});
+        assert!(runnable(started(), 2).unwrap_err().contains("v2 was not started"));
+        assert!(runnable(started(), 3).unwrap_err().contains("v3 was not started"));
+        assert_eq!(runnable(started(), 4), Ok(Some(4)));
+    }
 
     #[test]
     #[expect(clippy::disallowed_fields, reason = "a fixture sets the image")]

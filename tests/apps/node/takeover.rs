@@ -145,6 +145,7 @@ async fn holds(world: &World, s3: &S3) -> Result<()> {
         ["database db2 of the project shop", "database db of the project late", "Redis kv of the project late"];
     all(unknown.map(|what| mentions(&printed, &[&format!("unknown {what} is not restored")])))?;
     ensure!(world.pods("shop", "web").await?.is_empty(), "the app runs on the database that it had left");
+    mentions(&run(world, "! shop run --no-input -- true").await?, &["is on hold after a restore"])?;
     mentions(&printed, &["stored the key in AWS_ACCESS_KEY_ID", "app shop is not restored: the app is on hold"])?;
     mentions(&run(world, "bko-install cluster backup").await?, &["location contains the contents of the volume files"])
 }

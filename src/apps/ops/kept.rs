@@ -9,6 +9,7 @@ mod record;
 use std::time::Duration;
 
 use bko_api::{Caller, Reason, Right};
+use bko_apps_addons_core::volume_backups::LastUser;
 use bko_apps_core::api::annotation::EARLIER_BINDINGS;
 use bko_apps_core::api::{App, label};
 use bko_apps_core::config::Config;
@@ -196,6 +197,16 @@ pub(super) async fn note_creation(ctx: &Context) -> Outcome {
         return Ok(());
     }
     patch_namespace(ctx, json!({"annotations": {HAD_APP: "true", DESTROYED: null}})).await
+}
+
+/// Records who owns the files in the volumes, before the releases are deleted with this App. An app without a release
+/// leaves the record of its predecessor.
+pub(super) async fn note_user(ctx: &Context, app: &App) -> Outcome {
+    let Some(status) = &app.status else { return Ok(()) };
+    let number = status.target_release.or(status.live_release).or(status.latest_release);
+    let Some(release) = ctx.release(number).await? else { return Ok(()) };
+    let user = LastUser::of_release(&release.spec).map(|user| json!(user).to_string());
+    patch_namespace(ctx, json!({"annotations": {LastUser::ANNOTATION: user}})).await
 }
 
 /// Follows the deletion of this App. A failure is only reported: `create` closes a project that has no record, and

@@ -224,6 +224,10 @@ pub(crate) async fn destroy_as(
     if let Some(app) = &app {
         webhook::remove(ctx, app, if caller.is_some() { Asker::Console } else { Asker::CommandLine }).await;
     }
+    if !delete_data && let Some(app) = &app {
+        let left = "the app's user could not be saved, so backups of its volumes may lack files that only it can read";
+        ctx.warn_of_rest(kept::note_user(ctx, app).await, left);
+    }
     cache::delete_app(ctx, delete_data).await?;
     if let Some(app) = &app {
         kept::note_destruction(ctx, app, caller).await;

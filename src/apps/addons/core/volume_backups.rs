@@ -8,6 +8,7 @@
 //! | | |
 //! |---|---|
 //! | `source`, `observed`, `site` | the inputs: the object, its Jobs, and its project's quotas and nodes |
+//! | `last_user` | the user of a destroyed app, who still owns the files |
 //! | `pass` | the plan while it is being made |
 //! | `backups`, `restore`, `fetch` | when to back up, to restore, and to open a backup for reading single files |
 //! | `run` | runs the one or two Jobs that each of these needs |
@@ -16,6 +17,7 @@
 mod backups;
 mod claim;
 mod fetch;
+mod last_user;
 mod observed;
 mod pass;
 mod pod;
@@ -34,6 +36,7 @@ use bko_base::condition;
 use jiff::Timestamp;
 
 pub use self::backups::{check, due, has_failed, is_opted_out, trouble};
+pub use self::last_user::LastUser;
 pub use self::observed::{Observed, Side};
 use self::pass::BackupPass;
 pub use self::site::Site;

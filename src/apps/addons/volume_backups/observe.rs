@@ -3,7 +3,7 @@
 use bko_apps_addons_core::job_failure::Failure;
 use bko_apps_addons_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_apps_addons_core::restic::Kind;
-use bko_apps_addons_core::volume_backups::{self, BackupSource, Observed, Side, Site};
+use bko_apps_addons_core::volume_backups::{self, BackupSource, LastUser, Observed, Side, Site};
 use bko_apps_core::api::{API_VERSION, App, label};
 use bko_apps_core::{preview, project};
 use bko_runtime::queue::Key;
@@ -130,6 +130,10 @@ impl<'a> Reader<'a> {
             warnings: self.list("v1", "events?fieldSelector=type%3DWarning").await?,
             ..Site::default()
         };
+        if site.releases.is_empty() {
+            let namespace = self.context.requests.of::<Namespace>(None).get_metadata(self.namespace).await?;
+            site.last_user = namespace.as_ref().and_then(LastUser::of_namespace);
+        }
         match self.snapshots().await {
             // Most clusters do not serve these kinds.
             Err(error) if is_refusal(&error) => {}

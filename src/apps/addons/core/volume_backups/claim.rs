@@ -11,6 +11,7 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+use super::last_user::LastUser;
 use super::pass::BackupPass;
 use super::site::Site;
 use super::snapshot;
@@ -53,7 +54,8 @@ pub(super) fn attach(pod: &mut PodSpec, pass: &BackupPass<'_>, site: &Site, acce
         security.fs_group = Some(USER);
         security.fs_group_change_policy = Some("OnRootMismatch".into());
     }
-    if let Some(release) = release {
+    let destroyed = site.last_user.filter(|_| pass.source.kind == Kind::Volume).map(LastUser::to_release);
+    if let Some(release) = release.or(destroyed.as_ref()) {
         as_volume_owner(pod, release, writes);
     }
     Ok(())

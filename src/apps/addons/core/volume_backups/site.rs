@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::{Event, LimitRange, PersistentVolumeClaim, Pod, 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 
+use super::last_user::LastUser;
 use crate::jobs::pod::REQUESTS;
 use crate::size::MI;
 
@@ -16,6 +17,8 @@ use crate::size::MI;
 pub struct Site {
     /// The project's releases.
     pub releases: Vec<Release>,
+    /// The user of the project's last destroyed app. It applies only while there is no release.
+    pub last_user: Option<LastUser>,
     /// All pods of the project.
     pub pods: Vec<Pod>,
     /// The project's quotas.

@@ -2,11 +2,12 @@
 
 mod world;
 
+use bko_apps_core::api::{Release, RunAs};
 use jiff::SignedDuration;
 use serde_json::json;
 
 use self::world::{PROJECT, World, order, read, report};
-use super::{Site, is_idle, trouble};
+use super::{LastUser, Site, is_idle, trouble};
 use crate::names::BACKUP_NAMESPACE as TRUSTED;
 use crate::restic::job::{NO_BACKUP, Order, Report};
 
@@ -237,6 +238,34 @@ fn a_copy_is_backed_up_as_soon_as_it_is_filled() {
     world.end(TRUSTED, 0, &report("20260101-120000"));
     world.wait(60);
     assert!(world.is_at_rest() && world.source().data.last_good_backup.is_some());
+}
+
+#[test]
+fn the_volume_of_a_destroyed_app_is_restored_and_backed_up_as_the_user_of_that_app() {
+    let identity = |world: &mut World| {
+        world.settle();
+        world.run(TRUSTED);
+        let job = world.job(PROJECT);
+        let security = &job["spec"]["template"]["spec"]["securityContext"];
+        ["runAsUser", "runAsGroup", "fsGroup"].map(|field| security[field].as_i64())
+    };
+    let namespace = json!({"annotations": {"shpyrd.io/last-user": r#"{"format":1,"uid":33,"gid":82}"#}});
+    let last_user = LastUser::of_namespace(&read(&namespace));
+
+    let mut world = World::unfilled("other");
+    world.site.last_user = last_user;
+    assert_eq!(identity(&mut world), [Some(33), Some(82), Some(82)]);
+
+    let mut world = World::new("Volume", json!({}));
+    world.site.last_user = last_user;
+    world.annotate("backup-at", "1");
+    assert_eq!(identity(&mut world), [Some(33), Some(82), None]);
+
+    let mut release = Release::default();
+    release.spec.run_as = Some(RunAs { uid: 1000, ..RunAs::default() });
+    let mut world = World::unfilled("other");
+    world.site = Site { last_user, releases: vec![release], ..Site::default() };
+    assert_eq!(identity(&mut world), [Some(1000); 3], "the next app's release comes first");
 }
 
 #[test]

@@ -269,5 +269,8 @@ fn bad_input_is_refused_before_any_write() {
     }
     host.write(CONFIG, "token: canary\ndisable: a\ndisable: b\n");
     host.prepare(&[], 1, "config.yaml:3:");
+    host.write(CONFIG, "");
+    host.write("etc/systemd/system/k3s.service", "[Service]\nExecStart=/bin/sh -c '. /etc/own; k3s agent -t canary'\n");
+    host.prepare(&[], 1, "k3s.service: cannot determine the arguments of k3s");
     assert!(!host.path("var").exists() && !host.path(TRAEFIK).exists());
 }

@@ -1,13 +1,23 @@
 //! How the installed k3s is started. IO: reads its systemd unit or its OpenRC script.
 
+mod command;
+mod openrc;
+mod shell;
+mod systemd;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 
 use bko_base::error::{Failure, failed};
 
 use super::files::Files;
 
-/// In rising order of precedence.
-const UNIT_FOLDERS: [&str; 3] = ["/usr/lib/systemd/system", "/usr/local/lib/systemd/system", "/etc/systemd/system"];
+/// Stands for text that is known only when the service starts, such as the output of `$(hostname)`.
+/// No real argument can contain this character.
+const UNKNOWN: char = '\0';
+
+type Environment = BTreeMap<String, String>;
 
 /// Arguments and environment may hold the cluster's token, so this has no `Debug`.
 #[derive(Default)]
@@ -15,26 +25,63 @@ pub(super) struct Service {
     /// Such as `k3s` or `k3s-agent`.
     pub(super) name: String,
     pub(super) arguments: Vec<String>,
-    pub(super) environment: BTreeMap<String, String>,
+    pub(super) environment: Environment,
+}
+
+/// What a unit or script says, before shells and other wrappers are removed from its command.
+struct Definition {
+    /// The file that has the command.
+    path: String,
+    /// The words of the command, or why they cannot be determined.
+    command: Result<Vec<String>, &'static str>,
+    environment: Environment,
+    /// Whether the service manages cgroups itself, as k3s does and its helpers, such as a backup job, do not.
+    has_own_cgroups: bool,
+}
+
+impl Definition {
+    /// `None` is a service that does not run k3s. One that seems to run it, but cannot be understood, is an error.
+    fn into_service(self, name: &str) -> Option<Result<Service, Failure>> {
+        let Self { path, command, mut environment, has_own_cgroups } = self;
+        let seems_k3s = has_own_cgroups
+            || matches!(name, "k3s" | "k3s-server" | "k3s-agent")
+            || command.as_ref().is_ok_and(|words| command::mentions_role(words));
+        match command.and_then(|words| command::k3s_arguments(words, &mut environment)) {
+            Ok(arguments) => Some(Ok(Service { name: name.to_owned(), arguments, environment })),
+            Err(reason) if seems_k3s => {
+                // The command is not quoted, since it may hold the cluster's token.
+                let message = format!("{path}: cannot determine the arguments of k3s, because {reason}");
+                let hint = "let the service run `k3s server` or `k3s agent` directly, with its settings in \
+                    /etc/rancher/k3s/config.yaml; other commands belong in ExecStartPre, or start_pre with OpenRC";
+                Some(Err(failed(message).hint(hint)))
+            }
+            Err(_) => None,
+        }
+    }
 }
 
 impl Service {
     /// The service of k3s, if it is installed.
     pub(super) fn find(files: &Files) -> Result<Option<Self>, Failure> {
-        let mut found = BTreeMap::new();
-        for folder in ["/etc/init.d"].into_iter().chain(UNIT_FOLDERS) {
+        let mut definitions = BTreeMap::new();
+        for folder in ["/etc/init.d"].into_iter().chain(systemd::UNIT_FOLDERS) {
             for path in files.list(folder)? {
                 let file = path.rsplit('/').next().unwrap_or_default();
-                let service = match file.strip_suffix(".service") {
+                let (name, definition) = match file.strip_suffix(".service") {
                     _ if !file.starts_with("k3s") => continue,
-                    Some(name) => Self::of_unit(files, name, &path)?,
-                    None if folder == "/etc/init.d" => Self::of_script(files, file, &path)?,
+                    Some(name) => (name, systemd::read(files, name, &path)?),
+                    None if folder == "/etc/init.d" => (file, Some(openrc::read(files, file, &path)?)),
                     None => continue,
                 };
-                found.insert(service.name.clone(), service);
+                definitions.insert(name.to_owned(), definition);
             }
         }
-        found.retain(|_, service| service.role().is_some());
+        let mut found = BTreeMap::new();
+        for (name, definition) in definitions {
+            if let Some(service) = definition.and_then(|definition| definition.into_service(&name)) {
+                found.insert(name, service);
+            }
+        }
         // A distribution's package brings the units of both roles.
         if found.len() > 1 {
             let names = Vec::from_iter(found.keys().cloned()).join(", ");
@@ -45,12 +92,12 @@ impl Service {
                 return Err(failed(message).hint("enable only one of them"));
             }
         }
-        Ok(found.into_values().next())
+        found.into_values().next().transpose()
     }
 
     /// `server` or `agent`.
     pub(super) fn role(&self) -> Option<&str> {
-        self.arguments.iter().map(String::as_str).find(|word| matches!(*word, "server" | "agent"))
+        command::role(&self.arguments)
     }
 
     /// The values of a flag on the command line. `names` have no dashes in front.
@@ -66,48 +113,6 @@ impl Service {
         }
         values
     }
-
-    fn of_unit(files: &Files, name: &str, path: &str) -> Result<Self, Failure> {
-        let mut paths = files.list(&format!("/etc/systemd/system/{name}.service.d"))?;
-        paths.retain(|path| path.ends_with(".conf"));
-        paths.insert(0, path.to_owned());
-        let mut service = Self { name: name.to_owned(), ..Self::default() };
-        let (mut command, mut environment_files) = (Vec::new(), Vec::new());
-        for path in paths {
-            for (key, value) in assignments(&files.read(&path)?.unwrap_or_default()) {
-                match key.as_str() {
-                    "ExecStart" => command = words(&value),
-                    "Environment" => service.environment.extend(assignments(&words(&value).join("\n"))),
-                    "EnvironmentFile" if value.is_empty() => environment_files.clear(),
-                    "EnvironmentFile" => environment_files.push(value.trim_start_matches('-').replace("%N", name)),
-                    _ => {}
-                }
-            }
-        }
-        for path in environment_files {
-            service.read_environment(files, &path)?;
-        }
-        service.arguments = command.iter().flat_map(|word| expand(word, &service.environment)).collect();
-        Ok(service)
-    }
-
-    fn of_script(files: &Files, name: &str, path: &str) -> Result<Self, Failure> {
-        let mut service = Self { name: name.to_owned(), ..Self::default() };
-        for (key, value) in assignments(&files.read(path)?.unwrap_or_default()) {
-            if key == "command_args" {
-                service.arguments = words(value.trim_matches('"'));
-            }
-        }
-        service.read_environment(files, &format!("/etc/rancher/k3s/{name}.env"))?;
-        Ok(service)
-    }
-
-    fn read_environment(&mut self, files: &Files, path: &str) -> Result<(), Failure> {
-        for (name, value) in assignments(&files.read(path)?.unwrap_or_default()) {
-            self.environment.insert(name, words(&value).join(" "));
-        }
-        Ok(())
-    }
 }
 
 /// The `KEY=VALUE` lines of a unit, an environment file or a file of sysctls. A backslash continues a line.
@@ -118,28 +123,21 @@ pub(super) fn assignments(text: &str) -> Vec<(String, String)> {
     pairs.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect()
 }
 
-/// Splits a command line at white space outside of quotes.
-fn words(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
-    let mut characters = line.chars();
-    while let Some(character) = characters.next() {
-        match character {
-            '\\' => word.extend(characters.next()),
-            '\'' | '"' if quote.is_none() => quote = Some(character),
-            _ if quote == Some(character) => quote = None,
-            _ if quote.is_none() && character.is_whitespace() => words.push(std::mem::take(&mut word)),
-            _ => word.push(character),
-        }
-    }
-    words.push(word);
-    words.retain(|word| !word.is_empty());
-    words
+fn is_variable_name(name: &str) -> bool {
+    !name.is_empty() && !name.starts_with(|first: char| first.is_ascii_digit()) && name.chars().all(is_name_character)
 }
 
-/// As in systemd, `$NAME` is a list of words, and `${NAME}` is a part of one word.
-fn expand(word: &str, environment: &BTreeMap<String, String>) -> Vec<String> {
-    if let Some(value) = word.strip_prefix('$').and_then(|name| environment.get(name)) {
-        return words(value);
+fn is_name_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || character == '_'
+}
+
+/// A variable that the service's files do not set is empty, unless the service manager or a shell provides it.
+fn variable(name: &str, environment: &Environment) -> String {
+    let is_provided =
+        matches!(name, "HOME" | "HOSTNAME" | "PWD" | "USER" | "RC_SVCNAME" | "SVCNAME") || name.ends_with("_DIRECTORY");
+    match environment.get(name) {
+        Some(value) => value.clone(),
+        None if is_provided => UNKNOWN.to_string(),
+        None => String::new(),
     }
-    vec![environment.iter().fold(word.to_owned(), |word, (name, value)| word.replace(&format!("${{{name}}}"), value))]
 }

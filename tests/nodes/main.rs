@@ -1,6 +1,6 @@
 //! The platform on three nodes, of which some are drained, cut off, killed or added.
 //!
-//! Each story needs a cluster of its own. `$BKO_STORY` names its module, and `tests/runner/plan.rs` lists them.
+//! Each story needs a cluster of its own. `$BKO_STORY` names its module, and `tests/runner/plan/parts.rs` lists them.
 
 #![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]

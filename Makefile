@@ -62,6 +62,7 @@ tools:
 	@$(call TIMED,tools) tests/tools/install.sh
 	@$(call TIMED,VictoriaLogs) tests/tools/victoria-logs.sh
 	@tests/tools/git.sh
+	@tests/tools/docker.sh
 
 # Static, so that it runs on every Linux and is the whole of its own image.
 build:

@@ -9,6 +9,7 @@ pub mod companion;
 pub mod credentials;
 pub mod dashboard;
 pub mod erase_log;
+pub mod exec;
 pub mod host;
 pub mod key;
 pub mod pause;
@@ -70,6 +71,8 @@ pub enum Command {
     Build(Box<build::BuildArgs>),
     /// Build the targets of a bake or Compose file on the farm: route, build with docker buildx, release
     Bake(Box<bake::BakeArgs>),
+    /// Run a command whose Docker builds go to the farm: route, run, release
+    Exec(Box<exec::ExecArgs>),
     /// Print what a CI system needs: address, token, certificate
     Credentials(credentials::CredentialsArgs),
     /// Replace the token of the routing API
@@ -109,6 +112,7 @@ impl Run for Command {
             // Their exit codes are the builder's.
             Self::Build(args) => return build::run(*args, global),
             Self::Bake(args) => return bake::run(*args, global),
+            Self::Exec(args) => return exec::run(*args, global),
             Self::Credentials(args) => credentials::run(args, global),
             Self::Token(command) => token::run(command, global),
             Self::Certs(command) => certs::run(command, global),

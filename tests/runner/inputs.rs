@@ -43,10 +43,11 @@ pub(crate) fn of(target: &str) -> Vec<&'static str> {
         "cluster" => &[&["tests/farm/cluster", EXECUTABLE, "tests/farm/local/clock.c"]],
         "node" => &[&[
             "tests/farm/node", "tests/farm/cluster/installer/reference-crd.json", "docs/farm/start.md", "docs/farm/ci.md",
+            "tests/farm/exec",
         ]],
         "local" => &[&[
             "tests/farm/local", BROWSER, RELEASED, "tests/tools/incus.sh", "docs/farm/start.md", "docs/farm/mirrors.md",
-            "docs/farm/identity.md", ".github/actions",
+            "docs/farm/identity.md", ".github/actions", "tests/farm/exec",
         ]],
         "simulation" | "mutants" => &[&["tests/farm/simulation"]],
 

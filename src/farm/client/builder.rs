@@ -234,7 +234,7 @@ impl Builder {
             Job::Build(spec) => buildx::build(program, &name, spec, nodes),
             Job::Bake(bake) => bake.command(program, &name, nodes),
         };
-        let create = buildx::create(program, &name, nodes, paths);
+        let create = buildx::create(program, &name, nodes, paths, &[]);
         Ok(Commands { create, build, remove: Some(buildx::remove(program, &[&name])) })
     }
 
@@ -250,6 +250,11 @@ impl Builder {
 /// The name of the builder of buildx that [`Builder::commands`] creates.
 pub(crate) fn name(nodes: &[Node], paths: &Paths, nonce: &str) -> String {
     buildx::name(nodes, paths, nonce)
+}
+
+/// The commands that create or update a builder which, like Docker's own, loads an image that names no other output.
+pub(crate) fn create_loading(program: &[OsString], name: &str, nodes: &[Node], paths: &Paths) -> Vec<Command> {
+    buildx::create(program, name, nodes, paths, &["default-load=true"])
 }
 
 /// Finds an export that buildx supports with a single daemon only.

@@ -6,6 +6,7 @@
 //! name. So this is a denylist.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 use bko_farm_core::cold_cache::NO_METADATA;
 
@@ -36,6 +37,8 @@ pub struct Surroundings {
     decided: bool,
     /// Whether the child is told not to ask it.
     no_metadata: bool,
+    /// The folder in which buildx keeps its builders, instead of the user's.
+    buildx_config: Option<PathBuf>,
 }
 
 impl Surroundings {
@@ -43,13 +46,18 @@ impl Surroundings {
     pub fn new(names: impl Iterator<Item = OsString>, plain: bool) -> Self {
         let names: Vec<OsString> = names.collect();
         let decided = names.iter().any(|name| name == NO_METADATA.0);
-        Self { hidden: secrets(names.into_iter()), plain, decided, no_metadata: false }
+        Self { hidden: secrets(names.into_iter()), plain, decided, no_metadata: false, buildx_config: None }
     }
 
     /// For a build with the cold cache. buildx looks for AWS credentials for each S3 cache, at last
     /// at the metadata service, and would send those of the runner to a daemon that has its own.
     pub(super) fn without_metadata(&self) -> Self {
         Self { no_metadata: !self.decided, ..self.clone() }
+    }
+
+    /// For a buildx that must leave the user's configuration alone.
+    pub(super) fn with_buildx_config(&self, folder: PathBuf) -> Self {
+        Self { buildx_config: Some(folder), ..self.clone() }
     }
 
     /// Applies it to a program that is about to be run.
@@ -59,6 +67,10 @@ impl Surroundings {
         }
         if self.no_metadata {
             process.env(NO_METADATA.0, NO_METADATA.1);
+        }
+        if let Some(folder) = &self.buildx_config {
+            // The user's choice of a builder may name one that this folder lacks.
+            process.env("BUILDX_CONFIG", folder).env_remove("BUILDX_BUILDER");
         }
         if self.plain {
             process.env("NO_COLOR", "1");

@@ -35,7 +35,7 @@ pub use gateway::GatewayOverride;
 pub use leaks::Lookout;
 pub use output::Progress;
 pub use progress::ProgressPrinter;
-pub use session::{Build, run};
+pub use session::{Build, Lease, run};
 pub use tls::{TlsError, api_trust, check, check_pair, trust};
 pub use token::{Mint, Shown, Token, TokenError, TokenSource};
 pub use tunnel::{Tunnel, TunnelError};

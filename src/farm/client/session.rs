@@ -1,5 +1,7 @@
 //! One build from its route to its release.
 
+mod lease;
+
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::{Mutex, Once};
@@ -26,6 +28,7 @@ use super::token::Shown;
 use super::tunnel::Tunnel;
 use super::{leftovers, results, tls};
 use crate::environment::Surroundings;
+pub use lease::Lease;
 
 /// How long a release may take. It gets less time after a signal.
 const RELEASE: Duration = Duration::from_secs(30);

@@ -17,6 +17,7 @@ mod clones;
 mod cold_cache;
 mod dashboard;
 mod disk;
+mod exec;
 mod faults;
 mod fetch;
 mod guide;
@@ -72,6 +73,7 @@ impl bko_testkit::Tier for Machine {
         "mkfs.btrfs",
         "slirp4netns",
         "ip",
+        "make",
         "python3",
         "openssl",
         "age",
@@ -147,6 +149,10 @@ fn tests() -> Vec<Test<Machine>> {
         test!(cold_cache::a_cold_daemon_builds_from_what_another_exported).guard(),
         test!(cold_cache::every_target_of_a_bake_comes_back_from_the_bucket).variant(),
         test!(cold_cache::lifecycle_rules_are_signed_and_written_once),
+        test!(exec::a_makefile_builds_unchanged_and_a_kill_leaves_docker_as_it_was),
+        test!(exec::input_signals_and_the_exit_code_pass_through).variant(),
+        test!(exec::a_long_command_renews_its_route_and_still_builds).variant(),
+        test!(exec::the_action_serves_the_later_steps_and_releases_after_the_job).variant(),
         test!(guide::the_first_steps_end_in_a_cached_build),
         test!(lifecycle::two_first_routes_start_one_daemon),
         test!(lifecycle::daemons_start_one_after_the_other_with_one_slot),

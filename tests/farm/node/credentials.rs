@@ -13,7 +13,7 @@ use kube::Api;
 
 pub(crate) async fn a_ci_needs_nothing_but_the_credentials(farm: &Installation<'_>) -> anyhow::Result<()> {
     let node = farm.node;
-    names(node).await?;
+    add_names(node, "github.com/acme/shop").await?;
     let machine = Machine::new(node, farm.base())?;
     let with_client = shell_block("docs/farm/start.md", "## Use it from CI")?;
     let with_curl = shell_block("docs/farm/ci.md", "## Without bko-install")?;
@@ -35,9 +35,8 @@ pub(crate) async fn a_ci_needs_nothing_but_the_credentials(farm: &Installation<'
 }
 
 /// DNS, as far as this machine will ask.
-async fn names(node: &Node) -> anyhow::Result<()> {
-    let key =
-        process::output(bko(node, &["key", "--repo=github.com/acme/shop", "--arch=amd64", "--output=json"])?).await?;
+pub(crate) async fn add_names(node: &Node, repo: &str) -> anyhow::Result<()> {
+    let key = process::output(bko(node, &["key", "--repo", repo, "--arch=amd64", "--output=json"])?).await?;
     let key: serde_json::Value = serde_json::from_str(&key)?;
     let daemon = key["daemon"].as_str().context("no daemon")?;
     let names = [format!("{daemon}.{DOMAIN}"), format!("api.{DOMAIN}")];

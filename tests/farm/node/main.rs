@@ -6,6 +6,7 @@
 mod builds;
 mod cold_start;
 mod credentials;
+mod exec;
 mod farm;
 mod gate;
 mod harness_checks;
@@ -61,6 +62,7 @@ fn beside_each_other() -> Vec<Test<Node>> {
         story!(gate::a_killed_daemon_is_told_to_its_clients).variant(),
         story!(gate::the_gateway_serves_the_api),
         story!(credentials::a_ci_needs_nothing_but_the_credentials),
+        story!(exec::a_makefile_builds_unchanged_through_the_gateway).variant(),
         test!(harness_checks::rootless_buildkit_builds_the_example),
         test!(harness_checks::pod_runs_resolves_names_and_keeps_its_volume),
         test!(harness_checks::pushed_image_is_pulled),

@@ -8,7 +8,7 @@ use clap::{Command, FromArgMatches as _};
 use super::{run, stderr};
 
 /// Verbs that do not take `--output json`, and why.
-const WITHOUT_OUTPUT: [(&str, &str); 12] = [
+const WITHOUT_OUTPUT: [(&str, &str); 13] = [
     ("up", "it runs; `--log-format json` is for programs"),
     ("logs", "prints what a daemon has said, as it said it"),
     ("pkg init", "writes files"),
@@ -16,6 +16,7 @@ const WITHOUT_OUTPUT: [(&str, &str); 12] = [
     ("pkg export", "prints manifests"),
     ("build", "the output is the builder's; `--output` is an export, as Docker's"),
     ("bake", "the output is the builder's"),
+    ("exec", "the output is the command's"),
     ("image", "`--output` is the file; `--json` is for programs"),
     ("server", "it runs"),
     ("companion", "it runs"),

@@ -77,6 +77,13 @@ pub(crate) struct RunArgs {
     pub(super) docker_config: Option<String>,
 }
 
+impl RunArgs {
+    /// The defaults, for a verb that runs no builder itself.
+    pub(crate) fn with_folders(buildx_config: Option<String>, docker_config: Option<String>) -> Self {
+        Self { progress: None, retries: 0, dry_run: false, result_file: None, buildx_config, docker_config }
+    }
+}
+
 /// What the image shall be.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Image")]
@@ -174,13 +181,13 @@ pub(crate) struct RouteArgs {
     /// Architecture to build natively: amd64, arm64; several produce one multi-platform image, with docker buildx only
     /// [default: this machine's]
     #[arg(long = "arch", env = "BUILDKIT_OPERATOR_ARCH", value_name = "ARCH", value_delimiter = ',')]
-    pub(super) arches: Vec<String>,
+    pub(crate) arches: Vec<String>,
     /// Platform to build for, such as linux/arm64; without --arch it chooses the daemon too; may be repeated
     #[arg(long = "platform", value_name = "PLATFORM")]
     pub(crate) platforms: Vec<String>,
     /// The build is of unreviewed code, such as a pull request from a fork
     #[arg(long, env = "BUILDKIT_OPERATOR_UNTRUSTED", value_parser = yes_or_no)]
-    pub(super) untrusted: bool,
+    pub(crate) untrusted: bool,
     /// How long to wait for a daemon to start
     #[arg(
         long,

@@ -1,4 +1,4 @@
-//! Turns options into a build, for both `build` and `bake`. All local checks run before the first
+//! Turns options into a build, for `build`, `bake` and `exec`. All local checks run before the first
 //! network call.
 #![expect(clippy::disallowed_methods, reason = "whether a certificate has ended depends on the time")]
 
@@ -74,7 +74,7 @@ impl Trip<'_> {
     }
 
     /// What `client::run` needs.
-    async fn plan(
+    pub(crate) async fn plan(
         &self,
         job: impl FnOnce(&mut Keep<'_>) -> Result<Job, Failure>,
         builder: impl AsyncFnOnce() -> Result<Builder, Failure>,

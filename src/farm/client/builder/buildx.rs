@@ -24,8 +24,8 @@ pub(super) fn name(nodes: &[Node], paths: &Paths, nonce: &str) -> String {
     format!("{PREFIX}{}", digest.get(..16).unwrap_or_default())
 }
 
-/// With a node name, `create` also updates an existing node.
-pub(super) fn create(program: &[OsString], name: &str, nodes: &[Node], paths: &Paths) -> Vec<Command> {
+/// With a node name, `create` also updates an existing node. `more` are further options of the driver.
+pub(super) fn create(program: &[OsString], name: &str, nodes: &[Node], paths: &Paths, more: &[&str]) -> Vec<Command> {
     let several = nodes.len() > 1;
     // There are two architectures, and so at most two at one address.
     let url =
@@ -40,17 +40,18 @@ pub(super) fn create(program: &[OsString], name: &str, nodes: &[Node], paths: &P
             switches(&[("--append", index > 0)]),
             words(&["--name", name, "--node", &format!("{name}-{}", node.arch), "--driver", "remote"]),
             option("--platform", several.then(|| format!("linux/{}", node.arch))),
-            words(&["--driver-opt", &options(node, node.paths(paths)), &url(index, node)]),
+            words(&["--driver-opt", &options(node, node.paths(paths), more), &url(index, node)]),
         ]
         .concat()
     };
     nodes.iter().enumerate().map(create).collect()
 }
 
-fn options(node: &Node, paths: &Paths) -> String {
+fn options(node: &Node, paths: &Paths, more: &[&str]) -> String {
     let files = [("cacert", &paths.ca), ("cert", &paths.cert), ("key", &paths.key)];
     let mut options: Vec<_> = files.map(|(name, path)| csv(&format!("{name}={}", path.display()))).into();
     options.extend(node.endpoint.server_name().map(|name| format!("servername={name}")));
+    options.extend(more.iter().map(|option| (*option).to_owned()));
     options.join(",")
 }
 

@@ -1,0 +1,8 @@
+name: shop
+services:
+  web:
+    image: shop:composed
+    build:
+      context: .
+      args:
+        WORD: composed

@@ -1,0 +1,8 @@
+group "default" {
+  targets = ["baked"]
+}
+
+target "baked" {
+  args = { WORD = "baked" }
+  tags = ["shop:baked"]
+}

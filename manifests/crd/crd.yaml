@@ -383,7 +383,7 @@ spec:
                                   nullable: true
                                   type: "string"
                                 reason:
-                                  description: "`NoCache`, `FirstBuild`, `NewStep`, `Content`, `Input`, `Variable` or `Unknown`."
+                                  description: "`NoCache`, `FirstBuild`, `NewStep`, `BaseImage`, `Content`, `Input`, `Variable` or `Unknown`."
                                   type: "string"
                                 step:
                                   description: "Its position and instruction, without its command."

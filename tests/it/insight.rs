@@ -1,9 +1,11 @@
 //! The formulas of what a cache saved, on recorded and on constructed streams; and who built.
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of #[test] functions")]
 
+use std::collections::BTreeMap;
+
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_farm_core::callers::{Caller, attribute};
-use bko_farm_core::insight::{Insight, Stream, Timings, Vertex, appraise};
+use bko_farm_core::insight::{Insight, Stream, Timings, Verdict, Vertex, appraise, appraise_vertices, review};
 use bko_farm_core::observation::{Build, CompanionReport};
 use bko_farm_core::project::{own_builds, remember};
 use bko_farm_core::settings::Settings;
@@ -57,7 +59,7 @@ fn recorded_streams_give_their_figures() {
     let beyond: [(_, &[&str]); 4] = [
         (None, &["FirstBuild"; 3]),
         (Some(100), &[]),
-        (Some(100), &["Content", "Input", "Content"]),
+        (Some(100), &["Content", "Input", "Input"]),
         (Some(0), &["NewStep"]),
     ];
     let mut timings = Timings::default();
@@ -223,7 +225,9 @@ fn a_huge_or_circular_graph_is_bounded() {
     let (build, mut timings) = (Build { started: Some(at(0)), ..Build::default() }, Timings::default());
     assert_eq!(judge_build(&mut timings, &build, ring(10_001)), None);
     assert_eq!(judge(&mut timings, 0, ring(10_000)).executed, 10_000);
-    assert_eq!(json!(timings).as_object().unwrap().len(), 5000);
+    let mut stored = json!(timings);
+    let lineages = stored.as_object_mut().unwrap().remove("lineages.v1").unwrap();
+    assert_eq!((stored.as_object().unwrap().len(), lineages.as_array().unwrap().len()), (5000, 10_000));
 }
 
 #[test]
@@ -257,4 +261,97 @@ fn a_build_is_attributed_to_the_only_caller_in_flight_and_pays_its_wait() {
     (1060..1080).for_each(|second| begin(project, &second.to_string(), second));
     assert_eq!(project.status_or_default().callers.len(), 8);
     assert!((1060..1090).all(|second| of(project, second) == "nobody 0"));
+}
+
+/// Two stages as BuildKit 0.34 announces them: the digest, the name and the inputs of each vertex.
+const STAGES: &str = "context|[internal] load build context|
+go|[build 1/4] FROM docker.io/library/golang:1@sha256:aa|
+mod|[build 2/4] COPY go.mod /|go context
+fetch|[build 3/4] RUN fetch v1|mod
+make|[build 4/4] RUN --mount=target=. make|fetch context
+alpine|[app 1/4] FROM docker.io/library/alpine:3@sha256:bb|
+out|[app 2/4] COPY --from=build /out /out|alpine make
+conf|[app 3/4] COPY conf /|out context
+check|[app 4/4] RUN check|conf";
+const ALL_STEPS: &str = "mod fetch make out conf check";
+
+/// Builds a graph in which these steps miss the cache, and returns their causes.
+fn causes(timings: &mut Timings, began: i64, graph: &str, missed: &str) -> Vec<String> {
+    let mut stream = Stream::default();
+    for (line, time) in graph.lines().zip(began + 1..) {
+        let fields = Vec::from_iter(line.split('|'));
+        let vertex = announced(fields[0], fields[1], &Vec::from_iter(fields[2].split_whitespace()));
+        let has_missed = missed.split(' ').any(|digest| digest == fields[0]);
+        stream.update(vertex.clone());
+        stream.update(if has_missed { ran(&vertex, time, time + 1) } else { cached(&vertex, time) });
+    }
+    let build = Build { started: Some(at(began)), ..Build::default() };
+    let appraisal = appraise_vertices(&build, stream.clone(), timings).unwrap();
+    let misses = |verdicts: Vec<Verdict>| Vec::from_iter(verdicts.into_iter().filter_map(|verdict| verdict.miss));
+    let (first, again) = (misses(appraisal.vertices), misses(review(&build, stream, timings).unwrap().vertices));
+    assert_eq!(first, again, "the build was compared with itself");
+    first.into_iter().map(|miss| format!("{} {}", miss.reason, miss.input.unwrap_or("-".into()))).collect()
+}
+
+fn after_a_first_build() -> Timings {
+    let mut timings = Timings::default();
+    causes(&mut timings, 0, STAGES, ALL_STEPS);
+    timings
+}
+
+#[test]
+fn a_step_after_a_miss_names_that_step_also_across_stages() {
+    let later = ["Input [build 3/4] RUN", "Input [build 4/4] RUN", "Input [app 2/4] COPY", "Input [app 3/4] COPY"];
+    for (graph, missed, first) in [
+        (STAGES.to_owned(), ALL_STEPS, &["Content -", "Input [build 2/4] COPY"][..]),
+        (STAGES.replace("fetch v1", "fetch v2"), "fetch make out conf check", &["NewStep -"][..]),
+        (
+            STAGES.replace("sha256:aa", "sha256:cc"),
+            ALL_STEPS,
+            &["BaseImage [build 1/4] FROM", "Input [build 2/4] COPY"][..],
+        ),
+    ] {
+        assert_eq!(causes(&mut after_a_first_build(), 100, &graph, missed), [first, &later[..]].concat(), "{graph}");
+    }
+}
+
+#[test]
+fn only_an_inserted_step_is_new() {
+    let graph =
+        STAGES.replace("conf|[app 3/4] COPY conf /|out", "new|[app 3/5] RUN new|out\nconf|[app 4/5] COPY conf /|new");
+    let told = causes(&mut after_a_first_build(), 100, &graph, "new conf check");
+    assert_eq!(told, ["NewStep -", "Input [app 3/5] RUN", "Input [app 4/5] COPY"]);
+}
+
+#[test]
+fn an_edit_of_another_stage_or_of_a_stage_name_does_not_make_a_step_new() {
+    let (mut timings, edited) = (after_a_first_build(), STAGES.replace("make|fetch", "make all|fetch"));
+    // The edited stage makes the same file, so the copy from it is cached.
+    assert_eq!(causes(&mut timings, 100, &edited, "make"), ["NewStep -"]);
+    assert_eq!(causes(&mut timings, 200, &edited, "conf check"), ["Content -", "Input [app 3/4] COPY"]);
+    let renamed = edited.replace("[app ", "[final ");
+    assert_eq!(causes(&mut timings, 300, &renamed, "conf check"), ["Content -", "Input [final 3/4] COPY"]);
+}
+
+#[test]
+fn a_copy_from_a_stage_that_missed_can_have_a_cause_of_its_own() {
+    for (from, to, want) in
+        [("/out /out", "/out /bin", "NewStep -"), ("alpine:3", "debian:13", "BaseImage [app 1/4] FROM")]
+    {
+        let told = causes(&mut after_a_first_build(), 100, &STAGES.replace(from, to), "make out conf check");
+        assert_eq!(told[..3], ["Content -", want, "Input [app 2/4] COPY"]);
+    }
+}
+
+#[test]
+fn timings_of_earlier_releases_serve_as_the_earlier_build_and_those_releases_read_ours() {
+    let stored = json!(after_a_first_build());
+    assert_eq!(from_value::<Timings>(stored.clone()).unwrap(), after_a_first_build());
+    let mut released: BTreeMap<String, Vec<(i64, i64)>> = from_value(stored).unwrap();
+    released.remove("lineages.v1").unwrap();
+    let timings: Timings = from_value(json!(released)).unwrap();
+    assert_eq!(causes(&mut timings.clone(), 100, STAGES, "conf check"), ["Content -", "Input [app 3/4] COPY"]);
+    let told =
+        causes(&mut timings.clone(), 100, &STAGES.replace("make|fetch", "make all|fetch"), "make out conf check");
+    assert_eq!(told[..2], ["NewStep -", "Input [build 4/4] RUN"]);
 }

@@ -2,12 +2,13 @@
 //!
 //! In: the build's status [`Stream`], and the [`Timings`] of earlier builds. Out: an [`Insight`]. No IO.
 
+mod cause;
 mod name;
 mod stream;
 mod timings;
 mod verdict;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,7 @@ use sha2::{Digest as _, Sha256};
 use utoipa::ToSchema;
 
 use crate::observation::Build;
+use cause::{Evidence, Lineage};
 pub use name::label;
 use name::{Kind, Name};
 use stream::{Node, union};
@@ -71,7 +73,7 @@ pub struct Miss {
     /// Its position and instruction, without its command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// `NoCache`, `FirstBuild`, `NewStep`, `Content`, `Input`, `Variable` or `Unknown`.
+    /// `NoCache`, `FirstBuild`, `NewStep`, `BaseImage`, `Content`, `Input`, `Variable` or `Unknown`.
     pub reason: String,
     /// The input that missed, the variables that changed, or `heredoc`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -103,6 +105,7 @@ struct Judged<'a> {
     node: &'a Node,
     /// Identifies it across builds. BuildKit's digests change with each session.
     key: String,
+    lineage: Lineage,
     /// The places of its inputs among the judged vertices.
     inputs: Vec<usize>,
     state: State,
@@ -132,6 +135,13 @@ pub fn appraise_vertices(build: &Build, stream: Stream, timings: &mut Timings) -
     for step in steps(&judged).iter().filter(|step| step.state == State::Executed) {
         timings.record(&step.key, step.node.completed(), step.took);
     }
+    let succeeded =
+        steps(&judged).into_iter().filter(|step| matches!(step.state, State::Cached | State::Executed | State::Shared));
+    timings.record_lineages(succeeded.flat_map(|step| {
+        // A cached step may have no times. It must not count as known to its own build.
+        let end = step.node.completed().max(began.saturating_add(1));
+        [(end, step.lineage.exact), (end, step.lineage.on_any_base)]
+    }));
     timings.trim(began);
     Some(appraisal(&judged))
 }
@@ -189,15 +199,22 @@ struct Context<'a> {
 impl Context<'_> {
     fn judge_all<'n>(&self, nodes: &'n [Node]) -> Vec<Judged<'n>> {
         let (mut judged, mut places) = (Vec::new(), HashMap::new());
+        let known = self.timings.lineages_before(self.began);
         for node in nodes {
             let inputs = node.inputs.iter().filter_map(|input| places.get(input.as_str()).copied()).collect();
             places.insert(node.digest.as_str(), judged.len());
-            judged.push(self.judge(node, inputs, &judged));
+            judged.push(self.judge(node, inputs, &judged, &known));
         }
         judged
     }
 
-    fn judge<'n>(&self, node: &'n Node, places: Vec<usize>, earlier: &[Judged<'_>]) -> Judged<'n> {
+    fn judge<'n>(
+        &self,
+        node: &'n Node,
+        places: Vec<usize>,
+        earlier: &[Judged<'_>],
+        known: &HashSet<i64>,
+    ) -> Judged<'n> {
         let inputs: Vec<_> = places.iter().map(|place| &earlier[*place]).collect();
         let key = chained(&node.name, inputs.iter().map(|input| input.key.as_str()));
         // Overlapping builds see a vertex with the same digest as their own. It ran only once.
@@ -211,23 +228,25 @@ impl Context<'_> {
         let (actual, cold) = if state == State::Cached { (0, usual.unwrap_or(0)) } else { (took, took) };
         let actual = actual.saturating_add(inputs.iter().map(|input| input.actual).max().unwrap_or(0));
         let cold = cold.saturating_add(inputs.iter().map(|input| input.cold).max().unwrap_or(0));
+        let lineage = Lineage::new(node, &inputs);
         let miss = match state {
             State::Cached | State::Canceled | State::Skipped => None,
-            _ if node.name.kind == Kind::Step => Some(self.miss(node, usual.is_some(), &inputs)),
+            _ if node.name.kind == Kind::Step => {
+                Some(self.miss(&Evidence { node, inputs: &inputs, lineage: &lineage, has_run: usual.is_some(), known }))
+            }
             _ => inputs.iter().find_map(|input| input.miss.clone()),
         };
-        Judged { node, key, inputs: places, state, took, usual, actual, cold, miss }
+        Judged { node, key, lineage, inputs: places, state, took, usual, actual, cold, miss }
     }
 
-    fn miss(&self, node: &Node, seen: bool, inputs: &[&Judged<'_>]) -> Miss {
-        let (reason, input) = match inputs.iter().find_map(|input| input.miss.as_ref()) {
-            _ if self.no_cache.is_some_and(|stages| node.name.is_in(stages)) => ("NoCache", None),
-            _ if self.first_build => ("FirstBuild", None),
-            _ if !seen => ("NewStep", None),
-            _ if node.name.copies() => ("Content", None),
-            Some(input) => ("Input", input.step.clone()),
-            None if node.name.mounts_files => ("Content", None),
-            None => ("Unknown", None),
+    fn miss(&self, evidence: &Evidence<'_>) -> Miss {
+        let node = evidence.node;
+        let (reason, input) = if self.no_cache.is_some_and(|stages| node.name.is_in(stages)) {
+            ("NoCache", None)
+        } else if self.first_build {
+            ("FirstBuild", None)
+        } else {
+            evidence.cause()
         };
         Miss { step: node.name.label.clone(), reason: reason.to_owned(), input }
     }

@@ -77,6 +77,7 @@ pub(crate) fn miss(name: &str, reason: &str, input: Option<&str>) -> String {
         ("FirstBuild", _) => "First build on this cache".into(),
         ("NewStep", Some(_)) => "The step's heredoc changed".into(),
         ("NewStep", None) => "This step has not been cached with this command, base image and earlier steps".into(),
+        ("BaseImage", _) => "The base image changed".into(),
         ("Variable", Some(names)) => format!("An argument or a variable changed: {names}"),
         ("Variable", None) => "An argument or a variable was removed".into(),
         ("Content", _) if is_run(name) => "The mounted files changed, or the step was evicted from the cache".into(),
@@ -103,6 +104,7 @@ pub(crate) fn advice(name: &str, reason: &str, input: Option<&str>) -> Option<&'
         "Content" => "Copy or mount only what the next step needs, and list the rest in `.dockerignore`.",
         "Input" if is_run(name) => "Move this step above the step that changes, or give it a `--mount=type=cache`.",
         "Input" => "Move this step above the step that changes, unless it depends on that step.",
+        "BaseImage" => "Pin the base image by its digest, and update it when you choose to.",
         "Variable" => "Declare each `ARG` that changes as late as you can.",
         "Unknown" | "Evicted" => "If the cache is full, increase its size.",
         _ => return None,
@@ -180,6 +182,7 @@ mod tests {
             ("[2/3] COPY . .", "Content", None, "copied files"),
             ("[2/3] RUN <<EOT (make...)", "NewStep", Some("heredoc"), "heredoc changed"),
             ("[2/3] RUN make", "Variable", Some("SHA"), "changed: SHA"),
+            ("[2/3] RUN make", "BaseImage", Some("[1/3] FROM"), "base image changed"),
             ("[2/3] RUN make", "Unknown", None, "is unknown"),
             ("[2/3] RUN make", "Evicted", None, "is unknown"),
         ] {

@@ -164,6 +164,8 @@ async fn cases(machine: &Machine, buildx: bool) -> anyhow::Result<()> {
     let (changed, build) = bench.build(true).await?;
     let got = expect(&build, [2, 3, 0, 0, 0], [changed.took(&STEPS[2..]), head, head])?;
     ensure!(got.hit_percent == Some(40) && got.misses[1].input.as_deref() == Some("[build 2/3] COPY"), "{got:?}");
+    let from_stage = got.misses.get(2).map(|miss| (miss.reason.as_str(), miss.input.as_deref()));
+    ensure!(from_stage == Some(("Input", Some("[build 3/3] RUN"))), "{got:?}");
 
     two_at_once(&mut bench, head).await?;
 
@@ -188,8 +190,41 @@ async fn cases(machine: &Machine, buildx: bool) -> anyhow::Result<()> {
         let got = metrics.lines().find_map(|line| line.strip_prefix(&format!("buildkit_operator_build_{series} ")));
         ensure!((got.context(series)?.parse::<f64>()? - want).abs() < 0.01, "expected {series} {want}: {metrics}");
     }
+    if !buildx {
+        causes_after_the_first_miss(&mut bench).await?;
+    }
     bench.farm.complete(&bench.routed)?;
     bench.farm.stop().await
+}
+
+/// A stage is edited twice. The first edit leaves the file that is copied from it as it was, and the second changes it.
+async fn causes_after_the_first_miss(bench: &mut Bench) -> anyhow::Result<()> {
+    for (script, source, want) in [
+        ("echo 1 >/out", "a", ["NewStep -", "NewStep -", "Input [app 1/3] COPY"]),
+        ("echo 1 >/out; :", "bb", ["NewStep -", "Content -", "Input [app 2/3] COPY"]),
+        ("echo 2 >/out", "bb", ["NewStep -", "Input [tool 1/1] RUN", "Input [app 1/3] COPY"]),
+    ] {
+        let dockerfile = format!(
+            r#"FROM scratch AS base
+COPY busybox /bin/busybox
+FROM base AS tool
+RUN ["/bin/busybox", "sh", "-c", "{script}"]
+FROM base AS app
+COPY --from=tool /out /tool
+COPY src.txt /src.txt
+RUN ["/bin/busybox", "true"]
+"#
+        );
+        fs::write(bench.folder.join("Dockerfile"), dockerfile)?;
+        bench.source(source)?;
+        let (_, build) = bench.build(true).await?;
+        let misses = &build.insight.as_deref().context("the build has no insight")?.misses;
+        let got = Vec::from_iter(
+            misses.iter().map(|miss| format!("{} {}", miss.reason, miss.input.as_deref().unwrap_or("-"))),
+        );
+        ensure!(got == want, "expected {want:?} of {script:?}: {misses:#?}");
+    }
+    Ok(())
 }
 
 /// The fourth step holds 64 MiB until the second build has joined it.

@@ -400,6 +400,7 @@ sections:
       NewStep: >-
         The step has not succeeded on this cache with this command, base image and earlier steps. If only its heredoc
         changed, `input` is `heredoc`.
+      BaseImage: The step has succeeded before, but only on another base image. `input` names its `FROM`.
       Variable: An `ARG` or `ENV` of the step has changed. `input` names them, unless one was only removed.
       Content: The step is a `COPY`, an `ADD` or a `RUN` with a bind mount, so its files probably changed.
       Input: An earlier step missed, and `input` names it.

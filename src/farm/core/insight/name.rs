@@ -45,6 +45,10 @@ pub(super) struct Name {
     pub(super) exact: [u8; 32],
     /// Hash of the name without `i/n`, which changes when another step is added.
     pub(super) unnumbered: [u8; 32],
+    /// Hash of the platform and the command. The name of a stage is no part of BuildKit's cache key.
+    pub(super) command: [u8; 32],
+    /// For a `FROM`, the hash of its platform and stage, which stays when the image changes.
+    pub(super) base_of: Option<[u8; 32]>,
     pub(super) label: Option<String>,
     /// Whether it is a `RUN` that reads files of the context or of another stage.
     pub(super) mounts_files: bool,
@@ -66,10 +70,13 @@ impl Name {
         };
         words.pop_if(|word| is_position(word));
         let unnumbered = Sha256::digest(format!("[{}] {command}", words.join(" "))).into();
+        let platform = words.first().copied().filter(|word| word.contains('/')).unwrap_or_default();
         Self {
             kind,
             exact: Sha256::digest(name).into(),
             unnumbered,
+            command: Sha256::digest(format!("[{platform}] {command}")).into(),
+            base_of: command.starts_with("FROM ").then(|| Sha256::digest(words.join(" ")).into()),
             label: label(name),
             mounts_files: mounts_files(command),
         }

@@ -212,8 +212,8 @@ pub struct Step {
     pub usual_ms: Option<i64>,
     /// Whether it lies on the longest path.
     pub is_critical: bool,
-    /// Why it missed the cache: `NoCache`, `FirstBuild`, `NewStep`, `Content`, `Input`, `Variable` or `Unknown`.
-    /// Earlier releases have stored `Evicted` for `Unknown`.
+    /// Why it missed the cache: `NoCache`, `FirstBuild`, `NewStep`, `BaseImage`, `Content`, `Input`, `Variable` or
+    /// `Unknown`. Earlier releases have stored `Evicted` for `Unknown`.
     pub miss: Option<String>,
     /// The input that missed, the variables that changed, or `heredoc`.
     pub missed_input: Option<String>,

@@ -12,7 +12,7 @@ use super::log::{Log, Tally};
 use super::options::Options;
 use super::provenance::Provenance;
 use super::recipes::{Change, Recipe};
-use super::steps::{Moment, Names, missed_inputs};
+use super::steps::{Moment, Names};
 use crate::report::{Image, Line, Report, State, Status, Summary, Warning};
 
 /// The bytes of a summary as JSON.
@@ -161,14 +161,12 @@ impl Draft {
     /// Names the causes of misses that only the provenance shows, and notes each step's recipe for later builds.
     pub fn explain(&self, appraisal: &mut Appraisal, provenance: &Provenance, known: &mut Fingerprints) {
         let Appraisal { insight, vertices } = appraisal;
-        let (keys, missed) = (self.names.keys(vertices), missed_inputs(vertices));
+        let (keys, slots) = (self.names.keys(vertices), self.names.slots(vertices));
         for (place, key) in keys.iter().enumerate() {
             let verdict = &vertices[place];
             let Some(recipe) = provenance.recipes.get(&verdict.digest) else { continue };
-            let change = known.note_step(key, &self.names.slot(verdict, &keys), recipe);
-            let follows_miss = missed[place].is_some();
-            let is_open =
-                |miss: &&Miss| !follows_miss && ["NewStep", "Content", "Unknown"].contains(&miss.reason.as_str());
+            let change = known.note_step(key, &slots[place], recipe);
+            let is_open = |miss: &&Miss| ["NewStep", "Content", "Unknown"].contains(&miss.reason.as_str());
             let Some(miss) = verdict.miss.as_ref().filter(is_open) else { continue };
             let Some((reason, input)) = self.cause(&verdict.digest, recipe, change) else { continue };
             let exact = Miss { step: miss.step.clone(), reason: reason.to_owned(), input };

@@ -143,16 +143,33 @@ impl Names {
         self.names.get(digest).is_some_and(|name| name.shown.contains("<<"))
     }
 
-    /// What stays of a step when an argument or a heredoc changes its name: its position, its instruction, what opens
-    /// its heredoc, and the keys of its inputs. It is empty for a step without a position.
-    pub(super) fn slot(&self, verdict: &Verdict, keys: &[String]) -> String {
-        let shown = self.names.get(&verdict.digest).map_or("", |name| name.shown.as_str());
-        let Some(label) = insight::label(shown) else { return String::new() };
-        // BuildKit adds the first line of a heredoc in brackets.
-        let opening = shown.split(" (").next().filter(|_| self.has_heredoc(&verdict.digest)).unwrap_or_default();
-        let inputs = verdict.inputs.iter().filter_map(|place| keys.get(*place)).map(String::as_str);
-        // A key leaves out a position with which the name begins.
-        insight::key(&format!("at {label} {opening}"), inputs)
+    /// What stays of each step when an argument or a heredoc changes its name: its position, its instruction, what
+    /// opens its heredoc, and the steps that it is added to. It is empty for a step without a position.
+    pub(super) fn slots(&self, verdicts: &[Verdict]) -> Vec<String> {
+        let (mut keys, mut slots) = (Vec::<String>::new(), Vec::new());
+        for verdict in verdicts {
+            let name = self.names.get(&verdict.digest);
+            let (shown, hash) = name.map_or(("", ""), |name| (name.shown.as_str(), name.hash.as_str()));
+            let label = insight::label(shown);
+            // Only the files of another stage count for the cache, so an edit of its steps must not move this one.
+            let has_parent = verdict.inputs.len() > 1 || !label.as_ref().is_some_and(|label| label.ends_with("] COPY"));
+            let is_built =
+                |place: usize| verdicts.get(place).is_some_and(|input| input.is_step || !input.inputs.is_empty());
+            let own = verdict
+                .inputs
+                .iter()
+                .enumerate()
+                .filter(|(nth, place)| (*nth == 0 && has_parent) || !is_built(**place));
+            let inputs = Vec::from_iter(own.filter_map(|(_, place)| keys.get(*place)).map(String::as_str));
+            // BuildKit adds the first line of a heredoc in brackets.
+            let opening = shown.split(" (").next().filter(|_| self.has_heredoc(&verdict.digest)).unwrap_or_default();
+            // A key leaves out a position with which the name begins.
+            let slot = label.map(|label| insight::key(&format!("at {label} {opening}"), inputs.iter().copied()));
+            let key = insight::key(hash, inputs);
+            slots.push(slot.unwrap_or_default());
+            keys.push(key);
+        }
+        slots
     }
 
     /// What identifies each vertex across builds.
@@ -168,17 +185,12 @@ impl Names {
 
     /// Those of the vertices that have a number, as they are read. Their lines are not counted here.
     pub(super) fn steps(&self, verdicts: &[Verdict], moment: Moment, provenance: &Provenance) -> Vec<Step> {
-        let (keys, missed) = (self.keys(verdicts), missed_inputs(verdicts));
+        let keys = self.keys(verdicts);
         let at = |place: usize| {
             let verdict = &verdicts[place];
             let ran = verdict.twin.as_ref().filter(|twin| self.known(twin).is_some()).unwrap_or(&verdict.digest);
             let name = &self.names.get(&verdict.digest)?.shown;
-            let mut step = step(self.known(ran)?, keys[place].clone(), name, verdict, moment);
-            // After a step that has missed, a step would miss with any files and any command.
-            let earlier = missed[place].and_then(|input| verdicts[input].miss.as_ref());
-            if let Some(input) = earlier.filter(|_| matches!(step.miss.as_deref(), Some("Content" | "NewStep"))) {
-                (step.miss, step.missed_input) = (Some("Input".into()), input.step.clone());
-            }
+            let step = step(self.known(ran)?, keys[place].clone(), name, verdict, moment);
             let usage = provenance.usage.get(&verdict.digest).copied().unwrap_or_default();
             let is_out_of_memory =
                 usage.is_out_of_memory || self.names.get(ran).is_some_and(|ran| ran.is_out_of_memory);
@@ -186,19 +198,6 @@ impl Names {
         };
         self.reading_order(verdicts).into_iter().filter_map(at).collect()
     }
-}
-
-/// For each vertex, the place of a step just before it that has missed. The merge of a `COPY --link` is looked through.
-pub(super) fn missed_inputs(verdicts: &[Verdict]) -> Vec<Option<usize>> {
-    let mut found = Vec::<Option<usize>>::new();
-    for verdict in verdicts {
-        let missed = verdict.inputs.iter().find_map(|&place| {
-            let input = verdicts.get(place)?;
-            if input.is_step { input.miss.is_some().then_some(place) } else { found.get(place).copied().flatten() }
-        });
-        found.push(missed);
-    }
-    found
 }
 
 fn step(number: u32, key: String, name: &str, verdict: &Verdict, moment: Moment) -> Step {

@@ -358,3 +358,33 @@ fn of_an_edited_step_and_those_after_it_only_the_first_is_new() {
     let misses = steps.iter().filter_map(|step| Some((step.miss.as_deref()?, step.missed_input.as_deref())));
     assert_eq!(Vec::from_iter(misses), [("NewStep", None), ("Input", Some("[1/4] RUN")), ("Input", Some("[2/4] RUN"))]);
 }
+
+#[test]
+fn a_variable_is_named_after_a_cached_copy_from_a_stage_that_it_has_changed_too() {
+    let (mut timings, mut known, mut last) = (Timings::default(), Fingerprints::default(), None);
+    for (began, version) in [(0, 1), (100, 2)] {
+        let graph = [
+            announced("tool", &format!("[tool 1/1] RUN fetch {version}"), &[]),
+            announced("copy", "[app 1/2] COPY --from=tool /out /", &["tool"]),
+            announced("make", "[app 2/2] RUN make", &["copy"]),
+        ];
+        let (mut draft, mut stream) = (begin(at(began)), Stream::default());
+        for vertex in &graph {
+            let cached = version == 2 && vertex.digest == "copy";
+            for event in [vertex.clone(), Vertex { cached, ..ran(vertex, began + 1, Some(began + 5)) }] {
+                stream.update(event.clone());
+                draft.update(event);
+            }
+        }
+        let mut appraisal = appraise_vertices(&build(at(began)), stream, &mut timings).unwrap();
+        let process = json!({"args": ["make"], "env": [format!("VERSION={version}")]});
+        let steps = json!([{"id": "step0", "op": {"Op": {"exec": {"meta": process}}}}]);
+        let config = json!({"buildConfig": {"digestMapping": {"make": "step0"}, "llbDefinition": steps}});
+        let mut provenance = Provenance::default();
+        provenance.add(config.to_string().as_bytes());
+        draft.explain(&mut appraisal, &provenance, &mut known);
+        last = appraisal.vertices.pop().unwrap().miss;
+    }
+    let miss = last.unwrap();
+    assert_eq!((miss.reason.as_str(), miss.input.as_deref()), ("Variable", Some("VERSION")));
+}

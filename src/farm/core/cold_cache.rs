@@ -1,7 +1,7 @@
 //! The cold cache in an S3 bucket: who reads it, who writes it, and who holds its credentials.
 //!
-//! In: the settings, a project and the time. Out: what a client is told, and export grants. IO: none. Servers never
-//! contact the bucket; BuildKit does.
+//! In: the settings, a project and the time. Out: what a client is told, and export grants. IO: none. BuildKit reads and
+//! writes the bucket; servers only probe whether it answers.
 
 pub(crate) mod address;
 pub mod expiry;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, Method};
 use axum::response::Response;
-use bko_farm_core::cold_cache::Purpose;
+use bko_farm_core::cold_cache::{self, ColdCache, Purpose};
 use bko_farm_core::identity::Verified;
 use bko_farm_core::key::{Project, ProjectKey};
 use bko_farm_core::provisioner::{BuildId, ProvisionError, Released};
@@ -63,7 +63,7 @@ impl Shared {
         let pair = self.provisioner.client_pair(&key).await;
         let pair = pair.map_err(|error| HttpRefusal::provisioning("issue client certificate", error))?;
         // This comes last, so that a route that fails does not use up the export grant.
-        let cache = self.provisioner.cold_cache(&key, Purpose::Build).await;
+        let cache = self.cold_cache(call, &key, Purpose::Build).await;
         let extras = Extras { cache, dashboard_url: self.page("builds", &id::of_route(&entry.build().digest())) };
         let answer = HttpAnswer::routed(&key, entry.build(), endpoint, namespace, pair, extras, outcome.as_str())?;
         timer.succeed(outcome);
@@ -125,9 +125,20 @@ impl Shared {
         };
         let key = timeout_at(deadline, prewarmed).await.map_err(|_| HttpRefusal::out_of_time("ensure project"))??;
         let (endpoint, namespace) = (self.provisioner.endpoint(&key), self.provisioner.namespace());
-        let cache = self.provisioner.cold_cache(&key, Purpose::Prewarm).await;
+        let cache = self.cold_cache(call, &key, Purpose::Prewarm).await;
         let extras = Extras { cache, dashboard_url: self.page("projects", key.as_str()) };
         HttpAnswer::prewarmed(&key, endpoint, namespace, self.provisioner.ready(&key), extras)
+    }
+
+    /// The cold cache for an answer, unless its server is silent. Then the export grant is not taken either.
+    async fn cold_cache(&self, call: &Call, key: &ProjectKey, purpose: Purpose) -> Option<ColdCache> {
+        // Only a build that may get the cache has a reason to wait for a probe.
+        let is_usable = if purpose == Purpose::Build && cold_cache::is_entitled(key) {
+            self.bucket.is_usable(call.since() + self.config.route_wait).await
+        } else {
+            !self.bucket.is_silent()
+        };
+        if is_usable { self.provisioner.cold_cache(key, purpose).await } else { None }
     }
 
     fn page(&self, list: &str, id: &str) -> Option<String> {

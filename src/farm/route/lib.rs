@@ -3,12 +3,13 @@
 //! of projects: `/projects`, `/projects/{key}` and `/openapi.json`.
 //!
 //! In: HTTP requests. Out: answers, one audit line each, and metrics. IO: its listeners, the token
-//! files and the provisioner. It knows nothing of Kubernetes. A request passes, in this order:
+//! files, the provisioner, and probes of the S3 server. It knows nothing of Kubernetes. A request passes, in this order:
 //! source → identify → rate → method → decode → validate → ensure → begin → ready? → wait.
 
 mod answer;
 mod args;
 mod audit;
+mod bucket_probe;
 mod client;
 mod coldstart;
 mod endpoints;
@@ -29,7 +30,9 @@ mod tokens;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bko_farm_core::config::S3;
 use bko_farm_core::provisioner::Provisioner;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use args::{ConfigError, RouteArgs};
@@ -63,6 +66,7 @@ pub struct Config {
 #[derive(Clone, Debug)]
 pub struct Router {
     app: axum::Router,
+    bucket: bucket_probe::BucketProbe,
     releases: TaskTracker,
 }
 
@@ -75,6 +79,7 @@ struct Shared {
     dashboard: Option<String>,
     strangers: Arc<strangers::Strangers>,
     pending: spread::Pending,
+    bucket: bucket_probe::BucketProbe,
     releases: TaskTracker,
     /// The document of `/openapi.json`, made when it is first asked for.
     document: OnceLock<axum::body::Bytes>,
@@ -98,6 +103,7 @@ impl Router {
         let strangers = Arc::new(strangers::Strangers::new(metrics.clone()));
         metrics.saturated().watch(&provisioner);
         let pending = spread::Pending::default();
+        let bucket = bucket_probe::BucketProbe::new(metrics.cold_cache_silent());
         let shared = Shared {
             config,
             provisioner,
@@ -105,6 +111,7 @@ impl Router {
             dashboard,
             strangers,
             pending,
+            bucket: bucket.clone(),
             releases: releases.clone(),
             document,
         };
@@ -113,7 +120,13 @@ impl Router {
             .iter()
             .fold(axum::Router::new(), |app, endpoint| app.route(endpoint.path, (endpoint.handler)()));
         let app = app.fallback(answer::not_found).with_state(shared);
-        Self { app, releases }
+        Self { app, bucket, releases }
+    }
+
+    /// Probes the cold cache's server until `shutdown`, and leaves the cache out of answers while the server accepts
+    /// connections but does not answer. Call it before the API is served.
+    pub fn probe_bucket(&self, s3: &S3, tasks: &TaskTracker, shutdown: &CancellationToken) {
+        self.bucket.start(s3, tasks, shutdown);
     }
 
     /// The API as a service, for a caller with its own connections.

@@ -59,6 +59,7 @@ struct Inner {
     route_seconds: Histogram,
     cold_start_seconds: Histogram,
     cold_starts: Gauge,
+    cold_cache_silent: Gauge,
     saturated: SaturatedGauge,
     denied: Family<TenancyLabels, Counter>,
     unidentified: Family<TenancyLabels, Counter>,
@@ -87,6 +88,7 @@ impl Default for Metrics {
             route_seconds: Histogram::new(ROUTE_SECONDS),
             cold_start_seconds: Histogram::new(COLD_START_SECONDS),
             cold_starts: Gauge::default(),
+            cold_cache_silent: Gauge::default(),
         }))
     }
 }
@@ -95,7 +97,7 @@ impl Metrics {
     /// Makes the metrics and registers them under the reference's names.
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        let Inner { routes, route_seconds, cold_start_seconds, cold_starts, saturated, denied, unidentified } =
+        let Inner { routes, route_seconds, cold_start_seconds, cold_starts, saturated, denied, unidentified, .. } =
             &*metrics.0;
         registry.register(
             "buildkit_operator_daemons_saturated",
@@ -129,7 +131,17 @@ impl Metrics {
             "Calls refused without an identity, by the reason",
             unidentified.clone(),
         );
+        registry.register(
+            "buildkit_operator_cold_cache_silent",
+            "1 while the S3 server accepts connections but does not answer, and builds get no cold cache",
+            metrics.cold_cache_silent(),
+        );
         metrics
+    }
+
+    /// The gauge that says whether the S3 server is silent.
+    pub(super) fn cold_cache_silent(&self) -> Gauge {
+        self.0.cold_cache_silent.clone()
     }
 
     /// The gauge of saturated daemons.

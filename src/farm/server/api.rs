@@ -3,6 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use bko_farm_core::config::S3;
 use bko_runtime::http::Bounds;
 use bko_runtime::shutdown::Shutdown;
 use bko_runtime::tls::{Certificate, Files};
@@ -51,12 +52,22 @@ impl Api {
         Some(Backend { ready: vec![SocketAddr::new(ip, listening.port())], terminating: vec![] })
     }
 
-    pub(super) fn serve(self, farm: Arc<Farm>, registry: &mut Registry, tasks: &TaskTracker, shutdown: &Shutdown) {
+    pub(super) fn serve(
+        self,
+        farm: Arc<Farm>,
+        bucket: Option<&S3>,
+        registry: &mut Registry,
+        tasks: &TaskTracker,
+        shutdown: &Shutdown,
+    ) {
         let bounds = Bounds::api(self.config.route_wait, self.config.max_conns);
         self.config.auth.register_metrics(registry);
         tasks.spawn(self.config.auth.clone().keep_fresh(shutdown.closing.clone()));
         let router = Router::with_dashboard(self.config, farm, route::Metrics::register(registry), self.dashboard);
         let closing = shutdown.closing.clone();
+        if let Some(s3) = bucket {
+            router.probe_bucket(s3, tasks, &closing);
+        }
         if let Some((listener, certificate)) = self.tls {
             match certificate.acceptor() {
                 Ok(acceptor) => {

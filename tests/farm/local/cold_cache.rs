@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use bko_testkit::host::{self, Farm, PROGRAMS, Who};
 use bko_testkit::process;
 use bko_testkit::s3::{BUCKET, CREDENTIALS, Mode, S3};
@@ -116,6 +117,34 @@ pub(crate) async fn builds_succeed_when_the_bucket_is_slow_forbidden_or_away(
     drop(s3);
     let (_, printed) = build(&farm, "away", "--builder=buildctl").await?;
     ensure!(printed.contains(EXPORT) && printed.contains("request send failed"), "{printed}");
+    farm.stop().await
+}
+
+pub(crate) async fn a_silent_server_is_left_out_until_it_answers(machine: Arc<Machine>) -> anyhow::Result<()> {
+    const SILENT: &str = "buildkit_operator_cold_cache_silent";
+    // The kernel accepts connections for a listener, even though nobody reads them.
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let address = listener.local_addr()?;
+    let (bucket, endpoint) = (format!("--s3-bucket={BUCKET}"), format!("--s3-endpoint=http://{address}"));
+    let port = format!("--host-port={}", address.port());
+    let mut farm = Farm::new(&machine.tools, Who::Root, &[bucket.as_str(), endpoint.as_str(), port.as_str()])?;
+    farm.set_env(&CREDENTIALS.map(|(name, value)| (name, Path::new(value))));
+    farm.start().await?;
+
+    // This build begins at once, without waiting for the farm to find the silence. Its client knows only `/route`.
+    let printed = tokio::time::timeout(Duration::from_secs(150), build_by_script(&farm)).await;
+    let printed = printed.context("the build hangs")??;
+    ensure!(!printed.contains("importing cache manifest") && !printed.contains(EXPORT), "{printed}");
+    farm.until("the silence is reported", |farm| Ok(farm.metric(SILENT)? > 0.0)).await?;
+    ensure!(farm.said().contains("accepts connections but does not answer"), "{}", farm.said());
+
+    let refusing = axum::Router::new().fallback(|| std::future::ready(axum::http::StatusCode::FORBIDDEN));
+    let server = tokio::spawn(axum::serve(listener, refusing).into_future());
+    farm.until("the server is found to answer", |farm| Ok(farm.metric(SILENT)? < 1.0)).await?;
+    // The export shows that the route during the silence did not use up the grant.
+    let (_, printed) = build(&farm, "answering", "--builder=buildctl").await?;
+    ensure!(printed.contains("importing cache manifest") && printed.contains(EXPORT), "{printed}");
+    server.abort();
     farm.stop().await
 }
 

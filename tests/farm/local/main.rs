@@ -147,6 +147,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(clients::a_password_in_a_malformed_url_is_kept_nowhere).guard(),
         test!(clones::a_saturated_project_builds_on_copies_of_its_cache),
         test!(cold_cache::a_cold_daemon_builds_from_what_another_exported).guard(),
+        test!(cold_cache::a_silent_server_is_left_out_until_it_answers),
         test!(cold_cache::every_target_of_a_bake_comes_back_from_the_bucket).variant(),
         test!(cold_cache::lifecycle_rules_are_signed_and_written_once),
         test!(exec::a_makefile_builds_unchanged_and_a_kill_leaves_docker_as_it_was),

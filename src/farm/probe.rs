@@ -13,16 +13,16 @@ use bko_engine::cluster::{ApiAnswer, Cluster, RequestError};
 use bko_farm_core::config::{FarmConfig, GATEWAY_CONFIG_MAP};
 use bko_farm_core::install::dns::{self, Addresses};
 use bko_farm_core::install::preflight::ROUTE_SERVICE;
-use bko_farm_core::install::{caches, check, daemon};
+use bko_farm_core::install::{caches, check, daemon, shared_certificate};
 use bko_farm_core::names::GROUP;
 use bko_runtime::http_client::is_below_localhost;
 use serde_json::{Value, json};
 
 /// Checks an installed farm.
 pub(crate) async fn health(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, RequestError> {
-    let (route, dns, caches) =
-        tokio::try_join!(route(cluster, rendered), names(cluster, rendered), room(cluster, rendered))?;
-    Ok([route, dns, caches].concat())
+    let (route, dns, of_projects) =
+        tokio::try_join!(route(cluster, rendered), names(cluster, rendered), projects(cluster, rendered))?;
+    Ok([route, dns, of_projects].concat())
 }
 
 /// How clients reach a farm that was just installed.
@@ -62,15 +62,18 @@ pub(crate) fn port_forward(domain: &str, namespace: &str, service: &str, port: i
     is_own_machine(domain).then(|| format!("kubectl -n {namespace} port-forward service/{service} {port}"))
 }
 
-/// Room in the caches of projects. Who may not look at projects is told nothing of them.
-async fn room(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, RequestError> {
+/// Checks the disk space of the projects' caches, and whether repositories share a client certificate. A user who may
+/// not list projects gets no findings.
+async fn projects(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, RequestError> {
     let Some(settings) = daemon::settings(rendered) else { return Ok(Vec::new()) };
     let namespace = settings.namespace;
     let path = format!("/apis/{GROUP}/v1alpha1/namespaces/{namespace}/buildprojects?limit=500");
     let ApiAnswer::Yes(list) = cluster.ask(&path).await? else { return Ok(Vec::new()) };
     let items = list.get("items").and_then(Value::as_array).into_iter().flatten();
     let projects: Vec<_> = items.filter_map(|item| bko_base::json::from_value(item).ok()).collect();
-    Ok(caches::findings(&projects, &namespace))
+    let mut findings = caches::findings(&projects, &namespace);
+    findings.extend(shared_certificate::finding(settings.identity.data_path, &projects));
+    Ok(findings)
 }
 
 /// Asks the routing API by way of the API server.

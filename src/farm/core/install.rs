@@ -15,6 +15,7 @@ mod providers;
 mod resources;
 mod risks;
 pub mod server_config;
+pub mod shared_certificate;
 mod storage;
 
 use bko_base::fault::Faults;

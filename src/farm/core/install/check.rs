@@ -30,3 +30,5 @@ pub const ROUTE: Check = Check::new(210, "route");
 pub const DNS: Check = Check::new(220, "dns");
 /// Whether caches have room.
 pub const CACHES: Check = Check::new(230, "caches");
+/// Whether several repositories share one client certificate.
+pub const CLIENT_CERTIFICATE: Check = Check::new(232, "client-certificate");

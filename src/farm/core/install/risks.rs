@@ -71,7 +71,7 @@ pub(super) fn on_nodes(warning: Finding, kubelets: &[Kubelet], selector: &BTreeM
     Finding { message: format!("{}\n{detail}", warning.message), ..warning }
 }
 
-fn some_of(all: &[String]) -> String {
+pub(super) fn some_of(all: &[String]) -> String {
     let (shown, more) = all.split_at(SHOWN.min(all.len()));
     let shown = shown.join(", ");
     if more.is_empty() { shown } else { format!("{shown} and {} more", more.len()) }

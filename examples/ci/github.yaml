@@ -1,5 +1,7 @@
 # GitHub Actions, with our Action. Copy to .github/workflows/; docs/farm/ci.md says how to get the Action.
-# Once: `bko-install credentials --format github | sh` in a clone of the repository.
+# Once, in a clone of the repository: `bko-install credentials --no-token --no-client-cert --format github | sh`.
+# The farm accepts identities and has a certificate for each daemon (docs/farm/start.md). For any other farm, add the
+# inputs `cert`, `key` and `token`, as docs/farm/ci.md shows.
 name: image
 on:
   push:
@@ -7,8 +9,7 @@ on:
 permissions:
   contents: read
   packages: write
-  # The job's identity. A token is shown before it: for a farm that takes identities
-  # (docs/farm/identity.md), leave the secret BUILDKIT_OPERATOR_TOKEN out, or delete it.
+  # The job's identity, which limits it to the caches of this repository.
   id-token: write
 jobs:
   image:
@@ -27,9 +28,6 @@ jobs:
         with:
           url: ${{ vars.BUILDKIT_OPERATOR_BUILDD_URL }}
           ca: ${{ vars.BUILDKIT_OPERATOR_CA }}
-          cert: ${{ vars.BUILDKIT_OPERATOR_CERT }}
-          key: ${{ secrets.BUILDKIT_OPERATOR_KEY }}
-          token: ${{ secrets.BUILDKIT_OPERATOR_TOKEN }}
           gateway-host: ${{ vars.BUILDKIT_OPERATOR_GATEWAY_HOST }}
           gateway-port: ${{ vars.BUILDKIT_OPERATOR_GATEWAY_PORT }}
           tags: ghcr.io/${{ github.repository }}:${{ github.sha }}

@@ -78,11 +78,11 @@ inputs:
   ca:
     description: Certificate authority of the daemons, as PEM, base64 or a path.
   cert:
-    description: Client certificate, in the same forms.
+    description: Shared client certificate, in the same forms. Leave it out if the farm issues one for each daemon.
   key:
-    description: Key of the client certificate, in the same forms.
+    description: Key of the shared client certificate, in the same forms.
   token:
-    description: 'Token of the routing API. Without one, the job presents its identity, which needs `id-token: write`.'
+    description: 'Shared token, which opens every cache. Prefer the identity of the job: omit this, and grant `id-token: write`.'
   oidc-audience:
     description: Audience of that identity. The default is buildkit-operator.
   gateway-host:

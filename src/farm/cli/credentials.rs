@@ -38,6 +38,12 @@ pub struct CredentialsArgs {
     /// Secret with the client certificate
     #[arg(long, value_name = "SECRET", default_value = "buildkit-client-certs", value_parser = object_name)]
     client_secret: String,
+    /// Leave out the shared token, for CI jobs that present their OIDC identity
+    #[arg(long)]
+    no_token: bool,
+    /// Leave out the shared client certificate and its key, for a farm with identity.dataPath=project
+    #[arg(long)]
+    no_client_cert: bool,
     #[command(flatten)]
     place: Place,
     /// A farm on this host.
@@ -76,7 +82,13 @@ enum Format {
 
 /// Runs the command.
 pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
-    let Handover { credentials, unread, forward } = block_on(gather(&args, global))?;
+    let Handover { mut credentials, unread, forward } = block_on(gather(&args, global))?;
+    if args.no_token {
+        credentials.token = None;
+    }
+    if args.no_client_cert {
+        credentials.remove_client_certificate();
+    }
     if let Some(forward) = forward {
         report::message(
             global,
@@ -103,7 +115,7 @@ pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
         Format::Env => format::env(&credentials),
         Format::Github => format::github(&credentials),
         Format::Gitlab => format::gitlab(&credentials),
-        Format::Json => serde_json::to_string_pretty(&credentials)?,
+        Format::Json => format::json(&credentials)?,
     };
     report::print(&text)
 }

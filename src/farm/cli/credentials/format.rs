@@ -11,14 +11,35 @@ impl Credentials {
         !host.is_empty() && !host.contains(".svc") && !host.starts_with("127.")
     }
 
+    /// Keeps the CA, with which a client still verifies the farm.
+    pub(super) fn remove_client_certificate(&mut self) {
+        self.cert.clear();
+        self.key.clear();
+    }
+
+    fn has_client_certificate(&self) -> bool {
+        !self.cert.is_empty()
+    }
+
+    /// The comment of a script about the client certificate.
+    fn certificate_comment(&self) -> String {
+        if self.has_client_certificate() {
+            format!("# The client certificate is valid until {}.", self.expires)
+        } else {
+            "# Each build must get its client certificate from the farm: identity.dataPath=project.".to_owned()
+        }
+    }
+
     /// Name, value, and whether it is a secret.
     fn variables(&self) -> Vec<(&'static str, String, bool)> {
         let mut variables = vec![
             ("BUILDKIT_OPERATOR_BUILDD_URL", self.url.clone(), false),
             ("BUILDKIT_OPERATOR_CA", self.ca.clone(), false),
-            ("BUILDKIT_OPERATOR_CERT", self.cert.clone(), false),
-            ("BUILDKIT_OPERATOR_KEY", self.key.clone(), true),
         ];
+        if self.has_client_certificate() {
+            variables.push(("BUILDKIT_OPERATOR_CERT", self.cert.clone(), false));
+            variables.push(("BUILDKIT_OPERATOR_KEY", self.key.clone(), true));
+        }
         variables.extend(self.token.clone().map(|token| ("BUILDKIT_OPERATOR_TOKEN", token, true)));
         variables.extend(self.gateway_host.clone().map(|host| ("BUILDKIT_OPERATOR_GATEWAY_HOST", host, false)));
         variables.extend(self.gateway_port.map(|port| ("BUILDKIT_OPERATOR_GATEWAY_PORT", port.to_string(), false)));
@@ -26,9 +47,21 @@ impl Credentials {
     }
 }
 
+/// For programs.
+pub(super) fn json(credentials: &Credentials) -> serde_json::Result<String> {
+    if credentials.has_client_certificate() {
+        return serde_json::to_string_pretty(credentials);
+    }
+    let mut value = serde_json::to_value(credentials)?;
+    if let Some(fields) = value.as_object_mut() {
+        fields.retain(|name, _| !matches!(name.as_str(), "cert" | "key" | "expires"));
+    }
+    serde_json::to_string_pretty(&value)
+}
+
 /// For a POSIX shell to source.
 pub(super) fn env(credentials: &Credentials) -> String {
-    let mut lines = vec![format!("# The client certificate is valid until {}.", credentials.expires)];
+    let mut lines = vec![credentials.certificate_comment()];
     let variables = credentials.variables();
     lines.extend(variables.iter().map(|(name, value, _)| format!("export {name}={}", quote_always(value))));
     lines.join("\n")
@@ -39,7 +72,7 @@ pub(super) fn env(credentials: &Credentials) -> String {
 pub(super) fn github(credentials: &Credentials) -> String {
     let mut lines = vec![
         "# Run in a clone of the repository, or add --repo OWNER/NAME, or --org OWNER, to each line.".to_owned(),
-        format!("# The client certificate is valid until {}.", credentials.expires),
+        credentials.certificate_comment(),
         "set -e".to_owned(),
     ];
     lines.extend(credentials.variables().iter().map(|(name, value, secret)| {
@@ -64,7 +97,7 @@ put() {
 pub(super) fn gitlab(credentials: &Credentials) -> String {
     let mut lines = vec![
         "# Run in a clone of the repository, or with: sh -s -- --repo GROUP/NAME, or --group GROUP.".to_owned(),
-        format!("# The client certificate is valid until {}.", credentials.expires),
+        credentials.certificate_comment(),
         "set -e".to_owned(),
         PUT.to_owned(),
     ];
@@ -104,7 +137,19 @@ mod tests {
         insta::assert_snapshot!("env", env(&credentials));
         insta::assert_snapshot!("github", github(&credentials));
         insta::assert_snapshot!("gitlab", gitlab(&credentials));
-        insta::assert_snapshot!("json", serde_json::to_string_pretty(&credentials).unwrap());
+        insta::assert_snapshot!("json", json(&credentials).unwrap());
+    }
+
+    #[test]
+    fn jobs_with_identities_get_no_secret_in_any_format() {
+        let mut public = Credentials { token: None, ..credentials() };
+        public.remove_client_certificate();
+        for text in [env(&public), github(&public), gitlab(&public), json(&public).unwrap()] {
+            assert!(text.contains(&public.url) && text.contains("BEGIN CERTIFICATE"), "{text}");
+            for absent in ["_TOKEN", "_CERT", "_KEY", "PRIVATE", "\"cert\"", "\"key\"", "2027"] {
+                assert!(!text.contains(absent), "{absent}: {text}");
+            }
+        }
     }
 
     /// Stand-ins for `gh` and `glab`: the latter knows the variables that are

@@ -50,7 +50,16 @@ impl Job {
         let workspace = host::context(&home.file_name().unwrap_or_default().to_string_lossy(), 0.0)?;
         let action = yaml(&format!("{ACTION}/action.yml"))?;
         let mut job = Self { workspace, inputs: Texts::new(), home, action };
-        job.inputs = example(&job.settings(farm)?)?;
+        let settings = job.settings(farm)?;
+        job.inputs = example(&settings)?;
+        // A farm on one host has only the shared certificate, so the job adds the inputs that the example names for it.
+        for (input, setting) in [
+            ("cert", "${{ vars.BUILDKIT_OPERATOR_CERT }}"),
+            ("key", "${{ secrets.BUILDKIT_OPERATOR_KEY }}"),
+            ("token", "${{ secrets.BUILDKIT_OPERATOR_TOKEN }}"),
+        ] {
+            job.inputs.insert(input.to_owned(), filled(setting, &settings)?);
+        }
         // No DNS knows the farm's domain.
         job.with(&[("gateway-ip", "127.0.0.1")]);
         Ok(job)

@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use crate::collector::Collector;
 
-const PATH: &str = "/v1/questions";
+pub(crate) const PATH: &str = "/v1/questions";
 const QUESTION_BYTES: usize = 64 << 10;
 const ANSWER_BYTES: usize = 32 << 20;
 

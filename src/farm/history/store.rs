@@ -8,7 +8,7 @@
 //! | `live` | what running builds have told since the last write |
 //! | `copy` | copies of the file, for backups |
 //! | `retention` | the bounds |
-//! | `overview`, `past`, `list`, `found`, `window` | the answers |
+//! | `overview`, `past`, `list`, `found`, `window`, `usage` | the answers |
 
 mod builds;
 mod chunk;
@@ -30,6 +30,7 @@ mod sql;
 mod sums;
 #[cfg(test)]
 mod tests;
+mod usage;
 mod window;
 mod writer;
 
@@ -197,6 +198,7 @@ fn answer(database: &Database, question: &Question) -> Result<Vec<u8>> {
             Question::Build(id) => to_vec(&found::find(db, live, id)?),
             Question::Log(asked) => to_vec(&window::window(db, live, asked)?),
             Question::State => to_vec(&database.state(db)?),
+            Question::Usage(asked) => to_vec(&usage::usage(db, asked, &database.bounds, now)?),
             Question::Erase(_) => return Err(Error::Invalid("only the writer erases".into())),
         }?)
     })

@@ -12,6 +12,7 @@ use bko_farm_history_core::feed::Offer;
 use bko_farm_history_core::id;
 use bko_farm_history_core::question::{Builds, Log};
 use bko_farm_history_core::report::{Line, Report, Status};
+use bko_farm_history_core::usage::UsageQuery;
 use bko_runtime::internal;
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -377,7 +378,8 @@ async fn a_history_moves_to_another_collector_and_a_spoiled_one_replaces_nothing
     let serve = async |farm: &Farm| {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let routes = internal::guarded("secret".parse().ok(), transfer::router(farm.collector.clone()));
+        let routes = transfer::router(farm.collector.clone()).merge(questions::router(farm.collector.clone()));
+        let routes = internal::guarded("secret".parse().ok(), routes);
         let bounds = bko_runtime::http::Bounds::control();
         tokio::spawn(bko_runtime::http::run(listener, routes, bounds, None, CancellationToken::new()));
         farm.until(Question::State, |_: &Value| true).await;
@@ -397,4 +399,11 @@ async fn a_history_moves_to_another_collector_and_a_spoiled_one_replaces_nothing
     let refused = to.replace(&file[..file.len() / 2]).await.unwrap_err();
     assert!(refused.to_string().contains("corrupt"), "{refused}");
     assert_eq!(to.builds().await.unwrap(), Some(1));
+
+    // `usage` asks over the same kind of connection.
+    let all_months = UsageQuery { since: "1970-01".parse().ok(), ..UsageQuery::default() };
+    let usage = to.usage(all_months).await.unwrap().unwrap();
+    assert_eq!(usage.rows.iter().map(|row| row.builds).sum::<i64>(), 1);
+    let future = UsageQuery { since: "9999-01".parse().ok(), ..UsageQuery::default() };
+    assert_eq!(to.usage(future).await.unwrap().unwrap_err().reason, Reason::Invalid);
 }

@@ -11,3 +11,4 @@ pub mod id;
 pub mod mirror;
 pub mod question;
 pub mod report;
+pub mod usage;

@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::report::Status;
+use crate::usage::UsageQuery;
 
 /// The rows of a page.
 pub const PAGE: u32 = 100;
@@ -36,6 +37,8 @@ pub enum Question {
     /// Erases the log of the build with this id. It is the only question that changes something. Gives the key of its
     /// project as an `Option<String>`, which is none for an unknown build.
     Erase(String),
+    /// Gives a [`crate::usage::Usage`].
+    Usage(UsageQuery),
 }
 
 /// Which projects.

@@ -7,6 +7,7 @@ mod files;
 mod logs;
 mod projects;
 mod retention;
+mod usage;
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;

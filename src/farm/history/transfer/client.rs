@@ -1,4 +1,4 @@
-//! The end of a transfer that a backup and a restore hold. IO: the streams that it is given.
+//! The end of a transfer that a backup, a restore and `usage` hold. IO: the streams that it is given.
 
 use std::io;
 use std::sync::Arc;
@@ -7,8 +7,10 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use axum::body::Bytes;
 use axum::http::{Method, Request, StatusCode, header};
 use bko_backup::{Digest, Hasher};
-use bko_base::error::{hinted, one_line};
+use bko_base::error::{Problem, hinted, one_line};
 use bko_base::printable;
+use bko_farm_history_core::question::Question;
+use bko_farm_history_core::usage::{Usage, UsageQuery};
 use bko_runtime::http_client::exchange;
 use futures::future::BoxFuture;
 use futures::{TryStreamExt as _, stream};
@@ -17,6 +19,7 @@ use tokio::time::timeout;
 use tokio_util::io::StreamReader;
 
 use super::{COPY, LONGEST_WORK, PIECE, RESTORE};
+use crate::questions;
 
 /// A connection to the role's listener.
 pub trait Tunnel: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -63,6 +66,17 @@ impl Insight {
             (StatusCode::NOT_FOUND, _) => Ok(None),
             answer => Ok(Some(bko_base::json::from_slice(&accepted(answer)?)?)),
         }
+    }
+
+    /// What each repository has used, or the store's refusal.
+    pub async fn usage(&self, query: UsageQuery) -> Result<Result<Usage, Problem>> {
+        let question = serde_json::to_vec(&Question::Usage(query))?;
+        let answer = self.send(Method::POST, questions::PATH, question).await?;
+        ensure!(
+            answer.0 != StatusCode::UNPROCESSABLE_ENTITY,
+            hinted("insight runs a release that cannot report usage", "upgrade it with `bko-install cluster init`")
+        );
+        Ok(bko_base::json::from_slice(&accepted(answer)?)?)
     }
 
     /// The history as it is now. The stream fails unless all of it arrives.

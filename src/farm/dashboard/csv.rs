@@ -21,7 +21,7 @@ pub(crate) fn line(row: &BuildRow) -> String {
 }
 
 /// A spreadsheet would run what looks like a formula, so that gets an apostrophe. Some trim a cell first.
-fn cell(text: &str) -> String {
+pub(crate) fn cell(text: &str) -> String {
     let is_formula = text.starts_with(['\t', '\r', '\n']) || text.trim_start().starts_with(['=', '+', '-', '@']);
     format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
 }

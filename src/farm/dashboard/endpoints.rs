@@ -4,10 +4,11 @@ use axum::http::Method;
 use bko_api::{Content, Endpoint, Need, Right, Route};
 use bko_farm_history_core::answer::BuildRow;
 use bko_farm_history_core::report::Line;
+use bko_farm_history_core::usage::UsageQuery;
 use futures::FutureExt as _;
 use schemars::SchemaGenerator;
 
-use crate::{acts, builds, csv, erase, log, one_build, overview, projects};
+use crate::{acts, builds, csv, erase, log, one_build, overview, projects, usage};
 
 /// The farm's operations, in a cluster and on one host.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -24,6 +25,12 @@ fn of_the_farm() -> Vec<Endpoint> {
             .gives(overview::show),
         get("/api/farm/history", "getFarmHistory", "Shows the size and the bounds of the build history.")
             .gives(overview::history),
+        get("/api/farm/usage", "getFarmUsage", "Shows build time, cache size and time saved by repository and month.")
+            .with_query::<UsageQuery>()
+            .gives(usage::show),
+        get("/api/farm/usage.csv", "exportFarmUsage", "Returns the usage by repository and month as CSV.")
+            .with_query::<UsageQuery>()
+            .with(Content::Nothing, Content::File(csv::MEDIA), |call, _| usage::as_csv(call).boxed()),
     ]
 }
 

@@ -20,6 +20,7 @@ mod overview;
 mod plain;
 mod projects;
 mod timeline;
+mod usage;
 mod words;
 
 use bko_api::Folder;
@@ -29,6 +30,7 @@ pub use acts::LONGEST_REASON;
 pub use backend::{Act, Backend, State};
 pub use endpoints::endpoints;
 pub use erase::{Erased, erase_log};
+pub use usage::usage_csv;
 
 /// The pages of the group Builds.
 pub static PAGES: Folder = ("src/farm/dashboard/pages", include_dir!("$CARGO_MANIFEST_DIR/pages"));

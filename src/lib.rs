@@ -36,7 +36,7 @@ pub static PLATFORM: Platform =
 #[rustfmt::skip]
 const ORDER: &[&str] = &[
     "Installation commands:", "cluster", "export", "profile", "certs", "image", "images", "bundle",
-    "Farm commands:", "build", "bake", "exec", "ps", "erase-log", "credentials", "token", "key", "s3-lifecycle",
+    "Farm commands:", "build", "bake", "exec", "ps", "usage", "erase-log", "credentials", "token", "key", "s3-lifecycle",
     "One-host farm commands:", "up", "dashboard", "logs", "stop", "rm", "prune", "accept",
     "Delivery commands:", "pkg", "cell", "store", "migrate",
     "App commands:", "app",

@@ -3,7 +3,7 @@
 //! Its authority, certificates and tokens are saved with those of all components, and its settings with the values.
 
 pub mod caches;
-mod history;
+pub(crate) mod history;
 
 use std::io::Cursor;
 

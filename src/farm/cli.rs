@@ -23,6 +23,7 @@ pub mod step;
 pub mod token;
 #[cfg(target_os = "linux")]
 pub mod up;
+pub mod usage;
 #[cfg(not(target_os = "linux"))]
 mod without_linux;
 
@@ -87,6 +88,8 @@ pub enum Command {
     Companion(Box<companion::CompanionCommand>),
     /// List daemons, their builds, and when they scale to zero
     Ps(Box<ps::PsArgs>),
+    /// Show build minutes, cache size and time saved for each repository and month
+    Usage(Box<usage::UsageArgs>),
     /// Print the project key of a repository; needs no cluster
     Key(key::KeyArgs),
     /// Sleep until a signal is received
@@ -119,6 +122,7 @@ impl Run for Command {
             Self::S3Lifecycle(args) => s3_lifecycle::run(&args),
             Self::Companion(command) => companion::run(*command, global),
             Self::Ps(args) => ps::run(*args, global),
+            Self::Usage(args) => usage::run(&args, global),
             Self::Key(args) => key::run(args, global),
             Self::Pause => pause::run(),
             Self::Step(command) => step::run(command),

@@ -9,7 +9,7 @@ use bko_base::error::{hinted, one_line};
 use bko_farm_history::transfer::{Connect, Insight, Tunnel};
 use bko_runtime::port_forward;
 use k8s_openapi::api::core::v1::{Pod, Secret};
-use kube::Api;
+use kube::{Api, Client};
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -27,7 +27,11 @@ fn is_on(installation: &Installation) -> bool {
 
 /// None while its pod is not ready.
 async fn reach(installation: &Installation) -> Result<Option<Insight>> {
-    let (client, namespace) = (&installation.client, installation.text("namespaces.operator"));
+    reach_in(&installation.client, installation.text("namespaces.operator")).await
+}
+
+/// The same for the operator's namespace.
+pub(crate) async fn reach_in(client: &Client, namespace: &str) -> Result<Option<Insight>> {
     let pod = api::get(client, &format!("/api/v1/namespaces/{namespace}/pods/{POD}")).await?.unwrap_or_default();
     let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
     if !conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True") {

@@ -12,6 +12,7 @@ use bko_engine::cli::exit::{Code, Failure};
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::project::{Page, Summary};
 use bko_farm_dashboard::Erased;
+use bko_farm_history_core::usage::{Usage, UsageQuery};
 use futures::{Stream, StreamExt as _, stream};
 use http::{Method, StatusCode};
 use jiff::Timestamp;
@@ -79,11 +80,27 @@ pub async fn accept(layout: &Layout, key: &ProjectKey) -> Result<Accepted, Failu
 
 /// Erases the log of a build, or those of a route.
 pub(crate) async fn erase_log(layout: &Layout, build: &str, because: &str) -> Result<Erased, Failure> {
-    let because = String::from_iter(because.bytes().map(|byte| format!("%{byte:02x}")));
-    let path = format!("/builds/{build}/erase?because={because}");
+    let path = format!("/builds/{build}/erase?because={}", percent_encoded(because));
     let answer: Result<Erased, Problem> =
         ask(&layout.control(), Method::POST, &path, PRUNE_TIMEOUT).await.map_err(refused)?;
     answer.map_err(bko_api_client::failure)
+}
+
+/// What each repository has used in each month.
+pub(crate) async fn usage(layout: &Layout, query: &UsageQuery) -> Result<Usage, Failure> {
+    let parameters = [
+        query.since.map(|month| format!("since={month}")),
+        query.until.map(|month| format!("until={month}")),
+        query.repo.as_deref().map(|repo| format!("repo={}", percent_encoded(repo))),
+    ];
+    let path = format!("/history/usage?{}", Vec::from_iter(parameters.into_iter().flatten()).join("&"));
+    let answer: Result<Usage, Problem> =
+        ask(&layout.control(), Method::GET, &path, CONTROL_TIMEOUT).await.map_err(refused)?;
+    answer.map_err(bko_api_client::failure)
+}
+
+fn percent_encoded(text: &str) -> String {
+    String::from_iter(text.bytes().map(|byte| format!("%{byte:02x}")))
 }
 
 /// Empties a project's cache.

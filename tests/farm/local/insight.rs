@@ -190,6 +190,7 @@ async fn cases(machine: &Machine, buildx: bool) -> anyhow::Result<()> {
         let got = metrics.lines().find_map(|line| line.strip_prefix(&format!("buildkit_operator_build_{series} ")));
         ensure!((got.context(series)?.parse::<f64>()? - want).abs() < 0.01, "expected {series} {want}: {metrics}");
     }
+    usage_sums_the_builds(&mut bench.farm, &builds).await?;
     if !buildx {
         causes_after_the_first_miss(&mut bench).await?;
     }
@@ -224,6 +225,35 @@ RUN ["/bin/busybox", "true"]
         );
         ensure!(got == want, "expected {want:?} of {script:?}: {misses:#?}");
     }
+    Ok(())
+}
+
+/// `usage` counts all builds, of which one has failed, as JSON, as CSV and in a table.
+async fn usage_sums_the_builds(farm: &mut Farm, builds: &[FinishedBuild]) -> anyhow::Result<()> {
+    let rows = |farm: &Farm, repo: &str| -> anyhow::Result<Vec<Value>> {
+        let usage: Value = serde_json::from_str(&printed(farm.run("usage", &["--json", "--repo", repo])?)?)?;
+        usage["rows"].as_array().cloned().with_context(|| format!("no rows: {usage}"))
+    };
+    // A month may end during the test, so the figures are summed over the rows.
+    let sum = |rows: &[Value], field: &str| rows.iter().filter_map(|row| row[field].as_i64()).sum::<i64>();
+    let (url, count) = (format!("https://{REPO}.git"), i64::try_from(builds.len())?);
+    let has_all = |farm: &mut Farm| {
+        let found = rows(farm, &url)?;
+        Ok(sum(&found, "builds") == count && sum(&found, "untimedBuilds") == 0)
+    };
+    farm.until("the history has all builds", has_all).await?;
+    let found = rows(farm, REPO)?;
+    ensure!(sum(&found, "failed") == 1 && sum(&found, "savedMs") != 0, "{found:?}");
+    // The first build alone sleeps for three seconds.
+    ensure!((3000..sum(&found, "buildMs")).contains(&sum(&found, "succeededMs")), "{found:?}");
+    ensure!(rows(farm, "github.com/acme/other")?.is_empty());
+
+    let csv = printed(farm.run("usage", &["--csv"])?)?;
+    ensure!(csv.starts_with("month,repo,") && csv.contains(&format!(",\"{REPO}\",,")), "{csv}");
+    let table = printed(farm.run("usage", &[])?)?;
+    ensure!(table.contains("BUILD MINUTES") && table.contains(REPO), "{table}");
+    let earlier = printed(farm.run("usage", &["--month", "2001-01"])?)?;
+    ensure!(earlier.contains("no matching builds") && earlier.contains("has nothing before"), "{earlier}");
     Ok(())
 }
 

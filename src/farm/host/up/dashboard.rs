@@ -1,15 +1,17 @@
-//! The dashboard of this farm, and the calls of the control socket that give links into it and erase logs.
+//! The dashboard of this farm, and the calls of the control socket that give links, erase logs and report usage.
 
 use std::sync::Arc;
 
 use axum::extract::{Path, Query};
 use axum::http::StatusCode;
-use axum::routing::post;
+use axum::routing::{get, post};
 use axum::{Json, Router};
 use bko_api::Endpoint;
 use bko_dashboard::Section;
 use bko_dashboard::host::{Config, Dashboard, LINK_LIFETIME};
 use bko_farm_dashboard::{Backend, State, erase_log};
+use bko_farm_history_core::question::Question;
+use bko_farm_history_core::usage::UsageQuery;
 use serde::Deserialize;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -71,6 +73,18 @@ pub(super) fn erasures(backend: Arc<dyn Backend>) -> Router {
         async move { Json(erase_log(&state, &build, &because).await) }
     };
     Router::new().route("/builds/{build}/erase", post(erase))
+}
+
+/// For the control socket too.
+pub(super) fn usage(backend: Arc<dyn Backend>) -> Router {
+    let report = move |Query(query): Query<UsageQuery>| {
+        let backend = backend.clone();
+        async move {
+            let question = Question::Usage(query);
+            Json(backend.ask(&question).await)
+        }
+    };
+    Router::new().route("/history/usage", get(report))
 }
 
 #[cfg(test)]

@@ -97,6 +97,7 @@ pub(super) async fn serve(
     let registry = Arc::new(registry);
     let calls =
         calls.merge(admin::routes(registry.clone(), readiness.clone())).merge(dashboard::calls(dashboard.clone()));
+    let calls = calls.merge(dashboard::usage(history.backend(&info)));
     tokio::spawn(http::run(
         control,
         calls.merge(monitoring::rules()).merge(dashboard::erasures(history.backend(&info))),

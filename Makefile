@@ -205,6 +205,10 @@ part-upgrade: compiled
 public-functions:
 	tests/released/functions.py check tests/released/$(LAST_RELEASE)/functions.txt
 
+.PHONY: sdk-example
+sdk-example:
+	@tests/tools/sdk-example.sh $(TARGET_DIR) $(or $(BKO_EXECUTABLE),$(TARGET_DIR)/debug/bko-install)
+
 # With SEED, one history is printed: of the product, or of a broken variant of it.
 simulation: export BKO_REPEAT = full
 simulation: export BKO_SEED = $(SEED)

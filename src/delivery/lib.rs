@@ -19,5 +19,6 @@ pub mod ops;
 pub mod package;
 pub mod packages;
 pub mod resolver;
+pub mod sdk;
 pub mod server;
 pub mod stores;

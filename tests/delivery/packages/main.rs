@@ -8,5 +8,6 @@ mod hosted;
 mod package;
 mod promotion;
 mod registry;
+mod sdk;
 mod signatures;
 mod support;

@@ -888,6 +888,9 @@ spec:
                   description: "When the newest scheduled run was started."
                   format: "date-time"
                   type: "string"
+                lineage:
+                  description: "The open runs and unsent events of OpenLineage, as JSON that only the controller reads."
+                  type: "string"
                 namespace:
                   description: "The namespace of its workload."
                   type: "string"

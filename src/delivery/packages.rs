@@ -17,6 +17,7 @@ use std::time::Duration;
 use bko_delivery_core::api::{
     ClickHouseMigration, PackageDeployment, PackageDeploymentStatus, PostgresMigration, label,
 };
+use bko_delivery_core::package::Package;
 use bko_delivery_core::reconcile::observed::Observed;
 use bko_delivery_core::reconcile::plan::Kind;
 use bko_delivery_core::reconcile::pull::Pull;
@@ -66,6 +67,7 @@ pub fn run(context: Arc<Context>, resolver: Arc<dyn Resolve>) -> BoxFuture<'stat
     let controller =
         Arc::new(Controller { requests: context.requests(), context, queue: queue.clone(), pulls, levels, notes });
     Box::pin(async move {
+        controller.context.monitor.acknowledge_lineage_through(&queue);
         triggers::register(&controller);
         queue.run(concurrency, &move |key| Arc::clone(&controller).reconcile(key).boxed()).await;
     })
@@ -111,6 +113,8 @@ impl Controller {
             self.look_again(&mut observed).boxed().await?;
             plan = decide(&observed);
         }
+        let (live, package) = (&observed.live, package(&observed));
+        self.context.record_lineage(&observed.object, package, &live.namespaces, &live.deployments, &mut plan.status);
         let mut news = Vec::new();
         if observed.object.status.as_ref() != Some(&plan.status) {
             news = self.report(key, &observed, &plan.status).boxed().await?;
@@ -138,8 +142,7 @@ impl Controller {
         if stored.resource_version != before.metadata.resource_version {
             self.note(key, |notes| notes.replaced.clone_from(&before.metadata.resource_version));
         }
-        let package = if let Pull::Done(pulled) = &observed.pull { Some(&*pulled.package) } else { None };
-        self.context.status_stored(before, status, package);
+        self.context.status_stored(before, status, package(observed));
         Ok(events::between(&before.status.clone().unwrap_or_default(), status))
     }
 
@@ -168,6 +171,11 @@ impl Controller {
         let ApiResource { api_version, plural, .. } = resource(kind);
         self.requests.at(path(&api_version, namespace, &plural))
     }
+}
+
+/// The package, once it is pulled.
+fn package(observed: &Observed) -> Option<&Package> {
+    if let Pull::Done(pulled) = &observed.pull { Some(&*pulled.package) } else { None }
 }
 
 fn resource(kind: Kind) -> ApiResource {

@@ -3,11 +3,14 @@
 //! In: a PackageDeployment, its package's data sets, a run. Out: a `RunEvent` of specification 2-0-2. IO: none.
 //! Of a Store, only the metadata and the connector are read, so no event holds one of its values.
 
+#[doc(hidden)]
+pub mod record;
+
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use kube_core::ResourceExt as _;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::api::{PackageDeployment, Run, RunStatus};
 use crate::package::Package;
@@ -18,15 +21,15 @@ pub const NAME_ANNOTATION: &str = "datakit.infoblox.dev/lineage-name";
 
 const PRODUCER: &str = concat!("pkg:cargo/bko-install@", env!("CARGO_PKG_VERSION"));
 
-/// A run with more columns gets no facets of columns, so that one tenant cannot fill the queue with one event.
+/// A run with more columns gets no facets of columns, so that one tenant cannot hold up the sender with one event.
 const COLUMNS: usize = 5000;
 /// Each column repeats the name of its source.
 const LONGEST_NAME: usize = 512;
 
-/// A job and its data sets: what the events of one run share.
-#[derive(Clone, Debug, Serialize)]
+/// A job and its data sets: what the events of one run share. Its JSON is stored in statuses, and must stay readable.
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Subject {
-    job: Name,
+    job: Job,
     inputs: Vec<DataSet>,
     outputs: Vec<DataSet>,
 }
@@ -51,53 +54,62 @@ struct RunId {
     run_id: String,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
+struct Job {
+    #[serde(flatten)]
+    name: Name,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    facets: BTreeMap<String, Facet>,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
 struct Name {
     namespace: String,
     name: String,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct DataSet {
     #[serde(flatten)]
     name: Name,
-    facets: BTreeMap<&'static str, Facet>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    output_facets: BTreeMap<&'static str, Facet>,
+    facets: BTreeMap<String, Facet>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    output_facets: BTreeMap<String, Facet>,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 struct Facet {
     #[serde(rename = "_producer")]
-    producer: &'static str,
+    producer: String,
     #[serde(rename = "_schemaURL")]
     schema_url: String,
     #[serde(flatten)]
     content: Content,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(untagged, rename_all_fields = "camelCase")]
 enum Content {
     Schema { fields: Vec<Field> },
     Columns { fields: BTreeMap<String, Sources> },
     Statistics { row_count: i64 },
+    JobType { processing_type: String, integration: String, job_type: String },
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 struct Field {
     name: String,
     r#type: String,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Sources {
     input_fields: [Source; 1],
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 struct Source {
     #[serde(flatten)]
     name: Name,
@@ -110,9 +122,10 @@ impl From<Content> for Facet {
             Content::Schema { .. } => ("1-2-0", "SchemaDatasetFacet"),
             Content::Columns { .. } => ("1-2-0", "ColumnLineageDatasetFacet"),
             Content::Statistics { .. } => ("1-0-2", "OutputStatisticsOutputDatasetFacet"),
+            Content::JobType { .. } => ("2-0-3", "JobTypeJobFacet"),
         };
         let schema_url = format!("https://openlineage.io/spec/facets/{version}/{name}.json#/$defs/{name}");
-        Self { producer: PRODUCER, schema_url, content }
+        Self { producer: PRODUCER.to_owned(), schema_url, content }
     }
 }
 
@@ -130,10 +143,17 @@ impl Subject {
             links.iter().filter(|link| link.direction == direction).map(|link| data_set(link, links)).collect()
         };
         (settings.enabled != Some(false)).then(|| Self {
-            job,
+            job: Job { name: job, facets: BTreeMap::new() },
             inputs: side(Direction::Input),
             outputs: side(Direction::Output),
         })
+    }
+
+    /// Marks the job as a stream, whose data sets a server should show before the run ends.
+    fn streaming(mut self) -> Self {
+        let [processing_type, integration, job_type] = ["STREAMING", "BKO", "JOB"].map(str::to_owned);
+        self.job.facets.insert("jobType".into(), Content::JobType { processing_type, integration, job_type }.into());
+        self
     }
 
     /// The event of a run that has reached `status`. `now` stands in for a time that the run lacks.
@@ -148,7 +168,7 @@ impl Subject {
         // A run reports one count, which cannot be divided among several outputs.
         if let (RunStatus::Succeeded, Some(row_count), [only]) = (status, run.records_processed, &mut *subject.outputs)
         {
-            only.output_facets.insert("outputStatistics", Content::Statistics { row_count }.into());
+            only.output_facets.insert("outputStatistics".into(), Content::Statistics { row_count }.into());
         }
         Event {
             event_type,
@@ -166,7 +186,7 @@ fn data_set(link: &Link, links: &[Link]) -> DataSet {
     let (columns, mut facets) = (if fits { link.data_set.schema.as_slice() } else { &[] }, BTreeMap::new());
     if !columns.is_empty() {
         let fields = columns.iter().map(|column| Field { name: column.name.clone(), r#type: column.type_.clone() });
-        facets.insert("schema", Content::Schema { fields: fields.collect() }.into());
+        facets.insert("schema".into(), Content::Schema { fields: fields.collect() }.into());
     }
     let derived = columns.iter().filter_map(|column| {
         let (data_set, field) = column.from.as_ref()?.rsplit_once('.')?;
@@ -175,7 +195,7 @@ fn data_set(link: &Link, links: &[Link]) -> DataSet {
     });
     let fields: BTreeMap<_, _> = derived.collect();
     if link.direction == Direction::Output && !fields.is_empty() {
-        facets.insert("columnLineage", Content::Columns { fields }.into());
+        facets.insert("columnLineage".into(), Content::Columns { fields }.into());
     }
     DataSet { name: name(link), facets, output_facets: BTreeMap::new() }
 }

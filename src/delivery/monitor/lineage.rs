@@ -1,37 +1,53 @@
-//! Sends OpenLineage events in order, from a bounded queue. IO: HTTP.
+//! Sends the OpenLineage events that the statuses list, beside the passes. IO: HTTP.
+//!
+//! Only stored events are sent, and a later pass removes them from the status. So each is sent at least once.
+#![expect(clippy::disallowed_methods, reason = "shell: an event expires by the wall clock")]
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use bko_delivery_core::api::{Run, RunStatus};
-use bko_delivery_core::lineage::Subject;
+use bko_delivery_core::api::PackageDeployment;
+use bko_delivery_core::lineage::Event;
+use bko_delivery_core::lineage::record::{EventId, Record};
+use bko_delivery_core::reconcile::observed::uid;
+use bko_runtime::backoff::Backoff;
 use bko_runtime::http_client::{Http, tls};
 use bko_runtime::lock;
+use bko_runtime::queue::{Key, Queue};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, Uri};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use prometheus_client::registry::Registry;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
-use super::metrics::{Counters, count, counters};
+use super::metrics::{Counters, count, counters, labels};
+use super::outbox::{Due, Outbox, Source};
 
-const QUEUE_BYTES: u32 = 8 << 20;
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Seconds before each attempt.
-const PAUSES: [u64; 5] = [0, 1, 4, 15, 40];
-const FLUSH: Duration = Duration::from_secs(3);
+const RETRIES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+/// An older event is given up when an attempt fails, or one that the server can never store would stay for ever.
+const MAX_AGE: SignedDuration = SignedDuration::from_hours(24);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+const FLUSH_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The queue of events.
+/// The sender of events.
 pub struct Lineage {
-    queue: mpsc::UnboundedSender<(Vec<u8>, OwnedSemaphorePermit)>,
-    /// One permit for each byte that the queue may still take.
-    room: Arc<Semaphore>,
+    shared: Arc<Shared>,
+    _sender: AbortOnDropHandle<()>,
+}
+
+struct Shared {
+    outbox: Mutex<Outbox>,
+    /// Lives as long as this process leads.
+    term: Mutex<Option<Weak<dyn Send + Sync>>>,
+    /// The queue of the passes that remove sent events from the statuses.
+    passes: Mutex<Option<Queue>>,
+    changed: Notify,
     events: Counters,
-    /// Started runs by UID. A run ends with the data sets that it began with, whatever is deployed by then.
-    open: Mutex<BTreeMap<String, Option<Subject>>>,
 }
 
 impl Lineage {
@@ -50,54 +66,149 @@ impl Lineage {
                 .insert(AUTHORIZATION, format!("Bearer {}", key.trim()).parse().context("read OPENLINEAGE_API_KEY")?);
         }
         let endpoint = Endpoint { http: Http::new(Arc::new(tls::config(authorities)?), None), url, headers };
-        let (queue, mut queued) = mpsc::unbounded_channel();
-        let events = counters("result", &["sent", "failed", "dropped"]);
-        let room = Arc::new(Semaphore::new(QUEUE_BYTES as usize));
-        let lineage = Self { queue, room, events: events.clone(), open: Mutex::default() };
-        tokio::spawn(async move {
-            while let Some((event, _room)) = queued.recv().await {
-                let sent = endpoint
-                    .send(&event)
-                    .await
-                    .inspect_err(|error| tracing::warn!(%error, "a lineage event was dropped"));
-                count(&events, "result", if sent.is_ok() { "sent" } else { "failed" });
-            }
+        let shared = Arc::new(Shared {
+            outbox: Mutex::default(),
+            term: Mutex::default(),
+            passes: Mutex::default(),
+            changed: Notify::new(),
+            events: counters("result", &["sent", "failed", "dropped"]),
         });
-        Ok(lineage)
+        let sender = tokio::spawn(Arc::clone(&shared).send_all(endpoint));
+        Ok(Self { shared, _sender: AbortOnDropHandle::new(sender) })
     }
 
     pub(super) fn register(&self, registry: &mut Registry) {
-        registry.register("dk_lineage_events", "OpenLineage events by result", self.events.clone());
+        registry.register("dk_lineage_events", "OpenLineage events by result", self.shared.events.clone());
     }
 
-    /// Queues the event of a run. `current` is `None` while the package is not at hand, and `Some(None)` if the
-    /// package wants no lineage.
-    pub(super) fn tell(&self, run: &Run, reached: RunStatus, now: Timestamp, current: Option<Option<Subject>>) {
-        let mut open = lock(&self.open);
-        let Some(subject) = open.remove(&run.uid).or(current) else { return count(&self.events, "result", "dropped") };
-        if let Some(Ok(event)) = subject.as_ref().map(|subject| serde_json::to_vec(&subject.event(run, reached, now))) {
-            self.push(event);
-        }
-        if reached == RunStatus::Running {
-            open.insert(run.uid.clone(), subject);
-        }
+    /// Sends stored events for as long as `term` lives. Another leader may have sent those of an earlier term.
+    pub(super) fn begin_term(&self, term: Weak<dyn Send + Sync>) {
+        *lock(&self.shared.term) = Some(term);
+        lock(&self.shared.outbox).forget_stored();
     }
 
-    fn push(&self, event: Vec<u8>) {
-        let room = u32::try_from(event.len()).ok().and_then(|size| self.room.clone().try_acquire_many_owned(size).ok());
-        if room.is_none_or(|room| self.queue.send((event, room)).is_err()) {
-            count(&self.events, "result", "dropped");
-        }
+    pub(super) fn acknowledge_through(&self, passes: Queue) {
+        *lock(&self.shared.passes) = Some(passes);
     }
 
-    /// Another leader may have seen the open runs end.
-    pub(super) fn forget_runs(&self) {
-        lock(&self.open).clear();
+    /// Takes over the events in an object's stored status.
+    pub(super) fn stored(&self, object: &PackageDeployment) {
+        let record = Record::parse(record_text(object)).unwrap_or_default();
+        self.put(object, Source::Stored(Key::of(&object.metadata)), record);
+    }
+
+    /// Ends the runs of a deleted object. Its workloads go with it, and no status will say so.
+    pub(super) fn deleted(&self, object: &PackageDeployment, now: Timestamp) {
+        let text = record_text(object);
+        let mut record = Record::parse(text).unwrap_or_default();
+        record.stop_all(now);
+        self.count_dropped(object, record.undescribed(), "the object was deleted before its package was pulled");
+        self.put(object, Source::Deleted(text.map_or(0, str::len)), record);
+    }
+
+    fn put(&self, object: &PackageDeployment, source: Source, record: Record) {
+        let dropped = lock(&self.shared.outbox).put(uid(&object.metadata), source, record);
+        self.count_dropped(object, dropped, "too many events of deleted objects are waiting");
+        self.shared.changed.notify_one();
+    }
+
+    /// The events that can be removed from an object's status.
+    pub(super) fn done(&self, object: &PackageDeployment) -> BTreeSet<EventId> {
+        lock(&self.shared.outbox).done(uid(&object.metadata))
+    }
+
+    pub(super) fn count_dropped(&self, object: &PackageDeployment, events: usize, cause: &str) {
+        if events > 0 {
+            tracing::warn!(object.name = %Key::of(&object.metadata), events, cause, "lineage events were dropped");
+            self.shared.events.get_or_create(&labels(&[("result", "dropped")])).inc_by(events as u64);
+        }
     }
 
     pub(super) async fn flush(&self) {
-        if timeout(FLUSH, self.room.acquire_many(QUEUE_BYTES)).await.is_err() {
-            tracing::warn!("queued lineage events were dropped at shutdown");
+        let emptied = async {
+            while self.shared.has_unsent() {
+                sleep(FLUSH_INTERVAL).await;
+            }
+        };
+        if timeout(FLUSH_TIMEOUT, emptied).await.is_err() {
+            tracing::warn!("unsent lineage events of deleted PackageDeployments are lost at shutdown");
+        }
+    }
+}
+
+fn record_text(object: &PackageDeployment) -> Option<&str> {
+    object.status.as_ref()?.lineage.as_deref()
+}
+
+impl Shared {
+    async fn send_all(self: Arc<Self>, endpoint: Endpoint) {
+        let mut failures = 0_u32;
+        loop {
+            let Some(due) = self.next_due() else {
+                self.changed.notified().await;
+                continue;
+            };
+            let outcome = match &due.event {
+                Some((event, time)) => endpoint.send(event).await.map_err(|failure| failure.or_expired(*time)),
+                None => Err(Failure::Permanent("the event in status.lineage is damaged".into())),
+            };
+            match outcome {
+                Ok(()) => count(&self.events, "result", "sent"),
+                Err(Failure::Permanent(error)) => {
+                    tracing::warn!(%error, "a lineage event was dropped");
+                    count(&self.events, "result", "failed");
+                }
+                Err(Failure::Temporary(error)) => {
+                    tracing::warn!(%error, "cannot send a lineage event, trying again");
+                    sleep(RETRIES.pause(failures)).await;
+                    failures = failures.saturating_add(1);
+                    continue;
+                }
+            }
+            failures = 0;
+            self.finish(due);
+        }
+    }
+
+    fn forget_ended_term(&self) {
+        if lock(&self.term).as_ref().is_some_and(|term| term.strong_count() == 0) {
+            lock(&self.outbox).forget_stored();
+        }
+    }
+
+    fn next_due(&self) -> Option<Due> {
+        self.forget_ended_term();
+        lock(&self.outbox).next_due()
+    }
+
+    fn has_unsent(&self) -> bool {
+        self.forget_ended_term();
+        lock(&self.outbox).has_unsent()
+    }
+
+    fn finish(&self, due: Due) {
+        let object = lock(&self.outbox).finish(due);
+        let passes = lock(&self.passes).clone();
+        if let Some((passes, object)) = passes.zip(object) {
+            passes.add(object);
+        }
+    }
+}
+
+/// Why an event has not arrived.
+#[derive(Debug)]
+enum Failure {
+    Temporary(String),
+    Permanent(String),
+}
+
+impl Failure {
+    fn or_expired(self, event_time: Timestamp) -> Self {
+        match self {
+            Self::Temporary(error) if Timestamp::now().duration_since(event_time) > MAX_AGE => {
+                Self::Permanent(format!("{error}, and the event is more than a day old"))
+            }
+            other => other,
         }
     }
 }
@@ -109,22 +220,18 @@ struct Endpoint {
 }
 
 impl Endpoint {
-    async fn send(&self, event: &[u8]) -> Result<(), String> {
-        let mut failure = String::new();
-        for pause in PAUSES {
-            sleep(Duration::from_secs(pause)).await;
-            let request = self.http.send(Method::POST, &self.url, self.headers.clone(), event.to_vec());
-            failure = match timeout(TIMEOUT, request).await.map(|sent| sent.map(|answer| answer.status.as_u16())) {
-                Ok(Ok(200..300)) => return Ok(()),
-                Ok(Ok(code @ (408 | 429 | 500..))) => format!("the server returned {code}"),
-                Ok(Ok(code)) => {
-                    return Err(format!("the server rejected the event with {code}; check the URL and the API key"));
-                }
-                Ok(Err(error)) => bko_base::printable::line(&error.to_string(), 300),
-                Err(_) => "the server is not responding".to_owned(),
-            };
+    async fn send(&self, event: &Event) -> Result<(), Failure> {
+        let body = serde_json::to_vec(event).map_err(|error| Failure::Permanent(error.to_string()))?;
+        let request = self.http.send(Method::POST, &self.url, self.headers.clone(), body);
+        match timeout(TIMEOUT, request).await.map(|sent| sent.map(|answer| answer.status.as_u16())) {
+            Ok(Ok(200..300)) => Ok(()),
+            Ok(Ok(code @ (408 | 429 | 500..))) => Err(Failure::Temporary(format!("the server returned {code}"))),
+            Ok(Ok(code)) => Err(Failure::Permanent(format!(
+                "the server rejected the event with {code}; check the URL and the API key"
+            ))),
+            Ok(Err(error)) => Err(Failure::Temporary(bko_base::printable::line(&error.to_string(), 300))),
+            Err(_) => Err(Failure::Temporary("the server is not responding".to_owned())),
         }
-        Err(failure)
     }
 }
 
@@ -132,22 +239,22 @@ impl Endpoint {
 mod tests {
     use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 
-    use super::super::metrics::labels;
+    use super::super::outbox::tests::failed_run;
     use super::*;
 
     #[tokio::test]
-    async fn events_go_in_order_and_each_loss_is_counted() {
+    async fn an_event_of_two_hours_ago_is_retried_in_order_and_each_loss_is_counted() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let lineage =
             Lineage::start(&format!("http://{}/", listener.local_addr().unwrap()), Some("key\n"), b"").unwrap();
-        // The third would fit into an empty queue.
-        for event in [b"first!".to_vec(), b"second!".to_vec(), vec![0; QUEUE_BYTES as usize]] {
-            lineage.push(event);
-        }
-        for (event, code) in [("first!", 503), ("first!", 201), ("second!", 422)] {
+        let (object, time) = (PackageDeployment::default(), Timestamp::now() - SignedDuration::from_hours(2));
+        lineage.put(&object, Source::Deleted(usize::MAX), failed_run("too-large", time));
+        lineage.put(&object, Source::Deleted(1), failed_run("run!", time));
+        for (event, code) in [("START", 503), ("START", 201), ("FAIL", 422)] {
             let (stream, _) = timeout(Duration::from_secs(120), listener.accept()).await.unwrap().unwrap();
             let (mut stream, mut request) = (BufReader::new(stream), Vec::new());
             stream.read_until(b'!', &mut request).await.unwrap();
+            stream.read_until(b']', &mut request).await.unwrap();
             let request = String::from_utf8(request).unwrap();
             assert!(
                 ["POST /api/v1/lineage ", "Bearer key\r\n", event].iter().all(|part| request.contains(part)),
@@ -155,9 +262,18 @@ mod tests {
             );
             stream.write_all(format!("HTTP/1.1 {code} X\r\ncontent-length: 0\r\n\r\n").as_bytes()).await.unwrap();
         }
-        drop(lineage.room.acquire_many(QUEUE_BYTES).await);
-        for result in ["sent", "failed", "dropped"] {
-            assert_eq!(lineage.events.get_or_create(&labels(&[("result", result)])).get(), 1, "{result}");
+        while lineage.shared.has_unsent() {
+            sleep(FLUSH_INTERVAL).await;
         }
+        for (result, events) in [("sent", 1), ("failed", 1), ("dropped", 2)] {
+            assert_eq!(lineage.shared.events.get_or_create(&labels(&[("result", result)])).get(), events, "{result}");
+        }
+    }
+
+    #[test]
+    fn an_event_is_given_up_after_a_day() {
+        let after =
+            |hours| Failure::Temporary("down".into()).or_expired(Timestamp::now() - SignedDuration::from_hours(hours));
+        assert!(matches!([after(23), after(25)], [Failure::Temporary(_), Failure::Permanent(_)]));
     }
 }

@@ -18,7 +18,7 @@ use crate::resolver::{Class, Failure, Request, Resolve, Resolved, Verification};
 
 /// A resolution that is faster than this is worth no status of its own.
 const QUICK: Duration = Duration::from_secs(1);
-/// After a restart, runs wait so long for their package. Without it their lineage cannot be told.
+/// After a restart, runs wait so long for their package. Their lineage events need it.
 const AFTER_RESTART: Duration = Duration::from_secs(5);
 /// The longest `Retry-After` that is obeyed.
 const LONGEST_PAUSE: Duration = Duration::from_secs(3600);

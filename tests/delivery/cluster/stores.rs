@@ -1,6 +1,7 @@
 //! Stores, DataSets and Cells with real databases; metrics and lineage of real Jobs.
 
 mod certificates;
+mod lineage;
 mod monitoring;
 mod probes;
 
@@ -32,6 +33,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(certificates::a_probe_agrees_with_psql).variant().guard(),
         named!(probes::clickhouse_is_probed).guard(),
         named!(monitoring::runs_become_metrics_and_lineage).serial().guard(),
+        named!(lineage::events_survive_an_outage_and_a_crash).serial().guard(),
     ]
 }
 

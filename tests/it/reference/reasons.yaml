@@ -455,4 +455,4 @@ others: >-
   ResourceQuota RoleBinding RollingUpdate RunContainerError RuntimeClass RuntimeDefault ScalingActive SchemaDatasetFacet
   ServiceAccount StartError StartPeriod StatefulSet StorageClass StoreSecret SuccessfulAttachVolume TriggeredScaleUp
   UpdateBucket UpdateClusterLayout VerifiedOrigin VolumeReachable VolumeResizing VolumeSnapshot VolumeSnapshotClass
-  WorkingDir WorkloadReady
+  JobTypeJobFacet WorkingDir WorkloadReady

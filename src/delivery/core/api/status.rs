@@ -44,6 +44,9 @@ pub struct PackageDeploymentStatus {
     /// The last runs, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<Run>,
+    /// The open runs and unsent events of OpenLineage, as JSON that only the controller reads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<String>,
 }
 
 /// The state of a PackageDeployment in one word.

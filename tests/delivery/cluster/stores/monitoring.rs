@@ -94,7 +94,8 @@ fn hold_against_the_page(metrics: &str) -> Result<()> {
     let page = std::fs::read_to_string("docs/delivery/monitoring.md")?;
     let served = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     let served: BTreeSet<_> = served.map(|line| line.replace(" counter", "_total counter")).collect();
-    let rows = page.lines().filter_map(|line| line.strip_prefix("| `"));
+    let section = page.lines().skip_while(|line| *line != "## Metrics");
+    let rows = section.filter_map(|line| line.strip_prefix("| `"));
     let told =
         rows.map(|row| format!("{} {}", row.split(['{', '`']).next().unwrap(), row.split(" | ").nth(1).unwrap()));
     assert_eq!(told.collect::<BTreeSet<_>>(), served);

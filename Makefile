@@ -278,8 +278,11 @@ lint:
 	$(BKO_CACHE)/bin/ruff format $(RUFF_ARGS) --check
 	$(BKO_CACHE)/bin/ruff check $(RUFF_ARGS)
 	$(BKO_CACHE)/bin/mypy --strict --cache-dir $(TARGET_DIR)/mypy tests/released
-	$(NODE) $(NODE_MODULES)/.bin/eslint --config tests/dashboard/eslint.config.js --max-warnings 0 src/dashboard/assets tests/dashboard
+	$(NODE) $(NODE_MODULES)/.bin/eslint --config tests/dashboard/eslint.config.js --max-warnings 0 src/dashboard/assets tests/dashboard \
+		.github/actions/*/*.mjs
 	$(NODE) $(NODE_MODULES)/.bin/tsc --noEmit --project tests/dashboard
+	$(NODE) $(NODE_MODULES)/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2022 --module nodenext \
+		--types node --typeRoots $(NODE_MODULES)/@types .github/actions/*/*.mjs
 	PATH="$(BKO_CACHE)/bin:$$PATH" cargo deny --log-level error check licenses bans sources
 	RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps
 

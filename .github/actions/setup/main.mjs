@@ -19,31 +19,54 @@ const HOLD = `
 // Records that `exec` has exited. A process id cannot show that, since it may be reused or never be reaped.
 const RECORD_EXIT = `"$@"; echo $? >"$0/new-exit"; mv "$0/new-exit" "$0/exit"`;
 
+/** @param {string} name */
 const input = (name) => (process.env[`INPUT_${name.toUpperCase()}`] ?? "").trim();
 
+/**
+ * @param {number} code
+ * @param {string} message
+ * @param {string} hint
+ * @returns {never}
+ */
 function fail(code, message, hint) {
   console.error(`error: ${message}\n\nhint: ${hint}`);
   process.exit(code);
 }
 
+/**
+ * The path of a file through which the runner takes values from a step.
+ * @param {string} variable
+ */
+function runnerFile(variable) {
+  return process.env[variable] || fail(2, `${variable} is not set`, "run this action as a step of a workflow");
+}
+
+/**
+ * The environment of `exec`.
+ * @param {string} folder
+ */
 function environment(folder) {
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("INPUT_"));
   // Keys are written below TMPDIR, and the runner empties this folder even after a killed job.
+  /** @type {NodeJS.ProcessEnv} */
   const variables = { ...Object.fromEntries(inherited), TMPDIR: folder };
   for (const name of SETTINGS.filter(input)) {
     const suffix = name === "url" ? "BUILDD_URL" : name.toUpperCase().replaceAll("-", "_");
     variables[`BUILDKIT_OPERATOR_${suffix}`] = input(name);
   }
   if (!variables.BUILDKIT_OPERATOR_BUILDD_URL) {
-    fail(2, 'the input "url" is empty', '"bko-install credentials --format github | sh" sets the repository\'s variables');
+    const command = "bko-install credentials --no-token --no-client-cert --format github | sh";
+    fail(2, 'the input "url" is empty', `"${command}" sets the repository's variables`);
   }
   variables.BUILDKIT_OPERATOR_REPO ||= `${variables.GITHUB_SERVER_URL}/${variables.GITHUB_REPOSITORY}`;
   return variables;
 }
 
+const [stateFile, variablesFile] = ["GITHUB_STATE", "GITHUB_ENV"].map(runnerFile);
 const folder = fs.mkdtempSync(path.join(process.env.RUNNER_TEMP || os.tmpdir(), "bko-setup-"));
+/** @param {string} name */
 const file = (name) => path.join(folder, name);
-fs.appendFileSync(process.env.GITHUB_STATE, `folder=${folder}\n`);
+fs.appendFileSync(stateFile, `folder=${folder}\n`);
 const env = environment(folder);
 const executable = input("executable") || "bko-install";
 const log = fs.openSync(file("log"), "a");
@@ -69,5 +92,5 @@ if (fs.existsSync(file("exit"))) {
     fail(2, `cannot run "${executable}"`, 'install bko-install in an earlier step, or give its path in the input "executable"');
   }
 } else {
-  fs.appendFileSync(process.env.GITHUB_ENV, fs.readFileSync(file("variables")));
+  fs.appendFileSync(variablesFile, fs.readFileSync(file("variables")));
 }

@@ -6,7 +6,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 // `exec` tries to release for 30 seconds.
 const RELEASE_TIMEOUT_MS = 40_000;
 
-const folder = process.env.STATE_folder;
+const folder = process.env.STATE_folder ?? "";
+/** @param {string} name */
 const file = (name) => path.join(folder, name);
 
 if (folder && fs.existsSync(file("wanted"))) {

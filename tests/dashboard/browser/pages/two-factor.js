@@ -28,6 +28,8 @@ export default () => ({
     await console.add("tom", "platform-viewer");
     await console.add("otto", "owner");
     const [otto, tom, { password }] = [await console.visitor("otto"), await console.visitor("tom"), given];
+    // An open page reloads itself when the requirement ends its stream, which would interrupt the next visit.
+    await tom.page.goto("about:blank");
     await otto.visit("/people/two-factor");
     await otto.submit("Require two-factor authentication");
 

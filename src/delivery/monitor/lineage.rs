@@ -225,6 +225,8 @@ impl Endpoint {
         let request = self.http.send(Method::POST, &self.url, self.headers.clone(), body);
         match timeout(TIMEOUT, request).await.map(|sent| sent.map(|answer| answer.status.as_u16())) {
             Ok(Ok(200..300)) => Ok(()),
+            // Traefik answers 404 while the server behind it has no ready pod.
+            Ok(Ok(404)) => Err(Failure::Temporary("the server returned 404; if it is up, check the URL".to_owned())),
             Ok(Ok(code @ (408 | 429 | 500..))) => Err(Failure::Temporary(format!("the server returned {code}"))),
             Ok(Ok(code)) => Err(Failure::Permanent(format!(
                 "the server rejected the event with {code}; check the URL and the API key"
@@ -250,7 +252,7 @@ mod tests {
         let (object, time) = (PackageDeployment::default(), Timestamp::now() - SignedDuration::from_hours(2));
         lineage.put(&object, Source::Deleted(usize::MAX), failed_run("too-large", time));
         lineage.put(&object, Source::Deleted(1), failed_run("run!", time));
-        for (event, code) in [("START", 503), ("START", 201), ("FAIL", 422)] {
+        for (event, code) in [("START", 503), ("START", 404), ("START", 201), ("FAIL", 422)] {
             let (stream, _) = timeout(Duration::from_secs(120), listener.accept()).await.unwrap().unwrap();
             let (mut stream, mut request) = (BufReader::new(stream), Vec::new());
             stream.read_until(b'!', &mut request).await.unwrap();

@@ -110,7 +110,7 @@ impl Registry {
     }
 
     /// Fetches the digest, manifests and pinned image of `REPOSITORY:VERSION` or `REPOSITORY@DIGEST`.
-    /// It verifies digests, but no signature.
+    /// The repository begins with its host. It verifies digests, but no signature.
     ///
     /// # Errors
     /// The reference is not valid or names no package, or the registry fails.
@@ -141,5 +141,25 @@ fn parse(text: &str) -> Result<Reference, Failure> {
     if reference.tag.is_none() && reference.digest.is_none() {
         return Err(usage(format!("{text:?} names no version")).hint("append :VERSION or @DIGEST"));
     }
+    // A name without a host would mean an account on Docker Hub, which anybody may own.
+    let has_host = text.split_once('/').is_some_and(|(host, _)| Repository::under(host, "any").is_ok());
+    if !has_host {
+        return Err(usage(format!("{text:?} names no registry")).hint("begin the reference with HOST[/PREFIX]/"));
+    }
     Ok(reference)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse;
+
+    #[test]
+    fn a_reference_must_name_its_registry() {
+        for text in ["orders:1.0.0", "orders:1", "sales/orders:1.0.0"] {
+            assert!(parse(text).is_err(), "{text}");
+        }
+        for text in ["registry.example.com/orders:1.0.0+a", "localhost:5000/orders:1.0.0", "docker.io/a/orders:1.0.0"] {
+            assert!(parse(text).is_ok(), "{text}");
+        }
+    }
 }

@@ -6,13 +6,15 @@
 mod bake;
 mod buildctl;
 mod buildx;
+mod cache;
 mod find;
 mod flag;
+mod job;
 pub mod platform;
 pub mod stale;
 
 use std::ffi::{OsStr, OsString};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::api::Cache;
 use super::dial::Endpoint;
@@ -21,150 +23,7 @@ pub use bake::Bake;
 pub use buildctl::Unsupported;
 pub use find::{FindError, Wanted, find};
 pub use flag::Flag;
-
-/// Up to so many targets of a bake read each other's cold caches. The requests for that grow with the square.
-const MOST_SHARED: usize = 16;
-
-/// What the builder has to do.
-#[derive(Clone, Debug)]
-pub enum Job {
-    /// One image.
-    Build(Spec),
-    /// The targets of a bake or Compose file.
-    Bake(Bake),
-}
-
-impl Job {
-    /// The builder's progress mode, if one was given.
-    pub fn progress(&self) -> Option<&str> {
-        match self {
-            Self::Build(spec) => spec.progress.as_deref(),
-            Self::Bake(bake) => bake.progress.as_deref(),
-        }
-    }
-
-    /// Where the builder writes what was built.
-    pub fn metadata_file(&mut self) -> &mut Option<PathBuf> {
-        match self {
-            Self::Build(spec) => &mut spec.metadata_file,
-            Self::Bake(bake) => &mut bake.metadata_file,
-        }
-    }
-
-    /// The platforms that it is built for; none means those of its daemons.
-    pub fn platforms(&self) -> &[String] {
-        match self {
-            Self::Build(spec) => &spec.platforms,
-            Self::Bake(bake) => &bake.platforms,
-        }
-    }
-
-    /// Whether it has an S3 cache of the user's, whose credentials may come from anywhere.
-    pub(super) fn names_s3(&self) -> bool {
-        let (lists, extra) = match self {
-            Self::Build(spec) => ([&spec.cache_from, &spec.cache_to], &spec.extra),
-            // A definition that was not read may have one.
-            Self::Bake(bake) => return bake.own_s3 || bake.resolved.is_empty(),
-        };
-        let mut own =
-            lists.into_iter().flatten().map(Into::into).chain(extra.iter().map(|word| word.to_string_lossy()));
-        own.any(|word: std::borrow::Cow<'_, str>| word.contains("type=s3"))
-    }
-
-    /// Whether it is handed to Docker.
-    fn loads(&self) -> bool {
-        match self {
-            Self::Build(spec) => spec.load,
-            Self::Bake(bake) => bake.load,
-        }
-    }
-
-    /// The job with the external caches of its daemons added.
-    fn cached(&self, nodes: &[Node]) -> Self {
-        let mut job = self.clone();
-        let (from, to) = match &mut job {
-            Self::Build(spec) => (&mut spec.cache_from, &mut spec.cache_to),
-            Self::Bake(bake) => (&mut bake.cache_from, &mut bake.cache_to),
-        };
-        let caches = || nodes.iter().filter_map(|node| node.cache.as_ref());
-        from.extend(caches().filter_map(import));
-        // With several daemons, each would write the caches of all.
-        let written = caches().next().filter(|_| nodes.len() == 1);
-        let mut overrides = Vec::new();
-        match self {
-            Self::Build(Spec { cache_part: Some(stage), .. }) => {
-                from.extend(caches().filter_map(|cache| import(&part(cache, stage))));
-                to.extend(written.and_then(|cache| export(&part(cache, stage))));
-            }
-            Self::Bake(Bake { resolved, .. }) if !resolved.is_empty() => {
-                for target in resolved {
-                    let readers = if resolved.len() <= MOST_SHARED { "*" } else { target };
-                    let read = caches().filter_map(|cache| import(&part(cache, target)));
-                    overrides.extend(read.map(|cache| format!("{readers}.cache-from+={cache}")));
-                    let export = written.and_then(|cache| export(&part(cache, target)));
-                    overrides.extend(export.map(|cache| format!("{target}.cache-to+={cache},ignore-error=true")));
-                }
-            }
-            _ => to.extend(written.and_then(export)),
-        }
-        to.iter_mut().for_each(forgive);
-        if let Self::Bake(bake) = &mut job {
-            bake.overrides.extend(overrides);
-        }
-        job
-    }
-}
-
-/// What to build, and what to do with it: what both builders understand.
-#[derive(Clone, Debug, Default)]
-pub struct Spec {
-    /// Folder, or the URL of a repository or an archive.
-    pub context: String,
-    /// Dockerfile, within or beside the context.
-    pub file: Option<PathBuf>,
-    /// Its target.
-    pub target: String,
-    /// Names of the image.
-    pub tags: Vec<String>,
-    /// Whether to push the image.
-    pub push: bool,
-    /// Whether to hand the image to Docker.
-    pub load: bool,
-    /// Other exports, as the builders take them.
-    pub outputs: Vec<String>,
-    /// `NAME=VALUE`, or `NAME` for the variable's own value.
-    pub build_args: Vec<String>,
-    /// `NAME=VALUE`.
-    pub labels: Vec<String>,
-    /// `id=NAME,src=FILE` and the like; never a value.
-    pub secrets: Vec<String>,
-    /// `default`, or `id=socket`.
-    pub ssh: Vec<String>,
-    /// `mode=max`, `false`.
-    pub provenance: Option<String>,
-    /// `true`, or a generator.
-    pub sbom: Option<String>,
-    /// `type=registry,ref=…`.
-    pub cache_from: Vec<String>,
-    /// Same syntax as `cache_from`.
-    pub cache_to: Vec<String>,
-    /// Where to write what was built, as JSON.
-    pub metadata_file: Option<PathBuf>,
-    /// `auto`, `plain`, `tty`, `rawjson`, `quiet`.
-    pub progress: Option<String>,
-    /// Repeats every step.
-    pub no_cache: bool,
-    /// Further arguments of the builder, untouched.
-    pub extra: Vec<OsString>,
-    /// Such as `linux/arm64`; none means those of the daemons.
-    pub platforms: Vec<String>,
-    /// Where to write the image's ID.
-    pub iid_file: Option<PathBuf>,
-    /// Other flags of `docker build`.
-    pub flags: Vec<Flag>,
-    /// A stage that shares its project with others, and so has a cold cache of its own.
-    pub cache_part: Option<String>,
-}
+pub use job::{Job, Spec};
 
 /// One daemon of a build.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -277,39 +136,6 @@ fn archive(job: &Job) -> Option<String> {
     output.or_else(|| job.loads().then(|| "--load".to_owned()))
 }
 
-/// The cache of one of several builds of a project. An export replaces the whole manifest of its name.
-fn part(cache: &Cache, name: &str) -> Cache {
-    let plain = |c: char| if c.is_ascii_alphanumeric() || c == '-' || c == '.' { c } else { '_' };
-    Cache { name: format!("{}-{}", cache.name, name.chars().map(plain).collect::<String>()), ..cache.clone() }
-}
-
-fn import(cache: &Cache) -> Option<String> {
-    if cache.kind != "s3" || cache.bucket.is_empty() {
-        return None;
-    }
-    let mut fields = vec![
-        "type=s3".to_owned(),
-        format!("region={}", cache.region),
-        format!("bucket={}", cache.bucket),
-        format!("name={}", cache.name),
-    ];
-    if !cache.endpoint_url.is_empty() {
-        fields.extend([format!("endpoint_url={}", cache.endpoint_url), "use_path_style=true".into()]);
-    }
-    Some(fields.iter().map(|field| csv(field)).collect::<Vec<_>>().join(","))
-}
-
-fn export(cache: &Cache) -> Option<String> {
-    if cache.skip_export { None } else { import(cache).map(|fields| format!("{fields},mode=max")) }
-}
-
-/// A cache that cannot be written is no reason for a build to fail.
-fn forgive(cache_to: &mut String) {
-    if !cache_to.contains("ignore-error=") && cache_to.contains('=') {
-        cache_to.push_str(",ignore-error=true");
-    }
-}
-
 /// Whether the context is a URL, by Docker's rules.
 pub fn is_remote(context: &str) -> bool {
     // `user@host:path`, and no folder of that name.
@@ -347,7 +173,7 @@ mod tests {
 
     use super::*;
 
-    fn node(arch: &str) -> Node {
+    pub(super) fn node(arch: &str) -> Node {
         let host = format!("buildkitd-p{arch}.builds.example.org");
         Node { arch: arch.into(), endpoint: Endpoint { host, port: 1234, address: None }, cache: None, own: None }
     }
@@ -384,17 +210,17 @@ mod tests {
         }
     }
 
-    fn printed(builder: &Builder, spec: &Spec, nodes: &[Node]) -> String {
+    pub(super) fn printed(builder: &Builder, spec: &Spec, nodes: &[Node]) -> String {
         told(builder, &Job::Build(spec.clone()), nodes)
     }
 
-    fn told(builder: &Builder, job: &Job, nodes: &[Node]) -> String {
+    pub(super) fn told(builder: &Builder, job: &Job, nodes: &[Node]) -> String {
         let commands = builder.commands(job, nodes, &paths(), "").unwrap();
         let all = commands.create.iter().chain([&commands.build]).chain(&commands.remove);
         all.map(|words| command_line(words)).collect::<Vec<_>>().join("\n")
     }
 
-    fn buildx() -> Builder {
+    pub(super) fn buildx() -> Builder {
         Builder::Buildx(words(&["docker", "buildx"]))
     }
 
@@ -427,56 +253,6 @@ mod tests {
         assert!(text.contains(",servername=buildkitd-pamd64.builds.example.org"), "{text}");
         let text = printed(&Builder::Buildctl("buildctl".into()), &spec, &[node]);
         assert!(text.contains("--tlsservername buildkitd-pamd64.builds.example.org"), "{text}");
-    }
-
-    #[test]
-    fn the_route_s_cache_is_read_and_written_and_may_fail_without_failing_the_build() {
-        let cache = Cache {
-            kind: "s3".into(),
-            bucket: "b".into(),
-            region: "r".into(),
-            endpoint_url: "http://minio:9000".into(),
-            name: "p1".into(),
-            skip_export: false,
-        };
-        let with = |cache: Cache| Node { cache: Some(cache), ..node("amd64") };
-        let spec = Spec { context: ".".into(), ..Spec::default() };
-        let fields = "type=s3,region=r,bucket=b,name=p1,endpoint_url=http://minio:9000,use_path_style=true";
-        for builder in [buildx(), Builder::Buildctl("buildctl".into())] {
-            let text = printed(&builder, &spec, &[with(cache.clone())]);
-            assert!(text.contains(&format!(" {fields} ")), "{text}");
-            assert!(text.contains(&format!(" {fields},mode=max,ignore-error=true")), "{text}");
-            let text = printed(&builder, &spec, &[with(Cache { skip_export: true, ..cache.clone() })]);
-            assert!(text.contains(fields) && !text.contains("mode=max"), "{text}");
-            let text = printed(&builder, &spec, &[with(Cache { kind: "later".into(), ..cache.clone() })]);
-            assert!(!text.contains("cache"), "{text}");
-        }
-    }
-
-    #[test]
-    fn each_target_and_stage_has_a_cold_cache_of_its_own() {
-        let cache =
-            Cache { kind: "s3".into(), bucket: "b".into(), region: "r".into(), name: "p1".into(), ..Cache::default() };
-        let nodes = [Node { cache: Some(cache), ..node("amd64") }];
-        let s3 = |name: &str| format!("type=s3,region=r,bucket=b,name={name}");
-        let bake = |resolved: Vec<String>| told(&buildx(), &Job::Bake(Bake { resolved, ..Bake::default() }), &nodes);
-        let text = bake(vec!["web".into(), "worker".into()]);
-        for target in ["web", "worker"] {
-            let own = s3(&format!("p1-{target}"));
-            assert!(text.contains(&format!("'*.cache-from+={own}'")), "{text}");
-            assert!(text.contains(&format!("{target}.cache-to+={own},mode=max,ignore-error=true")), "{text}");
-        }
-        assert!(text.contains(&format!("'*.cache-from+={}'", s3("p1"))) && !text.contains("*.cache-to"), "{text}");
-        let many = bake((0..=MOST_SHARED).map(|n| format!("t{n}")).collect());
-        assert!(many.matches("*.cache-from").count() == 1 && many.contains("t3.cache-from+="), "{many}");
-        assert!(bake(Vec::new()).contains(&format!("*.cache-to+={},mode=max", s3("p1"))), "a file that was not read");
-        let spec = Spec { context: ".".into(), cache_part: Some("test".into()), ..Spec::default() };
-        let text = printed(&buildx(), &spec, &nodes);
-        let (project, stage) = (s3("p1"), s3("p1-test"));
-        assert!(
-            text.contains(&format!("--cache-from {project} --cache-from {stage} --cache-to {stage},mode")),
-            "{text}"
-        );
     }
 
     #[test]

@@ -10,7 +10,8 @@ use std::sync::Mutex;
 use bko_runtime::lock;
 use futures::future::join_all;
 
-use super::{Build, HASTY_RELEASE, RELEASE};
+use super::Build;
+use super::release::{HASTY_RELEASE, RELEASE};
 use crate::api::Routed;
 use crate::builder::{self, Builder, Node, Unsupported};
 use crate::dial::DialError;

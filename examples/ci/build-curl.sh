@@ -2,7 +2,8 @@
 # Builds on the farm with curl and docker buildx alone: asks for a daemon, builds,
 # and gives the daemon back however the build ends. Everything that it needs comes
 # from variables, those of docs/farm/ci.md: `bko-install credentials --format env`
-# prints them. What only `bko-install build` can do is refused.
+# prints them. A job that has an identity needs no secret: add `--no-token
+# --no-client-cert`. What only `bko-install build` can do is refused.
 #
 #   BUILDKIT_OPERATOR_REPO=github.com/acme/shop ./build-curl.sh --push --tag registry.example.org/shop:1 .
 #

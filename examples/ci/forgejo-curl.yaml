@@ -1,13 +1,14 @@
 # Forgejo Actions, with curl and docker buildx alone. Copy to .forgejo/workflows/,
 # and build-curl.sh to ci/.
-# Once: what `bko-install credentials --format json` prints, as variables and secrets of
-# the repository.
+# Once: store `url` and `ca` of `bko-install credentials --no-token --no-client-cert --format json` as the variables
+# BUILDKIT_OPERATOR_BUILDD_URL and BUILDKIT_OPERATOR_CA.
+# The farm accepts identities and has a certificate for each daemon (docs/farm/start.md). For any other farm, add the
+# shared credentials to the step's `env`, as docs/farm/ci.md shows.
 name: image
 on:
   push:
     branches: [main]
-# The job's identity. A token is shown before it: for a farm that takes identities
-# (docs/farm/identity.md), leave the secret BUILDKIT_OPERATOR_TOKEN out, or delete it.
+# The job's identity, which limits it to the caches of this repository.
 enable-openid-connect: true
 jobs:
   image:
@@ -31,9 +32,6 @@ jobs:
         env:
           BUILDKIT_OPERATOR_BUILDD_URL: ${{ vars.BUILDKIT_OPERATOR_BUILDD_URL }}
           BUILDKIT_OPERATOR_CA: ${{ vars.BUILDKIT_OPERATOR_CA }}
-          BUILDKIT_OPERATOR_CERT: ${{ vars.BUILDKIT_OPERATOR_CERT }}
-          BUILDKIT_OPERATOR_KEY: ${{ secrets.BUILDKIT_OPERATOR_KEY }}
-          BUILDKIT_OPERATOR_TOKEN: ${{ secrets.BUILDKIT_OPERATOR_TOKEN }}
           BUILDKIT_OPERATOR_REPO: ${{ forgejo.server_url }}/${{ forgejo.repository }}
         run: |
           image=$(printf %s "$REGISTRY/$GITHUB_REPOSITORY:$GITHUB_SHA" | tr '[:upper:]' '[:lower:]')

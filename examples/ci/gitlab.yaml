@@ -1,10 +1,11 @@
 # GitLab CI, with the executable. Include it, or copy to .gitlab-ci.yml.
-# Once: `bko-install credentials --format gitlab | sh` in a clone of the repository,
+# Once: `bko-install credentials --no-token --no-client-cert --format gitlab | sh` in a clone of the repository,
 # and a variable BKO_INSTALL_URL: where you keep the executable.
+# The farm accepts identities and has a certificate for each daemon (docs/farm/start.md). For any other farm, leave
+# out the flags that docs/farm/ci.md names.
 build-image:
   image: docker:29-cli
-  # The job's identity. A token is shown before it: for a farm that takes identities
-  # (docs/farm/identity.md), leave the variable BUILDKIT_OPERATOR_TOKEN out, or delete it.
+  # The job's identity, which limits it to the caches of this repository.
   id_tokens:
     BUILDKIT_OPERATOR_ID_TOKEN:
       aud: buildkit-operator

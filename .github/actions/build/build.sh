@@ -132,7 +132,7 @@ for name in ca cert key token oidc-audience gateway-host gateway-port gateway-ip
     setting $name "$(printf %s $name | tr 'a-z-' 'A-Z_')"
 done
 [ -n "${BUILDKIT_OPERATOR_BUILDD_URL:-}" ] || fail 'the input "url" is empty' \
-    "\"bko-install credentials --format github | sh\" sets the repository's variables and secrets"
+    "\"bko-install credentials --no-token --no-client-cert --format github | sh\" sets the repository's variables"
 export BUILDKIT_OPERATOR_REPO=${BUILDKIT_OPERATOR_REPO:-$GITHUB_SERVER_URL/$GITHUB_REPOSITORY}
 
 for name in push load pull no-cache; do switch $name; done

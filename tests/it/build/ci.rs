@@ -157,9 +157,6 @@ async fn actions(name: &str, token: bool) {
         ("vars.BKO_INSTALL_URL", format!("http://{}/bko-install", ci.executable)),
         ("vars.BUILDKIT_OPERATOR_BUILDD_URL", format!("http://{}", ci.farm.server.address)),
         ("vars.BUILDKIT_OPERATOR_CA", pem("ca.pem")),
-        ("vars.BUILDKIT_OPERATOR_CERT", pem("cert.pem")),
-        ("secrets.BUILDKIT_OPERATOR_KEY", pem("key.pem")),
-        ("secrets.BUILDKIT_OPERATOR_TOKEN", if token { TOKEN.to_owned() } else { String::new() }),
     ]);
     let (identities, heads) = mint(r#"{"value":"s3cret"}"#).await;
     let workflow = example(name);
@@ -169,8 +166,11 @@ async fn actions(name: &str, token: bool) {
     for step in job["steps"].as_sequence().unwrap() {
         let Some(body) = step.get("run").and_then(Value::as_str) else { continue };
         let mut command = ci.shell(&["bash", "-e", "-c"], body);
+        // The shell has the shared certificate, which this farm needs, and a token that replaces the identity.
+        if !token {
+            command.env_remove("BUILDKIT_OPERATOR_TOKEN");
+        }
         command
-            .env_remove("BUILDKIT_OPERATOR_TOKEN")
             .env("RUNNER_TEMP", ci.farm.path("runner"))
             .env("GITHUB_SHA", SHA)
             .env("GITHUB_REPOSITORY", "Acme/Shop")
@@ -518,4 +518,18 @@ fn the_examples_are_workflows_with_one_job() {
     }
     let entries = std::fs::read_dir(FOLDER).unwrap().count();
     assert_eq!(entries, 7, "a new example needs a test");
+}
+
+#[test]
+fn the_workflows_and_the_actions_lead_to_no_shared_secret() {
+    let workflows = ["github", "gitlab", "gitlab-curl", "forgejo", "forgejo-curl"];
+    let workflows = workflows.map(|name| format!("{FOLDER}/{name}.yaml"));
+    let actions = ["build/build.sh", "setup/main.mjs"].map(|name| format!(".github/actions/{name}"));
+    for file in workflows.iter().chain(&actions) {
+        let text = std::fs::read_to_string(file).unwrap();
+        assert!(text.contains("bko-install credentials --no-token --no-client-cert "), "{file}");
+        for shared in ["credentials --format", "OPERATOR_TOKEN", "OPERATOR_CERT", "OPERATOR_KEY"] {
+            assert!(!text.contains(shared), "{file} has {shared}");
+        }
+    }
 }

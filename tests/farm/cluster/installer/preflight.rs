@@ -75,6 +75,24 @@ pub(crate) async fn a_cluster_is_checked_and_then_what_is_installed_too(cluster:
     // What has nothing to write looks at nothing.
     let requests = farm.init(&["-v"]).await?.expect(0);
     assert!(!requests.err.contains("snapshots:"), "{}", requests.err);
+    assert!(of(&after, "client-certificate").is_empty(), "{after:?}");
+    two_repositories_share_the_client_certificate(&farm).await
+}
+
+async fn two_repositories_share_the_client_certificate(farm: &Farm) -> anyhow::Result<()> {
+    let projects = super::reference::projects(farm);
+    for (key, repo) in [("p1", "github.com/acme/shop"), ("p2", "github.com/acme/blog")] {
+        let project = json!({
+            "apiVersion": "buildkit-operator.socialgouv.github.io/v1alpha1", "kind": "BuildProject",
+            "metadata": {"name": key}, "spec": {"key": key, "repo": repo, "arch": "amd64"},
+        });
+        projects.create(&PostParams::default(), &serde_json::from_value(project)?).await?;
+    }
+    let findings = farm.findings(&[], 0).await?;
+    let [(verdict, message)] = of(&findings, "client-certificate")[..] else { anyhow::bail!("{findings:?}") };
+    assert_eq!(verdict, "warn");
+    assert!(message.ends_with(": \"github.com/acme/blog\", \"github.com/acme/shop\""), "{message}");
+    projects.delete_collection(&DeleteParams::default(), &ListParams::default()).await?;
     Ok(())
 }
 

@@ -18,6 +18,7 @@ mod connection_errors;
 pub(crate) mod daemon;
 mod docker_flags;
 mod ends;
+mod exec;
 mod farm;
 mod local;
 mod lost;

@@ -4,9 +4,9 @@
 //! the command's process. The user's Docker configuration is only read.
 
 mod buildx_config;
+mod renewal;
 mod signals;
 
-use std::convert::Infallible;
 use std::ffi::OsString;
 use std::io;
 use std::process::ExitCode;
@@ -137,22 +137,10 @@ async fn supervise(
         Ok(child) => child,
         Err(error) => return Ok(report_start_failure(&program.to_string_lossy(), error)),
     };
-    tokio::select! {
-        status = signals.forward_until_exit(&mut child) => {
-            Ok(bko_runtime::os::code(status.context("cannot wait for the command")?))
-        }
-        never = keep_renewing(lease, args.renew_interval, narrator) => match never {},
-    }
-}
-
-async fn keep_renewing(lease: &mut Lease, interval: Duration, narrator: &ProgressPrinter) -> Infallible {
-    loop {
-        tokio::time::sleep(interval).await;
-        if let Err(error) = lease.renew().await {
-            let error = anyhow::Error::new(error);
-            narrator.warn(&format!("could not renew the route, so builds keep using the earlier one: {error:#}"));
-        }
-    }
+    let exited = signals.forward_until_exit(&mut child);
+    let renew = async || lease.renew().await;
+    let status = renewal::repeat_during(exited, args.renew_interval, renew, |text| narrator.warn(text)).await;
+    Ok(bko_runtime::os::code(status.context("cannot wait for the command")?))
 }
 
 /// Prints why the command did not start, and returns the exit code that a shell would.

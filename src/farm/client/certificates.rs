@@ -174,12 +174,20 @@ impl Certificates {
         name: &str,
         private: &Private,
     ) -> Result<Self, CertificatesError> {
+        let [cert_file, key_file] = pair_files(name);
         let paths = Paths {
             ca: self.paths.ca.clone(),
-            cert: private.write(&format!("{name}-cert.pem"), cert.as_bytes())?,
-            key: private.write(&format!("{name}-key.pem"), key.as_bytes())?,
+            cert: private.write(&cert_file, cert.as_bytes())?,
+            key: private.write(&key_file, key.as_bytes())?,
         };
         Ok(Self { ca: self.ca.clone(), cert: cert.into(), key: key.into(), paths, lasting: false })
+    }
+
+    /// Deletes the files of a route's pair, if it brought one. What cannot be deleted goes with the folder.
+    pub(super) fn remove_pair(name: &str, private: &Private) {
+        for file in pair_files(name) {
+            let _ = std::fs::remove_file(private.path(&file));
+        }
     }
 
     fn folder(folder: &Path) -> Result<Self, CertificatesError> {
@@ -208,6 +216,10 @@ impl Certificates {
         };
         Ok(Self { ca, cert, key, paths, lasting: false })
     }
+}
+
+fn pair_files(name: &str) -> [String; 2] {
+    [format!("{name}-cert.pem"), format!("{name}-key.pem")]
 }
 
 /// Reads the authority from a folder. The other two files may be missing.

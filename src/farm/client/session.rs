@@ -3,6 +3,7 @@
 mod lease;
 mod release;
 mod route;
+mod route_keys;
 
 use std::path::PathBuf;
 use std::sync::Mutex;

@@ -12,6 +12,7 @@ use futures::future::join_all;
 
 use super::Build;
 use super::release::{HASTY_RELEASE, RELEASE};
+use super::route_keys::RouteKeys;
 use crate::api::Routed;
 use crate::builder::{self, Builder, Node, Unsupported};
 use crate::dial::DialError;
@@ -30,13 +31,14 @@ pub struct Lease {
     routes: Mutex<Vec<Routed>>,
     /// How often daemons were requested. Each request writes its certificates under new names.
     requests: u32,
+    keys: RouteKeys,
 }
 
 impl Lease {
     /// A lease without routes. `config` is the folder in which buildx keeps the builder.
     pub fn new(mut build: Build, config: PathBuf) -> Self {
         build.surroundings = build.surroundings.with_buildx_config(config.clone());
-        Self { build, config, routes: Mutex::default(), requests: 0 }
+        Self { build, config, routes: Mutex::default(), requests: 0, keys: RouteKeys::default() }
     }
 
     /// The variables with which Docker, buildx and Compose choose the builder.
@@ -88,6 +90,9 @@ impl Lease {
         let earlier = lock(&self.routes).len();
         self.requests += 1;
         let created = self.create_builder(narrator).await;
+        if let Ok(nodes) = &created {
+            self.keys.advance(self.requests, nodes.len(), &self.build.private);
+        }
         let mut old = lock(&self.routes).clone();
         let new = old.split_off(earlier);
         let (kept, unused) = if created.is_ok() { (new, old) } else { (old, new) };

@@ -8,7 +8,7 @@ use bko_farm_core::key::Project;
 use futures::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Build;
+use super::{Build, route_keys};
 use crate::api::{ApiError, RouteRequest, Routed};
 use crate::builder::Node;
 use crate::certificates::Certificates;
@@ -39,7 +39,7 @@ impl Build {
             let routed = self.route(request, narrator).await?;
             // Record the route now, so that it is released even if another architecture fails.
             bko_runtime::lock(routes).push(routed.clone());
-            let own = self.certificate_of(&routed, &format!("route-{repeated}-{index}"))?;
+            let own = self.certificate_of(&routed, &route_keys::name(repeated, index))?;
             let tls = tls::daemon_trust(own.as_ref().unwrap_or(&self.certificates)).map_err(BuildError::Tls)?;
             let endpoint = Endpoint::parse(&routed.endpoint).ok_or(BuildError::Endpoint(routed.endpoint))?;
             let mut endpoint = self.gateway.place(endpoint);

@@ -9,6 +9,8 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
+use crate::client::Lease;
+
 /// Creates the folder. It gets copies of the builders in `user_builders`, so that `--builder NAME` still works.
 pub(super) fn create(folder: &Path, user_builders: Option<&Path>) -> Result<()> {
     let instances = folder.join("instances");
@@ -16,7 +18,8 @@ pub(super) fn create(folder: &Path, user_builders: Option<&Path>) -> Result<()> 
     fs::create_dir_all(&instances).with_context(failed)?;
     fs::write(folder.join(".buildNodeID"), client_id(Path::new("."))).with_context(failed)?;
     let Some(entries) = user_builders.and_then(|builders| builders.read_dir().ok()) else { return Ok(()) };
-    for entry in entries.flatten().filter(|entry| entry.path().is_file()) {
+    // Within another `exec`, its builder is among them. buildx would keep that builder's nodes of other architectures.
+    for entry in entries.flatten().filter(|entry| entry.path().is_file() && entry.file_name() != Lease::BUILDER) {
         // One that was just removed, or that `sudo docker` made unreadable, is of no use to the command either.
         let Ok(content) = fs::read(entry.path()) else { continue };
         fs::write(instances.join(entry.file_name()), content).with_context(failed)?;
@@ -50,6 +53,14 @@ mod tests {
         fs::write(ours.join("instances/mine"), "changed").unwrap();
         assert_eq!(fs::read(user.join("mine")).unwrap(), b"{}");
         create(&scratch.path().join("other"), Some(&scratch.path().join("missing"))).unwrap();
+    }
+
+    #[test]
+    fn the_builder_of_an_enclosing_exec_is_not_copied() {
+        let (outer, ours) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        fs::write(outer.path().join(Lease::BUILDER), "{}").unwrap();
+        create(ours.path(), Some(outer.path())).unwrap();
+        assert_eq!(ours.path().join("instances").read_dir().unwrap().count(), 0);
     }
 
     #[test]

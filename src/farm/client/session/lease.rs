@@ -20,9 +20,6 @@ use crate::error::BuildError;
 use crate::execute;
 use crate::progress::{Notice, ProgressPrinter};
 
-/// The builder's name. It never changes, because a running command holds it in its environment.
-const BUILDER: &str = "bko-exec";
-
 /// The routes of a command. Any call may be cancelled: [`Lease::release`] still knows every route.
 #[derive(Debug)]
 pub struct Lease {
@@ -35,6 +32,9 @@ pub struct Lease {
 }
 
 impl Lease {
+    /// The builder's name. It never changes, because a running command holds it in its environment.
+    pub const BUILDER: &'static str = "bko-exec";
+
     /// A lease without routes. `config` is the folder in which buildx keeps the builder.
     pub fn new(mut build: Build, config: PathBuf) -> Self {
         build.surroundings = build.surroundings.with_buildx_config(config.clone());
@@ -45,7 +45,7 @@ impl Lease {
     pub fn variables(&self) -> [(&'static str, OsString); 3] {
         [
             ("BUILDX_CONFIG", self.config.clone().into_os_string()),
-            ("BUILDX_BUILDER", BUILDER.into()),
+            ("BUILDX_BUILDER", Self::BUILDER.into()),
             // With 0, or without the plugin, `docker build` would use the engine's legacy builder.
             ("DOCKER_BUILDKIT", "1".into()),
         ]
@@ -106,7 +106,7 @@ impl Lease {
         let build = &self.build;
         let Builder::Buildx(program) = &build.builder else { return Err(Unsupported::Load.into()) };
         let nodes = build.prepare(&self.routes, self.requests, narrator).await?;
-        for create in builder::create_loading(program, BUILDER, &nodes, &build.certificates.paths) {
+        for create in builder::create_loading(program, Self::BUILDER, &nodes, &build.certificates.paths) {
             execute::quietly(&create, &build.surroundings).await.map_err(BuildError::Execute)?;
         }
         Ok(nodes)

@@ -183,6 +183,11 @@ spec:
                     - "bytesTotal"
                     - "bytesUsed"
                   type: "object"
+                cacheBytes:
+                  description: "Size of the cache as BuildKit last counted it, without other data on the same disk; absent while unknown."
+                  format: "int64"
+                  nullable: true
+                  type: "integer"
                 callers:
                   description: "Who had routes in flight lately; builds are attributed by it."
                   items:

@@ -199,6 +199,9 @@ pub struct BuildProjectStatus {
     /// Disk space of the cache volume when the last build ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache: Option<CacheRoom>,
+    /// Size of the cache as BuildKit last counted it, without other data on the same disk; absent while unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cache_bytes: Option<i64>,
     /// Whether builds may be sent to the daemon, which is decided only here.
     #[serde(default, skip_serializing_if = "Gate::is_initial")]
     pub gate: Gate,

@@ -321,6 +321,19 @@ async fn usage_is_what_the_file_system_says() {
 
 #[tokio::test]
 #[ignore = "needs root and BuildKit; run make test"]
+async fn the_size_of_the_cache_excludes_other_data_on_its_disk() {
+    let daemon = Buildkitd::start().await;
+    std::fs::write(daemon.store().join("other"), vec![1_u8; 60 << 20]).unwrap();
+    let companion = Companion::ready(&daemon, &[]).await;
+    daemon.build(&["dd", "if=/dev/zero", "of=/big", "bs=1M", "count=20"]).await.succeeds().await;
+    let size = async || companion.json("/builds").await["cacheSize"]["bytes"].as_u64();
+    until("the new layer is counted", async || size().await >= Some(20 << 20)).await;
+    let (cache, disk) = (size().await.unwrap(), companion.usage().await["bytesUsed"].as_u64().unwrap());
+    assert!(cache < (60 << 20) && disk > (80 << 20), "the cache has {cache} bytes, and its disk {disk}");
+}
+
+#[tokio::test]
+#[ignore = "needs root and BuildKit; run make test"]
 async fn a_prune_by_hand_waits_for_no_build_and_cuts_none() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;

@@ -9,7 +9,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use bko_farm_core::observation::{self, Build, Gate, Identity};
+use bko_farm_core::observation::{self, Build, CacheSize, Gate, Identity};
 use jiff::Timestamp;
 use prometheus_client::registry::Registry;
 use serde::Serialize;
@@ -28,6 +28,8 @@ pub struct Sources {
     pub watch: Watch,
     /// The volume.
     pub samples: watch::Receiver<Option<Sample>>,
+    /// The size of the cache, once it has been measured.
+    pub cache_size: watch::Receiver<Option<CacheSize>>,
     /// Metrics.
     pub registry: Arc<Registry>,
     /// Snapshotters, one of which the daemon must use to be ready; any when empty.
@@ -102,10 +104,13 @@ struct Builds {
     cache_reset: Option<Timestamp>,
     /// Resident memory of the daemon's process, where it can be seen.
     memory_bytes: Option<u64>,
+    /// The size of the cache, once it has been measured.
+    cache_size: Option<CacheSize>,
 }
 
-async fn builds(State(Sources { watch, samples, .. }): State<Sources>) -> impl IntoResponse {
+async fn builds(State(Sources { watch, samples, cache_size, .. }): State<Sources>) -> impl IntoResponse {
     let cache_reset = samples.borrow().and_then(|sample| sample.reset);
+    let cache_size = *cache_size.borrow();
     let seen = watch.observation();
     let now = watch.clock.now();
     let fresh = samples.borrow().filter(|sample| now.saturating_sub(sample.at) < STALE);
@@ -120,6 +125,7 @@ async fn builds(State(Sources { watch, samples, .. }): State<Sources>) -> impl I
         finished: seen.finished,
         cache_reset,
         memory_bytes: fresh.and_then(|sample| sample.memory.resident),
+        cache_size,
     })
 }
 

@@ -21,6 +21,7 @@
 //! | [`power_cut`] | flushes the cache, and removes the layers that an earlier boot did not flush |
 //! | [`watch`] | the gate, the observation and the drain that joins them |
 //! | [`upkeep`], [`memory`] | measures, and prunes |
+//! | `cache_size` | the size of the cache, as BuildKit counts it |
 //! | [`http`], [`metrics`] | read only, for probes, the controller and Prometheus |
 //! | [`control`] | drain and prune, over a private socket |
 //! | [`handover`] | the `postStart` hook that shows us the daemon's memory |
@@ -28,6 +29,7 @@
 //! | [`hook`] | the `preStop` hook of the daemon's container |
 
 mod appraiser;
+mod cache_size;
 pub mod control;
 pub mod daemon;
 pub mod drain;
@@ -256,9 +258,12 @@ fn begin(
         pause,
         counters,
     };
+    let (publish_size, cache_size) = tokio::sync::watch::channel(None);
+    let sizing = cache_size::measure(daemon.clone(), watch.clone(), publish_size);
     let sources = http::Sources {
         watch: watch.clone(),
         samples,
+        cache_size,
         registry: Arc::new(registry),
         snapshotters: args.expect_snapshotter,
         longest: budget,
@@ -273,6 +278,7 @@ fn begin(
         None => task(&mut parts, &closing, "observer", observer.run()),
     }
     task(&mut parts, &closing, "sampler", sampling);
+    task(&mut parts, &closing, "cache size", sizing);
     task(&mut parts, &closing, "handover", handover);
     task(&mut parts, &closing, "pruner", pruner.run());
     let http = serving::run(listener, http::router(sources), Bounds::sidecar("companion"), None, closing.clone());

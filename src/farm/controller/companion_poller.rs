@@ -11,7 +11,7 @@ use std::time::Duration;
 use bko_farm_core::build::pod::COMPANION_PORT;
 use bko_farm_core::cached::CachedPod;
 use bko_farm_core::insight::{MISSES, Miss};
-use bko_farm_core::observation::{Build, CompanionReport, Identity};
+use bko_farm_core::observation::{Build, CacheSize, CompanionReport, Identity};
 use bko_farm_core::provisioner::project::{BuildKit, CacheRoom};
 use bko_runtime::internal::ask;
 use bko_runtime::lock;
@@ -169,7 +169,9 @@ impl CompanionPoller {
             // Ignore the answer of a pod that is gone.
             let Some(daemon) = daemons.get_mut(key).filter(|daemon| daemon.pod == pod) else { return };
             let next = after(&daemon.told, builds.ok(), usage.ok());
-            let news = next.finished != daemon.told.finished || next.cache_reset != daemon.told.cache_reset;
+            let news = next.finished != daemon.told.finished
+                || next.cache_reset != daemon.told.cache_reset
+                || next.cache_size != daemon.told.cache_size;
             self.metrics.tell(key, next.active.as_ref().map(Vec::len));
             (daemon.told, daemon.asking, daemon.asked) = (Arc::new(next), false, Instant::now());
             let was_settled = std::mem::replace(&mut daemon.settled, settled);
@@ -232,6 +234,7 @@ struct Builds {
     finished: Vec<Build>,
     cache_reset: Option<Timestamp>,
     memory_bytes: Option<u64>,
+    cache_size: Option<CacheSize>,
 }
 
 /// The state after another poll. A silent companion may be starved, so its running builds
@@ -249,6 +252,7 @@ fn after(before: &CompanionReport, builds: Option<Builds>, usage: Option<CacheRo
         active,
         finished,
         cache,
+        cache_size: builds.cache_size,
         buildkit,
         cache_reset: builds.cache_reset,
         memory_bytes: builds.memory_bytes,

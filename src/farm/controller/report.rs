@@ -40,9 +40,10 @@ impl Controller {
         let moments = events::told_by(&before, &report);
         // Operations that are submitted together become one write.
         let written = self.writer.submit(key, Operation::Report(Box::new(report)), STATUS_BUDGET);
-        let (written, noted) = tokio::join!(written, self.note_builds(key));
+        let (written, noted, sized) = tokio::join!(written, self.note_builds(key), self.note_cache_size(key));
         written?;
         noted?;
+        sized?;
         moments.into_iter().for_each(|daemon_event| self.notifier.publish(valid.project, daemon_event));
         self.tell_ends(valid);
         Ok(match daemon {
@@ -63,6 +64,14 @@ impl Controller {
         };
         let ended = Ended { builds, cache: told.cache.map(room) };
         self.writer.submit(key, Operation::Ended(Box::new(ended)), STATUS_BUDGET).await?;
+        Ok(())
+    }
+
+    /// Notes the size of the cache in the status, where it outlasts the daemon.
+    async fn note_cache_size(&self, key: &str) -> Result<(), ReconcileError> {
+        let Some(size) = self.figures.of(key).and_then(|told| told.cache_size) else { return Ok(()) };
+        let bytes = size.bytes.map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
+        self.writer.submit(key, Operation::CacheMeasured(bytes), STATUS_BUDGET).await?;
         Ok(())
     }
 

@@ -245,6 +245,13 @@ pub fn dead(daemon: &DaemonObservation, now: Uptime, longest: Duration) -> Optio
     }
 }
 
+/// The size of a cache as BuildKit counts it, without other data on the same disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CacheSize {
+    /// `None` when the cache has more records than one answer of the daemon can hold.
+    pub bytes: Option<u64>,
+}
+
 /// What one companion said last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CompanionReport {
@@ -254,6 +261,8 @@ pub struct CompanionReport {
     pub finished: Vec<Build>,
     /// Room on the cache volume.
     pub cache: Option<CacheRoom>,
+    /// The size of the cache itself; `None` until the companion has measured it.
+    pub cache_size: Option<CacheSize>,
     /// The BuildKit that the daemon runs.
     pub buildkit: BuildKit,
     /// When BuildKit last lost its cache metadata.

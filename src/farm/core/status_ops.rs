@@ -53,6 +53,8 @@ pub enum Operation {
     Report(Box<Report>),
     /// What the daemon's history says of builds that ended.
     Ended(Box<Ended>),
+    /// The bytes in the cache as BuildKit counts them; `None` if they cannot be counted.
+    CacheMeasured(Option<i64>),
     /// What the reconcile observed of the volume or its snapshots.
     Volume(Box<VolumeReport>),
     /// The daemon went down for the sake of its volume.
@@ -184,6 +186,7 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
             Outcome::Done
         }
         Operation::Ended(ended) => remember_builds(status(project), ended),
+        Operation::CacheMeasured(bytes) => remember_cache_size(status(project), *bytes),
         Operation::Volume(report) => {
             report.apply(status(project), now);
             Outcome::Done
@@ -250,6 +253,16 @@ fn remember_builds(status: &mut BuildProjectStatus, ended: &Ended) -> Outcome {
     }
     status.last_builds = builds;
     status.cache = ended.cache.or(status.cache);
+    Outcome::Done
+}
+
+/// Ignores a change of less than both 1% and 1 MiB, so that a fully cached build causes no further write.
+fn remember_cache_size(status: &mut BuildProjectStatus, bytes: Option<i64>) -> Outcome {
+    let is_close = |(old, new): (i64, i64)| old.abs_diff(new) < (old.unsigned_abs() / 100).min(1 << 20);
+    if status.cache_bytes.zip(bytes).is_some_and(is_close) || status.cache_bytes == bytes {
+        return Outcome::Nothing;
+    }
+    status.cache_bytes = bytes;
     Outcome::Done
 }
 
@@ -399,6 +412,23 @@ mod tests {
         assert_eq!(apply(&mut p, &close, &settings, at(9000)), Outcome::Done);
         assert_eq!(apply(&mut p, &open, &settings, at(9001)), Outcome::Nothing, "decided under an older epoch");
         assert_eq!(p.status_or_default().gate, Gate { closed: true, epoch: 3 });
+    }
+
+    #[test]
+    fn the_size_of_the_cache_is_written_when_it_has_changed_noticeably() {
+        let (mut p, settings) = (project("p1", &[], None), Settings::default());
+        for (measured, outcome, stored) in [
+            (None, Outcome::Nothing, None),
+            (Some(0), Outcome::Done, Some(0)),
+            (Some(1000), Outcome::Done, Some(1000)),
+            (Some(1009), Outcome::Nothing, Some(1000)),
+            (Some(900 << 20), Outcome::Done, Some(900 << 20)),
+            (Some(901 << 20), Outcome::Done, Some(901 << 20)),
+            (None, Outcome::Done, None),
+        ] {
+            assert_eq!(apply(&mut p, &Operation::CacheMeasured(measured), &settings, at(100)), outcome);
+            assert_eq!(p.status_or_default().cache_bytes, stored);
+        }
     }
 
     #[test]

@@ -311,6 +311,7 @@ fn told(live: &Live) -> Option<CompanionReport> {
         active: (seen.link == Link::Answering).then_some(seen.active),
         finished: seen.finished,
         cache: live.cache,
+        cache_size: None,
         cache_reset: None,
         memory_bytes: None,
         buildkit: BuildKit { version: seen.identity.version, snapshotter: seen.identity.snapshotter },

@@ -25,12 +25,12 @@ fn is_on(installation: &Installation) -> bool {
     installation.values.get("insight.enabled") == Some(&Value::Bool(true))
 }
 
-/// None while its pod is not ready.
+/// A client of the installation's build history, or `None` while the history's pod is not ready.
 async fn reach(installation: &Installation) -> Result<Option<Insight>> {
     reach_in(&installation.client, installation.text("namespaces.operator")).await
 }
 
-/// The same for the operator's namespace.
+/// A client of the build history in the operator's `namespace`, or `None` while the history's pod is not ready.
 pub(crate) async fn reach_in(client: &Client, namespace: &str) -> Result<Option<Insight>> {
     let pod = api::get(client, &format!("/api/v1/namespaces/{namespace}/pods/{POD}")).await?.unwrap_or_default();
     let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();

@@ -112,7 +112,7 @@ pub struct UsageRow {
     pub project: Option<String>,
     /// The builds that have ended, in whatever way.
     pub builds: i64,
-    /// Those that failed or were lost.
+    /// The builds that failed, or that were lost because their daemon stopped.
     pub failed: i64,
     /// The sum of the known durations of all these builds.
     pub build_ms: i64,

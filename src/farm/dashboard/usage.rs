@@ -11,7 +11,7 @@ use crate::backend::State;
 use crate::{csv, download};
 
 const HEAD: &str = "month,repo,project,builds,failed,build_minutes,succeeded_minutes,untimed_builds,saved_minutes,\
-    cache_bytes,partial\r\n";
+    cache_bytes,unmeasured_caches,partial\r\n";
 /// The longest name that a repository can have.
 const LONGEST_NAME: usize = 512;
 
@@ -44,6 +44,7 @@ fn line(row: &UsageRow) -> String {
         row.untimed_builds.to_string(),
         minutes(row.saved_ms),
         row.cache_bytes.map(|bytes| bytes.to_string()).unwrap_or_default(),
+        row.unmeasured_caches.to_string(),
         row.is_partial.to_string(),
     ];
     cells.join(",") + "\r\n"
@@ -60,10 +61,11 @@ mod tests {
         let row = json!({
             "month": "2026-03", "repo": "=cmd(\"a\",1)", "builds": 4, "failed": 2, "buildMs": 90_000,
             "succeededMs": 60_000, "untimedBuilds": 1, "savedMs": -30_000, "cacheBytes": 7, "isPartial": true,
+            "unmeasuredCaches": 3,
         });
         let usage = json!({"since": "2026-03", "until": "2026-03", "rows": [row]});
         let usage: Usage = bko_base::json::from_value(&usage).unwrap();
-        let want = "\"2026-03\",\"'=cmd(\"\"a\"\",1)\",,4,2,1.500,1.000,1,-0.500,7,true\r\n";
+        let want = "\"2026-03\",\"'=cmd(\"\"a\"\",1)\",,4,2,1.500,1.000,1,-0.500,7,3,true\r\n";
         assert_eq!(usage_csv(&usage), format!("{HEAD}{want}"));
     }
 }

@@ -7,6 +7,7 @@ mod backend;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_farm_core::api::BuildProject;
 use bko_farm_dashboard::Backend;
 use bko_farm_history::collector::{Collector, Config};
 use bko_farm_history_core::bounds::Bounds;
@@ -70,7 +71,7 @@ impl History {
 
 async fn collect(core: Arc<HostState>, collector: Arc<Collector>, ending: CancellationToken) {
     let (all, mut writes) = core.index.follow();
-    collector.projects(all.iter().map(|record| &record.project));
+    collector.projects(Vec::from_iter(all.iter().map(|record| with_cache_size(&record.project))).iter());
     collector.daemons(core.feeds.all());
     let _running = AbortOnDropHandle::new(tokio::spawn(collector.clone().run()));
     loop {
@@ -80,12 +81,12 @@ async fn collect(core: Arc<HostState>, collector: Arc<Collector>, ending: Cancel
             () = ending.cancelled() => break,
         };
         match next {
-            Some(Ok((_, Some(record)))) => collector.project(&record.project),
+            Some(Ok((_, Some(record)))) => collector.project(&with_cache_size(&record.project)),
             Some(Ok((key, None))) => collector.removed(&key),
             Some(Err(_)) => {
                 let (all, later) = core.index.follow();
                 writes = later;
-                collector.projects(all.iter().map(|record| &record.project));
+                collector.projects(Vec::from_iter(all.iter().map(|record| with_cache_size(&record.project))).iter());
             }
             None => {}
         }
@@ -94,4 +95,13 @@ async fn collect(core: Arc<HostState>, collector: Arc<Collector>, ending: Cancel
         }
     }
     collector.end().await;
+}
+
+/// On one host, `status.cache` already has BuildKit's count of the cache, and not the usage of the disk.
+fn with_cache_size(project: &BuildProject) -> BuildProject {
+    let mut project = project.clone();
+    if let Some(status) = &mut project.status {
+        status.cache_bytes = status.cache.map(|room| room.bytes_used);
+    }
+    project
 }

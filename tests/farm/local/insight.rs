@@ -246,6 +246,7 @@ async fn usage_sums_the_builds(farm: &mut Farm, builds: &[FinishedBuild]) -> any
     ensure!(sum(&found, "failed") == 1 && sum(&found, "savedMs") != 0, "{found:?}");
     // The first build alone sleeps for three seconds.
     ensure!((3000..sum(&found, "buildMs")).contains(&sum(&found, "succeededMs")), "{found:?}");
+    ensure!(sum(&found, "cacheBytes") > 0 && sum(&found, "unmeasuredCaches") == 0, "{found:?}");
     ensure!(rows(farm, "github.com/acme/other")?.is_empty());
 
     let csv = printed(farm.run("usage", &["--csv"])?)?;

@@ -32,12 +32,14 @@ fn total(sum: UsageRow, row: UsageRow) -> UsageRow {
         untimed_builds: sum.untimed_builds.saturating_add(row.untimed_builds),
         saved_ms: sum.saved_ms.saturating_add(row.saved_ms),
         cache_bytes: sum.cache_bytes.into_iter().chain(row.cache_bytes).reduce(u64::saturating_add),
+        unmeasured_caches: sum.unmeasured_caches.saturating_add(row.unmeasured_caches),
         ..sum
     }
 }
 
 fn cells(row: &UsageRow) -> [String; 7] {
     let minutes = |millis: i64| format!("{:.1}", millis as f64 / 60_000.0);
+    let cache = |bytes: u64| size(bytes) + if row.unmeasured_caches > 0 { "+" } else { "" };
     [
         format!("{}{}", row.month, if row.is_partial { "*" } else { "" }),
         row.project.as_ref().map_or_else(|| row.repo.clone(), |key| format!("(project {key})")),
@@ -45,7 +47,7 @@ fn cells(row: &UsageRow) -> [String; 7] {
         row.failed.to_string(),
         minutes(row.build_ms) + if row.untimed_builds > 0 { "+" } else { "" },
         minutes(row.saved_ms),
-        row.cache_bytes.map_or_else(|| "-".to_owned(), size),
+        row.cache_bytes.map_or_else(|| "-".to_owned(), cache),
     ]
 }
 
@@ -68,11 +70,12 @@ pub(super) fn notes(usage: &Usage) -> Vec<String> {
     if usage.rows.iter().any(|row| row.project.is_some()) {
         notes.push("a project is shown by its key where the history does not know its repository".to_owned());
     }
-    if usage.rows.iter().any(|row| row.cache_bytes.is_some()) {
-        notes.push(
-            "cache sizes are known only for the present; in a cluster, they include other data on a shared disk"
-                .to_owned(),
-        );
+    let unmeasured = usage.rows.iter().map(|row| row.unmeasured_caches).fold(0, i64::saturating_add);
+    if unmeasured > 0 {
+        notes.push(format!(
+            "the cache sizes (+ or -) lack {unmeasured} of the caches: a cache is measured while its daemon runs \
+             without a build"
+        ));
     }
     notes
 }
@@ -91,7 +94,7 @@ mod tests {
     fn row(month: &str) -> Value {
         json!({
             "month": month, "repo": "acme/shop", "builds": 3, "failed": 1, "buildMs": 90_000, "succeededMs": 60_000,
-            "untimedBuilds": 0, "savedMs": 120_000, "isPartial": false,
+            "untimedBuilds": 0, "savedMs": 120_000, "unmeasuredCaches": 0, "isPartial": false,
         })
     }
 
@@ -102,6 +105,7 @@ mod tests {
         cached["cacheBytes"] = json!(512);
         removed["project"] = json!("p1");
         removed["untimedBuilds"] = json!(1);
+        removed["unmeasuredCaches"] = json!(2);
         let usage = usage_of("2026-02-10", &[cut, cached, removed]);
         let shown = table(&usage);
         let lines = shown.lines().skip(1).map(|line| Vec::from_iter(line.split_whitespace()).join(" "));
@@ -109,12 +113,13 @@ mod tests {
             "2026-02* acme/shop 3 1 1.5 2.0 -",
             "2026-03 acme/shop 3 1 1.5 2.0 512 B",
             "2026-03 (project p1) 3 1 1.5+ 2.0 -",
-            "2026-03 (total) 6 2 3.0+ 4.0 512 B",
+            "2026-03 (total) 6 2 3.0+ 4.0 512 B+",
         ];
         assert_eq!(Vec::from_iter(lines), want);
         let notes = notes(&usage);
         assert_eq!(notes.len(), 4, "{notes:?}");
         assert!(notes[0].contains("before 2026-02-10") && notes[1].contains("lack 1 of"), "{notes:?}");
+        assert!(notes[3].contains("lack 2 of the caches"), "{notes:?}");
     }
 
     #[test]

@@ -43,9 +43,12 @@ pub struct Project {
     pub cache_used: Option<u64>,
     /// The size of that volume.
     pub cache_size: Option<u64>,
+    /// The size of the cache itself, without other data on the same disk; absent while unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cache_bytes: Option<u64>,
 }
 
-/// Without `message` and `position`, which a summary lacks.
+/// Without `message`, `position` and `cache_bytes`, which a summary lacks.
 impl From<&Summary> for Project {
     fn from(summary: &Summary) -> Self {
         Self {
@@ -64,6 +67,7 @@ impl From<&Summary> for Project {
             in_flight: u32::try_from(summary.in_flight.count).unwrap_or(u32::MAX),
             cache_used: summary.cache.map(|room| room.bytes_used),
             cache_size: summary.cache.map(|room| room.bytes_total),
+            cache_bytes: None,
         }
     }
 }

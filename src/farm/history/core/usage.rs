@@ -122,8 +122,10 @@ pub struct UsageRow {
     pub untimed_builds: i64,
     /// The time that the cache saved the successful builds. It can be negative.
     pub saved_ms: i64,
-    /// The bytes in use on the caches' volumes, as last measured. Only the current month has them.
+    /// The size of the caches, as BuildKit last counted them. Only the current month has it.
     pub cache_bytes: Option<u64>,
+    /// The number of caches that `cacheBytes` lacks, because their size is unknown.
+    pub unmeasured_caches: i64,
     /// Whether the history begins after the first day of this month, so that builds may be missing.
     pub is_partial: bool,
 }

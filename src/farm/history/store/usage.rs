@@ -36,6 +36,7 @@ struct Share {
     /// The builds, the failed ones, the time of all and of the successes, the untimed builds and the time saved.
     figures: [i64; 6],
     cache_bytes: Option<u64>,
+    has_unmeasured_cache: bool,
 }
 
 pub(super) fn usage(db: &Connection, asked: &UsageQuery, bounds: &Bounds, now: i64) -> Result<Usage> {
@@ -85,11 +86,20 @@ fn normalize(repo: &str) -> Result<Repo> {
 
 fn share(row: &Row<'_>) -> Result<Share> {
     let figures = [row.get(2)?, row.get(3)?, row.get(4)?, row.get(5)?, row.get(6)?, row.get(7)?];
-    Ok(Share { key: row.get(0)?, month: Month::of(sql::time(row.get(1)?)), figures, cache_bytes: None })
+    let month = Month::of(sql::time(row.get(1)?));
+    Ok(Share { key: row.get(0)?, month, figures, cache_bytes: None, has_unmeasured_cache: false })
 }
 
+/// `cache_used` only shows that there is a cache. On a shared disk, it counts the whole disk for each project.
 fn cache_share(project: &Project, month: Month) -> Option<Share> {
-    project.cache_used.map(|bytes| Share { key: project.key.clone(), month, figures: [0; 6], cache_bytes: Some(bytes) })
+    let has_cache = project.cache_bytes.is_some() || project.cache_used.is_some();
+    has_cache.then(|| Share {
+        key: project.key.clone(),
+        month,
+        figures: [0; 6],
+        cache_bytes: project.cache_bytes,
+        has_unmeasured_cache: project.cache_bytes.is_none(),
+    })
 }
 
 /// The key of the project that a fork or a clone belongs to. Any other key is returned unchanged.
@@ -117,7 +127,7 @@ fn repositories(db: &Connection, projects: &[Project], shares: &[Share]) -> Resu
 
 fn merge(shares: Vec<Share>, repos: &HashMap<String, String>, first_day: Option<i64>) -> Vec<UsageRow> {
     let mut rows = BTreeMap::new();
-    for Share { key, month, figures, cache_bytes } in shares {
+    for Share { key, month, figures, cache_bytes, has_unmeasured_cache } in shares {
         let key = parent(&key);
         let (repo, project) = match repos.get(&key) {
             Some(repo) => (repo.clone(), None),
@@ -135,6 +145,7 @@ fn merge(shares: Vec<Share>, repos: &HashMap<String, String>, first_day: Option<
             untimed_builds: 0,
             saved_ms: 0,
             cache_bytes: None,
+            unmeasured_caches: 0,
             is_partial: first_day.is_some_and(|day| day > month.start_ms()),
         });
         let [builds, failed, build_ms, succeeded_ms, untimed_builds, saved_ms] = figures;
@@ -145,6 +156,7 @@ fn merge(shares: Vec<Share>, repos: &HashMap<String, String>, first_day: Option<
         row.untimed_builds += untimed_builds;
         row.saved_ms += saved_ms;
         row.cache_bytes = row.cache_bytes.into_iter().chain(cache_bytes).reduce(u64::saturating_add);
+        row.unmeasured_caches += i64::from(has_unmeasured_cache);
     }
     rows.into_values().collect()
 }

@@ -8,8 +8,8 @@ const BLOG: &str = "p0123456789abcdef";
 /// When October 2024 begins. [`NOW`] is on its fourth day.
 const OCTOBER: i64 = 19_997 * DAY;
 
-fn daemon(key: &str, repo: &str, cache_used: Option<u64>) -> Project {
-    Project { key: key.into(), repo: format!("github.com/acme/{repo}"), cache_used, ..Project::default() }
+fn daemon(key: &str, repo: &str, cache_bytes: Option<u64>) -> Project {
+    Project { key: key.into(), repo: format!("github.com/acme/{repo}"), cache_bytes, ..Project::default() }
 }
 
 fn between(since: &str, until: &str) -> UsageQuery {

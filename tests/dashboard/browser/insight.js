@@ -10,6 +10,9 @@ const FEED_PORT = 9371;
 const BUILD = `cd ..; bko-install credentials --format env >insight.env; . ./insight.env
   bko-install build examples/hello --gateway-ip "$0" --repo github.com/acme/tool --builder buildctl --progress plain`;
 
+const SIGNED_IN = `unset KUBECONFIG; export SHPYRD_URL=https://shpyrd.apps.example.com SHPYRD_CA_FILE=~/roots.pem
+  SHPYRD_TOKEN=$(cat ~/admin-token) bko-install "$@"`;
+
 let origin, cookie, earlier, key;
 
 const kubectl = (namespace, words) => start("kubectl", ["--namespace", namespace, ...words.split(" ")]);
@@ -87,6 +90,27 @@ await tell({
     assert.ok(build.summary.logLines > 0, JSON.stringify(build.summary));
     assert.equal(JSON.parse(await get(`/api/farm/builds/${id}/log`)).lines.length, build.summary.logLines);
     key = build.row.key;
+  },
+
+  async "usage has these builds and the cache's own size, by the kubeconfig and signed in"() {
+    const words = ["usage", "--repo", "https://github.com/acme/tool.git"];
+    const forwarded = (format) => start("bko-install", [...words, format]).ends();
+    const signedIn = (format) => start("bash", ["-ec", SIGNED_IN, "bash", ...words, format]).ends();
+    await eventually("usage has the size that the companion has measured", async () => {
+      const { items } = await object(given.builds, "buildprojects");
+      const sizes = items.filter(({ spec }) => spec.repo === "github.com/acme/tool").map(({ status }) => status.cacheBytes ?? 0);
+      const { cacheBytes } = JSON.parse(await get("/api/farm/usage?repo=github.com/acme/tool")).rows.at(-1);
+      assert.equal(cacheBytes, sizes.reduce((total, bytes) => total + bytes, 0));
+      return cacheBytes > 0;
+    });
+    for (const usage of [forwarded, signedIn]) {
+      const { rows } = JSON.parse(await usage("--json"));
+      assert.deepEqual([...new Set(rows.map((row) => row.repo))], ["github.com/acme/tool"]);
+      // A month may end during the test, so the figures are summed over the rows.
+      const sum = (field) => rows.reduce((total, row) => total + row[field], 0);
+      assert.ok(sum("builds") > earlier && sum("buildMs") > 0 && sum("cacheBytes") > 0, JSON.stringify(rows));
+    }
+    mentions(await signedIn("--csv"), "month,repo,", ',"github.com/acme/tool",');
   },
 
   async "the feed answers insight, and refuses a CI client"() {

@@ -162,6 +162,9 @@ pub struct BuildProjectStatus {
     /// When a build or a prewarm last asked for the daemon.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_build_time: Option<Time>,
+    /// The `lastBuildTime` whose idle time was ended by `stop`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped_after: Option<Time>,
     /// Routes of the last 24 hours, oldest first, at most 30; of those in one
     /// quarter of an hour the oldest give way first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -205,10 +208,63 @@ pub struct BuildProjectStatus {
     /// Whether builds may be sent to the daemon, which is decided only here.
     #[serde(default, skip_serializing_if = "Gate::is_initial")]
     pub gate: Gate,
+    /// A request to delete the cache. The controller clears it when the cache is gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discard: Option<Discard>,
     /// Standard conditions; `Ready` is always there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
+}
+
+/// A request to delete a cache, and its progress.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Discard {
+    /// Whether the project is deleted too.
+    pub scope: DiscardScope,
+    /// Why the cache is deleted.
+    pub reason: DiscardReason,
+    /// When it was requested. This identifies the request.
+    pub since: MicroTime,
+    /// Whether the controller has begun to delete, so that the request can no longer be withdrawn.
+    #[serde(default)]
+    pub committed: bool,
+    /// What the controller is waiting for.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub waiting_for: String,
+}
+
+impl Discard {
+    /// Whether somebody asked for it, so that the cold cache goes too and no use withdraws it.
+    pub fn is_reset(&self) -> bool {
+        self.reason == DiscardReason::Requested
+    }
+
+    /// Whether both are the same request, whatever their progress.
+    pub fn is(&self, other: &Self) -> bool {
+        (&self.since, self.scope, self.reason) == (&other.since, other.scope, other.reason)
+    }
+}
+
+/// What a discard deletes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema)]
+pub enum DiscardScope {
+    /// The cache. The project stays, with its specification and its pinned ids.
+    Cache,
+    /// The cache and the project.
+    Project,
+}
+
+/// Why a cache is deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub enum DiscardReason {
+    /// Somebody ran `prune` or `rm`.
+    Requested,
+    /// The cache was not used for too long.
+    Unused,
+    /// All caches together are too large.
+    OverLimit,
 }
 
 /// A build that ended.

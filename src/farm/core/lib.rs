@@ -16,6 +16,7 @@
 //! | [`crowding`] | what idle projects give up on a full node or disk |
 //! | [`cold_cache`] | who reads and writes the bucket |
 //! | [`snapshot`], [`growth`], [`sweep`], [`volume`] | what happens to its cache's volume |
+//! | [`discard`], [`last_use`] | how a cache is deleted, and when it was last used |
 //! | [`insight`], [`callers`] | what the cache saved a build, and who built |
 //! | [`backup`] | what a backup keeps of a project |
 //! | [`provisioner`] | the trait between the routing API and both kinds of farm |
@@ -35,6 +36,7 @@ pub mod cold_cache;
 pub mod config;
 pub mod crowding;
 pub mod defaults;
+pub mod discard;
 pub mod domains;
 pub mod event_hints;
 pub mod events;
@@ -46,6 +48,7 @@ pub mod identity;
 pub mod insight;
 pub mod install;
 pub mod key;
+pub mod last_use;
 pub mod lifecycle;
 pub mod lost_node;
 pub mod names;

@@ -9,6 +9,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube_core::ResourceExt;
 
 use crate::api::{BuildProject, BuildProjectStatus, InflightEntry, Tier};
+use crate::discard;
 use crate::key::clone::split;
 use crate::settings::Settings;
 
@@ -101,7 +102,8 @@ pub fn quarter_hour(t: Timestamp) -> i64 {
 pub fn want(project: &BuildProject, settings: &Settings, now: Timestamp) -> Want {
     let default = BuildProjectStatus::default();
     let status = project.status.as_ref().unwrap_or(&default);
-    let retiring = is_retiring(project);
+    // Such a daemon is kept only by its builds.
+    let retiring = is_retiring(project) || discard::blocks_builds(project);
     if project.spec.tier == Tier::Hot && !retiring {
         return Want::Hot;
     }
@@ -119,7 +121,9 @@ pub fn want(project: &BuildProject, settings: &Settings, now: Timestamp) -> Want
 }
 
 fn gave_way(project: &BuildProject, last_build: Timestamp) -> bool {
-    project.annotations().get(GAVE_WAY).and_then(|time| time.parse::<Timestamp>().ok()) == Some(last_build)
+    let stopped = project.status.as_ref().and_then(|status| status.stopped_after.as_ref());
+    stopped.is_some_and(|time| time.0 == last_build)
+        || project.annotations().get(GAVE_WAY).and_then(|time| time.parse::<Timestamp>().ok()) == Some(last_build)
 }
 
 /// Whether a dial alone may wake the daemon: names are hashes of public names and the gateway sees

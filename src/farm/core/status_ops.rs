@@ -9,6 +9,7 @@ use crate::api::{BuildProject, BuildProjectStatus, CacheRoom, EndedBuild, Gate, 
 use crate::callers::{self, Caller};
 use crate::clones;
 use crate::cold_cache;
+use crate::discard;
 use crate::future_times;
 use crate::lifecycle::{self, Want};
 use crate::roll::{self, Cause, Roll, RollFacts};
@@ -62,6 +63,8 @@ pub enum Operation {
         /// The epoch of its closed gate.
         epoch: i64,
     },
+    /// The cache is to be deleted, or its deletion has advanced.
+    Discard(discard::Change),
     /// The daemon is about to be taken down.
     CloseGate(Closing),
     /// The daemon may be used again, if this closing of its gate is the last.
@@ -133,6 +136,8 @@ pub enum Outcome {
     StillWanted,
     /// Refused: no authorised caller has routed to the daemon lately.
     Forgotten,
+    /// Refused: the cache is being deleted, and the build has to wait for that.
+    Discarding,
 }
 
 /// Routes kept in `recentBuildTimes`.
@@ -164,7 +169,7 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
             if entries.len() < before { Outcome::Done } else { Outcome::Nothing }
         }
         Operation::Touch => {
-            status(project).last_build_time = Some(Time(whole_second(now)));
+            note_use(status(project), now);
             Outcome::Done
         }
         Operation::GrantExport => {
@@ -195,6 +200,7 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
             status(project).last_pause = Some(Pause { epoch: *epoch, since: Time(whole_second(now)) });
             Outcome::Done
         }
+        Operation::Discard(change) => discard::apply(project, change, settings, now),
         Operation::CloseGate(closing) => close(project, *closing, settings, now),
         Operation::OpenGate { epoch } => match &mut status(project).gate {
             // A delayed writer may find the gate closed again, under a later epoch.
@@ -213,11 +219,14 @@ fn status(project: &mut BuildProject) -> &mut BuildProjectStatus {
 }
 
 fn begin(project: &mut BuildProject, id: &str, settings: &Settings, now: Timestamp) -> Outcome {
-    let fork = lifecycle::is_fork(project);
+    let (fork, is_blocked) = (lifecycle::is_fork(project), discard::blocks_builds(project));
     let status = status(project);
     // A write whose answer was lost is applied again: it must not count twice.
     if status.inflight.iter().any(|entry| entry.id == id) {
         return Outcome::Done;
+    }
+    if is_blocked {
+        return Outcome::Discarding;
     }
     let live = lifecycle::live_entries(status, settings.max_build, now).count();
     if live >= settings.max_inflight {
@@ -225,18 +234,24 @@ fn begin(project: &mut BuildProject, id: &str, settings: &Settings, now: Timesta
     }
     status.inflight.retain(|entry| lifecycle::age(entry.since.0, now) <= settings.max_build);
     status.inflight.push(InflightEntry { id: id.to_owned(), since: Time(now) });
-    status.last_build_time = Some(Time(whole_second(now)));
+    note_use(status, now);
     if !fork {
         remember(&mut status.recent_build_times, now);
     }
     Outcome::Done
 }
 
+fn note_use(status: &mut BuildProjectStatus, now: Timestamp) {
+    (status.last_build_time, status.stopped_after) = (Some(Time(whole_second(now))), None);
+    discard::note_use(status);
+}
+
 /// The refusal of a build beyond the mark. A build that is registered already stays where it is.
 fn saturated(project: &BuildProject, id: &str, settings: &Settings, now: Timestamp) -> Option<Outcome> {
     let known = project.status.iter().flat_map(|status| &status.inflight).any(|entry| entry.id == id);
     let builds = clones::inflight(project, settings, now);
-    (!known && builds >= clones::mark(settings)).then_some(Outcome::Saturated(builds))
+    let is_saturated = !known && !discard::blocks_builds(project) && builds >= clones::mark(settings);
+    is_saturated.then_some(Outcome::Saturated(builds))
 }
 
 /// Keeps the newest builds. Nothing changes unless one is new, so that a steady farm causes no
@@ -275,6 +290,7 @@ fn wake(project: &mut BuildProject, settings: &Settings, now: Timestamp) -> Outc
     if !lifecycle::wakeable(project, settings, now) {
         return Outcome::Forgotten;
     }
+    discard::note_use(status(project));
     hold(status(project), now)
 }
 

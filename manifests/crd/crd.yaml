@@ -264,6 +264,39 @@ spec:
                   x-kubernetes-list-map-keys:
                     - "type"
                   x-kubernetes-list-type: "map"
+                discard:
+                  description: "A request to delete the cache. The controller clears it when the cache is gone."
+                  nullable: true
+                  properties:
+                    committed:
+                      default: false
+                      description: "Whether the controller has begun to delete, so that the request can no longer be withdrawn."
+                      type: "boolean"
+                    reason:
+                      description: "Why the cache is deleted."
+                      enum:
+                        - "Requested"
+                        - "Unused"
+                        - "OverLimit"
+                      type: "string"
+                    scope:
+                      description: "Whether the project is deleted too."
+                      enum:
+                        - "Cache"
+                        - "Project"
+                      type: "string"
+                    since:
+                      description: "When it was requested. This identifies the request."
+                      format: "date-time"
+                      type: "string"
+                    waitingFor:
+                      description: "What the controller is waiting for."
+                      type: "string"
+                  required:
+                    - "reason"
+                    - "scope"
+                    - "since"
+                  type: "object"
                 endpoint:
                   description: "Where clients reach the daemon."
                   type: "string"
@@ -520,6 +553,11 @@ spec:
                   description: "Replicas that the daemon's StatefulSet is asked for."
                   format: "int32"
                   type: "integer"
+                stoppedAfter:
+                  description: "The `lastBuildTime` whose idle time was ended by `stop`."
+                  format: "date-time"
+                  nullable: true
+                  type: "string"
                 wakeUntil:
                   description: "Until when a dial of the gateway, or a route that ended in the queue, keeps the daemon without a build."
                   format: "date-time"

@@ -11,11 +11,14 @@ mod cold_starts;
 pub mod companion_poller;
 mod crowding;
 mod dedup;
+mod discard;
 mod disruption_budget;
 mod endpoint;
+mod erase;
 mod export_grant;
 mod fanout;
 pub mod gateways;
+mod generations;
 mod lost_node;
 pub mod metrics;
 mod notify;
@@ -32,6 +35,7 @@ mod sweeper;
 mod volume;
 pub mod writer;
 
+use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -51,7 +55,7 @@ use bko_runtime::server::while_leading;
 use futures::FutureExt;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::DynamicObject;
@@ -82,6 +86,7 @@ pub struct Controller {
     claims: Api<PersistentVolumeClaim>,
     volumes: Api<PersistentVolume>,
     nodes: Api<Node>,
+    maps: Api<ConfigMap>,
     snapshots: Api<DynamicObject>,
     refusals: volume::Refusals,
     budgets: Api<PodDisruptionBudget>,
@@ -174,6 +179,7 @@ impl Controller {
             claims: Api::namespaced(client.clone(), &namespace),
             volumes: Api::all(client.clone()),
             nodes: Api::all(client.clone()),
+            maps: Api::namespaced(client.clone(), &namespace),
             snapshots: Api::namespaced_with(client.clone(), &namespace, &snapshot::object::resource()),
             refusals: volume::Refusals::default(),
             budgets: Api::namespaced(client.clone(), &namespace),
@@ -281,6 +287,10 @@ impl Drop for Term<'_> {
 /// One pass over one project. Returns when to look again.
 async fn reconcile(project: &BuildProject, ctx: &Controller) -> Result<Option<Duration>, ReconcileError> {
     ctx.track_start(&project.name_any());
+    let is_discarded = bko_farm_core::discard::pending(project).is_some();
+    if is_discarded && let ControlFlow::Break(again) = Box::pin(ctx.discard(project)).await? {
+        return Ok(again);
+    }
     let valid = validate(project);
     let valid = match valid.and_then(|valid| servable(valid.spec.arch, &ctx.settings).map(|()| valid)) {
         Ok(valid) => valid,
@@ -288,7 +298,11 @@ async fn reconcile(project: &BuildProject, ctx: &Controller) -> Result<Option<Du
             ctx.count_held(ctx.memory().forget(&project.name_any()));
             return Ok(None);
         }
-        Err(invalid) => return ctx.report_invalid(project, &invalid).await.map(|()| None),
+        Err(invalid) => {
+            ctx.report_invalid(project, &invalid).await?;
+            // Its discard continues when its last entry has expired.
+            return Ok(pass::next_change(project, &ctx.settings, ctx.settings.clock.now()).filter(|_| is_discarded));
+        }
     };
     let (base, fault) = ctx.view.base();
     let observed = ctx.view.observe(&valid);

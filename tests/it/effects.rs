@@ -310,7 +310,7 @@ fn whatever_flags_are_parsed_into_is_read_by_a_role() {
 }
 
 /// A verb that the server's Roles grant, and the code that needs it.
-const NEEDED: [(&str, &str, &str, &str); 46] = [
+const NEEDED: [(&str, &str, &str, &str); 50] = [
     ("buildprojects", "get", "farm/controller/writer.rs", "self.api.get_opt("),
     ("buildprojects", "list", "farm/controller/caches/follow.rs", "Api::<BuildProject>"),
     ("buildprojects", "watch", "farm/controller/caches/follow.rs", "Api::<BuildProject>"),
@@ -324,6 +324,7 @@ const NEEDED: [(&str, &str, &str, &str); 46] = [
     ("statefulsets", "create", "farm/controller/apply.rs", "self.sets.create("),
     ("statefulsets", "update", "farm/controller/scale.rs", "self.sets"),
     ("statefulsets", "patch", "farm/controller/roll.rs", ".patch(name, "),
+    ("statefulsets", "delete", "farm/controller/erase.rs", "self.sets.delete("),
     ("services", "get", "farm/controller/endpoint.rs", "self.services.get_opt("),
     ("services", "list", "farm/controller/caches/store.rs", "watch_path::<T>("),
     ("services", "watch", "farm/controller/caches/store.rs", "watch_path::<T>("),
@@ -349,6 +350,9 @@ const NEEDED: [(&str, &str, &str, &str); 46] = [
     ("endpointslices", "watch", "farm/controller/gateways.rs", "Source::of::<EndpointSlice>"),
     ("configmaps", "list", "farm/controller/caches/follow.rs", "Api::<ConfigMap>"),
     ("configmaps", "watch", "farm/controller/caches/follow.rs", "Api::<ConfigMap>"),
+    ("configmaps", "get", "farm/controller/generations.rs", "self.maps.get_opt("),
+    ("configmaps", "create", "farm/controller/generations.rs", "self.maps.create("),
+    ("configmaps", "update", "farm/controller/generations.rs", "self.maps.replace("),
     ("secrets", "get", "farm/server/certificates.rs", "api.get(secret)"),
     ("secrets", "list", "farm/server/certificates.rs", "Lookout::start("),
     ("secrets", "watch", "farm/server/certificates.rs", "Lookout::start("),

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bko_farm_core::cached::{CachedClaim, CachedSet};
+use bko_farm_core::discard;
 use bko_farm_core::events::EventType;
 use bko_farm_core::lost_node::{self, Home, LOST_CLAIM, Step, Stranded, VOLUME_REACHABLE, Verdict};
 use bko_farm_core::roll::RollFacts;
@@ -145,7 +146,7 @@ impl Controller {
             exists(self.claims.create(&post_params(), &claim).await).map_err(Self::error("create", named))?;
         }
         self.note_lost_claim(valid, None).await?;
-        let note = match last.map(|last| &last.name).or(valid.spec.restore_from_snapshot.as_ref()) {
+        let note = match last.map(|last| &last.name).or(discard::source(valid.project)) {
             Some(name) => format!("the daemon gets a new volume, restored from VolumeSnapshot {name}"),
             None => "the daemon gets a new volume with an empty cache, because no snapshot is ready".to_owned(),
         };

@@ -1,6 +1,7 @@
 //! Metrics of the controller, under the reference's names.
 
 use bko_farm_core::activity::ActiveReason;
+use bko_farm_core::api::DiscardReason;
 use bko_farm_core::sweep::Brake;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
@@ -67,6 +68,24 @@ pub struct BrakeLabels {
     pub reason: &'static str,
 }
 
+/// Labels of the counter of discarded caches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct DiscardLabels {
+    /// `requested`, `unused` or `over_limit`.
+    pub reason: &'static str,
+}
+
+impl From<DiscardReason> for DiscardLabels {
+    fn from(reason: DiscardReason) -> Self {
+        let reason = match reason {
+            DiscardReason::Requested => "requested",
+            DiscardReason::Unused => "unused",
+            DiscardReason::OverLimit => "over_limit",
+        };
+        Self { reason }
+    }
+}
+
 /// Metrics of the controller.
 #[derive(Debug, Default)]
 pub struct Metrics {
@@ -82,6 +101,8 @@ pub struct Metrics {
     pub orphans: Gauge,
     /// Claims that the sweeper deleted.
     pub swept: Counter,
+    /// Caches that were deleted on request or by expiry.
+    pub discarded: Family<DiscardLabels, Counter>,
     /// The brake that stopped the last sweep.
     pub sweep_stopped: Family<BrakeLabels, Gauge>,
     /// Daemons whose changed template waits for builds.
@@ -113,11 +134,19 @@ impl Metrics {
         for reason in Brake::REASONS {
             drop(self.sweep_stopped.get_or_create(&BrakeLabels { reason }));
         }
+        for reason in [DiscardReason::Requested, DiscardReason::Unused, DiscardReason::OverLimit] {
+            drop(self.discarded.get_or_create(&DiscardLabels::from(reason)));
+        }
         registry.register("buildkit_operator_leader", "Whether this replica reconciles", self.leader.clone());
         registry.register("buildkit_operator_daemons_failed", "Daemons that cannot start", self.daemons_failed.clone());
         registry.register("buildkit_operator_snapshots", "Snapshots that were requested", self.snapshots.clone());
         registry.register("buildkit_operator_orphaned_caches", "Caches without a project", self.orphans.clone());
         registry.register("buildkit_operator_swept_caches", "Claims that the sweeper deleted", self.swept.clone());
+        registry.register(
+            "buildkit_operator_caches_discarded",
+            "Caches that were deleted on request or by expiry",
+            self.discarded.clone(),
+        );
         registry.register(
             "buildkit_operator_sweep_stopped",
             "Whether this brake stopped the last sweep",

@@ -12,6 +12,7 @@ use bko_core::certificate::derived::ClientPair;
 use bko_farm_core::api::{BuildProject, BuildProjectSpec};
 use bko_farm_core::clones::{self, Load};
 use bko_farm_core::cold_cache::{ColdCache, Purpose};
+use bko_farm_core::discard;
 use bko_farm_core::events::DaemonEvent;
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::install::caches;
@@ -27,7 +28,7 @@ use bko_farm_core::tenancy::{self, OWNER_ID, REPOSITORY_ID, TenancyRefusal};
 use bko_farm_core::validate::servable;
 use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
-use kube::api::Patch;
+use kube::api::{DynamicObject, ListParams, Patch};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -36,6 +37,7 @@ use tokio::time::{Instant, timeout_at};
 use super::caches::Caches;
 use super::caches::snapshots::Unknown;
 use super::companion_poller::CompanionPoller;
+use super::generations::Generations;
 use super::notify::Notifier;
 use super::requests::{describe, passes, patch_params, post_params};
 use super::writer::{WriteError, Writer};
@@ -48,6 +50,7 @@ pub struct Farm {
     figures: Arc<CompanionPoller>,
     settings: Arc<Settings>,
     notifier: Notifier,
+    generations: Generations,
     /// Projects that are being made, and their repositories: the caches do not have them yet.
     making: Mutex<HashMap<String, String>>,
     /// Turns to create a project.
@@ -97,6 +100,7 @@ impl Farm {
         budget: Duration,
     ) -> Self {
         let api = Api::namespaced(client.clone(), &settings.namespace);
+        let generations = Generations::new(client.clone(), &settings.namespace);
         let (making, told) = (Mutex::default(), Mutex::default());
         Self {
             api,
@@ -105,6 +109,7 @@ impl Farm {
             figures,
             settings,
             notifier: Notifier::start(client),
+            generations,
             making,
             creating: Semaphore::new(CREATING),
             told,
@@ -150,6 +155,14 @@ impl Farm {
         }
     }
 
+    /// Whether the API server says that a snapshot is gone or being deleted.
+    async fn is_deleted(&self, name: &str) -> bool {
+        let (client, kind) = (self.api.clone().into_client(), snapshot::object::resource());
+        let snapshots = Api::<DynamicObject>::namespaced_with(client, &self.settings.namespace, &kind);
+        let listed = snapshots.list(&ListParams::default().fields(&format!("metadata.name={name}"))).await;
+        listed.is_ok_and(|listed| listed.iter().all(|snapshot| snapshot.metadata.deletion_timestamp.is_some()))
+    }
+
     /// Creates the project, unless somebody else just has; returns what there is.
     async fn create(&self, project: &Project, key: &ProjectKey) -> Result<Arc<BuildProject>, ProvisionError> {
         let _making = self.reserve(project, key)?;
@@ -158,7 +171,14 @@ impl Farm {
         // A claim that outlived its project is newer than any snapshot of it.
         if key.is_fork() || self.view.claim(key).is_none_or(|claim| claim.metadata.deletion_timestamp.is_some()) {
             let canonical = project.canonical_key();
-            let snapshots = self.snapshots(&canonical).await;
+            let mut snapshots = self.snapshots(&canonical).await;
+            // The watch may not show yet that `rm` has deleted them. For a fork, the controller checks that.
+            if !key.is_fork()
+                && let Some(last) = snapshot::last(&object, &snapshots)
+                && self.is_deleted(&last.name).await
+            {
+                snapshots.clear();
+            }
             snapshot::seed(&mut object, self.view.project(canonical.as_str()).as_deref(), &snapshots, &self.settings);
         }
         let deadline = Instant::now() + self.budget;
@@ -213,6 +233,10 @@ impl Farm {
 
     /// Checks that an existing project may serve this request.
     fn check(&self, project: &Project, there: &BuildProject) -> Result<(), ProvisionError> {
+        // The placeholder of an orphaned cache matches no request, and is about to be deleted.
+        if there.spec.repo.is_empty() && discard::blocks_builds(there) {
+            return Err(ProvisionError::Discarding);
+        }
         tenancy::check(project, there).map_err(|denied| self.deny(there, denied))
     }
 
@@ -326,6 +350,7 @@ impl Provisioner for Farm {
     async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
         match self.submit(key, Operation::Begin { id: build.digest() }.by(build.caller())).await? {
             Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
+            Outcome::Discarding => Err(ProvisionError::Discarding),
             _ => Ok(()),
         }
     }
@@ -333,6 +358,7 @@ impl Provisioner for Farm {
     async fn begin_unsaturated(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
         match self.submit(key, Operation::BeginUnsaturated { id: build.digest() }.by(build.caller())).await? {
             Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
+            Outcome::Discarding => Err(ProvisionError::Discarding),
             _ => Ok(()),
         }
     }
@@ -423,7 +449,7 @@ impl Provisioner for Farm {
     }
 
     async fn cold_cache(&self, key: &ProjectKey, purpose: Purpose) -> Option<ColdCache> {
-        super::export_grant::offer(&self.view, &self.writer, &self.settings, key, purpose).await
+        super::export_grant::offer(&self.view, &self.writer, &self.generations, &self.settings, key, purpose).await
     }
 
     fn namespace(&self) -> &str {

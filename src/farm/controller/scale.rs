@@ -19,7 +19,7 @@ use bko_farm_core::key::ProjectKey;
 use bko_farm_core::roll::RollFacts;
 use bko_farm_core::status_ops::{Closing, Operation, Outcome};
 use bko_farm_core::validate::Valid;
-use bko_farm_core::{lifecycle, recycle, safeguards};
+use bko_farm_core::{discard, lifecycle, recycle, safeguards};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
 use tokio::time::{Instant, sleep};
@@ -94,8 +94,13 @@ impl Controller {
         };
         // A forced roll ignores running builds. A broken daemon would not answer anyway.
         let forced = matches!(closing, Closing::Force(_));
+        // For a discard the gate stays closed while unregistered builds finish, or new ones could delay it for ever.
+        let drains = closing == Closing::Idle && discard::blocks_builds(valid.project);
         // Check before closing the gate, so that a daemon that is busy for hours causes no writes.
-        if !forced && let Activity::Active(why) = self.activity.look(&valid.key, self.settings.max_build).await {
+        if !forced
+            && !drains
+            && let Activity::Active(why) = self.activity.look(&valid.key, self.settings.max_build).await
+        {
             if self.gate_closed(key) {
                 self.reopen(valid, &self.live_set(&valid.key).await?, desired).await?;
             }
@@ -127,6 +132,7 @@ impl Controller {
                 self.reopen(valid, &live, desired).await?;
                 return Ok(Scaled::to(1));
             }
+            ScaleDownPoll::Busy(why) if drains => return Ok(self.deferred(key, &why)),
             ScaleDownPoll::Busy(why) => {
                 self.reopen(valid, &live, desired).await?;
                 return Ok(self.deferred(key, &why));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bko_farm_core::discard;
 use bko_farm_core::events::EventType;
 use bko_farm_core::snapshot::object::{self, UNCONFIRMED};
 use bko_farm_core::snapshot::{self, Plan, Snapshot, Step, not_ready};
@@ -160,7 +161,7 @@ impl Controller {
     /// Whether a project is made from this snapshot. Its StatefulSet needs it whenever it makes the claim.
     pub(super) fn is_source(&self, snapshot: &Snapshot) -> bool {
         let projects = self.view.projects().state();
-        projects.iter().any(|project| project.spec.restore_from_snapshot.as_ref() == Some(&snapshot.name))
+        projects.iter().any(|project| discard::source(project) == Some(&snapshot.name))
     }
 
     /// Deletes a snapshot, unless it is a source or has changed since it was judged.

@@ -42,7 +42,8 @@ impl Controller {
         }
         let braked = before.as_ref().err().map(Brake::reason);
         let before = before.unwrap_or_default();
-        let outcome = self.project_keys().await.and_then(|projects| {
+        let projects = self.project_keys().await.map_err(|error| Brake::Unread(describe(&error).trim().to_owned()));
+        let outcome = projects.and_then(|projects| {
             sweep::decide(&caches, &projects, &before.orphans, &self.settings.sweep, self.settings.clock.now())
         });
         self.count_sweep(orphans.len(), outcome.as_ref().err());
@@ -91,11 +92,10 @@ impl Controller {
     }
 
     /// Asks the API server: a watch that has failed looks the same as one with no news.
-    async fn project_keys(&self) -> Result<BTreeSet<String>, Brake> {
+    pub(super) async fn project_keys(&self) -> kube::Result<BTreeSet<String>> {
         let (mut keys, mut params) = (BTreeSet::new(), ListParams::default().limit(500));
         loop {
-            let page = self.projects.list_metadata(&params).await;
-            let page = page.map_err(|error| Brake::Unread(describe(&error).trim().to_owned()))?;
+            let page = self.projects.list_metadata(&params).await?;
             keys.extend(page.items.into_iter().filter_map(|project| project.metadata.name));
             params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
             if params.continue_token.is_none() {
@@ -108,8 +108,8 @@ impl Controller {
         for key in plan.report.difference(&before.report) {
             let Some(claim) = claims.get(key) else { continue };
             let note = format!(
-                "this cache is orphaned: BuildProject {key} does not exist; delete this claim, or set sweep.mode to \
-                 delete"
+                "this cache is orphaned: BuildProject {key} does not exist; run `bko-install rm {key}`, or set \
+                 sweep.mode to delete"
             );
             self.tell_of_claim(claim, EventType::Warning, "CacheOrphaned", note);
         }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::volume;
 
 /// What a status remembers of the past. The rest describes a daemon, its builds in flight and its volume.
-const PAST: [&str; 4] = ["lastBuildTime", "recentBuildTimes", "lastBuilds", "callers"];
+const PAST: [&str; 5] = ["lastBuildTime", "stoppedAfter", "recentBuildTimes", "lastBuilds", "callers"];
 
 /// The project at rest, with its pins. Forks and clones are left out, since the farm makes them again.
 pub fn lasting(mut project: Value) -> Option<Value> {
@@ -16,7 +16,9 @@ pub fn lasting(mut project: Value) -> Option<Value> {
     project["spec"].as_object_mut()?.shift_remove("restoreFromSnapshot");
     if let Some(status) = project.get_mut("status").and_then(Value::as_object_mut) {
         let epoch = status.get("gate").and_then(|gate| gate["epoch"].as_i64()).unwrap_or(0);
-        status.retain(|field, _| PAST.contains(&field.as_str()));
+        // A reset that is under way is carried out after a restore too. An expiry is decided again.
+        let is_reset = status.get("discard").is_some_and(|discard| discard["reason"] == "Requested");
+        status.retain(|field, _| PAST.contains(&field.as_str()) || (is_reset && field == "discard"));
         status.insert("gate".to_owned(), json!({"closed": true, "epoch": epoch.saturating_add(1)}));
     }
     Some(project)
@@ -46,5 +48,14 @@ mod tests {
         assert_eq!(kept["status"], status);
         assert_eq!(bko_base::json::from_value::<BuildProject>(&kept).unwrap().spec.restore_from_snapshot, None);
         assert_eq!(lasting(project("fork7-p1")), None);
+    }
+
+    #[test]
+    fn a_reset_is_kept_and_an_expiry_is_not() {
+        for (reason, is_kept) in [("Requested", true), ("Unused", false)] {
+            let mut project = project("p1");
+            project["status"]["discard"] = json!({"scope": "Cache", "reason": reason});
+            assert_eq!(lasting(project).unwrap()["status"]["discard"].is_object(), is_kept, "{reason}");
+        }
     }
 }

@@ -5,6 +5,7 @@
 
 pub(crate) mod address;
 pub mod expiry;
+pub mod generation;
 pub mod signature;
 
 use jiff::Timestamp;

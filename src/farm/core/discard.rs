@@ -4,6 +4,8 @@
 //! and clears the request or deletes the project. A reset refuses new builds from the moment it is requested. An
 //! expiry refuses none before it is committed, because any use withdraws it.
 
+pub mod copies;
+
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -74,6 +76,16 @@ pub fn emptied(project: &BuildProject) -> Option<Timestamp> {
     project.annotations().get(EMPTIED)?.parse().ok()
 }
 
+/// The snapshot from which the project's volume is made, unless its cache was emptied since the project was created.
+pub fn source(project: &BuildProject) -> Option<&String> {
+    let is_emptied = emptied(project).is_some_and(|emptied| Some(emptied) >= created(project));
+    project.spec.restore_from_snapshot.as_ref().filter(|_| !is_emptied)
+}
+
+fn created(project: &BuildProject) -> Option<Timestamp> {
+    project.metadata.creation_timestamp.as_ref().map(|time| time.0)
+}
+
 /// The reset that `prune` or `rm` requests, and the merge patch of the status that requests it. The API server refuses
 /// the patch if the project has changed since it was read.
 pub fn request_patch(project: &BuildProject, scope: DiscardScope, now: Timestamp) -> (Discard, Value) {
@@ -101,7 +113,7 @@ pub fn progress(before: &BuildProject, asked: &Discard, current: Option<&BuildPr
 /// # Errors
 /// None in practice: the specification consists of defaults.
 pub fn placeholder(key: &ProjectKey) -> Result<BuildProject, serde_json::Error> {
-    let spec = serde_json::from_str(&json!({"key": key.as_str(), "arch": "amd64"}).to_string())?;
+    let spec = bko_base::json::from_value(&json!({"key": key.as_str(), "arch": "amd64"}))?;
     Ok(BuildProject::new(key.as_str(), spec))
 }
 
@@ -172,9 +184,12 @@ fn new(project: &BuildProject, scope: DiscardScope, reason: DiscardReason, now: 
     // `since` identifies a request, so it grows even if the requester's clock is behind.
     let earlier = emptied(project).max(pending(project).map(|discard| discard.since.0));
     let after = earlier.and_then(|earlier| earlier.checked_add(Duration::from_micros(1)).ok());
-    let since = now.max(after.unwrap_or(now));
+    let since = after.max(created(project)).map_or(now, |least| now.max(least));
     let since = MicroTime(Timestamp::from_microsecond(since.as_microsecond()).unwrap_or(since));
     // The farm makes forks and clones again when it needs them.
     let scope = if volume::is_copy(&project.spec.key) { DiscardScope::Project } else { scope };
     Discard { scope, reason, since, committed: false, waiting_for: String::new() }
 }
+
+#[cfg(test)]
+mod tests;

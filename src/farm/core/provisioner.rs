@@ -164,6 +164,9 @@ pub enum ProvisionError {
         /// How many are registered.
         inflight: usize,
     },
+    /// The project's cache is being deleted. The build can be registered after that.
+    #[error("the project's cache is being deleted; new builds start when its running builds have finished")]
+    Discarding,
     /// The daemon cannot start until somebody mends something.
     #[error("{reason}")]
     Failed {

@@ -14,6 +14,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::api::{BuildProject, Tier};
+use crate::discard;
 use crate::lifecycle::{self, Want, age};
 use crate::settings::Settings;
 use crate::status::UndatedCondition;
@@ -156,6 +157,7 @@ pub fn not_ready(reason: &'static str, message: String) -> UndatedCondition {
 /// other project takes the last one of a deleted project with its key.
 pub fn seed(new: &mut BuildProject, parent: Option<&BuildProject>, snapshots: &[Snapshot], settings: &Settings) {
     let source = if lifecycle::is_fork(new) {
+        let parent = parent.filter(|parent| !discard::blocks_builds(parent));
         let named = parent.and_then(|parent| parent.status.as_ref()).map(|status| &status.last_snapshot);
         snapshots.iter().find(|s| Some(&s.name) == named && s.is_usable()).filter(|_| settings.snapshots.seed_forks)
     } else {

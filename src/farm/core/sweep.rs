@@ -35,7 +35,9 @@ pub enum Brake {
     #[error("none of the {0} caches has a BuildProject; the next build of a project reuses its cache")]
     All(usize),
     /// Too many have none.
-    #[error("{0} of {1} caches have no BuildProject, which is more than 20%; delete the unwanted claims by hand")]
+    #[error(
+        "{0} of {1} caches have no BuildProject, which is more than 20%; delete unwanted ones with `bko-install rm`"
+    )]
     TooMany(usize, usize),
 }
 

@@ -37,6 +37,9 @@ const FORKS: Duration = Duration::from_secs(60);
 /// A server lists its projects within a moment of its start.
 const SYNCED: Duration = Duration::from_secs(1);
 
+/// The route has waited already, and the next one waits again.
+const DISCARDING: Duration = Duration::from_secs(2);
+
 /// Somebody has to mend something first.
 const FAILED: Duration = Duration::from_secs(60);
 
@@ -268,6 +271,9 @@ impl HttpRefusal {
             }
             ProvisionError::Saturated { .. } => {
                 Self::new(StatusCode::TOO_MANY_REQUESTS, error.to_string()).retry_after(SATURATED)
+            }
+            ProvisionError::Discarding => {
+                Self::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string()).retry_after(DISCARDING)
             }
             ProvisionError::Failed { reason } => {
                 Self::new(StatusCode::SERVICE_UNAVAILABLE, format!("daemon failed: {reason}")).retry_after(FAILED)

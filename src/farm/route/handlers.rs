@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, Method};
@@ -11,7 +12,7 @@ use bko_farm_core::identity::Verified;
 use bko_farm_core::key::{Project, ProjectKey};
 use bko_farm_core::provisioner::{BuildId, ProvisionError, Released};
 use bko_farm_history_core::id;
-use tokio::time::timeout_at;
+use tokio::time::{sleep, timeout_at};
 
 use super::Shared;
 use super::answer::{Extras, HttpAnswer, HttpRefusal};
@@ -23,6 +24,9 @@ use super::metrics::Outcome;
 use super::request::{self, BadRequest, Fields};
 use super::serve::Arrival;
 use super::spread;
+
+/// How often a route checks whether a cache has been deleted. A check sends no request.
+const DISCARD_POLL: Duration = Duration::from_millis(250);
 
 /// `POST /route`: an endpoint for one build, once its daemon can take it.
 pub(super) async fn route(State(shared): State<Arc<Shared>>, request: Request) -> Response {
@@ -71,22 +75,28 @@ impl Shared {
         Ok(answer)
     }
 
-    /// Makes the project exist and registers a build of it. The key may be that of a clone.
+    /// Makes the project exist and registers a build of it. The key may be that of a clone. While the project's cache
+    /// is being deleted, it tries again for as long as the route may wait.
     async fn register(&self, call: &mut Call, project: &Project) -> Result<(ProjectKey, Registration), HttpRefusal> {
         let deadline = call.since() + self.config.route_wait;
-        let key = timeout_at(deadline, self.ensure(project))
-            .await
-            .map_err(|_| HttpRefusal::out_of_time("ensure project"))??;
-        call.about(&key);
-        let build =
-            BuildId::random().map_err(|error| HttpRefusal::internal(format!("generate a build id: {error}")))?;
-        let begin = self.place(&key, build.drawn_for(call.caller()));
-        let entry = timeout_at(deadline, begin)
-            .await
-            .map_err(|_| HttpRefusal::out_of_time("register build"))?
-            .map_err(|error| HttpRefusal::provisioning("register build", error))?;
-        call.about(entry.key());
-        Ok((entry.key().clone(), entry))
+        loop {
+            let key = timeout_at(deadline, self.ensure(project))
+                .await
+                .map_err(|_| HttpRefusal::out_of_time("ensure project"))??;
+            call.about(&key);
+            let build =
+                BuildId::random().map_err(|error| HttpRefusal::internal(format!("generate a build id: {error}")))?;
+            let begin = self.place(&key, build.drawn_for(call.caller()));
+            let placed = timeout_at(deadline, begin).await.map_err(|_| HttpRefusal::out_of_time("register build"))?;
+            let has_time = call.since().elapsed() + 2 * DISCARD_POLL < self.config.route_wait;
+            if has_time && matches!(placed, Err(ProvisionError::Discarding)) {
+                sleep(DISCARD_POLL).await;
+                continue;
+            }
+            let entry = placed.map_err(|error| HttpRefusal::provisioning("register build", error))?;
+            call.about(entry.key());
+            return Ok((entry.key().clone(), entry));
+        }
     }
 
     /// Makes the project exist, if the caller may have it.

@@ -64,7 +64,7 @@ pub(super) fn flags() -> BTreeSet<String> {
 /// The resources and verbs of the Roles of the farm's server.
 pub(super) fn granted() -> BTreeSet<(String, String)> {
     let mut request = Request::named("default", "registry.example.com/bko-install:1");
-    request.set.push("snapshots.class=csi".to_owned());
+    request.set.extend(["snapshots.class=csi", "s3.bucket=cold", "s3.credsSecret=s3"].map(str::to_owned));
     let bundle = PLATFORM.bundle().unwrap();
     let (profile, values) = profile::resolve(bundle, &request).unwrap();
     let rendered = manifest::render(bundle, &profile, &values).unwrap();

@@ -389,6 +389,7 @@ sections:
       NodeGone, VolumeReplaced: The volume's node is gone, and the daemon gets a new volume.
       WokenToPrune: The disk that the cache shares is nearly full, so the daemon starts in order to prune.
       SnapshotRequested, SnapshotDiscarded: A snapshot was requested, or deleted because the daemon started before it.
+      CacheDiscarded: The cache or the project was deleted by `prune`, by `rm` or because it expired.
       CacheOrphaned, CacheSwept, SweepStopped: >-
         The sweeper found or deleted a cache without a project, or a brake keeps it from deleting any.
 

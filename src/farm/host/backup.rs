@@ -30,7 +30,7 @@ pub const STATE_DIR: StateDir = StateDir {
 };
 
 /// Files that have the same path in the folder and in the archive. The authority must be there.
-const FILES: [&str; 9] = [
+const FILES: [&str; 10] = [
     "certs/ca/ca.pem",
     "certs/ca/ca-key.pem",
     "certs/client/ca.pem",
@@ -40,6 +40,7 @@ const FILES: [&str; 9] = [
     "certs/api/cert.pem",
     "certs/api/key.pem",
     "token",
+    crate::generations::FILE,
 ];
 const PROJECTS: &str = "projects.json";
 const HISTORY: &str = "history/history.db";

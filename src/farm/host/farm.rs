@@ -23,6 +23,7 @@ use k8s_openapi::api::core::v1::ResourceRequirements;
 use tokio::time::{Instant, timeout_at};
 
 use super::disk;
+use super::generations;
 use super::index::Live;
 use super::record::StoredProject;
 use super::shared::HostState;
@@ -276,9 +277,12 @@ impl Provisioner for Farm {
         let record = self.core.index.get(key.as_str());
         let project = record.as_ref().map(|record| &record.project);
         let (s3, export) = cold_cache::decide(key, project, purpose, &self.core.settings, Timestamp::now())?;
+        let resets = generations::read(&self.core.common.layout);
+        let resets = resets.inspect_err(|error| tracing::warn!(project.key = %key, %error, "no cold cache")).ok()?;
         let granted = export == Export::IfGranted
             && matches!(self.submit(key, Change::Apply(Operation::GrantExport)).await, Ok(Outcome::Done));
-        Some(ColdCache::new(s3, key, granted || export == Export::Yes))
+        let recorded = resets.get(key.as_str()).map(String::as_str);
+        Some(ColdCache::new(s3, key, granted || export == Export::Yes).after_reset(None, recorded))
     }
 
     fn namespace(&self) -> &str {

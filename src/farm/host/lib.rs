@@ -39,6 +39,7 @@ pub mod feeds;
 pub mod fetch;
 mod files;
 pub mod folder;
+mod generations;
 pub mod history;
 pub mod incus;
 pub mod index;

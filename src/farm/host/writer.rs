@@ -52,6 +52,8 @@ pub enum Change {
     Resize(i32),
     /// Resets the project's future timestamps to now.
     Rewind,
+    /// Its cache was reset: the next build exports to the cold cache, and a clone retires.
+    Reset,
     /// Removes the project if it is a fork or a retiring clone that nothing wants.
     Reap,
     /// Removes the project.
@@ -276,6 +278,11 @@ impl Desk {
                 (status.last_build_time, status.wake_until, status.inflight_builds) = (None, None, 0);
                 status.inflight.clear();
                 // A clone is hot: it stops only by retiring.
+                clones::retire(&mut record.project);
+                (Some(record), Outcome::Done)
+            }
+            (Change::Reset, Some(mut record)) => {
+                record.project.status.get_or_insert_default().last_cache_export_grant = None;
                 clones::retire(&mut record.project);
                 (Some(record), Outcome::Done)
             }

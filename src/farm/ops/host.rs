@@ -108,6 +108,12 @@ pub async fn prune(layout: &Layout, key: &ProjectKey) -> Result<Pruned, Failure>
     ask(&layout.control(), Method::POST, &format!("/projects/{key}/prune"), PRUNE_TIMEOUT).await.map_err(refused)
 }
 
+/// Empties a project's cache, and discards its snapshots and its cold cache.
+pub async fn reset(layout: &Layout, key: &ProjectKey) -> Result<Pruned, Failure> {
+    let path = format!("/projects/{key}/prune?reset=true");
+    ask(&layout.control(), Method::POST, &path, PRUNE_TIMEOUT).await.map_err(refused)
+}
+
 /// The projects that nobody has used for long.
 #[derive(Debug, Default)]
 pub struct Unused {

@@ -79,6 +79,20 @@ pub(crate) async fn a_cold_daemon_builds_from_what_another_exported(machine: Arc
     second.stop().await
 }
 
+pub(crate) async fn prune_and_rm_discard_the_cold_cache(machine: Arc<Machine>) -> anyhow::Result<()> {
+    let s3 = S3::start(&machine.tools, "127.0.0.1").await?;
+    let mut farm = up(&machine, &s3, &[]).await?;
+    let mut words = vec![build(&farm, "reset", "--builder=buildctl").await?.0];
+    for verb in ["prune", "rm"] {
+        let output = farm.run(verb, &[bko_testkit::server::KEY])?;
+        ensure!(output.status.success(), "{output:?}");
+        let (word, printed) = build(&farm, "reset", "--builder=buildctl").await?;
+        ensure!(!words.contains(&word) && printed.contains(EXPORT), "a layer came back after {verb}:\n{printed}");
+        words.push(word);
+    }
+    farm.stop().await
+}
+
 pub(crate) async fn every_target_of_a_bake_comes_back_from_the_bucket(machine: Arc<Machine>) -> anyhow::Result<()> {
     let s3 = S3::start(&machine.tools, "127.0.0.1").await?;
     let context = host::context("s3-bake", 0.0)?;

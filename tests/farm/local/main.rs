@@ -149,6 +149,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(cold_cache::a_cold_daemon_builds_from_what_another_exported).guard(),
         test!(cold_cache::a_silent_server_is_left_out_until_it_answers),
         test!(cold_cache::every_target_of_a_bake_comes_back_from_the_bucket).variant(),
+        test!(cold_cache::prune_and_rm_discard_the_cold_cache).variant(),
         test!(cold_cache::lifecycle_rules_are_signed_and_written_once),
         test!(exec::a_makefile_builds_unchanged_and_a_kill_leaves_docker_as_it_was),
         test!(exec::input_signals_and_the_exit_code_pass_through).variant(),

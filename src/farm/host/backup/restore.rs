@@ -23,7 +23,8 @@ use crate::store::{Change, Store};
 use crate::{files, folder};
 
 /// What a restore takes the place of. Caches stay.
-const STATE: [&str; 6] = ["certs", "token", "state.redb", "journal", "history", "sessions.json"];
+const STATE: [&str; 7] =
+    ["certs", "token", "state.redb", "journal", "history", "sessions.json", crate::generations::FILE];
 
 /// What a folder holds.
 #[derive(Clone, Copy, PartialEq, Eq)]

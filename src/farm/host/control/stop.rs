@@ -116,6 +116,8 @@ pub(super) async fn remove(
         false => control.free(&key).await?,
     }
     let core = &control.core;
+    // A full disk may refuse this until the cache is gone.
+    let renamed = control.rename_cold_cache(&key).is_ok();
     core.writer.submit(key.as_str(), Change::Remove).await?;
     let layout = &core.common.layout;
     let gone = async {
@@ -125,6 +127,9 @@ pub(super) async fn remove(
     };
     let gone = timeout(Duration::from_secs(within), gone).await.is_ok();
     core.uncut(key.as_str());
+    if !renamed {
+        control.rename_cold_cache(&key)?;
+    }
     match core.storage.left(&layout.cache(key.as_str())) {
         Some(why) => Err(ControlRefusal::Failed(format!(
             "the project was removed, but part of its cache could not be deleted, which is retried every {} s: {why}",

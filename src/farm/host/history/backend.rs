@@ -99,7 +99,7 @@ impl Backend for ThisFarm {
                 Some(answer) if answer["ended"] == true => "The daemon is stopped. The cache is kept.",
                 _ => "The daemon scales to zero as soon as its builds have finished. The cache is kept.",
             },
-            Act::Prune => match self.control(Method::POST, format!("/projects/{key}/prune")).await? {
+            Act::Prune => match self.control(Method::POST, format!("/projects/{key}/prune?reset=true")).await? {
                 Some(_) => "The cache was emptied, except for data that builds are using.",
                 None => "The cache is being emptied. This continues in the background.",
             },

@@ -12,6 +12,7 @@ use bko_backup_cluster::{Contribution, Contributor, Data, Installation, Reader, 
 use bko_base::object::ObjectId;
 use bko_engine::cli::report;
 use bko_farm_core::backup::lasting;
+use bko_farm_core::cold_cache::generation;
 use bko_farm_core::names::{GROUP, LEASE};
 use bko_farm_core::tenancy::{OWNER_ID, REPOSITORY_ID};
 use serde_json::{Value, json};
@@ -54,7 +55,20 @@ async fn observe(installation: &Installation) -> Result<Vec<Saved>> {
         let object = json!({"metadata": {"namespace": metadata["namespace"]}, "spec": project["spec"], "pins": pins});
         Saved { project: None, object }
     };
-    Ok(projects(installation).await?.into_iter().filter_map(lasting).map(significant).collect())
+    let resets = resets(installation).await?.map(|map| {
+        let object = json!({"metadata": {"namespace": map["metadata"]["namespace"]}, "resets": map["data"]});
+        Saved { project: None, object }
+    });
+    Ok(projects(installation).await?.into_iter().filter_map(lasting).map(significant).chain(resets).collect())
+}
+
+/// The record of resets. Without it, a restored farm would import the cold cache of a removed project.
+async fn resets(installation: &Installation) -> Result<Option<Value>> {
+    if installation.text("s3.bucket").is_empty() {
+        return Ok(None);
+    }
+    let (namespace, name) = (installation.text("namespaces.builds"), generation::CONFIG_MAP);
+    api::get(&installation.client, &format!("/api/v1/namespaces/{namespace}/configmaps/{name}")).await
 }
 
 async fn projects(installation: &Installation) -> Result<Vec<Value>> {
@@ -83,8 +97,9 @@ async fn save_projects(installation: &Installation) -> Result<Contribution<'_>> 
             open: Box::pin(async { Ok(reader) }),
         });
     }
-    contribution.objects =
-        projects.into_iter().filter_map(lasting).map(|object| Saved { project: None, object }).collect();
+    let resets = resets(installation).await?;
+    let objects = resets.into_iter().chain(projects.into_iter().filter_map(lasting));
+    contribution.objects = objects.map(|object| Saved { project: None, object }).collect();
     Ok(contribution)
 }
 

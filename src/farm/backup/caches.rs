@@ -10,6 +10,7 @@ use bko_backup_cluster::api;
 use bko_base::json::from_value;
 use bko_base::object::Live;
 use bko_farm_core::api::BuildProject;
+use bko_farm_core::discard::EMPTIED;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::snapshot::Snapshot;
 use bko_farm_core::tenancy::{OWNER_ID, REPOSITORY_ID};
@@ -37,6 +38,9 @@ pub struct Handle {
     /// The ids of the repository and of the owner whose builds filled it.
     pins: [Value; 2],
     labels: Value,
+    /// When the project's cache was last emptied before the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    emptied: Option<String>,
 }
 
 /// The fields that we read of the status of a VolumeSnapshot or a VolumeSnapshotContent.
@@ -61,6 +65,9 @@ fn pins(project: &Value) -> [Value; 2] {
 pub async fn handles(client: &Client, namespace: &str, projects: &[Value]) -> Result<Vec<Handle>> {
     let mut handles = Vec::new();
     for project in projects {
+        if project["status"]["discard"]["reason"] == "Requested" {
+            continue;
+        }
         let Some(name) = project["status"]["lastSnapshot"].as_str().filter(|name| !name.is_empty()) else { continue };
         let path = format!("{API}/namespaces/{namespace}/volumesnapshots/{name}");
         let Some(object) = api::get(client, &path).await? else { continue };
@@ -76,6 +83,7 @@ pub async fn handles(client: &Client, namespace: &str, projects: &[Value]) -> Re
             size_gi: snapshot.size_gi,
             pins: pins(project),
             labels: object["metadata"]["labels"].clone(),
+            emptied: Live(project).annotation(EMPTIED).map(str::to_owned),
         }));
     }
     Ok(handles)
@@ -111,9 +119,10 @@ pub async fn restore(
                 create(client, &snapshots, &snapshot).await?;
                 awaited.push((handle, name(&content).to_owned(), claim));
             }
-            None => {
-                warn(&format!("the cache of {key} starts empty: its snapshot belongs to another driver or repository"))
-            }
+            None => warn(&format!(
+                "the cache of {key} starts empty: its snapshot was discarded, or belongs to another driver or \
+                 repository"
+            )),
         }
     }
     let mut made = 0;
@@ -166,6 +175,10 @@ fn plan(
         None => Live(class).annotation("storageclass.kubernetes.io/is-default-class") == Some("true"),
     })?;
     if class["provisioner"] != handle.driver || pins(&json!(project)) != handle.pins {
+        return None;
+    }
+    let emptied = project.metadata.annotations.as_ref().and_then(|annotations| annotations.get(EMPTIED));
+    if emptied.is_some() && emptied != handle.emptied.as_ref() {
         return None;
     }
     let (version, source) = ("snapshot.storage.k8s.io/v1", handle.source());

@@ -73,8 +73,8 @@ impl Trouble {
             }
             Self::NoStage => {
                 "the Dockerfile has no such stage. If you passed the stage with --target, a separate project \
-                     was created for it: remove that with `bko-install rm KEY` on one host, or `kubectl delete \
-                     buildproject KEY` in a cluster. `bko-install ps --all` lists the keys"
+                     was created for it: remove that with `bko-install rm KEY` on one host, or `bko-install rm \
+                     --cluster KEY` in a cluster. `bko-install ps --all` lists the keys"
             }
             Self::Loopback(_) => {
                 "a build daemon has its own loopback interface: on one host, `up --host-port PORT` lets builds \

@@ -156,11 +156,14 @@ impl Farm {
     }
 
     /// Whether the API server says that a snapshot is gone or being deleted.
-    async fn is_deleted(&self, name: &str) -> bool {
+    async fn is_deleted(&self, name: &str) -> Result<bool, ProvisionError> {
         let (client, kind) = (self.api.clone().into_client(), snapshot::object::resource());
         let snapshots = Api::<DynamicObject>::namespaced_with(client, &self.settings.namespace, &kind);
-        let listed = snapshots.list(&ListParams::default().fields(&format!("metadata.name={name}"))).await;
-        listed.is_ok_and(|listed| listed.iter().all(|snapshot| snapshot.metadata.deletion_timestamp.is_some()))
+        match snapshots.list(&ListParams::default().fields(&format!("metadata.name={name}"))).await {
+            Ok(listed) => Ok(listed.iter().all(|it| it.name_any() != name || it.metadata.deletion_timestamp.is_some())),
+            Err(kube::Error::Api(status)) if status.code == 404 => Ok(true),
+            Err(error) => Err(ProvisionError::Unavailable { message: describe(&error), retry_after: RETRY_AFTER }),
+        }
     }
 
     /// Creates the project, unless somebody else just has; returns what there is.
@@ -175,7 +178,7 @@ impl Farm {
             // The watch may not show yet that `rm` has deleted them. For a fork, the controller checks that.
             if !key.is_fork()
                 && let Some(last) = snapshot::last(&object, &snapshots)
-                && self.is_deleted(&last.name).await
+                && self.is_deleted(&last.name).await?
             {
                 snapshots.clear();
             }

@@ -108,8 +108,8 @@ impl Controller {
         for key in plan.report.difference(&before.report) {
             let Some(claim) = claims.get(key) else { continue };
             let note = format!(
-                "this cache is orphaned: BuildProject {key} does not exist; run `bko-install rm {key}`, or set \
-                 sweep.mode to delete"
+                "this cache is orphaned: BuildProject {key} does not exist; run `bko-install rm --cluster {key}`, \
+                 or set sweep.mode to delete"
             );
             self.tell_of_claim(claim, EventType::Warning, "CacheOrphaned", note);
         }

@@ -36,7 +36,8 @@ pub enum Brake {
     All(usize),
     /// Too many have none.
     #[error(
-        "{0} of {1} caches have no BuildProject, which is more than 20%; delete unwanted ones with `bko-install rm`"
+        "{0} of {1} caches have no BuildProject, which is more than 20%; remove the unwanted ones with \
+             `bko-install rm --cluster KEY`"
     )]
     TooMany(usize, usize),
 }

@@ -7,6 +7,7 @@ use super::check;
 use crate::api::BuildProject;
 use crate::build::room::size;
 use crate::key::ProjectKey;
+use crate::names::BUILDS_NAMESPACE;
 use crate::provisioner::project::CacheRoom;
 use crate::status::DEGRADED;
 
@@ -23,7 +24,7 @@ pub fn findings(projects: &[BuildProject], namespace: &str) -> Vec<Finding> {
     let small: Vec<_> = projects.iter().filter_map(not_grown).collect();
     let mut found = Vec::new();
     if let Some((key, _)) = full.first() {
-        let hint = format!("prune the unused cache data: {}", prune(key, namespace));
+        let hint = format!("empty the cache: {}", prune(key, namespace));
         let told = full.iter().map(|(_, told)| told.as_str());
         found.push(check::CACHES.warn(list("nearly full", told, full.len()), hint));
     }
@@ -53,7 +54,11 @@ pub fn explain(reason: String, key: &ProjectKey, room: Option<CacheRoom>, namesp
 }
 
 fn prune(key: &ProjectKey, namespace: &str) -> String {
-    format!("`kubectl -n {namespace} exec {}-0 -c buildkitd -- buildctl prune --all`", key.daemon())
+    if namespace == BUILDS_NAMESPACE {
+        format!("`bko-install prune --cluster {key}`")
+    } else {
+        format!("`bko-install prune --namespace {namespace} {key}`")
+    }
 }
 
 fn list<'a>(what: &str, told: impl Iterator<Item = &'a str>, count: usize) -> String {
@@ -104,7 +109,7 @@ mod tests {
     #[test]
     fn ps_and_a_failed_route_name_the_command_only_for_a_full_cache() {
         let key: ProjectKey = "pa".parse().unwrap();
-        let command = "`kubectl -n builds exec buildkitd-pa-0 -c buildkitd -- buildctl prune --all`";
+        let command = "`bko-install prune --namespace builds pa`";
         for (bytes_used, bytes_total, full) in [(0, 0, false), (96, 100, false), (97, 100, true)] {
             let room = CacheRoom { bytes_used, bytes_total };
             assert_eq!(warning(&key, room, "builds").map(|text| text.ends_with(command)), full.then_some(true));
@@ -126,7 +131,7 @@ mod tests {
         assert!(
             full[0].message.contains("project \"pa\": 98.0 GiB of 100.0 GiB") && full[0].message.contains("and 1 more")
         );
-        assert!(full[0].hint.as_ref().unwrap().contains("kubectl -n builds exec buildkitd-pa-0"), "{full:?}");
+        assert!(full[0].hint.as_ref().unwrap().contains("prune --namespace builds pa"), "{full:?}");
         let condition = json!([{"type": "Degraded", "status": "True", "reason": "VolumeNotGrown", "message": "asks for more",
             "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
         let small = found(&[project("pa", 10, condition)]);

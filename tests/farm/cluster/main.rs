@@ -233,6 +233,8 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(evidence::builds_wait_for_a_full_node_as_long_as_they_may),
         test!(evidence::a_cache_that_asks_for_more_is_kept_within_its_volume_and_says_so).variant(),
         test!(volumes::lost_node::a_volume_is_given_up_with_its_node_or_by_hand_and_never_else),
+        test!(volumes::discard::a_reset_waits_for_builds_and_leaves_nothing_to_restore).serial().guard(),
+        test!(volumes::discard::rm_waits_for_the_builds_of_clones_and_deletes_an_orphan).variant().guard(),
         test!(volumes::growth::what_is_switched_off_is_told),
         test!(volumes::sweeper::orphans_are_swept_unless_there_are_many),
         test!(lifecycle::a_pod_that_no_node_takes_fails_the_route_unless_a_node_is_coming).variant(),

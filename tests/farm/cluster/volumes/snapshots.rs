@@ -72,8 +72,8 @@ impl Snapshotter {
     }
 }
 
-/// The schema is open: only the names and the status subresource matter here.
-async fn define(cluster: &Cluster, kind: &str, scope: &str) -> anyhow::Result<()> {
+/// The schema is open: only the names and the status subresource matter here. Returns the CRD's name.
+pub(super) async fn define(cluster: &Cluster, kind: &str, scope: &str) -> anyhow::Result<String> {
     let plural = format!("{}s", kind.to_lowercase());
     let definition = serde_json::from_value(json!({
         "metadata": {"name": format!("{plural}.snapshot.storage.k8s.io"),
@@ -83,8 +83,15 @@ async fn define(cluster: &Cluster, kind: &str, scope: &str) -> anyhow::Result<()
             "versions": [{"name": "v1", "served": true, "storage": true, "subresources": {"status": {}},
                 "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}}}]},
     }))?;
-    Api::<CustomResourceDefinition>::all(cluster.client()).create(&PostParams::default(), &definition).await?;
-    Ok(())
+    let definitions = Api::<CustomResourceDefinition>::all(cluster.client());
+    Ok(definitions.create(&PostParams::default(), &definition).await?.name_any())
+}
+
+/// Deletes a CRD, and waits until it is gone.
+pub(super) async fn undefine(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
+    let definitions = Api::<CustomResourceDefinition>::all(cluster.client());
+    definitions.delete(name, &DeleteParams::default()).await?;
+    until("the CRD's end", async || Ok(json!(definitions.get_opt(name).await?)), Value::is_null).await.map(drop)
 }
 
 /// Runs one build, and returns its key.
@@ -98,7 +105,7 @@ pub(crate) async fn snapshots_begin_when_their_crd_is_there(cluster: Arc<Cluster
     let rig = Rig::start(&cluster, "snapshots", &FLAGS).await?;
     let running = rig.server.route(REPO).await?;
     rig.says(KEY, READY, "SnapshotsUnavailable", "CRDs").await?;
-    define(&cluster, "VolumeSnapshot", "Namespaced").await?;
+    let definition = define(&cluster, "VolumeSnapshot", "Namespaced").await?;
     rig.says(KEY, READY, "NoSnapshotYet", "").await?;
     let csi = Snapshotter(Api::namespaced_with(cluster.client(), &rig.farm.namespace, &object::resource()));
     let (last, ..) = tokio::try_join!(
@@ -110,7 +117,8 @@ pub(crate) async fn snapshots_begin_when_their_crd_is_there(cluster: Arc<Cluster
     rig.metric("snapshots_total", 8.0).await?;
     forks_and_a_project_made_again_begin_from_the_last_snapshot(&rig, &csi, &last).await?;
     define(&cluster, "VolumeSnapshotContent", "Cluster").await?;
-    super::restored::only_a_snapshot_that_fits_and_is_found_becomes_a_claim(&cluster).await
+    super::restored::only_a_snapshot_that_fits_and_is_found_becomes_a_claim(&cluster).await?;
+    undefine(&cluster, &definition).await
 }
 
 async fn a_snapshot_is_taken_at_rest_named_when_ready_and_pruned(

@@ -300,6 +300,25 @@ values:
     type: duration
     default: 10m
     description: Minimum age of a claim before it can count as orphaned
+  expiry.unusedFor:
+    type: duration
+    default: 0s
+    description: Time without a build after which a project's cache is deleted, such as 30d; 0s means never
+  expiry.maxTotal:
+    type: size
+    optional: true
+    default: ""
+    description: Total size of the caches' volumes above which the least recently used caches are deleted, such as 2Ti; empty or 0 means no limit
+  expiry.exempt:
+    type: list
+    items: string
+    format: pattern
+    default: []
+    description: Repositories, patterns of repositories, or keys of projects whose caches never expire
+  expiry.grace:
+    type: duration
+    default: 1h
+    description: Time between the Event that announces the expiry of a cache and its deletion
   cache.storageClass:
     type: string
     format: name

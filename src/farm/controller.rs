@@ -15,6 +15,7 @@ mod discard;
 mod disruption_budget;
 mod endpoint;
 mod erase;
+mod expiry;
 mod export_grant;
 mod fanout;
 pub mod gateways;
@@ -43,6 +44,7 @@ use bko_core::certificate::derived::DeriveError;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build;
 use bko_farm_core::config::DataPath;
+use bko_farm_core::expiry::Plan;
 use bko_farm_core::pass;
 use bko_farm_core::project;
 use bko_farm_core::queue::Queue;
@@ -231,7 +233,8 @@ impl Controller {
             }
         };
         let pass = |key: Key| self.clone().pass(key.name).boxed();
-        futures::join!(feed, queue.run(CONCURRENCY, &pass), self.sweep(), self.make_way(), self.prune_sleepers());
+        let (passes, expiry) = (queue.run(CONCURRENCY, &pass), self.expire_caches());
+        futures::join!(feed, passes, self.sweep(), self.make_way(), self.prune_sleepers(), expiry);
     }
 
     /// Reconciles a project, and says when to do so again.
@@ -281,6 +284,7 @@ impl Drop for Term<'_> {
         self.0.metrics.daemons_failed.set(0);
         self.0.drop_queue();
         self.0.count_sweep(0, None);
+        self.0.count_expiry(&Plan::default());
     }
 }
 

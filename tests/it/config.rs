@@ -84,6 +84,7 @@ fn the_installer_writes_every_field() {
         "daemon.limits.memory=1Gi",
         "daemon.priorityClassName=low",
         "cache.keepFreePct=18",
+        "expiry.unusedFor=30d",
         "projects.securityProfile=userns",
         "insight.enabled=true",
     ];
@@ -169,6 +170,7 @@ fn a_wrong_file_is_refused_with_the_name_of_its_field() {
         ("daemon: {scheduling: {pin: true}}", "daemon.scheduling: pin: unknown field"),
         ("daemon: {requests: {cpu: much}}", "daemon.requests.cpu: expected a quantity"),
         ("cache: {sizeGi: 0}", "cache.sizeGi: expected an integer from 1 to 65536, found 0"),
+        ("expiry: {maxTotal: 500Mi}", "expiry.maxTotal: expected a size of at least 1Gi"),
         ("cache: 1", "cache: expected a mapping"),
     ] {
         let error = file.parse::<FarmConfig>().unwrap_err().to_string();
@@ -214,6 +216,8 @@ fn a_secret_with_two_uses_and_a_size_that_is_a_slip_are_refused() {
         ("warmPool.requests.memory=2", "expected a size"),
         ("daemon.memorySettleSeconds=0", "from 1 to 3600"),
         ("daemon.volumeWaitSeconds=0", "from 1 to 3600"),
+        ("expiry.unusedFor=6m", "m means minutes"),
+        ("expiry.maxTotal=500", "expected a size"),
         ("cache.sizeGi=65537", "from 1 to 65536"),
         ("autoGrow.maxGi=65537", "from 1 to 65536"),
     ] {

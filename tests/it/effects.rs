@@ -146,6 +146,8 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("oidc.repoAllowlist", ..) => json!(["github.com/acme/*"]),
         ("apps.privateImages.list", ..) => json!(["registry.example.com/other:9"]),
         ("cloud", ..) => json!("gke"),
+        ("expiry.unusedFor", ..) => json!("30d"),
+        ("expiry.maxTotal", ..) => json!("2Ti"),
         ("autoGrow.factor", ..) => json!("2"),
         ("proxy.noProxy", ..) => json!(["intern.example.com"]),
         ("gateway.service.nodePort", ..) => json!(30_001),

@@ -105,6 +105,10 @@ pub struct Metrics {
     pub discarded: Family<DiscardLabels, Counter>,
     /// The brake that stopped the last sweep.
     pub sweep_stopped: Family<BrakeLabels, Gauge>,
+    /// Caches that are due to expire.
+    pub caches_expiring: Gauge,
+    /// Bytes by which the caches that are in use or exempt exceed `expiry.maxTotal`.
+    pub cache_excess: Gauge,
     /// Daemons whose changed template waits for builds.
     pub rolls_held: Gauge,
     /// Daemons that hold a slot of the cold-start queue.
@@ -152,6 +156,7 @@ impl Metrics {
             "Whether this brake stopped the last sweep",
             self.sweep_stopped.clone(),
         );
+        self.register_expiry(registry);
         registry.register(
             "buildkit_operator_scale_events",
             "Daemons that went to or left zero",
@@ -188,6 +193,13 @@ impl Metrics {
             "Reconciles that failed and are tried again",
             self.reconcile_errors.clone(),
         );
+    }
+
+    fn register_expiry(&self, registry: &mut Registry) {
+        let help = "Caches that are due to expire";
+        registry.register("buildkit_operator_expiring_caches", help, self.caches_expiring.clone());
+        let help = "Bytes by which the caches that are in use or exempt exceed expiry.maxTotal";
+        registry.register("buildkit_operator_cache_excess_bytes", help, self.cache_excess.clone());
     }
 }
 

@@ -53,6 +53,7 @@ groups! {
         snapshots: Snapshots,
         auto_grow: AutoGrow,
         sweep: Sweep,
+        expiry: Expiry,
         certs: Certs,
         proxy: Proxy,
         s3: S3,
@@ -98,6 +99,14 @@ groups! {
         every: Duration,
         #[serde(with = "duration")]
         min_age: Duration,
+    }
+    Expiry {
+        #[serde(with = "duration")]
+        unused_for: Duration,
+        max_total: String,
+        exempt: Vec<String>,
+        #[serde(with = "duration")]
+        grace: Duration,
     }
     Certs { daemon_secret_name: String, layout: CertsLayout }
     Proxy { http: String, https: String, no_proxy: Vec<String> }
@@ -215,7 +224,10 @@ impl FromStr for FarmConfig {
 
     /// A value that the text leaves out has its default.
     fn from_str(text: &str) -> Result<Self, ParseConfig> {
-        Self::read(text, Unknown::Refuse)
+        let config = Self::read(text, Unknown::Refuse)?;
+        crate::expiry::max_total(&config.expiry.max_total)
+            .map_err(|problem| ParseConfig::Invalid { name: "expiry.maxTotal".to_owned(), problem })?;
+        Ok(config)
     }
 }
 

@@ -14,6 +14,7 @@ use kube_core::ResourceExt;
 use serde_json::{Value, json};
 
 use crate::api::{BuildProject, BuildProjectStatus, Discard, DiscardReason, DiscardScope, Gate};
+use crate::expiry::has_exemption;
 use crate::key::ProjectKey;
 use crate::last_use::last_use;
 use crate::lifecycle::{self, Want};
@@ -122,7 +123,7 @@ pub fn is_outdated(project: &BuildProject, settings: &Settings, now: Timestamp) 
     pending(project).filter(|_| !blocks_builds(project)).is_some_and(|expiry| {
         // The time of a use is stored in whole seconds.
         let used = last_use(project).is_some_and(|used| used.as_second() >= expiry.since.0.as_second());
-        used || lifecycle::want(project, settings, now) != Want::Zero
+        used || lifecycle::want(project, settings, now) != Want::Zero || has_exemption(project, &settings.expiry)
     })
 }
 
@@ -137,6 +138,7 @@ pub(crate) fn apply(project: &mut BuildProject, change: &Change, settings: &Sett
     let next = match change {
         Change::Request(scope) => Some(reset(project, *scope, now)),
         Change::Expire { .. } if pending(project).is_some() => return Outcome::Nothing,
+        Change::Expire { .. } if has_exemption(project, &settings.expiry) => return Outcome::StillWanted,
         Change::Expire { scope, reason, last_use: judged } => {
             if last_use(project) != *judged || lifecycle::want(project, settings, now) != Want::Zero {
                 return Outcome::StillWanted;

@@ -17,6 +17,7 @@
 //! | [`cold_cache`] | who reads and writes the bucket |
 //! | [`snapshot`], [`growth`], [`sweep`], [`volume`] | what happens to its cache's volume |
 //! | [`discard`], [`last_use`] | how a cache is deleted, and when it was last used |
+//! | [`expiry`] | which caches are deleted for their age or their total size |
 //! | [`insight`], [`callers`] | what the cache saved a build, and who built |
 //! | [`backup`] | what a backup keeps of a project |
 //! | [`provisioner`] | the trait between the routing API and both kinds of farm |
@@ -40,6 +41,7 @@ pub mod discard;
 pub mod domains;
 pub mod event_hints;
 pub mod events;
+pub mod expiry;
 pub mod formats;
 pub mod future_times;
 pub mod growth;

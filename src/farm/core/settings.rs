@@ -10,6 +10,7 @@ use crate::api::SecurityProfile;
 pub use crate::config::CacheKind;
 use crate::config::{AutoGrow, CertsLayout, FarmConfig, Identity, Proxy, S3, Snapshots, Sweep};
 use crate::defaults::ProjectDefaults;
+use crate::expiry::Policy;
 use crate::scheduling::Scheduling;
 
 /// The default of [`Settings::host_min_uptime`].
@@ -76,6 +77,8 @@ pub struct Settings {
     pub auto_grow: AutoGrow,
     /// What happens to caches without a project.
     pub sweep: Sweep,
+    /// When the caches of projects are deleted.
+    pub expiry: Policy,
     /// Idle timeout stamped on new projects.
     pub idle: Duration,
     /// Security profile stamped on new projects.
@@ -159,6 +162,7 @@ impl From<&FarmConfig> for Settings {
             snapshots: config.snapshots.clone(),
             auto_grow: config.auto_grow.clone(),
             sweep: config.sweep.clone(),
+            expiry: Policy::from(&config.expiry),
             idle: seconds(projects.idle_seconds),
             security_profile: projects.security_profile,
             project_defaults: ProjectDefaults::default(),

@@ -12,6 +12,7 @@ use bko_farm_core::api::SecurityProfile;
 use bko_farm_core::cold_cache;
 use bko_farm_core::config::{CacheKind, CertsLayout, DataPath, FarmConfig, SweepMode, help};
 use bko_farm_core::defaults::{DefaultsFault, ProjectDefaults};
+use bko_farm_core::expiry;
 use bko_farm_core::identity::authorities;
 use bko_farm_core::scheduling::Scheduling;
 use bko_farm_core::settings::Settings;
@@ -146,6 +147,15 @@ pub struct FarmArgs {
     sweep_every: Option<Duration>,
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, help = help("sweep.minAge"))]
     sweep_min_age: Option<Duration>,
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, help = help("expiry.unusedFor"))]
+    expire_unused_for: Option<Duration>,
+    #[arg(long, value_name = "SIZE", value_parser = expiry::max_total, help = help("expiry.maxTotal"))]
+    expire_max_total: Option<String>,
+    #[arg(long, value_name = "PATTERN,…", value_delimiter = ',', value_parser = expiry::exemption,
+          help = help("expiry.exempt"))]
+    expire_exempt: Option<Vec<String>>,
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, help = help("expiry.grace"))]
+    expire_grace: Option<Duration>,
     #[arg(long, value_name = "SECONDS", help = help("projects.idleSeconds"))]
     idle_seconds: Option<u32>,
     #[arg(long, value_name = "PROFILE", help = help("projects.securityProfile"))]
@@ -330,6 +340,10 @@ impl FarmArgs {
         set(&mut config.sweep.mode, &self.sweep);
         set(&mut config.sweep.every, &self.sweep_every);
         set(&mut config.sweep.min_age, &self.sweep_min_age);
+        set(&mut config.expiry.unused_for, &self.expire_unused_for);
+        set(&mut config.expiry.max_total, &self.expire_max_total);
+        set(&mut config.expiry.exempt, &self.expire_exempt);
+        set(&mut config.expiry.grace, &self.expire_grace);
         set(&mut config.projects.idle_seconds, &self.idle_seconds);
         set(&mut config.projects.security_profile, &self.default_security_profile);
         set(&mut config.forks.idle_seconds, &self.fork_idle_seconds);

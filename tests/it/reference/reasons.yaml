@@ -390,6 +390,8 @@ sections:
       WokenToPrune: The disk that the cache shares is nearly full, so the daemon starts in order to prune.
       SnapshotRequested, SnapshotDiscarded: A snapshot was requested, or deleted because the daemon started before it.
       CacheDiscarded: The cache or the project was deleted by `prune`, by `rm` or because it expired.
+      CacheExpiring: The cache is due to expire, and is deleted after its grace period unless it is used.
+      CacheLimitExceeded: The caches that are in use or exempt exceed `expiry.maxTotal`, and this is the largest.
       CacheOrphaned, CacheSwept, SweepStopped: >-
         The sweeper found or deleted a cache without a project, or a brake keeps it from deleting any.
 

@@ -20,7 +20,7 @@ const SECTIONS: [(&str, &[&str]); 16] = [
         "Farm: projects and daemons",
         &["projects", "daemon", "forks", "adaptiveIdle", "maxBuildSeconds", "unusedEntrySeconds", "warmPool"],
     ),
-    ("Farm: caches", &["cache", "storage", "autoGrow", "snapshots", "sweep", "lostNodes", "s3"]),
+    ("Farm: caches", &["cache", "storage", "autoGrow", "snapshots", "sweep", "expiry", "lostNodes", "s3"]),
     ("Farm: registries and mirror", &["registries", "mirror"]),
     ("Farm: gateway", &["gateway"]),
     ("Farm: build history", &["insight"]),

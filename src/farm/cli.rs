@@ -10,6 +10,7 @@ pub mod credentials;
 pub mod dashboard;
 pub mod erase_log;
 pub mod exec;
+pub mod expiry;
 pub mod host;
 pub mod key;
 pub mod pause;
@@ -90,6 +91,8 @@ pub enum Command {
     Ps(Box<ps::PsArgs>),
     /// Show build minutes, cache size and time saved for each repository and month
     Usage(Box<usage::UsageArgs>),
+    /// Preview which caches of a cluster expire; deletes nothing
+    Expiry(Box<expiry::ExpiryArgs>),
     /// Print the project key of a repository; needs no cluster
     Key(key::KeyArgs),
     /// Sleep until a signal is received
@@ -123,6 +126,7 @@ impl Run for Command {
             Self::Companion(command) => companion::run(*command, global),
             Self::Ps(args) => ps::run(*args, global),
             Self::Usage(args) => usage::run(&args, global),
+            Self::Expiry(args) => expiry::run(&args, global),
             Self::Key(args) => key::run(args, global),
             Self::Pause => pause::run(),
             Self::Step(command) => step::run(command),

@@ -6,6 +6,7 @@
 
 pub mod certs;
 pub mod credentials;
+pub(crate) mod expiry;
 pub(crate) mod hints;
 pub mod host;
 mod installed;

@@ -1,6 +1,7 @@
 //! Snapshots, growth and the sweeper. The tests play the CSI driver and the snapshot controller.
 
 pub(crate) mod discard;
+pub(crate) mod expiry;
 pub(crate) mod growth;
 pub(crate) mod lost_node;
 mod restored;

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::{A_WHILE, Rig, claim_name, until};
 
-async fn claim(rig: &Rig, key: &str, labels: Value) -> anyhow::Result<()> {
+pub(super) async fn claim(rig: &Rig, key: &str, labels: Value) -> anyhow::Result<()> {
     let claim = serde_json::from_value(json!({
         "metadata": {"name": claim_name(key), "labels": labels},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "60Gi"}}},
@@ -34,7 +34,7 @@ async fn caches(cluster: &Cluster, count: usize, flags: &[&str]) -> anyhow::Resu
     Ok(rig)
 }
 
-async fn stay(rig: &Rig, count: usize) -> anyhow::Result<()> {
+pub(super) async fn stay(rig: &Rig, count: usize) -> anyhow::Result<()> {
     tokio::time::sleep(A_WHILE).await;
     let claims = rig.claims.list(&ListParams::default()).await?;
     let left = claims.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none()).count();

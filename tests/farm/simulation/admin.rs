@@ -1,8 +1,11 @@
 //! What an administrator does to projects and their volumes.
 
-use bko_simulation::{Cluster as _, Kind, text};
+use bko_farm_core::api::{BuildProject, DiscardScope};
+use bko_farm_core::discard;
+use bko_simulation::{Cluster as _, Kind, Write, text, wall};
 use serde_json::{Value, json};
 
+use crate::check::discards::{self, KEEP_CACHE};
 use crate::check::is_canonical;
 use crate::context::{CLUSTER, World};
 use crate::storage::{self, Growth, REQUEST, claim_of, gi};
@@ -33,6 +36,38 @@ impl World {
         self.create(Kind::Project, json!({"metadata": {"name": key}, "spec": spec}));
         storage::claim(self, &key, &json!({"resources": {"requests": {"storage": "10Gi"}}}), &[]);
         key
+    }
+
+    /// Requests a reset as `prune` and `rm` do.
+    pub(crate) fn reset(&self, key: &str, scope: DiscardScope) {
+        let project: BuildProject = serde_json::from_str(&self.get(Kind::Project, key).unwrap().to_string()).unwrap();
+        let (_, patch) = discard::request_patch(&project, scope, wall(0));
+        let write =
+            Write { method: "PATCH", kind: Kind::Project, name: key, status: true, dry_run: false, body: &patch };
+        let what = format!("request a discard with the scope {scope:?} of");
+        self.change(CLUSTER, &what, &(Kind::Project, key.to_owned()), |model| model.write(write)).unwrap();
+        discards::requested(&mut self.state(), key);
+    }
+
+    /// Exempts a project from expiry, or ends that.
+    pub(crate) fn exempt(&self, key: &str, is_exempt: bool) {
+        let patch = json!({"metadata": {"annotations": {KEEP_CACHE: is_exempt.then_some("true")}}});
+        let (what, id) = (if is_exempt { "exempt" } else { "end the exemption of" }, (Kind::Project, key.to_owned()));
+        let _ = self.change(CLUSTER, what, &id, |model| model.merge(id.0, key, &patch));
+    }
+
+    /// One change in a storm of discards. It takes no care of running builds: that is the farm's task.
+    pub(crate) fn administer_caches(&self) {
+        let mut keys = self.names(Kind::Project);
+        keys.retain(|key| is_canonical(key));
+        let Some(key) = fastrand::choice(keys) else { return };
+        match fastrand::u64(..8) {
+            0..=1 => self.reset(&key, DiscardScope::Cache),
+            2 => self.reset(&key, DiscardScope::Project),
+            3..=4 => self.edit(Kind::Project, &key, json!({"fanout": fastrand::u64(..3)})),
+            5 => self.edit(Kind::Project, &key, json!({"tier": if fastrand::bool() { "hot" } else { "warm" }})),
+            _ => self.exempt(&key, fastrand::bool()),
+        }
     }
 
     /// One change in a storm over several projects.

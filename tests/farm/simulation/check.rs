@@ -1,5 +1,6 @@
 //! What must hold after every step.
 
+pub(crate) mod discards;
 pub(crate) mod volumes;
 
 use std::time::Duration;
@@ -23,8 +24,11 @@ const SLACK: Duration = Duration::from_millis(SLACK_MS);
 
 /// An object was written.
 pub(crate) fn written(state: &mut State, who: &str, id: &Id, old: Option<&Value>, new: Option<&Value>) {
+    discards::written(state, who, id, old.unwrap_or(&Value::Null));
     match id.0 {
-        Kind::StatefulSet if who != CLUSTER => set_written(state, id, old, new),
+        Kind::StatefulSet if who != CLUSTER && state.model.get(id.0, &id.1).is_some() => {
+            set_written(state, id, old, new)
+        }
         Kind::Service if who != CLUSTER => service_written(state, id, old, new),
         Kind::Project => project_written(state, who, id, old, new),
         _ => {}
@@ -165,6 +169,7 @@ fn gate_written(state: &mut State, who: &str, id: &Id, old: Option<&Value>, new:
     }
     match old {
         Some(_) if !there && who != CLUSTER => match &id.1 {
+            _ if old.is_some_and(is_removed) => {}
             key if is_canonical(key) => violate(format_args!("project {key} was deleted by a server")),
             key if key.starts_with("fork") => reach("fork reaped"),
             _ => reach("clone reaped"),
@@ -175,6 +180,11 @@ fn gate_written(state: &mut State, who: &str, id: &Id, old: Option<&Value>, new:
         }
         _ => {}
     }
+}
+
+/// Whether a discard that deletes this project has passed its point of no return.
+fn is_removed(project: &Value) -> bool {
+    project["status"]["discard"]["scope"] == "Project" && project["status"]["discard"]["committed"] == true
 }
 
 /// A pod is taken away by its controller.
@@ -226,7 +236,7 @@ pub(crate) fn released(state: &mut State, who: &str, key: &str, digest: &str) {
 /// Nothing has happened for minutes, and no project is hot or asks for clones.
 pub(crate) fn at_rest(state: &mut State) {
     let wrong = state.model.list(Kind::Project).find_map(|(key, stored)| {
-        let checks = [daemon_at_rest, volumes::size_at_rest, volumes::snapshots_at_rest];
+        let checks = [discards::at_rest, daemon_at_rest, volumes::size_at_rest, volumes::snapshots_at_rest];
         checks.iter().find_map(|check| check(state, key, &stored.value)).map(|what| format!("project {key} {what}"))
     });
     if let Some(wrong) = wrong {

@@ -100,6 +100,7 @@ pub(crate) async fn route(world: &World, servers: &Servers, request: &Value) -> 
             let mut state = world.state();
             check::placed(&mut state, &who, &key, request);
             let pod = check::answered(&mut state, &who, &key, &digest)?;
+            check::discards::served(&mut state, &who, &key, asked, &body["cache"]);
             say(&who, format_args!("builds on {key} in {pod}"));
             state.builds.answered(number, &key, digest, pod, asked, world.temper.max_build());
             return Some(Routed { number, completes_as: key.clone(), key, id });

@@ -11,6 +11,7 @@ use serde_json::Value;
 use tokio::sync::Notify;
 
 use crate::builds::Builds;
+use crate::check::discards::Ledger;
 use crate::replica::FEW_INFLIGHT;
 use crate::storage::{self, Driver, Growth};
 use crate::theme::Theme;
@@ -33,6 +34,7 @@ pub(crate) struct State {
     pub(crate) builds: Builds,
     pub(crate) max_build: Duration,
     pub(crate) driver: Driver,
+    pub(crate) ledger: Ledger,
     /// How long pods take to start, if a plot says so.
     pub(crate) start_ms: Option<u64>,
     /// Whether faults happen.
@@ -66,6 +68,8 @@ pub(crate) struct Temper {
     pub(crate) max_inflight: usize,
     /// Daemons that may start at once.
     pub(crate) slots: usize,
+    /// Whether the total size of the caches is limited.
+    pub(crate) capped: bool,
 }
 
 impl Temper {
@@ -78,7 +82,7 @@ impl Temper {
 impl World {
     pub(crate) fn new(theme: Theme) -> Self {
         let stormy = !matches!(theme, Theme::Plot(..));
-        let several = matches!(theme, Theme::Several);
+        let several = matches!(theme, Theme::Several | Theme::Discards);
         let temper = Temper {
             weather: Weather { slow: fastrand::u8(0..15), lost: fastrand::u8(0..8), lagging: fastrand::u8(0..30) },
             fork: fastrand::u8(0..4) == 0,
@@ -89,12 +93,14 @@ impl World {
             snapshots: several && fastrand::u8(0..4) > 0,
             max_inflight: if !stormy || fastrand::u8(0..5) < if several { 4 } else { 1 } { FEW_INFLIGHT } else { 2000 },
             slots: if stormy { fastrand::usize(1..=2) } else { 1 },
+            capped: matches!(theme, Theme::Discards) && fastrand::bool(),
         };
         let rolls = temper.long || temper.rolls;
         let temper = Temper { rolls, ..temper };
         let growth = if stormy { pick(&[Growth::Online, Growth::Offline, Growth::Refused]) } else { Growth::Online };
         let driver = Driver { growth, ..Driver::default() };
-        let state = State { max_build: temper.max_build(), driver, stormy, ..State::default() };
+        let ledger = Ledger::new(theme.discards(), theme.expires(), temper.jumps);
+        let state = State { max_build: temper.max_build(), driver, ledger, stormy, ..State::default() };
         Self { state: Mutex::new(state), cluster: Notify::new(), theme, temper }
     }
 

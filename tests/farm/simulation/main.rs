@@ -11,6 +11,9 @@
 //! A run fails if it misses one of the counted states. `tests/farm/cluster/model_conformance.rs` compares the model
 //! with a real API server, except for claims and snapshots.
 //!
+//! Seeds from 10,000,000 on are worlds in which caches are reset and expire (`THEME=discard`): five plots, then a
+//! storm, and so on. Their bucket is only a record of which layers each name holds.
+//!
 //! Daemons have no companion and no gateway, which shows that the entries and the gate suffice. So no volume grows by
 //! its usage here. CRDs are always present. A freeze stops a server's network but not its timers. Broken variants
 //! leave the routing API, `clones.rs` and `queue.rs` unchanged, and break the controller's calls to them.
@@ -42,7 +45,7 @@ use std::time::Instant;
 
 use bko_simulation::{Code, Outcome, seeds};
 use libtest_mimic::{Arguments, Failed, Trial};
-use theme::Theme;
+use theme::{DISCARDS, Theme};
 
 fn main() -> ExitCode {
     if let Some(seed) = seeds::chosen() {
@@ -50,6 +53,7 @@ fn main() -> ExitCode {
     }
     let trials = vec![
         Trial::test("invariants_hold_over_many_seeds", invariants_hold),
+        Trial::test("expiry_and_reset_race_with_routes", discards_race).with_ignored_flag(chosen().is_some()),
         Trial::test("a_seed_is_always_the_same_history", histories_repeat),
     ];
     libtest_mimic::run(&Arguments { test_threads: Some(1), ..Arguments::from_args() }, trials).exit_code()
@@ -85,6 +89,27 @@ fn invariants_hold() -> Result<(), Failed> {
     Ok(())
 }
 
+/// No build loses its daemon or gets discarded layers, and every race has really occurred.
+fn discards_race() -> Result<(), Failed> {
+    let mut end = DISCARDS + if seeds::is_full() { 1_200 } else { 18 };
+    let mut reached = seeds::hold(&Vec::from_iter(DISCARDS..end), play)?.reached;
+    // Some states come only in a storm, and a change of the code changes every storm.
+    while let Some(never) = states::DISCARD_STATES.iter().find(|what| !reached.contains_key(**what)) {
+        if end >= DISCARDS + 120 {
+            return Err(format!("never reached: {never}").into());
+        }
+        for (what, times) in seeds::hold(&Vec::from_iter(end..end + 6), play)?.reached {
+            *reached.entry(what).or_default() += times;
+        }
+        end += 6;
+    }
+    println!("\n{} seeds, with", end - DISCARDS);
+    for what in states::DISCARD_STATES {
+        println!("{:>9}  {what}", reached[*what]);
+    }
+    Ok(())
+}
+
 fn play(seed: u64) -> Outcome {
     scenario::play(seed, Code::Product)
 }
@@ -96,6 +121,7 @@ fn chosen() -> Option<Vec<u64>> {
 }
 
 fn histories_repeat() -> Result<(), Failed> {
-    let all = chosen().unwrap_or_else(|| Theme::seeds("", if seeds::is_full() { 100 } else { 6 }));
+    let (ordinary, discards) = if seeds::is_full() { (100, 12) } else { (6, 1) };
+    let all = chosen().unwrap_or_else(|| [Theme::seeds("", ordinary), Theme::seeds("discard", discards)].concat());
     seeds::repeat(&all, |seed| [seed; 2].map(play))
 }

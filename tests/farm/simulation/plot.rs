@@ -4,6 +4,7 @@
 //! A storm almost never brings that about. A plot does, and the seed still draws every delay.
 
 mod clones;
+mod discards;
 mod gate;
 mod queue;
 mod volumes;
@@ -44,6 +45,15 @@ pub(crate) const PLOTS: &[Plot] = &[
     Plot { name: "sweep", tell: |story, round| Box::pin(volumes::sweep(story, round)) },
     Plot { name: "queue-order", tell: |story, round| Box::pin(queue::order(story, round)) },
     Plot { name: "queue-stuck", tell: |story, _| Box::pin(queue::stuck(story)) },
+];
+
+/// The plots of the seeds from [`DISCARDS`](crate::theme::DISCARDS) on.
+pub(crate) const DISCARD_PLOTS: &[Plot] = &[
+    Plot { name: "discard-reset-build", tell: |story, round| Box::pin(discards::reset_under_build(story, round)) },
+    Plot { name: "discard-reset-late", tell: |story, round| Box::pin(discards::reset_late(story, round)) },
+    Plot { name: "discard-reset-old", tell: |story, round| Box::pin(discards::reset_old_copies(story, round)) },
+    Plot { name: "discard-expiry-race", tell: |story, round| Box::pin(discards::expiry_race(story, round)) },
+    Plot { name: "discard-expiry-choice", tell: |story, _| Box::pin(discards::expiry_choice(story)) },
 ];
 
 /// The case of a round, and how a request is held in it.

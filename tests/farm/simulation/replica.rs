@@ -15,14 +15,14 @@ use crate::product::bko_farm_core::settings::Settings;
 use crate::product::bko_runtime::lease;
 use bko_core::clock::Clock;
 use bko_farm::route::{self, Auth, Config, RateLimit, Router, TrustedProxies};
-use bko_farm_core::config::{Snapshots, Sweep, SweepMode};
+use bko_farm_core::config::{S3, Snapshots, Sweep, SweepMode};
 use bko_runtime::server::while_leading;
 use bko_simulation::{Condition, Node, connect, seconds};
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::context::{Temper, World};
+use crate::context::World;
 
 /// Idle time after which a daemon goes to zero.
 pub(crate) const IDLE: Duration = Duration::from_secs(30);
@@ -33,6 +33,9 @@ pub(crate) const FEW_INFLIGHT: usize = 3;
 pub(crate) const KEEP_SNAPSHOTS: usize = 2;
 pub(crate) const SWEEP_EVERY: Duration = Duration::from_secs(30);
 pub(crate) const SWEEP_MIN_AGE: Duration = Duration::from_secs(120);
+
+/// Time after which an unused cache expires, in the worlds where caches do.
+pub(crate) const UNUSED_FOR: Duration = Duration::from_secs(60);
 
 /// The whole time that one route may take.
 const ROUTE_WAIT: Duration = Duration::from_secs(60);
@@ -60,7 +63,7 @@ impl Replica {
             let node = Arc::clone(&node);
             Clock::new(move || node.time())
         };
-        let settings = Arc::new(settings(&world.temper, clock.clone()));
+        let settings = Arc::new(settings(world, clock.clone()));
         let (leaving, closing) = (CancellationToken::new(), CancellationToken::new());
         let view = Caches::start(&client, &settings, "buildkitd-config", &closing);
         let writer = Writer::new(client.clone(), view.clone(), settings.clone());
@@ -111,7 +114,7 @@ impl Replica {
     }
 }
 
-fn settings(temper: &Temper, clock: Clock) -> Settings {
+fn settings(World { temper, theme, .. }: &World, clock: Clock) -> Settings {
     let mut settings = Settings {
         idle: IDLE,
         fork_idle: IDLE / 2,
@@ -127,6 +130,22 @@ fn settings(temper: &Temper, clock: Clock) -> Settings {
         settings.snapshots =
             Snapshots { class: "csi".to_owned(), keep: KEEP_SNAPSHOTS, every_seconds, seed_forks: true };
         settings.sweep = Sweep { mode: SweepMode::Delete, every: SWEEP_EVERY, min_age: SWEEP_MIN_AGE };
+    }
+    if theme.discards() {
+        // No request goes to the bucket: the ledger stands in for it.
+        settings.cold_cache = Some(S3 {
+            bucket: "layers".to_owned(),
+            region: "us-east-1".to_owned(),
+            endpoint: String::new(),
+            creds_secret: String::new(),
+            cache_export_interval: Duration::from_secs(30),
+        });
+    }
+    if theme.expires() {
+        let one_cache = u64::try_from(settings.cache_volume_gi).unwrap() << 30;
+        settings.expiry.unused_for = Some(UNUSED_FOR);
+        settings.expiry.max_total = temper.capped.then_some(one_cache);
+        settings.expiry.grace = Duration::from_secs(8);
     }
     settings
 }

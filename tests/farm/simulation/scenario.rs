@@ -107,6 +107,9 @@ impl Scenario {
             if several && percent(40) {
                 world.administer();
             }
+            if matches!(world.theme, Theme::Discards) && percent(50) {
+                world.administer_caches();
+            }
             // Bursts, and pauses in which daemons go to zero.
             let burst = if percent(20) { 5 } else { 1 };
             if percent(20) {
@@ -166,7 +169,7 @@ impl Scenario {
     fn request(&self) -> Value {
         let several = [("shop", "", false), ("shop", "", true), ("shop", "api", false), ("blog", "", false)];
         let (repository, name, untrusted) = match self.world.theme {
-            Theme::Several => pick(&several),
+            Theme::Several | Theme::Discards => pick(&several),
             _ => ("shop", "", self.world.temper.fork),
         };
         client::request(repository, name, untrusted)
@@ -315,6 +318,9 @@ impl Scenario {
             if world.state().model.list(Kind::Project).any(|(_, project)| project.value["status"]["queue"].is_object())
             {
                 reach("change of the leader while daemons queue");
+            }
+            if check::discards::is_under_way(&world.state()) {
+                reach("change of the leader during a discard");
             }
             let alive = |server: &&Arc<Replica>| server.node.condition() != Condition::Dead;
             let leaders = servers.lock().unwrap().iter().filter(alive).filter(|s| *s.leading.borrow()).count();

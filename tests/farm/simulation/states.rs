@@ -62,5 +62,25 @@ pub(crate) const STATES: &[&str] = &[
     "cache swept",
 ];
 
+/// What the worlds that discard caches must reach.
+pub(crate) const DISCARD_STATES: &[&str] = &[
+    "reset requested under a build",
+    "route that waited for a reset",
+    "reset finished",
+    "project removed",
+    "change of the leader during a discard",
+    "request of a reset that arrived under the next build",
+    "route by a server that missed a reset",
+    "build with a cold cache after a reset",
+    "build on a clone",
+    "clone made from a snapshot",
+    "fork made from a snapshot",
+    "unused cache expired",
+    "cache over the limit expired",
+    "expiry withdrawn by a route",
+    "route that waited for an expiry",
+    "exemption that overtook an expiry",
+];
+
 /// Seeds that reach the states which the first ones do not.
 pub(crate) const RARE: &[u64] = &[107, 119, 126, 128, 131, 198, 239, 248, 298, 307, 338];

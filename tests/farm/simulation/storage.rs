@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bko_simulation::{Cluster as _, Kind, ModelRefusal, NOT_FOUND, Preconditions, now, pause, percent, reach, text};
 use serde_json::{Value, json};
 
+use crate::check::discards::uid;
 use crate::cluster::owner;
 use crate::context::{CLUSTER, World};
 
@@ -129,6 +130,8 @@ fn bind(world: &World, claim: &Value) -> bool {
         if snapshot.is_null() || gi(snapshot, "/status/restoreSize") > gi(claim, REQUEST) {
             return false;
         }
+        let origin = uid(snapshot).to_owned();
+        state.ledger.copy(&origin, uid(claim));
         crate::check::volumes::restored(&mut state, text(claim, "/metadata/name"), source);
     }
     deliver(world, claim);
@@ -165,6 +168,7 @@ pub(crate) async fn snapshot(world: Arc<World>, name: String) {
         set_status(&world, Kind::Snapshot, &request, "fail", &status);
         return;
     };
+    world.state().ledger.copy(uid(&claim), uid(&request));
     let (torn, now) = (is_mounted(&world, key_of(source)), now());
     if torn {
         reach("daemon back before its snapshot was cut");

@@ -6,6 +6,7 @@ use bko_weave::Weaver;
 const CORE: &[&str] = &[
     "availability",
     "build",
+    "discard",
     "event_hints",
     "events",
     "growth",

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bko_simulation::{Kind, reach, text, violate};
 use serde_json::Value;
 
+use super::discards::is_committed;
 use super::{SLACK, is_canonical};
 use crate::context::{State, held};
 use crate::replica::{KEEP_SNAPSHOTS, SWEEP_MIN_AGE};
@@ -43,7 +44,7 @@ pub(super) fn claim_written(state: &mut State, name: &str, old: &Value, new: &Va
         violate(format_args!("claim {name} was shrunk from {before} to {after} GiB"));
     } else if after > before {
         reach("claim grown");
-    } else if is_deleted(new) && is_canonical(key) {
+    } else if is_deleted(new) && is_canonical(key) && !is_committed(state, key) {
         reach("cache swept");
         if age(state.object(Kind::Project, key)) > UNDER_WAY {
             violate(format_args!("claim {name} was swept, though its project is there"));
@@ -60,7 +61,7 @@ pub(super) fn snapshot_written(state: &mut State, name: &str, snapshot: &Value) 
     if !is_canonical(key) {
         violate(format_args!("{key} is a copy, and got a snapshot"));
     }
-    if state.model.get(Kind::Snapshot, name).is_some() {
+    if state.model.get(Kind::Snapshot, name).is_some() || is_committed(state, key) {
         return;
     }
     reach(if is_usable(snapshot) { "snapshot pruned" } else { "snapshot discarded" });

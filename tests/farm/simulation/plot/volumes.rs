@@ -11,13 +11,13 @@ use crate::scenario::Scenario;
 use crate::storage::{CAPACITY, Growth, claim_of, gi, is_deleted};
 
 /// Builds once, and asks for snapshots. Returns the key.
-async fn with_snapshots(story: &Scenario) -> String {
+pub(super) async fn with_snapshots(story: &Scenario) -> String {
     let key = story.build(&request("shop", "", false)).await;
     story.world.edit(Kind::Project, &key, json!({"snapshotEverySec": 20}));
     key
 }
 
-async fn next_snapshot(story: &Scenario, key: &str) -> String {
+pub(super) async fn next_snapshot(story: &Scenario, key: &str) -> String {
     let before = story.world.state().status(key)["lastSnapshot"].clone();
     story.until("there is a new snapshot", |state| state.status(key)["lastSnapshot"] != before).await;
     seconds(1).await;

@@ -117,7 +117,7 @@ async fn source(args: &PsArgs, global: &Global) -> Result<Source, Failure> {
 
 impl PsArgs {
     fn shows(&self, project: &Summary) -> bool {
-        self.all || project.phase != Phase::Idle
+        self.all || project.phase != Phase::Idle || project.discard.is_some()
     }
 
     fn shown(&self, mut projects: Vec<Summary>) -> Vec<Summary> {

@@ -13,7 +13,7 @@ use crate::lifecycle::{self, Want};
 use crate::names::DAEMON_PREFIX;
 use crate::observation::{Build, CompanionReport};
 use crate::provisioner::project::{
-    ActiveBuild, CacheRoom, Condition, Detail, FinishedBuild, InFlight, KeptBy, Phase, Steps, Summary,
+    ActiveBuild, CacheRoom, Condition, Detail, Discarding, FinishedBuild, InFlight, KeptBy, Phase, Steps, Summary,
 };
 use crate::settings::Settings;
 use crate::status::{DEGRADED, PROGRESSING, READY};
@@ -83,8 +83,23 @@ pub fn summary(known: Known<'_>, endpoint: String, settings: &Settings, now: Tim
         kept_by: kept_by(want).filter(|_| phase != Phase::Idle),
         idle_at: idle_at(project, &status, want, settings, now),
         cache: told.and_then(|told| told.cache).or_else(|| status.cache.map(room)),
+        discard: status.discard.as_ref().map(discarding),
         ids: tenancy::pinned(&project.metadata),
     }
+}
+
+fn discarding(discard: &api::Discard) -> Discarding {
+    let scope = match discard.scope {
+        api::DiscardScope::Cache => "Cache",
+        api::DiscardScope::Project => "Project",
+    };
+    let reason = match discard.reason {
+        api::DiscardReason::Requested => "Requested",
+        api::DiscardReason::Unused => "Unused",
+        api::DiscardReason::OverLimit => "OverLimit",
+    };
+    let waiting_for = Some(discard.waiting_for.clone()).filter(|what| !what.is_empty());
+    Discarding { scope: scope.to_owned(), reason: reason.to_owned(), since: discard.since.0, waiting_for }
 }
 
 /// A project with all that is known.

@@ -312,6 +312,7 @@ impl Memory {
             last_build: None,
             last_used: None,
             kept_by: None,
+            discard: None,
             idle_at: None,
             cache: None,
             ids: project.ids,

@@ -64,6 +64,11 @@ fn news(before: Option<&Summary>, project: &Summary, since: Option<Timestamp>, n
         news.push(format!("{state}{reason}"));
     }
     news.extend(project.message.clone().filter(|_| before.is_none_or(|before| before.message != project.message)));
+    if before.and_then(|before| before.discard.as_ref()) != project.discard.as_ref() {
+        news.push(
+            project.discard.as_ref().map_or_else(|| "no longer deleting the cache".to_owned(), ToString::to_string),
+        );
+    }
     if before.is_some_and(|before| is_restarted(before, project)) {
         news.push("warm again: the daemon was restarted".to_owned());
     }

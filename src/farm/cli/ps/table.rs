@@ -158,7 +158,8 @@ fn notes(project: &Summary, now: Timestamp) -> Vec<Cell> {
     let colour = if project.phase == Phase::Failed { RED } else { DIM };
     let reason = reason.map(|reason| Cell(printable(reason), colour));
     let last = project.last_build.as_ref().and_then(worth).map(|worth| Cell(format!("last: {worth}"), DIM));
-    builds.chain(reason).chain(last).collect()
+    let discard = project.discard.as_ref().map(|discard| Cell(printable(&discard.to_string()), YELLOW));
+    builds.chain(discard).chain(reason).chain(last).collect()
 }
 
 /// One build that runs.
@@ -296,6 +297,7 @@ pub(crate) mod tests {
             kept_by: None,
             idle_at: None,
             cache: None,
+            discard: None,
             ids: None,
         }
     }

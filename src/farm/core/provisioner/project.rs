@@ -142,6 +142,9 @@ pub struct Summary {
     /// Room on the cache volume; absent until a build has ended there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache: Option<CacheRoom>,
+    /// The deletion of its cache, while that is under way in a cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discard: Option<Discarding>,
     /// What the repository is known by; told to nobody.
     #[serde(skip)]
     pub ids: Option<RepositoryIds>,
@@ -151,6 +154,43 @@ impl Summary {
     /// The repository that owns it.
     pub fn owner(&self) -> Owner {
         Owner { repo: self.repo.clone(), ids: self.ids.clone() }
+    }
+}
+
+/// A deletion of a cache that is under way.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Discarding {
+    /// `Cache`, or `Project` if the project is deleted too.
+    pub scope: String,
+    /// `Requested`, `Unused` or `OverLimit`.
+    pub reason: String,
+    /// When it was requested.
+    pub since: Timestamp,
+    /// What it is waiting for, such as `running builds`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_for: Option<String>,
+}
+
+impl Discarding {
+    /// Whether somebody has asked for it. Otherwise the cache has expired.
+    pub fn is_requested(&self) -> bool {
+        self.reason == "Requested"
+    }
+
+    /// Whether the project is deleted with its cache.
+    pub fn removes_project(&self) -> bool {
+        self.scope == "Project"
+    }
+}
+
+/// For example, `deleting the cache on request: waiting for running builds`.
+impl std::fmt::Display for Discarding {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let what = if self.removes_project() { "the project and its cache" } else { "the cache" };
+        let why = if self.is_requested() { "on request" } else { "because it has expired" };
+        write!(out, "deleting {what} {why}")?;
+        self.waiting_for.iter().try_for_each(|what| write!(out, ": waiting for {what}"))
     }
 }
 

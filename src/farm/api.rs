@@ -1,7 +1,6 @@
 //! The farm in the console's API: the backend of its endpoints. IO: the API server, and the role `insight`.
 #![expect(clippy::disallowed_methods, reason = "shell: projects are told as of now")]
 
-mod acts;
 mod insight;
 
 use std::sync::Arc;
@@ -13,25 +12,28 @@ use async_trait::async_trait;
 use bko_api::{Host, Outcome, Part, Problem, Reason, Running};
 use bko_base::dns;
 use bko_engine::cli::exit::Failure;
-use bko_engine::cluster::client::plain;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::config::FarmConfig;
+use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::project::{Detail, Summary};
 use bko_farm_core::queue;
 use bko_farm_core::settings::Settings;
-use bko_farm_dashboard::{Act, Backend, PAGES, State, endpoints};
+use bko_farm_dashboard::{
+    Act, Acted, Backend, DaemonLog, DaemonLogQuery, DiscardProgress, PAGES, State, UnusedProjects, endpoints,
+};
 use bko_farm_history_core::question::Question;
 use bko_runtime::watches::{self, Cache, Signal};
 use futures::StreamExt as _;
 use jiff::Timestamp;
-use kube::api::{Api, Patch, PatchParams};
+use kube::Api;
 use serde_json::{Value, json};
 
 use crate::ops::projects::{self, Source};
+use crate::ops::{acts, daemon_log, unused};
 use insight::Insight;
 
 /// The farm's part of the API. Its settings are `namespace`, that of the daemons; `config`, the values of the server
-/// that say how long a daemon stays; and `insight`, where that role is installed.
+/// that say how long a daemon stays and which caches are exempt; and `insight`, where that role is installed.
 pub const API: Part = Part { family: "farm", endpoints, pages: Some(&PAGES), start };
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -71,6 +73,10 @@ impl Cluster {
         }
     }
 
+    fn api(&self) -> Api<BuildProject> {
+        Api::namespaced(self.client.clone(), &self.settings.namespace)
+    }
+
     fn cache(&self) -> Option<&Cache<BuildProject>> {
         self.is_filled.load(Ordering::Relaxed).then_some(&self.projects)
     }
@@ -105,19 +111,32 @@ impl Backend for Cluster {
         acts::offered(project)
     }
 
+    fn accepts(&self, project: &Summary, act: Act) -> bool {
+        // The others are judged by the live project, and repeating one is harmless.
+        act != Act::Prewarm || self.acts(project).contains(&act)
+    }
+
     async fn act(&self, project: &Summary, act: Act) -> Outcome<String> {
-        let (api, key) = (Api::<BuildProject>::namespaced(self.client.clone(), &self.settings.namespace), &project.key);
-        let failed = |error: kube::Error| Failure::from(plain(&error).context(format!("cannot change {key:?}")));
-        let live = answered(async { api.get(key).await.map_err(failed) }).await?;
-        let (patch, told) = acts::plan(&live, act, &self.settings, Timestamp::now())?;
-        let write = async {
-            match api.patch_status(key, &PatchParams::default(), &Patch::Merge(patch)).await {
-                Err(kube::Error::Api(status)) if status.code == 409 => Ok(false),
-                written => written.map(|_| true).map_err(failed),
-            }
-        };
-        let changed = || Problem::new(Reason::Refused, "the project was changed at the same time").hint("try again");
-        answered(write).await?.then(|| told.to_owned()).ok_or_else(changed)
+        Ok(self.act_with_handle(project, act).await?.message)
+    }
+
+    async fn act_with_handle(&self, project: &Summary, act: Act) -> Outcome<Acted> {
+        answered(acts::act(&self.api(), &project.key, act, &self.settings)).await
+    }
+
+    async fn progress(&self, key: &str, handle: &str) -> Outcome<DiscardProgress> {
+        answered(acts::progress(&self.api(), key, handle)).await
+    }
+
+    async fn unused(&self, span: Duration) -> Outcome<UnusedProjects> {
+        // Caches are deleted by this answer, so it does not come from the watch's cache.
+        let all = answered(projects::list_objects(&self.client, &self.settings.namespace)).await?;
+        Ok(unused::select(&Vec::from_iter(&all), span, &self.settings, Timestamp::now()))
+    }
+
+    async fn daemon_log(&self, project: &Summary, query: DaemonLogQuery) -> Outcome<DaemonLog> {
+        let key: ProjectKey = project.key.parse().map_err(|error| Problem::new(Reason::Invalid, error))?;
+        answered(daemon_log::open(&self.client, &self.settings.namespace, &key, query)).await
     }
 
     fn client_lines(&self) -> Vec<String> {
@@ -125,10 +144,14 @@ impl Backend for Cluster {
     }
 }
 
-/// A request fails only for want of the cluster, of the farm or of the console's own rights. No caller can mend that.
+/// A refusal and an unknown project concern the caller. Any other failure is for want of the cluster, of the farm or of
+/// the console's own rights, which no caller can fix.
 async fn answered<T>(request: impl Future<Output = Result<T, Failure>>) -> Outcome<T> {
     let unavailable = |why: String| Problem::new(Reason::Unavailable, why);
     let answer = tokio::time::timeout(TIMEOUT, request).await;
     let answer = answer.map_err(|_| unavailable("the API server is not responding".into()))?;
-    answer.map_err(|failure| unavailable(bko_api::problem(failure).error))
+    answer.map_err(|failure| match bko_api::problem(failure) {
+        problem if matches!(problem.reason, Reason::Refused | Reason::NotFound) => problem,
+        problem => unavailable(problem.error),
+    })
 }

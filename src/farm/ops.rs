@@ -4,16 +4,22 @@
 //! a hint. IO: the API server, the routing API, the control socket and S3. Nothing here prints, asks or handles
 //! signals. `build` is [`client::run`](crate::client::run), and `up` is [`host::up::run`](crate::host::up::run).
 
+pub(crate) mod acts;
 pub mod certs;
 pub mod credentials;
+pub(crate) mod daemon_log;
 pub(crate) mod expiry;
 pub(crate) mod hints;
 pub mod host;
 mod installed;
 pub mod lifecycle;
+mod objects;
+mod orphan;
 pub mod projects;
+pub(crate) mod remote;
 mod secrets;
 pub mod token;
+pub(crate) mod unused;
 
 /// Compiles only while a server can run the operations on any thread.
 const _: fn(&bko_engine::cluster::Cluster, projects::Source, &credentials::Request) = |cluster, source, request| {

@@ -84,7 +84,10 @@ fn the_edge_implies_the_console_and_apps_imply_its_database() {
 fn it_has_the_parts_and_the_rights_of_the_families_that_are_installed() {
     let farm = json!({
         "namespace": "buildkit-builds",
-        "config": {"maxBuildSeconds": 7200, "forks": {"idleSeconds": 300}, "adaptiveIdle": {"maxSeconds": 21600}},
+        "config": {
+            "maxBuildSeconds": 7200, "forks": {"idleSeconds": 300}, "adaptiveIdle": {"maxSeconds": 21600},
+            "expiry": {"exempt": []},
+        },
         "insight": {"url": "http://buildkit-operator-insight.buildkit-operator.svc:8083", "namespace": "buildkit-operator"},
     });
     for (profile, set, parts, url) in [

@@ -5,7 +5,7 @@ use bko_base::printable;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::backend::{Act, State};
+use crate::backend::{Act, Acted, State};
 
 /// In characters. It has to fit into an entry of the audit trail.
 pub const LONGEST_REASON: usize = 200;
@@ -31,18 +31,21 @@ pub(crate) struct Done {
     because: String,
     /// What became of it.
     message: String,
+    /// In a cluster, names the deletion that `prune` or `remove` has begun, for `getFarmRequest`.
+    handle: Option<String>,
 }
 
 pub(crate) async fn act(call: Call, Request { act, because }: Request) -> Outcome<Done> {
     let (state, because) = (call.state::<State>()?, reason(&because)?);
     let project = state.project(call.parameter("key")).await?.summary;
-    if !state.0.acts(&project).contains(&act) {
+    if !state.0.accepts(&project, act) {
         return Err(Problem::new(Reason::Refused, "this action is not available for the project in its current state")
             .hint("the project's page, and `acts` in its insight, list the available actions"));
     }
     // One host has no audit trail but its log.
     tracing::info!(project.key = project.key, ?act, because, "an administrator acts on a project");
-    Ok(Done { act, because, message: state.0.act(&project, act).await? })
+    let Acted { message, handle } = state.0.act_with_handle(&project, act).await?;
+    Ok(Done { act, because, message, handle })
 }
 
 pub(crate) fn reason(given: &str) -> Outcome<String> {

@@ -1,6 +1,7 @@
 //! What the endpoints ask of a farm, whether it runs in a cluster or on one host.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bko_api::{Outcome, Problem, Reason};
@@ -11,6 +12,8 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::daemon_log::{DaemonLog, DaemonLogQuery};
+use crate::discards::{DiscardProgress, UnusedProjects};
 use crate::host::ThisHost;
 
 /// The state that [`crate::endpoints`] and [`crate::host::endpoints`] want in their calls.
@@ -38,8 +41,33 @@ pub trait Backend: Send + Sync {
     /// What an administrator can do to a project here.
     fn acts(&self, project: &Summary) -> Vec<Act>;
 
+    /// Whether an act may be tried. By default, only one of [`Self::acts`] may.
+    fn accepts(&self, project: &Summary, act: Act) -> bool {
+        self.acts(project).contains(&act)
+    }
+
     /// Does one of [`Self::acts`], and says in a sentence what became of it. It cuts no build, but is `Refused`.
     async fn act(&self, project: &Summary, act: Act) -> Outcome<String>;
+
+    /// Carries out an act, and returns a handle if it continues and [`Self::progress`] can report on it.
+    async fn act_with_handle(&self, project: &Summary, act: Act) -> Outcome<Acted> {
+        Ok(Acted { message: self.act(project, act).await?, handle: None })
+    }
+
+    /// How far the deletion with this handle has come, in a cluster.
+    async fn progress(&self, _key: &str, _handle: &str) -> Outcome<DiscardProgress> {
+        Err(only_in_a_cluster())
+    }
+
+    /// The projects of a cluster that have not been used for this long.
+    async fn unused(&self, _span: Duration) -> Outcome<UnusedProjects> {
+        Err(only_in_a_cluster())
+    }
+
+    /// The log of a project's daemon.
+    async fn daemon_log(&self, _project: &Summary, _query: DaemonLogQuery) -> Outcome<DaemonLog> {
+        Err(Problem::new(Reason::NotFound, "this farm keeps no logs of its daemons"))
+    }
 
     /// Shell lines after which `bko-install build` reaches this farm. They hold no secret.
     fn client_lines(&self) -> Vec<String>;
@@ -48,6 +76,19 @@ pub trait Backend: Send + Sync {
     async fn host(&self) -> Outcome<ThisHost> {
         Err(Problem::new(Reason::NotFound, "this farm runs in a cluster"))
     }
+}
+
+fn only_in_a_cluster() -> Problem {
+    Problem::new(Reason::NotFound, "this farm runs on one host").hint("run `bko-install prune` on that host")
+}
+
+/// What has become of an act.
+#[derive(Debug, Deserialize)]
+pub struct Acted {
+    /// A sentence for people.
+    pub message: String,
+    /// Names a deletion that goes on.
+    pub handle: Option<String>,
 }
 
 impl State {
@@ -85,7 +126,7 @@ pub enum Act {
     Prewarm,
     /// Sends its daemon to zero, unless it builds. The cache is kept.
     Stop,
-    /// Empties its cache of all that no build uses.
+    /// Empties its cache, and deletes its snapshots and its cold cache. No build is cut.
     Prune,
     /// Deletes the project with its cache, unless it builds.
     Remove,

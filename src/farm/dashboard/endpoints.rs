@@ -8,11 +8,11 @@ use bko_farm_history_core::usage::UsageQuery;
 use futures::FutureExt as _;
 use schemars::SchemaGenerator;
 
-use crate::{acts, builds, csv, erase, log, one_build, overview, projects, usage};
+use crate::{acts, builds, csv, daemon_log, discards, erase, log, one_build, overview, projects, usage};
 
 /// The farm's operations, in a cluster and on one host.
 pub fn endpoints() -> Vec<Endpoint> {
-    [of_the_farm(), of_projects(), of_builds(), of_logs()].concat()
+    [of_the_farm(), of_projects(), of_daemons(), of_builds(), of_logs()].concat()
 }
 
 fn get(path: &'static str, id: &'static str, summary: &'static str) -> Route {
@@ -55,6 +55,25 @@ fn of_projects() -> Vec<Endpoint> {
         Route::new(Method::POST, "/api/farm/projects/{key}/acts", "actOnFarmProject", manage, act)
             .audited_as("Act on a build daemon")
             .takes(acts::act),
+    ]
+}
+
+fn of_daemons() -> Vec<Endpoint> {
+    let progress = "Shows how far the deletion of a cache or a project in a cluster has come.";
+    vec![
+        get("/api/farm/projects/{key}/requests/{handle}", "getFarmRequest", progress).gives(discards::progress),
+        get(
+            "/api/farm/unused",
+            "listUnusedFarmProjects",
+            "Lists the projects of a cluster that are not used any more.",
+        )
+        .with_query::<discards::UnusedQuery>()
+        .gives(discards::unused),
+        get("/api/farm/projects/{key}/log", "getFarmDaemonLog", "Returns the last 500 lines of a daemon's log.")
+            .gives(daemon_log::end),
+        get("/api/farm/projects/{key}/log.ndjson", "streamFarmDaemonLog", "Returns or follows a daemon's log.")
+            .with_query::<daemon_log::DaemonLogQuery>()
+            .streams(daemon_log::stream),
     ]
 }
 

@@ -2,7 +2,7 @@
 
 use bko_base::printable::printable;
 use bko_farm_core::clones::order;
-use bko_farm_core::provisioner::project::{Condition, Detail, FinishedBuild, Summary};
+use bko_farm_core::provisioner::project::{Condition, Detail, Discarding, FinishedBuild, Summary};
 use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -52,6 +52,23 @@ pub(crate) struct FarmProject {
     cache_bytes_used: Option<u64>,
     /// Bytes of that volume in all.
     cache_bytes_total: Option<u64>,
+    /// The deletion of its cache, while that is under way.
+    discard: Option<FarmDiscard>,
+}
+
+/// A deletion of a cache that is under way.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct FarmDiscard {
+    /// `Cache`, or `Project` if the project is deleted too.
+    scope: String,
+    /// `Requested`, `Unused` or `OverLimit`.
+    reason: String,
+    /// When it was requested.
+    #[schemars(with = "String")]
+    since: Timestamp,
+    /// What is happening, and what it is waiting for, for people.
+    message: String,
 }
 
 /// A project of the farm, with how its daemon is kept.
@@ -115,7 +132,7 @@ impl FarmProjects {
 
 impl From<Summary> for FarmProject {
     fn from(summary: Summary) -> Self {
-        let Summary { key, repo, name, target, fork, clone_of, reason, last_used, cache, .. } = summary;
+        let Summary { key, repo, name, target, fork, clone_of, reason, last_used, cache, discard, .. } = summary;
         Self {
             key,
             repo: printable(&repo),
@@ -131,7 +148,15 @@ impl From<Summary> for FarmProject {
             last_build: summary.last_build.map(Into::into),
             cache_bytes_used: cache.map(|room| room.bytes_used),
             cache_bytes_total: cache.map(|room| room.bytes_total),
+            discard: discard.map(Into::into),
         }
+    }
+}
+
+impl From<Discarding> for FarmDiscard {
+    fn from(discard: Discarding) -> Self {
+        let message = printable(&discard.to_string());
+        Self { scope: discard.scope, reason: discard.reason, since: discard.since, message }
     }
 }
 

@@ -43,6 +43,8 @@ pub(crate) struct Search {
 pub(crate) struct Matches {
     /// Why there is no history. Then no row has figures, and no build a page.
     missing: Option<Problem>,
+    /// The keys of all projects whose cache is being deleted.
+    discarding: Vec<String>,
     #[serde(flatten)]
     list: ProjectList,
 }
@@ -113,11 +115,13 @@ pub(crate) async fn search(call: Call) -> Outcome<Matches> {
     let phase = phase.map(|phase| phase.parse::<Phase>()).transpose();
     let phase = phase.map_err(|error| Problem::new(Reason::Invalid, error))?;
     let asked = Projects { q: q.unwrap_or_default(), phase, sort, page: page.unwrap_or(1) };
+    // The history can answer while the cluster does not.
+    let current = state.0.projects().await;
+    let discarding = current.iter().flatten().filter(|project| project.discard.is_some());
+    let discarding = Vec::from_iter(discarding.map(|project| project.key.clone()));
     Ok(match state.try_ask(Question::Projects(asked.clone())).await? {
-        Ok(list) => Matches { missing: None, list },
-        Err(missing) => {
-            Matches { missing: Some(missing), list: fallback::projects(&state.0.projects().await?, &asked)? }
-        }
+        Ok(list) => Matches { missing: None, discarding, list },
+        Err(missing) => Matches { missing: Some(missing), discarding, list: fallback::projects(&current?, &asked)? },
     })
 }
 
@@ -133,7 +137,10 @@ pub(crate) async fn explain(call: Call) -> Outcome<Insight> {
         }
     };
     Ok(Insight {
-        standing: words::standing(&now, summary.kept_by),
+        standing: match summary.discard {
+            Some(_) => "The cache is being deleted.".to_owned(),
+            None => words::standing(&now, summary.kept_by),
+        },
         warm_until: summary.idle_at.filter(|_| summary.phase == Phase::Warm),
         cure: words::cure(&now),
         buildkit: detail.buildkit.as_ref().map(|buildkit| buildkit.version.clone()),

@@ -3,6 +3,7 @@
 //! It only reads the farm, in tasks of its own. Whatever becomes of those, builds go on.
 
 mod backend;
+mod daemon_log;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -107,6 +107,10 @@ async fn pages(api: &RoutingApi) -> Result<Vec<Summary>, Failure> {
 }
 
 async fn objects(client: &kube::Client, namespace: &str) -> Result<Vec<Summary>, Failure> {
+    Ok(summaries(list_objects(client, namespace).await?.iter(), &settings(namespace)))
+}
+
+pub(crate) async fn list_objects(client: &kube::Client, namespace: &str) -> Result<Vec<BuildProject>, Failure> {
     let api: Api<BuildProject> = Api::namespaced(client.clone(), namespace);
     let (mut objects, mut params) = (Vec::new(), ListParams::default().limit(CHUNK));
     loop {
@@ -117,7 +121,7 @@ async fn objects(client: &kube::Client, namespace: &str) -> Result<Vec<Summary>,
             None => break,
         }
     }
-    Ok(summaries(objects.iter(), &settings(namespace)))
+    Ok(objects)
 }
 
 /// The projects as their objects tell them, in the order of their keys.

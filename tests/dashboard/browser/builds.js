@@ -153,6 +153,7 @@ await tell({
     mentions(await owner.visit("/projects"), "acme/shop", "acme/blog");
     mentions(await owner.visit(`/projects/${key}`), "Most missed steps", "RUN sh -e /compile.sh");
     lacks("the project's page", await owner.text(), "rootless", "--target=default");
+    mentions(await owner.visit(`/projects/${key}/log`), "running server on");
     mentions(await owner.visit(`/projects/${key}/stop`), "What will happen");
     mentions(await owner.visit(`${failed}/erase`), "What will happen");
     mentions(await owner.visit("/builds"), "Failed", "Succeeded");

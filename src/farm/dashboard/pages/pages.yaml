@@ -25,6 +25,12 @@
       optional: true
   live: {every: 5s}
 
+- path: /projects/{key}/log
+  template: log.html
+  reads:
+    project: getFarmProject
+    log: getFarmDaemonLog
+
 - path: /projects/{key}/{act}
   template: act.html
   reads:

@@ -12,13 +12,15 @@ use bko_farm_core::provisioner::Provisioner as _;
 use bko_farm_core::provisioner::project::{Detail, Phase, Selection, Summary};
 use bko_farm_core::queue;
 use bko_farm_dashboard::host::{HostCertificate, ThisHost};
-use bko_farm_dashboard::{Act, Backend};
+use bko_farm_dashboard::{Act, Backend, DaemonLog, DaemonLogQuery};
 use bko_farm_history::collector::Collector;
 use bko_farm_history_core::question::Question;
+use futures::StreamExt as _;
 use http::{Method, StatusCode};
 use jiff::Timestamp;
 use serde_json::Value;
 
+use super::daemon_log::last_lines;
 use crate::chain;
 use crate::client::{self, AskError};
 use crate::control::Info;
@@ -109,6 +111,19 @@ impl Backend for ThisFarm {
             },
         };
         Ok(told.to_owned())
+    }
+
+    async fn daemon_log(&self, project: &Summary, query: DaemonLogQuery) -> Outcome<DaemonLog> {
+        if query.follow || query.after.is_some() {
+            return Err(Problem::new(Reason::Invalid, "follow and after are only for a farm in a cluster")
+                .hint("run `bko-install logs KEY --follow` on this host"));
+        }
+        let layout = &self.core.common.layout;
+        let files = [layout.older_log(&project.key), layout.log(&project.key)];
+        let read = tokio::task::spawn_blocking(move || last_lines(&files, query.tail)).await;
+        let read = read.map_err(|error| Problem::new(Reason::Failed, error))?;
+        let items = read.map_err(|error| Problem::new(Reason::Failed, format!("cannot read the log: {error}")))?;
+        Ok(futures::stream::iter(items).boxed())
     }
 
     fn client_lines(&self) -> Vec<String> {

@@ -57,15 +57,15 @@ pub enum Command {
     Up(Box<up::UpCommand>),
     /// Open the dashboard of the farm on this host with a one-time link
     Dashboard(Box<dashboard::DashboardArgs>),
-    /// Print the logs of a project's daemon on this host
+    /// Print the log of a project's daemon
     Logs(Box<host::LogsArgs>),
     /// Erase a build's log from the history, for example if it contains a secret
     EraseLog(Box<erase_log::EraseLogArgs>),
-    /// Stop a project's daemon on this host before its idle timeout, and keep its cache
+    /// Stop a project's daemon before its idle timeout, and keep its cache
     Stop(Box<host::StopArgs>),
-    /// Remove a project on this host with its cache and snapshots
+    /// Remove a project with its cache and snapshots
     Rm(Box<host::RmArgs>),
-    /// Empty the caches of projects on this host that have not been used for a long time
+    /// Empty the caches of the named projects, or of all that have not been used for a long time
     Prune(Box<host::PruneArgs>),
     /// Let a repository use a project's cache on this host, although the repository's ids have changed
     Accept(Box<host::AcceptArgs>),
@@ -109,7 +109,7 @@ impl Run for Command {
         exit::finish(match self {
             Self::Up(command) => up::run(*command, global),
             Self::Dashboard(args) => dashboard::run(&args, global),
-            Self::Logs(args) => host::logs(&args),
+            Self::Logs(args) => host::logs_of_any_farm(&args, global),
             Self::EraseLog(args) => erase_log::run(&args, global),
             Self::Stop(args) => host::stop(&args, global),
             Self::Rm(args) => host::rm(&args, global),

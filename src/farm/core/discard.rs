@@ -164,8 +164,9 @@ pub(crate) fn apply(project: &mut BuildProject, change: &Change, settings: &Sett
         Change::Commit(_) if !status.gate.closed => status.gate = Gate { closed: true, epoch: status.gate.epoch + 1 },
         Change::Finish(_) => {
             status.last_snapshot.clear();
+            (status.cache, status.cache_bytes) = (None, None);
             // The next build exports, whatever the interval.
-            (status.cache, status.last_cache_export_grant) = (None, None);
+            status.last_cache_export_grant = None;
         }
         _ => {}
     }

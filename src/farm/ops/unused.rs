@@ -59,7 +59,7 @@ fn original(key: &str) -> Option<String> {
 fn is_empty(project: &BuildProject) -> bool {
     let is_after_use = |emptied: Timestamp| {
         // Uses are stored in whole seconds, so one in the same second may have been later.
-        expiry::last_used(project).is_none_or(|used| used.as_second() < emptied.as_second())
+        bko_farm_core::last_use::last_use(project).is_none_or(|used| used.as_second() < emptied.as_second())
     };
     discard::emptied(project).is_some_and(is_after_use)
 }

@@ -21,6 +21,7 @@ mod export;
 #[path = "../apps/cluster/fixture.rs"]
 #[allow(dead_code, reason = "the tests of apps use the rest")]
 mod fixture;
+mod farm;
 mod generated;
 mod inspection;
 mod installation;
@@ -71,6 +72,7 @@ fn main() -> ExitCode {
         apps::tests(),
         data::tests(),
         delivery::tests(),
+        farm::tests(),
         inspection::tests(),
         limits::tests(),
         people::tests(),

@@ -26,6 +26,7 @@ mod service_accounts;
 mod timers;
 mod toy;
 mod unregistered_builds;
+mod verbs;
 mod view;
 mod volumes;
 mod waiting;
@@ -259,6 +260,9 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(service_accounts::an_account_builds_for_the_repository_of_its_rule).guard(),
         test!(identities::a_job_ends_its_own_builds_on_every_replica).guard(),
         test!(identities::a_rotated_token_is_accepted_without_a_restart).guard(),
+        test!(verbs::stop_prune_and_rm_work_with_a_kubeconfig_and_cut_no_build).guard(),
+        test!(verbs::prune_without_keys_keeps_exempt_caches_and_rm_removes_an_orphan).variant(),
+        test!(verbs::an_older_farm_is_named_and_nothing_is_claimed).variant().serial(),
         test!(view::a_project_tells_what_its_daemon_does_until_it_is_at_zero).guard(),
         test!(view::what_builds_told_is_written_once_each),
         test!(view::a_companion_that_does_not_answer_is_no_reason_to_wait),

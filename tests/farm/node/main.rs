@@ -19,6 +19,7 @@ mod pods;
 mod pushed_image;
 mod refusals;
 mod sandbox;
+mod verbs;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -63,6 +64,7 @@ fn beside_each_other() -> Vec<Test<Node>> {
         story!(gate::the_gateway_serves_the_api),
         story!(credentials::a_ci_needs_nothing_but_the_credentials),
         story!(exec::a_makefile_builds_unchanged_through_the_gateway).variant(),
+        story!(verbs::a_project_is_inspected_reset_stopped_and_removed).variant().guard(),
         test!(harness_checks::rootless_buildkit_builds_the_example),
         test!(harness_checks::pod_runs_resolves_names_and_keeps_its_volume),
         test!(harness_checks::pushed_image_is_pulled),

@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use crate::api::BuildProject;
 use crate::build::room;
 use crate::cached::{CachedClaim, CachedPod};
+use crate::discard;
 use crate::lifecycle::{self, Want};
 use crate::provisioner::project::CacheRoom;
 use crate::settings::Settings;
@@ -101,6 +102,8 @@ impl Pruned {
             let project = &tenant.project;
             tenant.pod.is_none()
                 && !lifecycle::is_fork(project)
+                // A wake would withdraw its expiry, or outlast the discard and give it a new volume.
+                && discard::pending(project).is_none()
                 && lifecycle::want(project, settings, now) == Want::Zero
         };
         let may_help = |tenant: &&Tenant| {
@@ -209,5 +212,9 @@ mod tests {
         assert_eq!(next(&all, 9, 10), "", "a volume of the same size is another disk");
         all[0] = sleeper("b", 30, 100);
         assert_eq!(next(&all, 80, 100), "b", "it has built since");
+        all[0] = sleeper("b", 40, 100);
+        let request = discard::request_patch(&all[0].project, crate::api::DiscardScope::Cache, at(50)).0;
+        Arc::make_mut(&mut all[0].project).status.get_or_insert_default().discard = Some(request);
+        assert_eq!(next(&all, 80, 100), "", "its cache is being deleted");
     }
 }

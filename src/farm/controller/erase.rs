@@ -4,6 +4,7 @@
 //! server, and the deletion names the object's uid. What existed before that confirmation cannot be the next cache.
 
 use bko_farm_core::api::{BuildProject, Discard, DiscardReason, DiscardScope};
+use bko_farm_core::build::room;
 use bko_farm_core::cold_cache::{self, generation};
 use bko_farm_core::discard::{self, Change, EMPTIED, copies};
 use bko_farm_core::events::{DaemonEvent, EventType};
@@ -44,8 +45,8 @@ impl Controller {
         // In this order, none of them can be made from one that was found missing.
         let claim = self.live_claim(key).await?;
         let snapshots = self.live_snapshots(key, request).await?;
-        // Its claim template cannot be changed, and would restore the snapshot into the next volume.
-        let set = set.filter(|set| request.scope == DiscardScope::Cache && restores_snapshot(set));
+        let size_gi = valid.spec.cache_volume_gi;
+        let set = set.filter(|set| request.scope == DiscardScope::Cache && has_outdated_claim_template(set, size_gi));
         if claim.is_some() || !snapshots.is_empty() || set.is_some() {
             if self.confirm_discard(valid.project, request).await?.is_some() {
                 self.delete_objects(set, &snapshots, claim.as_ref()).await?;
@@ -206,9 +207,15 @@ impl Controller {
     }
 }
 
-fn restores_snapshot(set: &StatefulSet) -> bool {
+/// Whether the next volume would be restored from a snapshot, or have another size than the project asks for. A claim
+/// template cannot be changed, so such a StatefulSet is replaced.
+fn has_outdated_claim_template(set: &StatefulSet, size_gi: i32) -> bool {
     let mut templates = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
-    templates.any(|claim| claim.spec.as_ref().is_some_and(|spec| spec.data_source.is_some()))
+    templates.any(|claim| {
+        let Some(spec) = &claim.spec else { return false };
+        let size = spec.resources.as_ref().and_then(|resources| resources.requests.as_ref()?.get("storage"));
+        spec.data_source.is_some() || size.and_then(|size| room::quantity(&size.0)) != Some(room::gib(size_gi))
+    })
 }
 
 /// A deletion that finds the object missing has reached its aim.

@@ -114,6 +114,10 @@ pub(crate) async fn rm_waits_for_the_builds_of_clones_and_deletes_an_orphan(clus
 
     rig.create("porphan", json!({"tier": "hot"})).await?;
     rig.claim("porphan", "a claim", Value::is_object).await?;
+    rig.set("porphan", json!({"cacheVolumeGi": 70})).await?;
+    Request::make(&rig, "porphan", DiscardScope::Cache).await?.reaches(&rig, Progress::Finished).await?;
+    let resized = rig.claim("porphan", "the next claim", Value::is_object).await?;
+    ensure!(resized["spec"]["resources"]["requests"]["storage"] == "70Gi", "{resized}");
     rig.projects.delete("porphan", &DeleteParams::default()).await?;
     rig.projects.create(&PostParams::default(), &discard::placeholder(&"porphan".parse()?)?).await?;
     Request::make(&rig, "porphan", DiscardScope::Project).await?.reaches(&rig, Progress::Finished).await?;

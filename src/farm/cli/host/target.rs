@@ -26,8 +26,8 @@ pub(super) const HELP: &str = "Acts on the farm on this host, even while that is
 /// The end of the long help of `rm` and `prune`.
 pub(super) const DELETING_HELP: &str = "Acts on the farm on this host, unless you name a cluster. --cluster chooses \
     the console that you are signed in to, otherwise the kubeconfig. --kubeconfig, --context and --namespace choose \
-    the kubeconfig.\n\nIn a cluster, the cache's snapshots, its clones and forks, and its copy in the cold cache are \
-    deleted too.";
+    the kubeconfig.\n\nThe cache's snapshots and its copy in the cold cache are deleted too, and in a cluster also \
+    its clones and forks. On this host, prune without keys keeps the snapshots and the cold cache.";
 
 /// The flags that choose a farm.
 #[derive(Debug, Args)]
